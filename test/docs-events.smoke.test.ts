@@ -16,7 +16,7 @@ it('each event is logged in one place, and has a name of the usual form', () => 
   expect(logged.filter((name) => !/^[a-z]+\.[a-z]+(-[a-z]+)*$/.test(name))).toEqual([]);
 });
 
-it('no event of the docs is renamed or gone, because programs of users rely on it', () => {
+it("no documented event is renamed or removed, because users' programs rely on the names", () => {
   expect(listed.filter((name) => !logged.includes(name))).toEqual([]);
 });
 

@@ -6,10 +6,10 @@ import { versions } from '../src/store/store.js';
 import { filesUnder, read, root } from './support/sources.js';
 import { transcript } from './support/transcript.js';
 
-describe('the reader', () => {
+describe('the docs', () => {
   const pages = ['README.md', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...filesUnder('docs', '.md')];
 
-  it('finds every file that a page names', () => {
+  it('name only files that exist', () => {
     const named = pages.flatMap((page) =>
       [...read(page).matchAll(/`((?:src|test|assembly|scripts|tools|build|docs)\/[^`*]*)`/g)].map(([, path]) => path!),
     );
@@ -17,7 +17,7 @@ describe('the reader', () => {
     expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);
   });
 
-  it('finds every page and heading that a link leads to', () => {
+  it('link only to pages and headings that exist', () => {
     const anchor = (heading: string) =>
       heading
         .toLowerCase()
@@ -34,22 +34,22 @@ describe('the reader', () => {
     expect(broken.map(([link]) => link)).toEqual([]);
   });
 
-  it('is told to install the package on each page where npx could download another', () => {
+  it('say to install the package wherever npx could download a different one', () => {
     const risky = pages.filter((page) => read(page).includes('npx distributed'));
     expect(risky.filter((page) => !/client\.md#install\)|^## Install$/m.test(read(page)))).toEqual([]);
   });
 
-  it('finds every page from the README', () => {
+  it('are all linked from the README', () => {
     const readme = read('README.md');
     expect(pages.slice(1).filter((page) => !readme.includes(`](${page})`))).toEqual([]);
   });
 
-  it('finds a README of at most 150 lines, and an overview of at most 240', () => {
+  it('keep the README within 150 lines, and the overview within 240', () => {
     expect(read('README.md').split('\n').length).toBeLessThanOrEqual(150);
     expect(read('ARCHITECTURE.md').split('\n').length).toBeLessThanOrEqual(260);
   });
 
-  it('finds no table cell of more than 240 characters', () => {
+  it('have no table cell of more than 240 characters', () => {
     const long = pages.flatMap((page) =>
       read(page)
         .split('\n')
@@ -61,7 +61,7 @@ describe('the reader', () => {
     expect(long).toEqual([]);
   });
 
-  it('finds no commit named, and data versions by that name', () => {
+  it('mention no commit hashes, and use the term "data version"', () => {
     const commit = /\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7,40}\b/g;
     const logVersion = /version\s+\d+\s+of\s+the\s+log/g;
     const found = pages.flatMap((page) =>
@@ -70,13 +70,13 @@ describe('the reader', () => {
     expect(found).toEqual([]);
   });
 
-  it('finds a row for each data version', () => {
+  it('have a table row for each data version', () => {
     const section = /# Data versions\n[\s\S]*?\n## /.exec(read('docs/internals/data-versions.md'))![0];
     const listed = [...section.matchAll(/^\| (\d+) \|/gm)].map(([, version]) => Number(version));
     expect(listed).toEqual(Array.from({ length: versions.newest }, (_, i) => i + 1));
   });
 
-  it('finds in the README the two commands, and the transcript that tests check', () => {
+  it('show the two start commands and the tested transcript in the README', () => {
     const readme = read('README.md');
     for (const command of ['npm start', 'npm test']) expect(readme).toContain(`\n\`\`\`\n${command}\n\`\`\`\n`);
     const shown = transcript.map(([command, reply]) => `> ${command}\n${reply}\n`).join('');
@@ -84,7 +84,7 @@ describe('the reader', () => {
     expect(read('LICENSE')).toContain('Apache License');
   });
 
-  it('finds the table of commands as it is in the program', async () => {
+  it('have a command table that matches the program', async () => {
     const { commands, signature } = await import('../src/protocol/commands.js');
     const page = /<!-- commands -->[\s\S]*<!-- \/commands -->/.exec(read('docs/reference/commands.md'))![0];
     const cell = (text: string) => text.replaceAll('|', '\\|');
@@ -95,7 +95,7 @@ describe('the reader', () => {
     expect(page.match(/^\| `[A-Z]+[^`]*` \|/gm)).toHaveLength(commands.length);
   });
 
-  it('finds the commands of Redis that the line protocol takes, by group', async () => {
+  it('list the Redis commands of the line protocol by group', async () => {
     const { redisOnLine } = await import('../src/protocol/line-commands.js');
     const { redisRows } = await import('../src/protocol/redis-commands.js');
     const groups = new Map<string, string>();
@@ -107,7 +107,7 @@ describe('the reader', () => {
     expect(read('docs/reference/commands.md').replaceAll('\n  ', ' ')).toContain(`\n\n${rows.join('')}\n`);
   });
 
-  it('finds every flag of `up` and the clients with its environment variable', async () => {
+  it('list every flag of `up` and the clients with its environment variable', async () => {
     const page = read('docs/reference/configuration.md');
     const program = read('src/cli/program.ts') + read('src/cli/tls.ts');
     const flags = [...program.matchAll(/flag\(\s*'--([a-z-]+)/g)].map((match) => match[1]!);

@@ -55,7 +55,7 @@ it('a checkout with core.autocrlf changes no byte', () => {
   for (const [name, text] of files) expect(fs.readFileSync(join(cwd, 'copy', name), 'utf8')).toBe(text);
 });
 
-it('lock refuses before it connects', async () => {
+it('lock fails on Windows before it connects', async () => {
   const nodeArgs = ['--import', 'data:text/javascript,Object.defineProperty(process,"platform",{value:"win32"})'];
   const args = ['lock', 'job', '--at', `127.0.0.1:${await freePort()}`, '--', 'true'];
   const run = await runProgram(args, { nodeArgs, deadlineMs: 60_000 });

@@ -18,7 +18,7 @@ const fill = (value: string): string =>
 const replicaOf = (node: SimNode) => (node.running as NodeRuntime).node.replica;
 const logOf = (node: SimNode) => replicaOf(node).log;
 
-it('restores no part of a chain', async () => {
+it('never restores a partial chain of entries', async () => {
   const thresholds = { optimisticKeys: 20, roundBytes: 400, pieceBytes: 50, scriptSteps: 250_000 };
   const cluster = new SimCluster('chains', ['wasm', 'wasm', 'wasm'], { thresholds, appendBytes: 1 });
   cluster.startAll();

@@ -16,13 +16,13 @@ describe.each([
 ])('an object %s', (_, keys) => {
   const read = (...pieces: Uint8Array[]) => bytesOf(unseal(pieces, 'the/object', keys));
 
-  it.each([0, plain.length])('of %i bytes comes back, however it is split', async (size) => {
+  it.each([0, plain.length])('round-trips %i bytes, however the stream is split', async (size) => {
     const sealed = await bytesOf(seal([plain.subarray(0, size)], keys));
     const back = await read(sealed.subarray(0, 1), sealed.subarray(1, 7), sealed.subarray(7));
     expect(back.equals(plain.subarray(0, size))).toBe(true);
   });
 
-  it('is named when it is truncated or altered', async () => {
+  it('is named in the error when it is truncated or altered', async () => {
     const sealed = await bytesOf(seal([plain], keys));
     for (const at of [40, 70_000, sealed.length - 1]) {
       await expect(read(sealed.subarray(0, at))).rejects.toThrow(/^the\/object is .*truncated/);

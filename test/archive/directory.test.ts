@@ -12,7 +12,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 describe('a directory', () => {
   storageContract(() => openStorage(join(fresh(), 'not/there')), 300_000);
 
-  it('loses the old temporary files of killed writers, and no other file', async () => {
+  it('deletes stale temporary files left by killed writers, and no other file', async () => {
     const directory = fresh();
     const [old, recent] = ['0', '1'].map((digit) => `.distributed-${digit.repeat(16)}.partial`) as [string, string];
     for (const name of [old, recent, 'other.partial']) writeFileSync(join(directory, name), '');
@@ -21,7 +21,7 @@ describe('a directory', () => {
     expect(readdirSync(directory).sort()).toEqual([recent, 'object', 'other.partial']);
   });
 
-  it('is an archive, as a URL is, and a file is none', () => {
+  it('counts as an archive, like an S3 URL but unlike a plain file', () => {
     const file = join(root, 'file');
     writeFileSync(file, '');
     expect([root, 's3://bucket', file, join(file, 'below')].map(isArchive)).toEqual([true, true, false, false]);

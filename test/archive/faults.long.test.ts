@@ -13,15 +13,15 @@ import { listObjects } from './list-objects.js';
 import { valuesAt } from './states.js';
 
 const accounts = 10;
-/** More than a script may write in one entry, so it commits as a chain. */
+/** More keys than a script may write in one entry, so the script commits as a chain. */
 const wideKeys = 2_500;
 const transfer = `redis.call('DECRBY', KEYS[1], 7) redis.call('INCRBY', KEYS[2], 7) return redis.call('SET', ARGV[1], 1)`;
 const longScript = `for i = 1, ${wideKeys} do redis.call('SET', 'wide:' .. i, ARGV[1]) end
   for i = 1, 300000 do end return redis.call('SET', ARGV[1], 1)`.replace('\n', '');
 
 /**
- * Without an open feed, the nodes keep only a quarter of `--snapshot-log-bytes`. So the load pauses when so many writes
- * are not archived, however long `backup follow` takes to return. `progress` adds as many again at most.
+ * Without an open feed, the nodes keep only a quarter of `--snapshot-log-bytes`. So the load pauses when this many
+ * writes are not archived, however long `backup follow` takes to return. `progress` adds as many again at most.
  */
 const backlog = { transfer: 50, script: 2 };
 type Kind = keyof typeof backlog;

@@ -44,7 +44,7 @@ async function stored(folder: string): Promise<void> {
   });
 }
 
-it('continues after a kill without a gap, and undoes a deletion', async () => {
+it('backup follow resumes after a kill without a gap, and its archive can undo a deletion', async () => {
   const folder = join(cluster.directory, 'archive');
   const first = follow(folder);
   await stored(folder);
@@ -77,7 +77,7 @@ it('continues after a kill without a gap, and undoes a deletion', async () => {
   expect(late).toMatchObject({ code: 1, stderr: expect.stringMatching(/^.*it ends at .*\n$/) });
 });
 
-it('deletes what --keep does not need, and no other file or history', async () => {
+it("backup follow deletes what --keep does not need, but no foreign file or other cluster's history", async () => {
   const folder = join(cluster.directory, 'kept');
   // Its indexes and dates lie before everything that the followed cluster keeps.
   const lost = '0'.repeat(32);
@@ -124,7 +124,7 @@ it('stores the writes of the last second when it is stopped', async () => {
   expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ last: 'write' });
 });
 
-it('verify fails at a damaged base, although a restore works with an older one', async () => {
+it('verify fails on a damaged base, even though a restore can use an older base', async () => {
   const folder = join(cluster.directory, 'damaged');
   const follower = follow(folder);
   await stored(folder);
@@ -141,7 +141,7 @@ it('verify fails at a damaged base, although a restore works with an older one',
   expect(await runProgram(['backup', 'restore', folder, '--data-dir', `${folder}-node`])).toMatchObject({ code: 0 });
 });
 
-it('ends with an error of the storage that only a restart can cure, and outlasts any other', async () => {
+it('exits on a permanent storage error, and retries any other error', async () => {
   const failures = [undefined, new CliError('passing'), new Permanent('lasting')];
   const storage = new MemoryStorage();
   const put = storage.put.bind(storage);
@@ -159,7 +159,7 @@ it('does not take - for the name of a directory', async () => {
   await expect(openStorage('-')).rejects.toThrow(/cannot be a pipe/);
 });
 
-it('ends with one error if it cannot begin', async () => {
+it('backup follow exits with one error line if it cannot start', async () => {
   const file = join(cluster.directory, 'file');
   writeFileSync(file, '');
   const failed = await runProgram(['backup', 'follow', file, ...at]);

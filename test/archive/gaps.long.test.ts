@@ -6,7 +6,7 @@ import { openStorage } from '../../src/archive/storage.js';
 import { Client } from '../../src/client/client.js';
 import { Cluster, hangMs, NodePlace, Program, runProgram, until } from '../support/cluster.js';
 
-it('shows a gap and refuses its dates, and keeps the history of a restored cluster apart', async () => {
+it("the archive reports a gap and refuses times within it, and keeps a restored cluster's history separate", async () => {
   const cluster = await Cluster.start({ size: 1, args: ['--snapshot-log-bytes', '1MiB'] });
   onTestFinished(() => cluster.stop());
   const node = await cluster.leader();

@@ -64,7 +64,7 @@ it.each([
   ['full', 'busy'],
   ['full', 'fewLargeKeys'],
   ['fewLargeKeys', 'busy'],
-] as const)('asks for --cluster if a cluster that is %s is followed by one that is %s', async (lost, replacement) => {
+] as const)('asks for --cluster if the archive holds an earlier cluster (%s) and its replacement (%s)', async (lost, replacement) => {
   const { keysAt } = await archiveOf([a, lost], [b, replacement]);
   const error = new RegExp(`pass --cluster ${a} for the earlier cluster \\(${kinds[lost][0]} key.*--cluster ${b}`);
   await expect(keysAt()).rejects.toThrow(error);
@@ -75,7 +75,7 @@ it.each([
   expect(await keysAt({ cluster: 'b' })).toBe(kinds[replacement][0]);
 });
 
-it('finds the lost cluster behind several replacements, and behind a restored one', async () => {
+it('suggests the lost cluster even after several empty or restored replacements', async () => {
   for (const id of [c, childOf(b)]) {
     const { keysAt } = await archiveOf([a, 'full'], [b, 'empty'], [id, 'empty']);
     await expect(keysAt()).rejects.toThrow(`pass --cluster ${a} for the earlier`);
@@ -88,7 +88,7 @@ it('asks for --cluster if the lost cluster cannot be read', async () => {
   await expect(keysAt()).rejects.toThrow(new RegExp(`--cluster ${a} .*could not be read`));
 });
 
-it('takes a later cluster of a similar size, and names the other', async () => {
+it('chooses the later cluster if the sizes are similar, and mentions the earlier one', async () => {
   const { keysAt, told } = await archiveOf([a, 'full'], [b, 'similar']);
   expect(await keysAt()).toBe(25);
   expect(told[0]).toMatch(new RegExp(`also holds cluster ${a}, up to 2100-01-01T00:00:01.000Z \\(\\d.*B\\)`));
@@ -96,14 +96,14 @@ it('takes a later cluster of a similar size, and names the other', async () => {
   expect(told[2]).toContain(`also holds cluster ${b}`);
 });
 
-it('takes a small cluster that descends from the large one, through any number of restores', async () => {
+it('chooses a small cluster if it descends from the large one through any number of restores', async () => {
   const ids = [a];
   while (ids.length < 5) ids.push(childOf(ids.at(-1)!));
   const { keysAt } = await archiveOf(...ids.map((id) => [id, id === a ? 'full' : 'empty'] as const));
   expect(await keysAt()).toBe(0);
 });
 
-it('names the lost cluster if its replacement has no base yet', async () => {
+it('mentions the lost cluster if its replacement has no base yet', async () => {
   const { storage, keysAt, told } = await archiveOf([a, 'full'], [b, 'empty']);
   for (const key of storage.objects.keys()) if (key.startsWith(`${b}/base`)) storage.objects.delete(key);
   await expect(keysAt()).rejects.toThrow('it has no base');

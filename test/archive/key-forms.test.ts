@@ -44,11 +44,11 @@ it.each([
   ['-----BEGIN OPENSSH PRIVATE KEY-----\nHIDDEN\n', 'SSH'],
   [Buffer.from(identity).toString('base64'), 'base64'],
   [`# ${identity}\n`, 'no line begins'],
-])('names the form of unusable identity file %#', (content, form) => {
+])('the error describes the format of unusable identity file %#', (content, form) => {
   expect(() => identitiesIn(content)).toThrow(new RegExp(`^(?!.*(HIDDEN|KEY-1)).*${form}`));
 });
 
-it('takes recipients from the text of a file, and never takes an empty one for no encryption', () => {
+it('parses recipients from a file, and rejects an empty file instead of skipping encryption', () => {
   const values = [`\ufeff${recipient}\r`, `# ops\r\n${recipient}\r\n\r\n ${recipient}`, `Public key: ${recipient}`];
   expect(recipientsIn(values)).toEqual(Array(4).fill(recipient));
   expect(() => recipientsIn(['# none\n'])).toThrow('is empty');
@@ -56,7 +56,7 @@ it('takes recipients from the text of a file, and never takes an empty one for n
   expect(() => recipientsIn(['age1yubikey1qqq'])).toThrow('plugin');
 });
 
-it('names a passphrase, and the files of other tools', async () => {
+it("explains the error for a passphrase-encrypted file or another tool's format", async () => {
   const encrypter = new Encrypter();
   encrypter.setPassphrase('words');
   encrypter.setScryptWorkFactor(2);

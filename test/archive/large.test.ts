@@ -25,7 +25,7 @@ function storageOf(objects: readonly Stored[]): MemoryStorage {
   return storage;
 }
 
-it('finds the runs in a listing of any order', async () => {
+it('finds the contiguous runs of segments in an unordered listing', async () => {
   const present = segments(10_000).filter(({ last }) => last !== 6_000);
   const objects = [...present, ...[5, 5_999, 7_000].map((last) => object('base', last))];
   const shuffled = objects.toSorted((a, b) => ((a.last * 7_919) % 10_007) - ((b.last * 7_919) % 10_007));
@@ -42,7 +42,7 @@ describe('retention', () => {
     [7 * 24 * hourMs, 'info', 'the last 7 days', 0, hourMs],
     [hourMs, 'info', 'the last 1 hour', 0, hourMs],
     [180_000, 'warn', 'the last 3 minutes', 180_000, 180_000],
-  ])('of %i ms logs a line of level %s with "%s", and spaces its work', async (keepMs, level, text, firstMs, gapMs) => {
+  ])('of %i ms logs at level %s with "%s", and prunes at intervals', async (keepMs, level, text, firstMs, gapMs) => {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
     const log = vi.fn();
     const retention = new Retention(storageOf([]), keepMs, log);

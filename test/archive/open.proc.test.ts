@@ -46,7 +46,7 @@ it('verifies and restores an encrypted backup, with its key only', async () => {
   expect(stdout).toContain(': 2 keys');
 });
 
-it('restores nothing of a truncated file', async () => {
+it('restores nothing from a truncated file', async () => {
   const { stderr, code } = await runProgram(['backup', 'restore', path('cut'), '--data-dir', path('none')]);
   expect([code, existsSync(path('none'))]).toEqual([1, false]);
   expect(stderr).toMatch(/^distributed: \S+cut is truncated.*\n$/);

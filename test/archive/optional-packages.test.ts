@@ -6,10 +6,10 @@ import { credentialSource } from '../../src/archive/s3/credentials.js';
 vi.mock('age-encryption', () => Promise.reject(new Error('absent')));
 vi.mock('@aws-sdk/credential-provider-node', () => Promise.reject(new Error('absent')));
 
-it('yields no byte that it cannot encrypt', async () => {
+it('fails before any output if the encryption package is missing', async () => {
   await expect(seal([Buffer.from('secret')], { recipients: ['age1'] }).next()).rejects.toThrow('age-encryption');
 });
 
-it('needs keys in the environment', async () => {
+it('requires credentials in the environment if the AWS SDK is missing', async () => {
   await expect(credentialSource({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*npm install @aws-sdk/);
 });

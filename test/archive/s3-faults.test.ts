@@ -5,7 +5,7 @@ import { bucketUrl } from '../../src/archive/s3/settings.js';
 import { type Answer, error, reply, serving } from './s3-mock.js';
 import { all, bytesOf } from './storage-contract.js';
 
-it('repeats a request after a transient failure, and no other', async () => {
+it('retries a request only after a transient failure', async () => {
   const hangUp: Answer = (response) => void response.destroy();
   const { storage, requests } = await serving(reply(503), hangUp, reply(200), reply(403, error('AccessDenied')));
   await storage.put('k', [Buffer.from('x')]);
@@ -24,20 +24,20 @@ it('continues a download where its connection broke', async () => {
   expect(`${await bytesOf(storage.get('k'))}`).toBe('abcdef');
 });
 
-it('aborts an upload whose end fails with the status 200', async () => {
+it('aborts a multipart upload whose completion returns an error with status 200', async () => {
   const part = reply(200, '', { etag: '"1"' });
   const { storage, requests } = await serving(reply(200, '<UploadId>u</UploadId>'), part, part, reply(200, error('X')));
   await expect(storage.put('k', [Buffer.alloc(PART_BYTES + 1)])).rejects.toThrow(/^cannot write s3:\/\/b\/p\/k: .*X/);
   expect(requests.slice(3)).toEqual(['POST /b/p/k?uploadId=u', 'DELETE /b/p/k?uploadId=u']);
 });
 
-it('names the right region, and does not take a web page for an empty bucket', async () => {
+it('suggests the right region after a redirect, and does not mistake a web page for an empty bucket', async () => {
   const { storage } = await serving(reply(301, '', { 'x-amz-bucket-region': 'eu-west-1' }), reply(200, '<html>'));
   await expect(all(storage.list(''))).rejects.toThrow('set AWS_REGION=eu-west-1');
   await expect(all(storage.list(''))).rejects.toThrow('does not answer as S3 does');
 });
 
-it('refuses a bad location without showing it', async () => {
+it('refuses an invalid S3 URL without printing it', async () => {
   const { env } = await serving();
   for (const location of ['s3://', 's3://id:hidden@b/p', 's3://b/../hidden'])
     await expect(openS3(location, env)).rejects.toThrow(/^name a bucket as (?!.*hidden)/);

@@ -36,7 +36,7 @@ describe('a request', () => {
   it.each([
     ['SlowDown', slowDown],
     ['broken connections', hangUp],
-  ])('outlasts a minute of %s, with one warning', async (_, fault) => {
+  ])('retries through a minute of %s, with one warning', async (_, fault) => {
     const answer: Answer = (...args) => (clock.ms < 60_000 ? fault : reply(200, 'content'))(...args);
     const { env } = await serving(reply(200), ...repeated(answer));
     const warn = vi.fn();
@@ -67,12 +67,12 @@ describe('a request', () => {
   });
 });
 
-describe('rejected keys', () => {
+describe('rejected credentials', () => {
   it.each([
     [400, 'ExpiredToken'],
     [403, 'InvalidAccessKeyId'],
     [403, 'AccessDenied'],
-  ])('of a file are read again after %i %s', async (status, code) => {
+  ])('from a file are reloaded after %i %s', async (status, code) => {
     const folder = temporaryDirectory();
     onTestFinished(() => removeDirectory(folder));
     for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
@@ -99,7 +99,7 @@ describe('rejected keys', () => {
     await Promise.all([storage.put('k', []), bytesOf(storage.get('k'))]);
   });
 
-  it('of the environment are a permanent error after a minute without success', async () => {
+  it('from the environment are a permanent error after a minute without success', async () => {
     const expired = reply(400, error('ExpiredToken'));
     const { storage } = await serving(expired, reply(200), expired, reply(403, error('AccessDenied')), expired);
     const outcomes: unknown[] = [];

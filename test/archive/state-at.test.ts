@@ -71,7 +71,7 @@ describe('an archive', () => {
     await expect(at(dateOf(5) + 1)).rejects.toThrow(/it ends at/);
   });
 
-  it('stops before the first later entry, although the clock then goes back', async () => {
+  it('stops restoring at the first entry after the target time, even if later timestamps are earlier', async () => {
     const parts = structuredClone(own.parts[1]!);
     const entry = parts.flatMap(({ entries }) => entries).at(-1)!;
     new DataView(entry.buffer, entry.byteOffset).setBigUint64(RecordOffset.wall, BigInt(dateOf(5)), true);
@@ -79,21 +79,21 @@ describe('an archive', () => {
     expect(await at(dateOf(2))).toBe('0');
   });
 
-  it('takes the overlapping segments of two writers', async () => {
+  it('accepts overlapping segments from two writers', async () => {
     await putSegment(archive, own.id, own.segments[1]!.after, [...own.parts[1]!, ...own.parts[2]!]);
     await putSegment(archive, own.id, own.segments[2]!.after, own.parts.slice(2, 6).flat());
     await archive.storage.delete(own.segments[4]!.key);
     expect([await at(dateOf(2)), await at(dateOf(4)), await at()]).toEqual(['2', '4', '5']);
   });
 
-  it('needs the cluster for a date that two have', async () => {
+  it('requires --cluster if two clusters cover the restore target', async () => {
     archive = { storage: new MemoryStorage(own.storage, other.storage), keys: {} };
     const beforeIndex = own.segments[2]!.last;
     await expect(valuesAt(archive, { beforeIndex })).rejects.toThrow(/several clusters; pass --cluster/);
     expect(await valuesAt(archive, { beforeIndex, cluster: own.id.slice(0, 8) })).toEqual({ n: '1' });
   });
 
-  it('has bases that gunzip makes ordinary backups', async () => {
+  it('stores bases that are ordinary backups after gunzip', async () => {
     const { header, chunks } = await decodeBackup([gunzipSync(own.storage.objects.get(own.bases[1]!.key)!)], 'it');
     for await (const _ of chunks);
     expect(header.state.keys).toBe(1);
@@ -101,7 +101,7 @@ describe('an archive', () => {
 });
 
 describe('a missing segment', () => {
-  it('is a gap until the next base, which names its neighbours', async () => {
+  it('leaves a gap until the next base, and the error names the adjacent segments', async () => {
     const { segments } = own;
     await archive.storage.delete(segments[2]!.key);
     for (const until of [dateOf(1) + 1, dateOf(3)])
@@ -109,7 +109,7 @@ describe('a missing segment', () => {
     expect([await at(dateOf(1)), await at(dateOf(4))]).toEqual(['1', '4']);
   });
 
-  it('does not make an older moment the newest', async () => {
+  it('fails a restore of the latest state instead of restoring an older one', async () => {
     await archive.storage.delete(own.segments[4]!.key);
     await expect(at()).rejects.toThrow(/cannot restore its newest moment: it has a gap/);
   });
@@ -145,7 +145,7 @@ describe('a damaged newest base', () => {
     }
   });
 
-  it('that ends the archive does not vouch for its own date', async () => {
+  it('cannot be restored at its own timestamp if no segment follows it', async () => {
     for (const { key } of own.segments.slice(4)) await archive.storage.delete(key);
     damage(own.bases[1]!);
     expect([await at(), await at(dateOf(3))]).toEqual(['3', '3']);
@@ -163,7 +163,7 @@ describe('a damaged newest base', () => {
     await expect(at()).rejects.toThrow(`an earlier state is at --until ${new Date(dateOf(1)).toISOString()}`);
   });
 
-  it('is not assumed if the storage fails', async () => {
+  it('is not confused with a storage failure, which causes no fallback', async () => {
     const get = vi.spyOn(archive.storage, 'get').mockImplementation(() => {
       throw new CliError('no answer');
     });
@@ -213,7 +213,7 @@ describe('retention', () => {
     await new Retention(archive.storage, 1_000, () => {}).prune(newest, () => false);
   }
 
-  it('keeps every moment of its window', async () => {
+  it('keeps every point in time within its window restorable', async () => {
     for (const first of [1, 2, 3, 4, 5, 6]) {
       await prune(dateOf(first));
       for (let n = first; n <= 6; n++) expect(await at(dateOf(n))).toBe(`${Math.min(n, 5)}`);

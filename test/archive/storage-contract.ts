@@ -32,7 +32,7 @@ export function storageContract(open: () => Promise<Storage>, largeBytes: number
     expect((await bytesOf(storage.get('c/object'))).equals(bytes)).toBe(true);
   });
 
-  it.each([10, largeBytes])('shows nothing of a body that fails after %i bytes', async (size) => {
+  it.each([10, largeBytes])('stores no object if the body fails after %i bytes', async (size) => {
     const [storage, failure] = [await open(), new Error('the node has gone')];
     async function* body(): AsyncGenerator<Uint8Array> {
       yield randomBytes(size);
@@ -43,7 +43,7 @@ export function storageContract(open: () => Promise<Storage>, largeBytes: number
     expect(await all(storage.list(''))).toEqual([]);
   });
 
-  it('deletes one object, also twice, and names it when it is read', async () => {
+  it('deletes an object idempotently, and names it in the error of a later read', async () => {
     const storage = await open();
     for (const key of ['c/1', 'c/10']) await storage.put(key, [Buffer.from('x')]);
     await storage.delete('c/1');

@@ -31,7 +31,7 @@ describe('distributed bench cluster without addresses', () => {
     expect(report.counters.commands.gets).toBeGreaterThan(1000);
   });
 
-  it('measures a cluster with TLS and a user beside one without, whatever the environment says of another', async () => {
+  it('compares a cluster with TLS and a user to a plain one, ignoring connection settings in the environment', async () => {
     const args = ['bench', 'cluster', '--clients', '10', '--seconds', '0.5', '--read-ratio', '0.5', '--secure'];
     const env = {
       DISTRIBUTED_TLS_CA: filesOf(issuer, issuer).ca,
@@ -50,7 +50,7 @@ describe('distributed bench cluster without addresses', () => {
 });
 
 describe('distributed bench cluster with an address', () => {
-  it('changes no key of the cluster, and leaves none behind, also after Ctrl-C', async () => {
+  it('changes no key of the cluster, and leaves none behind, even after Ctrl-C', async () => {
     const cluster = await Cluster.start({ size: 1 });
     onTestFinished(() => cluster.stop());
     const client = await cluster.node(1).connect();

@@ -66,7 +66,7 @@ describe('the load generator', () => {
     expect(result.operations).toBeLessThanOrEqual(lines.length / 2);
   });
 
-  it('first sets every key once on request', async () => {
+  it('sets every key once beforehand with the preload option', async () => {
     const { port, lines } = await serve(() => 'OK\n');
     await runLoad(options(port, { readRatio: 1, preload: true }));
     const sets = lines.filter((line) => line.startsWith('SET')).map((line) => line.split(' ')[1]);
@@ -86,7 +86,7 @@ describe('the load generator', () => {
     expect(result.firstErrors.join()).toContain('the connection ended');
   });
 
-  it('sends at a fixed rate, and counts what a server that is too slow leaves waiting', async () => {
+  it('sends at a fixed rate, and counts the requests that a slow server leaves waiting', async () => {
     const { port, lines } = await serve(() => 'OK\n');
     const result = await runLoad(options(port, { rate: 200, seconds: 0.5, warmupSeconds: 0.1 }));
     expect(lines.length).toBe(120);

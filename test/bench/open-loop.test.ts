@@ -38,10 +38,10 @@ describe('requests at a fixed rate', () => {
     expect(new Set(latencies.values())).toEqual(new Set([1]));
   });
 
-  it('count the time that they waited for a stalled server, each of them', () => {
+  it('each include the wait for a stalled server in their latency', () => {
     const latencies = run(new OpenLoop(100, 0, 1000), 1, [200, 700], 2000);
     expect(latencies.size).toBe(100);
-    // The one under way waits for the whole stall, the next for 10 ms less, and so on.
+    // The request in flight waits for the whole stall, the next for 10 ms less, and so on.
     expect(latencies.get(200)).toBe(500);
     expect(latencies.get(210)).toBe(491);
     expect(latencies.get(690)).toBeGreaterThan(10);
@@ -62,7 +62,7 @@ describe('requests at a fixed rate', () => {
     expect(sent).toEqual(['b 5', 'a 6', 'b 7']);
   });
 
-  it('are given up with the time when they were due, if no connection took them', () => {
+  it('are abandoned, with their scheduled time, if no connection was free', () => {
     const loop = new OpenLoop(1000, 0, 3);
     expect(loop.giveUp(0)).toBe(0);
     expect(loop.giveUp(0)).toBeUndefined();

@@ -6,7 +6,9 @@ import { runLoad } from '../../src/bench/load.js';
 import { type LoadProtocol, requestOf, talkOf } from '../../src/bench/protocols/protocol.js';
 import { grpc } from '../../tools/compare/grpc.js';
 
-/** Gives the replies to a talk in pieces of `step` bytes. Returns how many were good and failed, and the errors. */
+/**
+ * Gives the replies to a reply parser in chunks of `step` bytes. Returns how many were good and failed, and the errors.
+ */
 function read(protocol: LoadProtocol, replies: Buffer, step: number) {
   const errors: string[] = [];
   const talk = talkOf(protocol, { write: () => {}, error: (text) => errors.push(text) });
@@ -26,7 +28,7 @@ describe.each([
   ['line', `OK\n"E\\"U"\n(nil)\nERR no-leader now\n"${long}"\nUNKNOWN timeout\nOK\n`],
   ['resp', `+OK\r\n$4\r\n-E\r\n\r\n$-1\r\n-ERR no\r\n$300\r\n${long}\r\n-UNKNOWN timeout\r\n$0\r\n\r\n`],
 ] as const)('replies in the protocol %s', (protocol, text) => {
-  it('are counted, wherever the chunks are cut', () => {
+  it('are counted correctly wherever the chunks are split', () => {
     for (let step = 1; step <= text.length; step++) {
       const { good, failed, errors } = read(protocol, Buffer.from(text), step);
       expect({ step, good, failed, errors: errors.length }).toEqual({ step, good: 5, failed: 2, errors: 2 });

@@ -26,7 +26,7 @@ describe('the histogram', () => {
     expect([histogram.quantile(0.5), histogram.quantile(0.99), histogram.quantile(1)]).toEqual([10, 10, 5000]);
   });
 
-  it('gives what it counted to another one', () => {
+  it('merges its counts into another histogram', () => {
     const values = [0, 1, 63, 64, 65, 1000, 123_456_789];
     const [all, even, odd] = [new Histogram(), new Histogram(), new Histogram()];
     for (const [i, value] of values.entries()) {
@@ -66,7 +66,7 @@ describe('summaries', () => {
   });
 });
 
-describe('the sequence', () => {
+describe('the random number generator', () => {
   it('is the same for the same seed, stays below its bound, and is a permutation', () => {
     const [a, b] = [new Xorshift32(5), new Xorshift32(5)];
     const drawn = Array.from({ length: 1000 }, () => a.below(10));

@@ -15,7 +15,7 @@ function replies(map: BareMap, batches: readonly Uint8Array[]): string[] {
   return batches.flatMap((batch) => Buffer.from(map.run(batch)).toString('latin1').split('\n').slice(0, -1));
 }
 
-describe('the lists of the store benchmark', () => {
+describe('the command lists of the store benchmark', () => {
   it('fill exactly the requested keys', () => {
     expect(filled().size).toBe(1000);
   });
@@ -41,7 +41,7 @@ describe('the lists of the store benchmark', () => {
     expect(map.size).toBe(1000);
   });
 
-  it('have transactions that write two keys each, with the revisions that they learned', () => {
+  it('have transactions that write two keys each, checking the revisions recorded earlier', () => {
     const map = filled();
     const { batches, transactions } = makeList('txn', shape, 16);
     expect(transactions!.count).toBe(16 * batches.length);

@@ -37,7 +37,7 @@ describe('with TLS and users', () => {
   });
   afterAll(() => cluster.stop());
 
-  it('saves from every node under load, with all that was acknowledged before', async () => {
+  it('saves a backup from every node under load, including all writes acknowledged before it', async () => {
     const { port } = cluster.node(1);
     const login = { host: '127.0.0.1', port, tls: { ca: issuer.cert }, user: 'app', password: 'secret' };
     const client = await Client.connect(login);
@@ -58,7 +58,7 @@ describe('with TLS and users', () => {
     client.close();
   });
 
-  it('serves the administrator of the machine, and no user that is none', async () => {
+  it('allows the local administrator, and refuses a user without admin rights', async () => {
     expect((await run(['backup', 'save', 'local', '--data-dir', cluster.node(2).directory], {})).code).toBe(0);
     for (const args of [['backup', 'save', 'refused'], ['export']]) {
       const refused = await run(args, { ...root, DISTRIBUTED_TOKEN: 'app:secret' });
@@ -71,7 +71,7 @@ describe('with TLS and users', () => {
     expect(existsSync(join(folder, 'refused'))).toBe(false);
   });
 
-  it('leaves no file under the name when it is killed half-way, and can be repeated', async () => {
+  it('leaves no file at the target path if killed midway, and can be repeated', async () => {
     const directory = join(folder, 'killed');
     mkdirSync(directory);
     const args = ['backup', 'save', join(directory, 'it')];
@@ -88,7 +88,7 @@ describe('with TLS and users', () => {
     expect(readdirSync(directory)).toEqual(['it']);
   });
 
-  it('names a damaged, cut or foreign file, and a wrong target, in one line', async () => {
+  it('reports a damaged, truncated or foreign file, or a wrong target, in one line', async () => {
     await run(['backup', 'save', 'good']);
     const good = readFileSync(join(folder, 'good'));
     writeFileSync(join(folder, 'cut'), good.subarray(0, -1));

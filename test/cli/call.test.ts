@@ -10,7 +10,7 @@ const caller = {
   exists: (path: string) => path === '/opt/npm/bin/distributed',
 };
 
-describe('the name by which messages call the program', () => {
+describe('the program name shown in messages', () => {
   it.each<[string, Partial<Caller> & Pick<Caller, 'script'>, string]>([
     [
       'npx in a clone',
@@ -49,7 +49,7 @@ describe('commands in messages', () => {
     expect(asCalled('distributed cluster status')).toBe('distributed cluster status');
   });
 
-  it('name a node of the cluster, unless one is at a usual address', () => {
+  it('include --at unless a node has a default address', () => {
     const text = 'raise it with: distributed cluster memory-limit SIZE, or delete keys';
     noteCluster(['127.0.0.1:9001', '[::1]:9002']);
     expect(asCalled(text)).toContain(' cluster memory-limit --at "127.0.0.1:9001,[::1]:9002" SIZE, or');

@@ -136,7 +136,7 @@ describe('the CLI’s connection to a cluster', () => {
     }
   });
 
-  it('lets a node that answers reads by itself catch up first, after a change of nodes', async () => {
+  it('waits for a node with stale reads to catch up after switching to it', async () => {
     const { members, state } = await fakes(3, new Map());
     state.stale = true;
     const { send, answered } = await talk([members[0]!.address]);
@@ -159,7 +159,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(members[2]!.received).toEqual(['SESSION 100', 'MGET a', 'GET a', 'GET a']);
   });
 
-  it('sends reads without an answer again, and never a write without a sequence', async () => {
+  it('resends unanswered reads, but never a write without a sequence number', async () => {
     const { members } = await fakes(2);
     members[0]!.script = (line) =>
       line === 'SET b 2' ? 'die' : /^(MEMBERS|STATUS)$/.test(line) ? undefined : 'silent';
@@ -197,7 +197,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect([...state.map]).toEqual([['c', '3']]);
   });
 
-  it('lets BEGIN start a new transaction after a lost one, and ROLLBACK end that', async () => {
+  it('accepts BEGIN or ROLLBACK after a lost transaction', async () => {
     const { members, state } = await fakes(3);
     const { send, answered, notes, replies } = await talk([members[0]!.address]);
     send('BEGIN');
@@ -214,7 +214,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect([...state.map]).toEqual([['b', '2']]);
   });
 
-  it('reports a COMMIT that was under way as unknown, and its writes too', async () => {
+  it('reports UNKNOWN for a COMMIT that was in flight when the node died', async () => {
     const { members } = await fakes(2);
     members[0]!.script = (line) => (line === 'COMMIT' ? 'die' : undefined);
     const { send, answered } = await talk([members[0]!.address]);
@@ -239,7 +239,7 @@ describe('the CLI’s connection to a cluster', () => {
     ]);
   });
 
-  it('aborts the rest of a transaction that is lost while its lines are under way', async () => {
+  it('aborts the rest of a transaction that is lost while its lines are in flight', async () => {
     const { members, state } = await fakes(2);
     members[0]!.script = (line) => (line === 'SET a 1' ? 'die' : undefined);
     const { send, answered, notes, replies } = await talk([members[0]!.address]);
@@ -258,8 +258,8 @@ describe('the CLI’s connection to a cluster', () => {
     expect(state.map.size).toBe(0);
   });
 
-  it('does not wait for ever for a silent node', async () => {
-    // Only the silence takes time, so that a busy machine makes no other node look silent.
+  it('times out on an unresponsive node', async () => {
+    // Fake timers keep a busy machine from making the other nodes look unresponsive.
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     const { members } = await fakes(2);
     const { send, answered, session, replies } = await talk([members[0]!.address], 300);
@@ -328,7 +328,7 @@ describe('the CLI’s connection to a cluster', () => {
   });
 });
 
-describe('a connection to a cluster that knows sessions', () => {
+describe('a connection to a cluster that supports sessions', () => {
   /** Fake nodes that know sessions, and a connection to the first. */
   async function sequenced(count = 2) {
     const sessions = new Map<string, Map<string, string>>();
@@ -336,7 +336,7 @@ describe('a connection to a cluster that knows sessions', () => {
     return { sessions, members, state, ...(await talk([members[0]!.address])) };
   }
 
-  it('sends a write without an answer again; the write takes effect once, and has its first answer', async () => {
+  it('resends an unanswered write, which takes effect once and gets its original reply', async () => {
     const { members, state, send, answered, notes } = await sequenced();
     members[0]!.script = (line) => (/SEQ 2 .*INCR/.test(line) ? 'late' : undefined);
     send('INCR a', 'INCR a', 'GET a', 'INCR a');
@@ -346,7 +346,7 @@ describe('a connection to a cluster that knows sessions', () => {
     expect(notes).toEqual([expect.stringMatching(/; what it had under way is sent again; connected to /)]);
   });
 
-  it('repeats that as often as necessary, also if the node dies before it has carried out the write', async () => {
+  it('resends a write as often as needed, even if a node dies before executing it', async () => {
     const { members, send, answered, state } = await sequenced(4);
     members[0]!.script = (line) => (line.includes('INCR') ? 'late' : undefined);
     members[1]!.script = (line) => (line.startsWith('SESSION') ? 'die' : undefined);
@@ -372,7 +372,7 @@ describe('a connection to a cluster that knows sessions', () => {
     ]);
   });
 
-  it('learns whether a COMMIT that was under way has happened', async () => {
+  it('learns whether a COMMIT that was in flight has happened', async () => {
     const { members, state, send, answered, replies } = await sequenced(3);
     members[0]!.script = (line) => (line.endsWith('COMMIT') ? 'late' : undefined);
     members[1]!.script = (line) => (line.endsWith('SEQ 2 FROM 2 COMMIT') ? 'die' : undefined);
@@ -403,7 +403,7 @@ describe('a connection to a cluster that knows sessions', () => {
     expect(members[0]!.received.filter((line) => line.startsWith('SEQ'))).toEqual(['SEQ 1 FROM 1 SET a 1']);
   });
 
-  it('reports UNKNOWN for writes under way if the session has expired meanwhile, and registers another one', async () => {
+  it('reports UNKNOWN for writes in flight if the session has expired meanwhile, and registers another one', async () => {
     const { members, sessions, send, answered, replies } = await sequenced();
     members[0]!.script = (line) => {
       if (!line.includes('INCR')) return undefined;
@@ -470,7 +470,7 @@ describe('a connection to a cluster that knows sessions', () => {
     expect(replies.at(-1)).toBe('ERR no-leader none');
   });
 
-  it('continues writing after it has given up as many writes as may be under way', async () => {
+  it('can still write after a full window of in-flight writes ended as UNKNOWN', async () => {
     const { members, send, answered, replies } = await sequenced();
     members[0]!.script = (line) => (line.startsWith('SEQ') ? 'die' : undefined);
     members[1]!.script = (line) => (line === 'SESSION 100' ? 'ERR no-leader none' : undefined);
@@ -484,7 +484,7 @@ describe('a connection to a cluster that knows sessions', () => {
     expect(members[1]!.received.at(-1)).toBe('SEQ 257 FROM 257 SET b 1');
   });
 
-  it('asks another node for the outcome that a stopping node, or one without the answer, reports as unknown', async () => {
+  it('asks another node for the outcome when a node replies UNKNOWN', async () => {
     const { members, send, answered, state } = await sequenced(3);
     members[0]!.script = (line) => (line.includes('SEQ 1') ? 'UNKNOWN stopping this node is stopping' : undefined);
     members[1]!.script = (line) => (line.includes('SEQ 1') ? 'UNKNOWN lost this node has caught up' : undefined);
@@ -514,7 +514,7 @@ describe('a connection to a cluster that knows sessions', () => {
     ]);
   });
 
-  it('has at most 256 numbered writes under way, and answers all in order', async () => {
+  it('has at most 256 numbered writes in flight, and answers all in order', async () => {
     const { members, send, answered } = await sequenced(1);
     send(...Array.from({ length: 1_000 }, () => 'INCR a'));
     expect(await answered()).toEqual(Array.from({ length: 1_000 }, (_, i) => `(integer) ${i + 1}`));
@@ -524,7 +524,7 @@ describe('a connection to a cluster that knows sessions', () => {
     }
   });
 
-  it('leaves sessions to the user from the first SESSION command on', async () => {
+  it('stops managing sessions once the user sends a SESSION command', async () => {
     const { members, send, answered, sessions, replies } = await sequenced();
     send('SET a 1', 'SEQ 1 FROM 1 SET b 1', 'SESSION', 'SEQ 1 FROM 1 SET b 1', 'SET c 1');
     await answered();
@@ -554,7 +554,7 @@ function cutOff(node: FakeNode, instead: (line: string) => string | undefined = 
   };
 }
 
-describe('a connection to a member that is cut off', () => {
+describe('a connection to a partitioned member', () => {
   it('begins with an address whose node knows a leader, if there is one', async () => {
     const { members } = await fakes(3);
     cutOff(members[0]!);
@@ -592,7 +592,7 @@ describe('a connection to a member that is cut off', () => {
     expect(session.address).toBe(members[1]!.address);
   });
 
-  it('does not change nodes for ever if all know a leader and refuse', async () => {
+  it('stops switching nodes if all of them know a leader but refuse the request', async () => {
     const { members } = await fakes(3);
     for (const node of members) node.script = (line) => (line === 'GET a' ? noLeader : undefined);
     const { send, answered } = await talk([members[0]!.address]);
@@ -625,7 +625,7 @@ describe('a connection to a member that is cut off', () => {
     expect(await answered()).toEqual(['(integer) 1', '(integer) 2', '"2"']);
   });
 
-  it('stays for an open transaction, and for a session of the user', async () => {
+  it('does not switch nodes during a transaction or a user-managed session', async () => {
     for (const begin of ['BEGIN', 'SESSION']) {
       const { members } = await fakes(2, new Map());
       const { session, send, answered } = await talk([members[0]!.address]);
@@ -638,7 +638,7 @@ describe('a connection to a member that is cut off', () => {
     }
   });
 
-  it('repeats refused lines if it loses the node then', async () => {
+  it('resends refused lines if the node then dies', async () => {
     const { members } = await fakes(2);
     const [first, second] = members;
     const { send, answered } = await talk([first!.address]);
@@ -663,7 +663,7 @@ describe('a connection to a member that is cut off', () => {
     expect(await answered()).toEqual([noLeader, 'OK']);
   });
 
-  it('has each write take effect once and in order, whichever members lose the leader, and when', async () => {
+  it('applies each write once and in order under random partitions', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed);
       const { members, state } = await fakes(3, new Map());

@@ -11,7 +11,7 @@ import { lineCommands } from '../../src/protocol/line-commands.js';
 const view = (width: number) => ({ width, paint: uncoloured });
 const shown = (command: string, reply: string, width = 80) => replyLines(command, reply, view(width)).join('\n');
 
-describe('a reply', () => {
+describe("the CLI's display of a reply", () => {
   it.each([
     ['KEYS', '[]', '(empty)'],
     ['MGET', '["a",null]', '1) "a"\n2) (nil)'],
@@ -51,7 +51,7 @@ describe('a reply', () => {
       '[{"library_name":"a","functions":[{"name":"f","description":null,"flags":["no-writes"]}],"library_code":"b\\nc"}]',
       'library  function  flags      description\na        f         no-writes\n\nb\nc',
     ],
-  ])('of %s, %s', (command, reply, expected) => {
+  ])('to %s formats %s', (command, reply, expected) => {
     expect(shown(command, reply)).toBe(expected);
   });
 
@@ -83,7 +83,7 @@ describe('a reply', () => {
     fc.assert(fits, { seed: 1 });
   });
 
-  it('has no control character but its colours, whatever its shape', () => {
+  it('has no control characters except colour codes, for any JSON', () => {
     const { json } = fc.letrec((tie) => ({
       json: fc.oneof(
         { maxDepth: 3 },
@@ -119,7 +119,7 @@ it('measures text in columns, and breaks it between words', () => {
   expect(wrap('one two three 日本語日本語', 7)).toEqual(['one two', 'three', '日本語', '日本語']);
 });
 
-it('HELP has each command in one family, and no family hides a command', () => {
+it('HELP lists each command in exactly one family, and no family name shadows a command', () => {
   const names = lineCommands.map(({ name }) => name);
   const listed = localHelp([], view(80))!
     .join('\n')

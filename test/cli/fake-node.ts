@@ -26,7 +26,7 @@ export class FakeNode {
   readonly received: string[] = [];
   /**
    * Called for each line. Returns a reply to send instead of the node's own; `silent` for no reply; `die` to kill the
-   * node before it carries out the line; `late` to kill it before it answers; `undecided` to carry out the line and
+   * node before it executes the line; `late` to kill it before it answers; `undecided` to execute the line and
    * answer UNKNOWN.
    */
   script: (line: string) => string | 'silent' | 'die' | 'late' | 'undecided' | undefined = () => undefined;

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { PseudoTerminal } from './pseudo-terminal.js';
 import { fakeNode } from './script-run.js';
 
-it('the prompt sends words that every JavaScript object knows like any other', async () => {
+it('the prompt sends "constructor" and "__proto__" like any other command', async () => {
   const { node } = await fakeNode();
   const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });
   onTestFinished(() => terminal.kill());

@@ -72,7 +72,7 @@ describe('when the terminal closes', () => {
     const terminal = background([...args, '--data-dir', join(here, 'data')], here, (job) => `nohup ${job} > log 2>&1`);
     await until('it is ready', 20_000, () => read(log).includes(` ready on 127.0.0.1:${port}\n`));
     await close(terminal, here);
-    // By the second of these a program that stops would have closed its port.
+    // A program that was stopping would have closed its port by the second request.
     for (let i = 0; i < 3; i++) expect((await exchange(port, ['PING\n'])).text).toBe('PONG\n');
     const { job } = await pidsIn(here);
     process.kill(job, 'SIGTERM');

@@ -36,7 +36,7 @@ async function idle(...args: readonly string[]): Promise<{ left: number; isCompi
   return { ...JSON.parse(stdout), stderr };
 }
 
-it('a process gives the memory of a burst back once it is quiet, unlike V8 alone, and keeps its compiled code', async () => {
+it('an idle process frees the memory of a burst, which V8 alone does not, and keeps its compiled code', async () => {
   const { left, ...rest } = await idle('quiet', '30000');
   expect(left).toBeLessThanOrEqual(8);
   expect(rest).toEqual({ isCompiled: true, stderr: '' });
@@ -61,7 +61,7 @@ const intermittent = `
   process.stdout.write(String(peak));
 `;
 
-it('a process near its memory limit collects large strings that arise with short pauses', async () => {
+it('a process near its memory limit collects large garbage strings that are created intermittently', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', intermittent]);
   expect(Number(stdout)).toBeGreaterThan(3);
   expect(Number(stdout)).toBeLessThan(18);

@@ -45,11 +45,11 @@ describe('JSON Lines', () => {
     expect(await read(content)).toEqual(items);
   });
 
-  it('are refused as an array that is cut short between two objects', async () => {
+  it('are refused if they form an array that is truncated between two objects', async () => {
     await expect(read(`[${lines[0]},\n${lines[1]},`)).rejects.toThrow(/line 2: the array has no end/);
   });
 
-  it('have collections in parts of bounded size, which may take several lines', async () => {
+  it('deliver collections in bounded parts, and may spread a collection over several lines', async () => {
     const list = { key: 'l', type: 'list', value: Array(1_001).fill('x'), more: true };
     const objects = [
       list,
@@ -66,7 +66,7 @@ describe('JSON Lines', () => {
     await expect(read(`${JSON.stringify(list)}\n${lines[0]}`)).rejects.toThrow(/line 2: the line before has "more"/);
   });
 
-  it('may be longer than one read', async () => {
+  it('may contain lines longer than one read buffer', async () => {
     const value = '"'.repeat(700_001);
     expect(await read(`${JSON.stringify({ key: 'a', value })}\n`.repeat(2))).toEqual(
       Array(2).fill({ key: 'a', value }),
@@ -91,7 +91,7 @@ describe('JSON Lines', () => {
     ['{"key":"a","value":"b","ttlMs":-1}', 'whole number'],
     ['{"key":"a","value":"b","expires":"2030-01-31T12:00:00"}', 'with a zone'],
     ['{"key":"a","value":"\xeb"}', 'not UTF-8'],
-  ])('name the line of %s', async (line, cause) => {
+  ])('report the line number for %s', async (line, cause) => {
     const good = '{"key":"a","value":"b"}\r\n';
     const content = Buffer.from(`${good}\r\n${line}\r\n${good}`, 'latin1');
     await expect(read(content)).rejects.toThrow(new RegExp(`file, line 3: .*${cause}`));
@@ -101,7 +101,7 @@ describe('JSON Lines', () => {
 describe('the output of etcdctl', () => {
   const output = readFileSync(new URL('./etcdctl-3.4.txt', import.meta.url), 'utf8');
 
-  it('gives any bytes and empty values, and skips keys with a lease', async () => {
+  it('is read with binary and empty values, skipping keys with a lease', async () => {
     expect(await read(output, etcdKeys)).toEqual([
       { key: '/binary', value: '\xff\x00\n' },
       { key: '/config/name', value: 'Zo\xc3\xab' },

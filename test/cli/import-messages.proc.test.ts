@@ -1,4 +1,4 @@
-/** What `import`, `export` and `cache` say of ordinary mistakes, and of keys that a terminal would obey. */
+/** The messages of `import`, `export` and `cache` for common mistakes, and for keys with control characters. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -11,13 +11,13 @@ afterAll(() => removeDirectory(folder));
 const port = await freePort();
 const run = (...args: string[]) => runProgram([...args, '--at', `127.0.0.1:${port}`]);
 
-it('names the form of an address that is mistyped, and not its password', async () => {
+it('shows the expected format for a mistyped address, and hides its password', async () => {
   const { stderr, code } = await run('import', 'redis:/app:secret@127.0.0.1');
   expect(stderr).toBe("distributed: cannot import '***@127.0.0.1'; name a file, redis://… or rediss://…\n");
   expect(code).toBe(2);
 });
 
-it('names a path that leads through a file', async () => {
+it('explains that a component of the path is not a directory', async () => {
   const { stderr } = await run('import', join(import.meta.filename, 'keys'));
   expect(stderr).toMatch(/cannot read .*keys: a part of its path is not a folder/);
 });
@@ -38,7 +38,7 @@ it('logs in to Redis as a user without a password, and escapes its error', async
   expect(stderr).toContain('ERR \\u001b[2J');
 });
 
-it('escapes control characters in keys and values, and says that a prefix is no pattern', async () => {
+it('escapes control characters in keys and values, and explains that a prefix is not a pattern', async () => {
   const node = new NodePlace({ id: 1, port, directory: join(folder, 'node'), args: [] });
   onTestFinished(() => node.kill());
   await node.start();

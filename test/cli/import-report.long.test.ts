@@ -114,7 +114,7 @@ const fills = {
 };
 
 describe('hash fields with a TTL', () => {
-  it('keep it, and are left out if they expire while they are read', async () => {
+  it('keep their TTL, and are omitted if they expire while being read', async () => {
     await fills.hash();
     await redis('HSET', 'small', 'token', 'a', 'expired', 'b', 'name', 'c');
     await redis('HSET', 'plain', 'name', 'd');
@@ -138,7 +138,7 @@ describe('hash fields with a TTL', () => {
     expect(await run(['import', source, '--strict'])).toMatchObject({ code: 0 });
   });
 
-  it('keep their dates, like their key, however long the batch takes', async () => {
+  it('keep their expiry times, as their key does, however long the batch takes', async () => {
     const dateMs = Date.now() + 1e6;
     const value = numbers(3_000).map((field, i) => [field, '', new Date(dateMs + i)]);
     await run(['import', '-'], {}, linesOf({ key: 'h', type: 'hash', value, expires: new Date(dateMs) }));
@@ -153,7 +153,7 @@ describe('hash fields with a TTL', () => {
     expect(await own('HTTL', 'h', 'FIELDS', '1', 'f')).toEqual([expect.closeTo(1_000, -2)]);
   });
 
-  it('cause a warning if the user may not ask for them', async () => {
+  it('cause a warning if the user lacks permission to read their TTLs', async () => {
     await fills.hash();
     const denied = "-NOPERM User app has no permissions to run the 'hpttl' command\r\n";
     const { stdout, stderr } = await run([
@@ -188,7 +188,7 @@ describe('a collection', () => {
     expect(code).toBe(1);
   });
 
-  it('is deleted if the source fails in it', async () => {
+  it('is deleted from the target if the source fails partway through it', async () => {
     await fills.list();
     const { code } = await run(['import', await halfWay(() => Promise.reject(new Error('broken')))]);
     expect([code, await own('EXISTS', 'big')]).toEqual([1, 0]);
@@ -197,7 +197,10 @@ describe('a collection', () => {
     expect(await own('KEYS', '*')).toEqual(['whole']);
   });
 
-  it.each(['SIGINT', 'SIGTERM'] as const)('is deleted on %s, which is reported', async (signal) => {
+  it.each([
+    'SIGINT',
+    'SIGTERM',
+  ] as const)('is deleted if %s interrupts its copy, and the signal is reported', async (signal) => {
     await fills.list();
     await redis('SET', 'whole', '');
     const program = new Program(['import', await halfWay(() => new Promise(() => {})), '--at', node.address]);
@@ -210,7 +213,7 @@ describe('a collection', () => {
     expect(await own('KEYS', '*')).toEqual(['whole']);
   });
 
-  it('is decoded once, also if long elements follow short ones', async () => {
+  it('is decoded only once, even if long elements follow short ones', async () => {
     await redis('RPUSH', 'big', ...numbers(200), ...Array(400).fill('x'.repeat(100_000)));
     const { indexOf } = String.prototype;
     let [lines, rows] = [0, 0];
@@ -228,7 +231,7 @@ describe('a collection', () => {
   });
 });
 
-it.each(['export', 'backup save -'])('%s reports a signal too', async (command) => {
+it.each(['export', 'backup save -'])('%s reports that a signal interrupted it', async (command) => {
   await own('MSET', ...numbers(8).flatMap((key) => [key, 'x'.repeat(1_000_000)]));
   const program = new Program([...command.split(' '), '--at', node.address]);
   await once(program.child.stdout!, 'data');
@@ -321,7 +324,7 @@ describe('permissions', () => {
     await redis('XREADGROUP', 'GROUP', 'workers', 'ada', 'COUNT', '1', 'STREAMS', `${prefix}stream`, '>');
   }
 
-  it('suffice as the page names them, and other keys are skipped', async () => {
+  it('listed in the manual are enough to import, and unreadable keys are skipped', async () => {
     await redis(...wordsOnPage(/^(ACL SETUSER .*)$/m));
     const add = wordsOnPage(/`distributed (user add .*?)`/);
     expect(await run(add, {}, `${asImporter.DISTRIBUTED_PASSWORD}\n`)).toMatchObject({ code: 0 });
@@ -349,7 +352,7 @@ describe('permissions', () => {
     expect(await own('LLEN', 'long')).toBe(5_000);
   });
 
-  it('to write suffice for keys without pending entries', async () => {
+  it('for writing alone are enough to import keys without pending entries', async () => {
     await own(
       'ACL',
       'SETUSER',
@@ -365,7 +368,7 @@ describe('permissions', () => {
     expect(stdout).toMatch(/^copied 2 keys, skipped 0\ncannot count all overwritten keys/);
   });
 
-  it('come from one word before the @: a password, or a user without one', async () => {
+  it('treat a single word before the @ of a URL as a password, or as a user without one', async () => {
     await redis('ACL', 'SETUSER', 'open', 'on', 'nopass', '~*', '+@read');
     expect(await run(['import', `redis://open@${redisAt}`])).toMatchObject({ code: 0 });
     expect(await run(['import', `redis://absent@${redisAt}`])).toMatchObject({ code: 1 });

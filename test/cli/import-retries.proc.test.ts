@@ -20,7 +20,7 @@ async function start(script: FakeNode['script']): Promise<FakeNode> {
 const setsOf = ({ received }: FakeNode): string[][] =>
   received.filter((line) => line.startsWith('SET')).map((line) => line.split(' '));
 
-it.each([messages.noLeader, 'undecided', 'die'])('goes on at the next node, in order, after: %s', async (fault) => {
+it.each([messages.noLeader, 'undecided', 'die'])('continues in order on the next node after: %s', async (fault) => {
   const first = await start((line) => (line.startsWith('SET "b"') ? fault : undefined));
   const second = await start(() => undefined);
   expect(await run(first.address, second.address)).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
@@ -42,7 +42,7 @@ it('leaves a node only after its last reply, so that no SET there can overwrite 
   expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
 });
 
-it('waits for the reply to a large write while the node tells of a reservation, and no longer', async () => {
+it('waits for the reply to a large write only while the node reports a key reservation', async () => {
   const answers = ['{"reservedMs":20000}', '{"reservedMs":44000}', '{"reservedMs":null}'];
   const node = await start((line) => (line === 'STATUS' ? answers.shift() : 'silent'));
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
@@ -57,7 +57,7 @@ it('waits for the reply to a large write while the node tells of a reservation, 
   expect(await outcome).toContain(`UNKNOWN ${node.address}: no answer for 30 s`);
 });
 
-it('sends the TTL that is left at each sending', async () => {
+it('sends the remaining TTL with each attempt', async () => {
   let refusals = 5;
   const node = await start((line) => (line.startsWith('SET "a"') && refusals-- > 0 ? messages.noLeader : undefined));
   expect(await run(node.address)).toMatchObject({ code: 0 });
@@ -65,7 +65,7 @@ it('sends the TTL that is left at each sending', async () => {
   expect(ttls.at(-1)).toBeLessThan(ttls[0]!);
 });
 
-it('repeats nothing after a full disk, and counts the other keys', async () => {
+it('does not retry after a disk-full error, and reports how many keys were copied', async () => {
   const node = await start((line) => (line.startsWith('SET "b"') ? messages.diskFull : undefined));
   const { code, stderr } = await run(node.address);
   expect(stderr).toContain(`cannot write "b": ${messages.diskFull} (2 keys were copied`);

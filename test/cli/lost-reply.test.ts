@@ -26,16 +26,16 @@ describe('a change whose reply is lost', () => {
     await expect(sendAcl(addresses, command, 'bob')).rejects.toThrow(unknown);
   });
 
-  it('is done if the next node does it', async () => {
+  it('succeeds if the retry on the next node succeeds', async () => {
     expect(await sendAcl([await replying(''), await replying(':1\r\n')], 'DELUSER', 'bob')).toBe(1);
   });
 
-  it('differs from a question, and from a change that a node did not take', async () => {
+  it('is reported differently from a failed read or a refused change', async () => {
     await expect(sendAcl([await replying('')], 'LIST')).rejects.toThrow(/^no node answers: /);
     expect(await sendAcl([await replying('ERR busy no slot\n'), await replying(':0\r\n')], 'DELUSER', 'bob')).toBe(0);
   });
 
-  it('has an unknown outcome for the members too', async () => {
+  it('has an unknown outcome if it is a membership change', async () => {
     const addresses = [await replying('')];
     await expect(askCluster(addresses, { request: 'remove', id: 3 }, 0)).rejects.toThrow(unknown);
     await expect(askCluster(addresses, { request: 'status' }, 0)).rejects.toThrow(/^no node answers: /);
@@ -45,7 +45,7 @@ describe('a change whose reply is lost', () => {
 it.each([
   "UNKNOWN failed the script's earlier writes and messages stay: no",
   'UNKNOWN lost the command was carried out before; its reply was too long for the session to keep',
-])('the CLI sends a script once that gets what every node would answer: %s', async (reply) => {
+])('the CLI does not resend a script after an error that every node would return: %s', async (reply) => {
   const { node } = await fakeNode();
   const sendings = () => node.received.filter((line) => /^SEQ .* EVAL /.test(line)).length;
   node.script = (line) => (line.includes('EVAL') && sendings() < 3 ? reply : undefined);

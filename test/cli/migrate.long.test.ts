@@ -61,7 +61,7 @@ it('exports what it has imported: any bytes, and TTLs', async () => {
   expect(Math.abs(Date.parse(found[1].expires) - Date.UTC(2100, 0))).toBeLessThan(60_000);
 });
 
-it('changes nothing for a file with a bad line, and says what a pipe has changed', async () => {
+it('imports nothing from a file with a bad line, and reports what was already imported from a pipe', async () => {
   const good = { key: 'bad:1', value: '' };
   const ofFile = await run(['import', fileOf('bad', [good], 'oops\n')]);
   expect(ofFile).toMatchObject({ code: 1, stderr: expect.stringMatching(/^distributed: .*bad, line 2: .*\n$/) });
@@ -180,7 +180,7 @@ describe('from Redis', () => {
   });
   afterAll(() => stop());
 
-  it('copies each database to its number, or one to another', async () => {
+  it('copies each database to the same number, or one database to another number', async () => {
     const url = `redis://:p%40ss@127.0.0.1:${port}`;
     await run(['import', url, '--all-databases']);
     await run(['import', `${url}/2`, '--db', '5']);
@@ -238,7 +238,7 @@ describe('from Redis', () => {
   });
 });
 
-it('can be killed half-way and repeated, and goes on when its node dies', async () => {
+it('can be killed half-way and repeated, and continues when its node dies', async () => {
   const keys = 60_000;
   const file = fileOf(
     'many',

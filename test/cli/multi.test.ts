@@ -5,7 +5,7 @@ import { FakeNode } from './fake-node.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
 describe('MULTI in the CLI', () => {
-  it('writes at EXEC and not after DISCARD, and explains itself once', async () => {
+  it('writes on EXEC but not after DISCARD, and prints its explanation once', async () => {
     const { node, map } = await fakeNode();
     const run = new ScriptRun(node);
     expect(await run.end('MULTI\nSET a 1\nDISCARD\n  multi\nSET b 2\nGET b\n"Exec"\n')).toBe(0);
@@ -26,12 +26,12 @@ describe('MULTI in the CLI', () => {
     expect([...map]).toEqual([['b', '2']]);
   });
 
-  it('recognizes only whole names, also before CR LF', () => {
+  it('recognizes only complete command names, even before CR LF', () => {
     const sent = ['exec\r', 'MULTIPLY', 'GET multi'].map((line) => resolveAlias(Buffer.from(line))?.line.toString());
     expect(sent).toEqual(['COMMIT\r', undefined, undefined]);
   });
 
-  it('ignores an error before MULTI, and leaves COMMIT its meaning', async () => {
+  it('ignores an error before MULTI, and does not change how COMMIT behaves', async () => {
     const { node, map } = await fakeNode();
     await new ScriptRun(node).end('NONSENSE\nMULTI\nSET a 1\nEXEC\nMULTI\nNONSENSE\nSET b 2\nCOMMIT\n');
     expect([...map.keys()]).toEqual(['a', 'b']);

@@ -15,6 +15,6 @@ it('says how to start a cluster only if nothing listens at the default addresses
   expect(told('timed out', 8080, 8081, 8082)).toMatch(/timed out\n$/);
 });
 
-it('the commands for users describe a closed port as the others do', async () => {
+it('the user commands report a closed port as "connection refused"', async () => {
   await expect(sendAcl([{ host: '127.0.0.1', port: await freePort() }], 'LIST')).rejects.toThrow(/connection refused$/);
 });

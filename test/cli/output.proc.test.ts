@@ -17,20 +17,20 @@ function temporaryFile(text: string): string {
 }
 
 describe('an output that fails', () => {
-  it.each(['EPIPE', 'ENOSPC'])('with %s stops a script that may have no end, with exit code 1', async (code) => {
+  it.each(['EPIPE', 'ENOSPC'])('with %s stops a possibly endless script with exit code 1', async (code) => {
     const run = new ScriptRun((await fakeNode()).node, { output: failing(code) });
     run.input.write('SET a 1\n');
     expect(await run.code).toBe(1);
     expect(run.stderr).toBe(`distributed: cannot write the output: ${code}; the rest of the input may not have run\n`);
   });
 
-  it('is an error if the replies to a whole script are lost, but not if their reader has had enough', async () => {
+  it("is an error if a script's replies are lost, but not if the reader closed the pipe", async () => {
     const { node } = await fakeNode();
     expect(await new ScriptRun(node, { output: failing('ENOSPC') }).end('SET a 1\n')).toBe(1);
     expect(await new ScriptRun(node, { output: failing('EPIPE') }).end('SET a 1\n')).toBe(0);
   });
 
-  it('lets a script from a file run to its end if the reader has had enough', async () => {
+  it('lets a script file run to its end if the reader closed the pipe', async () => {
     const { node, map } = await fakeNode();
     const path = temporaryFile(Array.from({ length: 100 }, (_, i) => `SET k${i} 1\n`).join(''));
     const input = createReadStream(path, { fd: openSync(path, 'r'), highWaterMark: 16 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { fakeNode, ScriptRun } from './script-run.js';
 
-describe('a SEQ of the user', () => {
+describe('a SEQ command typed by the user', () => {
   it.each([
     ['a mistyped SESSION', 'SESSION abc\n', ['ERR syntax']],
     ['a SESSION in a transaction', 'BEGIN\nSESSION\nROLLBACK\n', ['OK', 'ERR in-transaction', 'OK']],

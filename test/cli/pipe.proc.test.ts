@@ -78,7 +78,7 @@ describe('the CLI on a pipe', () => {
     expect((await pipe(node!, 'BEGIN\nSET a 1\nROLLBACK\n')).code).toBe(0);
   });
 
-  it('does not take a value for an error', async () => {
+  it('does not mistake a value for an error reply', async () => {
     const [node] = await fakes(1);
     node!.script = (line) => (line === 'GET a' ? '"ERR not an error"' : undefined);
     expect((await pipe(node!, 'GET a\n')).code).toBe(0);
@@ -118,7 +118,7 @@ describe('the CLI on a pipe', () => {
     expect(await pipe(node!, 'SET a 1\nGET a')).toEqual({ code: 0, stdout: 'OK\n"1"\n', stderr: '' });
   });
 
-  it('does not send that line if the input breaks off', async () => {
+  it('does not send an unterminated last line if the input fails', async () => {
     const [node] = await fakes(1);
     const input = new Readable({ read() {} });
     input.push('PING\nSET a 1');
@@ -144,7 +144,7 @@ describe('the CLI on a pipe', () => {
     ['UTF-16 in the other order', (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
     ['the same without a mark', (text: string) => Buffer.from(text, 'utf16le').swap16()],
     ['two files with a mark each', (text: string) => Buffer.from(`\ufeffPING\n\ufeff${text}`)],
-  ])('reads %s, in pieces too', async (_, encode) => {
+  ])('reads %s, even when split into chunks', async (_, encode) => {
     const [node] = await fakes(1);
     const bytes = encode('SET a é\nGET a\n');
     for (const pieces of [[bytes], [...bytes].map((byte) => Buffer.of(byte))]) {
@@ -153,7 +153,7 @@ describe('the CLI on a pipe', () => {
     }
   });
 
-  it('sends each line as one command, and warns of lines that look as if they were meant otherwise', async () => {
+  it('sends each line as one command, and warns about lines that look like mistakes', async () => {
     const [node] = await fakes(1);
     node!.script = (line) => (line.includes('SET a') ? 'OK' : undefined);
     const lines = [
@@ -192,7 +192,7 @@ describe('the CLI on a pipe', () => {
     expect(stderr).toMatch(/^distributed: line 2: this is not UTF-8, .*\n$/);
   });
 
-  it('warns of ten such lines, and then of the number of others', async () => {
+  it('warns about the first ten suspicious lines, then prints a count of the rest', async () => {
     const [node] = await fakes(1);
     const { stderr } = await pipe(node!, "SET a 'b'\n".repeat(25));
     expect(stderr.split('\n')).toHaveLength(12);

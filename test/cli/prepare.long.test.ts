@@ -245,7 +245,7 @@ describe('prepare', () => {
     expect(existsSync(join(folder, 'dist/more.js'))).toBe(false);
   });
 
-  it('runs before the program in a clone that is not built, and only there', async () => {
+  it('runs before the program only in a clone that is not built', async () => {
     const folder = project();
     const program = () => script(folder, 'distributed', '--port', '1');
     const first = await program();
@@ -304,7 +304,7 @@ describe('prepare', () => {
     expect(kernels(folder)).toHaveLength(2);
   });
 
-  it('leaves the lock to its owner as long as that lives', async () => {
+  it('does not break the lock while its owner is alive', async () => {
     const folder = project();
     const lock = join(folder, '.cache/prepare.lock');
     const stat = readFileSync(`/proc/${process.pid}/stat`, 'utf8');
@@ -387,7 +387,7 @@ describe('prepare', () => {
 });
 
 describe('an installation without a build', () => {
-  it('says so in one line', async () => {
+  it('reports the missing build in one line', async () => {
     const folder = project();
     rmSync(join(folder, 'scripts/prepare.mjs'));
     const text =

@@ -27,7 +27,7 @@ async function distributed(
   }
 }
 
-describe('a wrong use gets one line of explanation, and exit code 2', () => {
+describe('usage errors print one line and exit with 2', () => {
   it.each([
     ['frobnicate', /^distributed: unknown command 'frobnicate'; distributed --help lists the commands$/],
     ['incr a', /^distributed: unknown command 'incr'; to send a command: echo 'incr a' \| distributed cli$/],
@@ -157,7 +157,7 @@ describe('a flag can also come from an environment variable', () => {
     expect(stderr).toMatch(/^distributed: node 2 has no data folder yet \(.*nowhere.at.all\).*--join .*--peers.*\n$/);
   });
 
-  it('and a node that is to join only itself is refused', async () => {
+  it('and a node whose --join names only itself is refused', async () => {
     const port = await freePort();
     const { code, stderr } = await distributed(`--port ${port} --join 127.0.0.1:${port} --data-dir /nowhere/at/all`);
     expect(code).toBe(1);
@@ -169,7 +169,7 @@ describe('a flag can also come from an environment variable', () => {
     expect(stderr).toMatch(/node 7, which this is/);
   });
 
-  it('but variables that Kubernetes sets for a service with the name of this program are ignored', async () => {
+  it('but the service variables that Kubernetes sets for the name "distributed" are ignored', async () => {
     const service = {
       DISTRIBUTED_PORT: 'tcp://10.96.0.17:8080',
       DISTRIBUTED_PORT_8080_TCP: 'tcp://10.96.0.17:8080',
@@ -188,7 +188,7 @@ describe('a flag can also come from an environment variable', () => {
     expect((await distributed('--port tcp://10.96.0.17:8080')).code).toBe(2);
   });
 
-  it('but commands that ask a node ignore the variables of a node', async () => {
+  it('but client commands ignore the variables that configure a node', async () => {
     const env = { DISTRIBUTED_PORT: 'x', DISTRIBUTED_ELECTION: 'x', DISTRIBUTED_STORE: 'x', DISTRIBUTED_INSECURE: 'x' };
     for (const command of ['status 127.0.0.1:1', 'cli 127.0.0.1:1', '--port 1 status 127.0.0.1:1'])
       expect(await distributed(command, env)).toMatchObject({
@@ -210,7 +210,7 @@ describe('a flag can also come from an environment variable', () => {
     taken.close();
   });
 
-  it('and --peers has precedence over the variable of --join, which excludes it, and the other way round', async () => {
+  it('and --peers overrides the conflicting variable for --join, and vice versa', async () => {
     const peers = '1=127.0.0.1:9';
     const port = await freePort();
     const join = `127.0.0.1:${port}`;
@@ -222,13 +222,13 @@ describe('a flag can also come from an environment variable', () => {
     expect((await distributed('', { DISTRIBUTED_JOIN: join, DISTRIBUTED_PEERS: peers })).stderr).toMatch(/pass one/);
   });
 
-  it.each(['false', '0', 'No', ''])('and a switch is off if its variable says no (%j)', async (no) => {
+  it.each(['false', '0', 'No', ''])('and a boolean flag is off if its variable is %j', async (no) => {
     const { code, stderr } = await distributed('--host 0.0.0.0', { DISTRIBUTED_INSECURE: no });
     expect(code).toBe(2);
     expect(stderr).toMatch(/--insecure/);
   });
 
-  it('and a switch refuses any other word', async () => {
+  it('and a boolean flag rejects an unrecognized value', async () => {
     const { code, stderr } = await distributed('--host 0.0.0.0', { DISTRIBUTED_INSECURE: 'banana' });
     expect(code).toBe(2);
     expect(stderr).toMatch(/^distributed: 'banana' from env 'DISTRIBUTED_INSECURE' is invalid\. [^\n]*\n$/);

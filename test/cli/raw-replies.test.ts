@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { fakeNode, ScriptRun } from './script-run.js';
 
-it('the CLI refuses REPLIES RAW itself, at its place among the replies', async () => {
+it('the CLI refuses REPLIES RAW locally, and keeps the replies in order', async () => {
   const { node } = await fakeNode();
   node.script = (line) => (/^replies/i.test(line) ? 'OK' : undefined);
   const run = new ScriptRun(node);

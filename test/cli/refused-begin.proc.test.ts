@@ -33,7 +33,7 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['c']);
   });
 
-  it('begins anew with the next BEGIN', async () => {
+  it('starts a new transaction at the next BEGIN', async () => {
     const { node, map } = await refusing();
     await new ScriptRun(node).end('BEGIN\nSET a 1\nBEGIN\nSET b 2\nCOMMIT\n');
     expect([...map.keys()]).toEqual(['b']);
@@ -45,7 +45,7 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['a', 'b']);
   });
 
-  it('runs none if only a part of the next line has arrived', async () => {
+  it('runs no command of the transaction if only part of the next line has arrived', async () => {
     const { node, map } = await refusing();
     const run = new ScriptRun(node);
     await run.write('BEGIN\nSE', 1);
@@ -53,7 +53,7 @@ describe('a script whose BEGIN is refused', () => {
     expect(map.size).toBe(0);
   });
 
-  it('runs none that comes later if no program reads the replies', async () => {
+  it('runs no later command of the transaction if no program reads the replies', async () => {
     const { node, map } = await refusing();
     const fd = openSync(devNull, 'w');
     onTestFinished(() => closeSync(fd));
@@ -73,7 +73,7 @@ describe('a script whose BEGIN is refused', () => {
 });
 
 describe('a sender that has waited for the refusal of BEGIN', () => {
-  it('may go on without a transaction', async () => {
+  it('may continue without a transaction', async () => {
     const { node } = await refusing();
     const run = new ScriptRun(node);
     await run.write('BEGIN\n', 1);
@@ -81,7 +81,7 @@ describe('a sender that has waited for the refusal of BEGIN', () => {
     expect(run.replies).toEqual(['ERR no-leader', 'OK']);
   });
 
-  it('may do so at the prompt too, where a pasted transaction does not run', async () => {
+  it('may continue at the prompt too, but a pasted transaction does not run', async () => {
     const { node, map } = await fakeNode();
     node.script = (line) => (line === 'BEGIN' ? 'ERR denied no' : undefined);
     const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });

@@ -14,7 +14,7 @@ describe('a script that ends in a transaction', () => {
     expect(run.stderr).toMatch(/^distributed: QUIT came in a transaction: it was rolled back.*\n$/);
   });
 
-  it('exits with 1 without QUIT, also if the connection was lost meanwhile', async () => {
+  it('exits with 1 without QUIT, even if the connection was lost meanwhile', async () => {
     const [{ node }, { node: other }] = [await fakeNode(), await fakeNode()];
     node.members = [node, other];
     const run = new ScriptRun(node);

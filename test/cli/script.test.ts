@@ -36,7 +36,7 @@ describe('a line of a script', () => {
     expect(toldOf(line)).toEqual([expect.stringContaining(warning)]);
   });
 
-  it('has its number among all lines, including blank ones and comments', () => {
+  it('is numbered counting blank lines and comments', () => {
     const told: string[] = [];
     const script = new Script((text) => told.push(text));
     const commands = ['', '# comment', '  # indented', "SET a 'b'"].map((line) => script.command(Buffer.from(line)));
@@ -44,7 +44,7 @@ describe('a line of a script', () => {
     expect(told).toEqual([expect.stringMatching(/^line 4: /)]);
   });
 
-  it('costs little more than with JSON if it has a value of 1 MiB of bytes', () => {
+  it('with a 1 MiB binary value is cheap to check, compared with JSON', () => {
     const quoted = quote(randomBytes(1_048_576).toString('latin1'));
     const line = Buffer.from(`SET a ${quoted}`, 'latin1');
     const script = new Script(() => {});
@@ -60,7 +60,7 @@ describe('a bare CR', () => {
     ['SET a 1\rSET b "2\r3"\rGET a', ['SET a 1', 'SET b "2\r3"', 'GET a']],
     ['SET a 1\n# comment\rSET b 2\n', ['SET a 1', 'SET b 2']],
     ['SET a 1\rFLUSHALL\nSET b 2\r3', ['SET a 1\rFLUSHALL', 'SET b 2\r3']],
-  ])('ends a line unless it may be data: %j', async (input, commands) => {
+  ])('ends a line, unless it may be part of a value: %j', async (input, commands) => {
     const { node } = await fakeNode();
     await new ScriptRun(node).end(input);
     const received = node.received.filter((line) => !/^(SESSION|MEMBERS|STATUS)/.test(line));

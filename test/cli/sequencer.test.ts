@@ -24,7 +24,7 @@ function once(sequencer: Sequencer, reply = 'OK'): string | undefined {
 }
 
 describe('the CLI’s own session', () => {
-  it('numbers the writes, and states the first one without an answer', () => {
+  it('numbers the writes, and sends the lowest unanswered sequence number with each', () => {
     const { sequencer } = withSession();
     const items = [write(), write(), write('GET a'), write()];
     expect(items.map((item) => sequencer.needs(item))).toEqual(['nothing', 'nothing', 'nothing', 'nothing']);
@@ -61,7 +61,7 @@ describe('the CLI’s own session', () => {
     expect(sequencer.ask()).toBe('SESSION 7');
   });
 
-  it('gives no number to a line that would become too long with it', () => {
+  it('adds no sequence number to a line that would then be too long', () => {
     const { sequencer } = withSession();
     const long = write(`SET a ${'x'.repeat(8_388_608 - 6)}`);
     expect(sequencer.needs(long)).toBe('nothing');

@@ -22,7 +22,7 @@ describe('two nodes in containers that share one data directory', () => {
   it.each([
     ['with', ownNetwork],
     ['without', withoutFlock],
-  ])('never serve at the same time: the second, %s the program flock, says why, and serves when the first is gone', async (kind, within) => {
+  ])('never serve at the same time: %s the flock program, the second is refused until the first is gone', async (kind, within) => {
     const directory = join(root, `volume-${kind}`);
     const first = await place(directory);
     const second = await place(directory, within());
@@ -36,7 +36,7 @@ describe('two nodes in containers that share one data directory', () => {
     await second.ready();
   });
 
-  it('notice each other even if no lock reaches from one to the other: the first stops', async () => {
+  it('detect each other even without a shared lock, and the first one stops', async () => {
     const directory = join(root, 'far');
     const first = await place(directory, withoutFlock(true));
     const second = await place(directory, withoutFlock(true));

@@ -16,7 +16,7 @@ it('returns more values than its memory holds, and leaves no file', () => {
   expect(readdirSync(folder)).toEqual([]);
 });
 
-it('needs a directory only for much data, and says what it lacks', () => {
+it('needs a temporary directory only for large data, and explains when it is missing or too small', () => {
   vi.stubEnv('TMPDIR', `${temporaryDirectory()}/missing`);
   fill(new Spool());
   expect(() => fill(new Spool(64))).toThrow(/set TMPDIR/);

@@ -207,7 +207,7 @@ describe('distributed status', () => {
     expect((await show([behind[0]!])).code).toBe(0);
   });
 
-  it('refuses a server that is no node', async () => {
+  it('refuses a server that is not a Distributed node', async () => {
     const members = await cluster([status(1)]);
     members[0]!.script = () => 'HTTP/1.1 400 Bad Request';
     const { code, told } = await show(members);

@@ -80,7 +80,7 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     expect((await ask('HELP EXEC')).join(' ')).toMatch(/^BEGIN .* keys of every type.* EXEC rolls back/);
   });
 
-  it('shows the node and a transaction, which completing keys does not disturb', async () => {
+  it('shows the node and the open transaction in the prompt, and key completion leaves the transaction intact', async () => {
     const { terminal, ask, margin } = await open(columns);
     await margin(address);
     terminal.type('SET a');
@@ -142,7 +142,7 @@ it('shows the lines of the protocol with --raw, and no colours with NO_COLOR', a
   expect(terminal.output).not.toMatch(/\x1b\[3\dm/);
 });
 
-it('completes keys as the user that has logged in, and tells of a refusal', async () => {
+it('completes keys as the logged-in user, and reports a denial', async () => {
   expect(await other.ask('ACL SETUSER app on >secret ~user:* +@all')).toBe('OK');
   const { terminal, ask } = await open(80);
   expect(await ask('AUTH app secret')).toEqual(['OK']);
@@ -153,18 +153,18 @@ it('completes keys as the user that has logged in, and tells of a refusal', asyn
   expect(terminal.screen).toContain('(no keys to complete: ERR denied ');
 });
 
-it('leaves the replies to a pipe as they are', async () => {
+it('does not reformat replies that go to a pipe', async () => {
   const { stdout } = await runProgram(['cli', address], { input: 'MGET "user:3 x"\nKEYS *\n' });
   expect(stdout).toBe('["\\u001b[2J\u009b\u202e\\udcff"]\n[]\n');
 });
 
-it('lets get show no control character on a terminal', async () => {
+it('get escapes control characters on a terminal', async () => {
   const terminal = new PseudoTerminal(['get', 'user:3 x', '--at', address]);
   expect(await terminal.exited).toBe(0);
   expect(terminal.screen).toMatch(/^"\\u001b\[2J\S+\\udcff"\n$/);
 });
 
-it.each(['list', 'watch'])('%s tells that its prefix is no pattern', async (verb) => {
+it.each(['list', 'watch'])('%s explains that its prefix is not a pattern', async (verb) => {
   const terminal = new PseudoTerminal([verb, 'user:*', '--at', address], {}, undefined, undefined, 200);
   onTestFinished(() => terminal.kill());
   await terminal.shows('is a prefix, in which * is an ordinary character\n');

@@ -80,7 +80,7 @@ describe('the CLI on a terminal', () => {
     expect(node!.received).toEqual(['GET a']);
   });
 
-  it('shows the lines of HELP as lines', async () => {
+  it('prints the HELP reply on separate lines', async () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');
@@ -125,7 +125,7 @@ describe('the CLI on a terminal', () => {
     expect(node!.received).toEqual([]);
   });
 
-  it('keeps the lines between runs, for their owner alone, without blank lines and comments', async () => {
+  it('saves the history between runs in an owner-only file, without blank lines and comments', async () => {
     const [node] = await fakes(1);
     const history = join(folder(), 'deep', 'history');
     const first = open(node!, history);
@@ -165,7 +165,7 @@ describe('the CLI on a terminal', () => {
     expect(node!.received).toEqual(['SESSION', 'SET a 1', 'GET a', 'PING']);
   });
 
-  it('knows the single quotes of a shell', async () => {
+  it('accepts shell-style single quotes', async () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');
@@ -196,7 +196,7 @@ describe('the CLI on a terminal', () => {
     await terminal.shows(`\n> ${command}`);
   });
 
-  it('drops an open command on Ctrl-C', async () => {
+  it('discards an unfinished multi-line command on Ctrl-C', async () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');
@@ -234,7 +234,7 @@ describe('the CLI on a terminal', () => {
     expect(second!.received).toEqual([]);
   });
 
-  it('takes keys while a completion waits for its node, and drops that completion', async () => {
+  it('accepts keystrokes while a completion waits for the node, and drops that completion', async () => {
     const [node] = await fakes(1);
     node!.script = (line) => (line.startsWith('KEYS') ? 'silent' : undefined);
     const terminal = open(node!);
@@ -276,7 +276,7 @@ describe('the CLI on a terminal', () => {
     await terminal.shows('> PING\nPONG\n>');
   });
 
-  it('understands commands that users type out of habit', async () => {
+  it('accepts common commands from shells and other CLIs', async () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');

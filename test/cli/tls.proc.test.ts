@@ -36,7 +36,7 @@ afterAll(async () => {
 });
 
 describe('distributed cert', () => {
-  it('keeps keys to their owner, and replaces no file', async () => {
+  it('makes private keys readable only by their owner, and overwrites no file', async () => {
     const files = readdirSync(certs);
     expect(files.filter((name) => name.endsWith('.pem'))).toEqual(
       ['app', 'ca', 'node-1', 'node-2', 'node-3'].map((name) => `${name}.pem`),

@@ -30,7 +30,7 @@ describe('a typed line', () => {
       'LINSERT l BEFORE a',
     ],
     ...['SISMEMBER s', 'PUBLISH news', 'EVAL "return 1" 0', 'ATOMIC SET a', 'SEQ 1 FROM 1 SETNX a'],
-  ])('keeps JSON in one word after %s', (start) => {
+  ])('keeps JSON as one argument after %s', (start) => {
     expect(read(`${start} {"a": 1}`).line).toBe(`${start} "{\\"a\\": 1}"`);
   });
 
@@ -93,7 +93,7 @@ describe('a typed line', () => {
     ['cas a {} [ 1 ]', 'cas a {} "[ 1 ]"'],
     ['SEQ 3 FROM 1 SET a { }', 'SEQ 3 FROM 1 SET a "{ }"'],
     ['SET a {5" wide}', String.raw`SET a "{5\" wide}"`],
-  ])('gets the quotes of the protocol: %s', (typed, line) => {
+  ])("is converted to the protocol's quoting: %s", (typed, line) => {
     expect(read(typed)).toEqual({ line, open: '' });
   });
 

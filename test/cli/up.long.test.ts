@@ -120,7 +120,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('bootstraps a new cluster apart from nodes that are started one by one, and finds an existing one', async () => {
+  it('keeps a new cluster separate from individually started nodes, and finds an existing cluster', async () => {
     const here = await place();
     const cwd = folders.at(-1)!;
     const up = (): Program => start(['up', '--ports', here.ports.join(',')], { cwd });
@@ -183,7 +183,7 @@ describe('distributed up', () => {
     });
   });
 
-  it('continues without a node 1 that got writes apart from the others, and says how to bring it back', async () => {
+  it('continues without node 1 if it accepted writes on its own, and says how to bring it back', async () => {
     const here = await place();
     const [port, second] = here.ports as [number, number, number];
     const folder = join(here.dataDir, 'node-1');
@@ -216,7 +216,7 @@ describe('distributed up', () => {
     await stop(up);
   });
 
-  it('adds a new node to the cluster of the majority, not to that of a node 1 that started apart', async () => {
+  it("adds a new node to the majority's cluster, not to one that node 1 started on its own", async () => {
     const here = await place();
     const folder = join(here.dataDir, 'node-1');
     const stop = async (program: Program) => {
@@ -303,7 +303,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('stops if the shell gets the signal by which npm was to be stopped', async () => {
+  it('stops if its parent shell gets the signal that was meant to stop npm', async () => {
     const here = await place();
     const command = [process.execPath, program, ...here.args].map((word) => `'${word}'`).join(' ');
     // Not the last command, so that the shell stays as the parent.
@@ -456,7 +456,7 @@ describe('distributed up', () => {
     expect(await terminal.exited).toBe(0);
   });
 
-  it('ends with its terminal', async () => {
+  it('exits when its terminal closes', async () => {
     const here = await place();
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
     ended.push(() => terminal.kill());
@@ -506,7 +506,7 @@ describe('a single node', () => {
     expect(node.stderr).toMatch(new RegExp(`^distributed: port ${port} on 127\\.0\\.0\\.1 is in use.*\\n$`));
   });
 
-  it('asks the first node for 10 s if it has another id than 1 and an empty directory, then exits with 1 and names --join', async () => {
+  it('with an id other than 1 and an empty directory tries node 1 for 10 s, then exits with 1 and suggests --join', async () => {
     folders.push(temporaryDirectory());
     const place = ['--id', '2', '--port', `${await freePort()}`, '--data-dir', join(folders.at(-1)!, 'none')];
     const node = start([...place, '--first-node', `127.0.0.1:${await freePort()}`]);
@@ -517,7 +517,7 @@ describe('a single node', () => {
     expect(node.stderr).toMatch(/^distributed: .*connection refused|ECONNREFUSED.*; pass --join .*--peers.*\n$/m);
   });
 
-  it('stops when the process at the other end of its channel is gone', async () => {
+  it('stops when the parent process on its IPC channel dies', async () => {
     // A parent of its own, which is killed with SIGKILL as soon as its child is ready.
     const script = `
       const { spawn } = require('node:child_process');

@@ -40,7 +40,7 @@ afterAll(async () => {
 const here = (args: readonly string[], input = '') =>
   runProgram([...args], { input, env: { DISTRIBUTED_DATA_DIR: cluster.nodes[0]!.directory } });
 
-it('are made on the machine of a node, and log in from elsewhere', async () => {
+it("users are created on a node's machine, and can log in remotely", async () => {
   expect(await here(['user', 'token', 'app', '--at', first])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('there is no user app'),
@@ -99,7 +99,7 @@ it('are made on the machine of a node, and log in from elsewhere', async () => {
   });
 });
 
-it('log in from programs', async () => {
+it('users can log in through the client library', async () => {
   const port = Number(second.split(':')[1]);
   const address = { host: '127.0.0.1', port, tls: { ca: readFileSync(at('ca.pem')) }, user: 'app' };
   const client = await Client.connect({ ...address, password: 'secret' });
@@ -110,7 +110,7 @@ it('log in from programs', async () => {
   await expect(Client.connect(address)).rejects.toThrow('the address has no password');
 });
 
-it('have two passwords while programs change over', async () => {
+it('a user can have two passwords during a rotation', async () => {
   const log = (password: string) =>
     runProgram(['cli', second, '--tls-ca', at('ca.pem')], {
       input: 'GET app:a\n',
@@ -126,7 +126,7 @@ it('have two passwords while programs change over', async () => {
   expect([(await log('secret')).code, (await log('next')).code]).toEqual([1, 0]);
 });
 
-it('get a password on a terminal when it was typed twice', async () => {
+it('setting a password on a terminal requires typing it twice', async () => {
   const type = async (...words: readonly string[]) => {
     const terminal = new PseudoTerminal(['user', 'add', 'typed', '--keys', 't:', '--at', first], {
       DISTRIBUTED_DATA_DIR: cluster.nodes[0]!.directory,
@@ -143,8 +143,8 @@ it('get a password on a terminal when it was typed twice', async () => {
   expect(typed.screen).not.toMatch(/: *typed/);
 });
 
-it('are not needed for status and cluster on the machine of a node', async () => {
-  // On a busy machine a member may answer too late for the command, or an election may be under way.
+it("status and cluster need no login on a node's machine", async () => {
+  // On a busy machine a member may answer too late for the command, or an election may be in progress.
   await until('status shows a leader and two followers', hangMs, async () => {
     const status = await here(['status', first]);
     expect(status).toMatchObject({ code: 0, stderr: '' });
@@ -169,7 +169,7 @@ it('are not needed for status and cluster on the machine of a node', async () =>
 it.each([
   ['127.0.0.2', 'runs at another address of this machine, on the same port'],
   ['127.0.0.1', 'was killed, and had this address before'],
-])('of this machine are found beside the directory of a node at %s that %s', async (host) => {
+])('local credentials are found even beside the data directory of a node at %s that %s', async (host) => {
   const places = at(`beside-${host}`);
   for (const name of ['node-1', 'node-2']) mkdirSync(join(places, name), { recursive: true });
   const other = join(places, 'node-1', 'administrator');
@@ -181,7 +181,7 @@ it.each([
   expect(list).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('default') });
 });
 
-it('are found by --data-dir, which takes precedence over the environment', async () => {
+it('local credentials are found through --data-dir, which overrides the environment', async () => {
   const dataDir = ['--data-dir', cluster.nodes[0]!.directory];
   const env = { DISTRIBUTED_DATA_DIR: at('ca.pem'), DISTRIBUTED_PEERS: `1=${second}` };
   for (const command of [['user', 'list'], ['cluster', 'status'], ['status'], ['du']])
@@ -197,7 +197,7 @@ it('are found by --data-dir, which takes precedence over the environment', async
   });
 });
 
-it('are found by the data directory also after a certificate was rotated', async () => {
+it('local credentials in the data directory still work after a certificate rotation', async () => {
   for (const kind of ['pem', 'key']) renameSync(at(`node-1.${kind}`), at(`old-1.${kind}`));
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
   const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));
@@ -208,7 +208,7 @@ it('are found by the data directory also after a certificate was rotated', async
   expect(await here(['user', 'list', '--at', first])).toMatchObject({ code: 0 });
 });
 
-it('are changed and removed with a word on the nodes that have not confirmed', async () => {
+it('changing or removing a user reports the nodes that have not confirmed it', async () => {
   expect(await here(['user', 'add', 'gone', '--admin', '--at', first], 'secret\n')).toMatchObject({ code: 0 });
   await cluster.nodes[2]!.kill();
   const note = 'but node 3 has not confirmed this yet\n';

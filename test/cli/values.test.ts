@@ -56,7 +56,7 @@ describe('an address', () => {
     '::1:8080',
     'a b:1',
     'http://a:1',
-  ])('is not %j', (text) => {
+  ])('is rejected if it is %j', (text) => {
     expect(() => parseAddress(text)).toThrow('is not an address; it should be host:port');
   });
 
@@ -71,11 +71,11 @@ describe('an address', () => {
     ['http://10.0.0.5:8081/', '10.0.0.5:8081'],
     ['http://db-1:8081', 'db-1:8081'],
     ['db-1', '127.0.0.1:8080'],
-  ])('is not %s, and the error suggests %s', (text, meant) => {
+  ])('is rejected if it is %s, and the error suggests %s', (text, meant) => {
     expect(() => parseAddress(text)).toThrow(`"${text}" is not an address; it should be host:port, such as ${meant}`);
   });
 
-  it('of a member is one to which another machine can connect', () => {
+  it('of a member must be one that other machines can connect to', () => {
     for (const text of ['10.0.0.5:8080', '127.0.0.1:8080', 'db-1:8080', '[fd00::5]:8080'])
       expect(formatAddress(values.memberAddress(text))).toBe(text);
     for (const host of ['0.0.0.0', '0', '[::]', '[0:0:0:0:0:0:0:0]', '[::ffff:0.0.0.0]'])
@@ -86,7 +86,7 @@ describe('an address', () => {
       expect(() => values.memberAddress(`${host}:81`)).toThrow(' stands for a group of machines');
   });
 
-  it('is recognised if only this machine can use it', () => {
+  it('is recognized as loopback if only this machine can use it', () => {
     expect(['127.0.0.1', '127.1.2.3', 'localhost', '::1'].every(isLoopback)).toBe(true);
     expect(['0.0.0.0', '::', '10.0.0.1', '127.evil.example', 'example.org'].some(isLoopback)).toBe(false);
   });

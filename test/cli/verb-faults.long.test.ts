@@ -28,7 +28,7 @@ async function restart(nodes: readonly NodePlace[]): Promise<void> {
   await cluster.leader();
 }
 
-it('watch misses no change when the leader that it uses is killed, and tells of an outage', async () => {
+it('watch misses no change when its leader is killed, and reports an outage', async () => {
   const leader = await cluster.leader();
   await set('w/a', '1');
   const watch = start(['watch', 'w/', '--initial'], leader.address);
@@ -63,7 +63,10 @@ describe('lock', () => {
     expect(next.stdout).toBe('alone\n');
   }
 
-  it.each(['SIGKILL', 'SIGSTOP'] as const)('ends the group before the next holder, if it gets %s', async (signal) => {
+  it.each([
+    'SIGKILL',
+    'SIGSTOP',
+  ] as const)("ends the command's process group before the next holder starts, if it gets %s", async (signal) => {
     const { run, pids } = await hold(signal);
     run.signal(signal);
     await expectNextHolderAlone(signal, pids);
@@ -72,7 +75,7 @@ describe('lock', () => {
     expect((await run.finish()).code).toBe(signal === 'SIGSTOP' ? 123 : null);
   });
 
-  it('kills the group if its guard is killed', async () => {
+  it("kills the command's process group if the guard process is killed", async () => {
     const { run, pids } = await hold('guard', stubborn, '60s');
     // The command can print before the guard has reported its group. The guard passes on a signal only after that.
     run.signal('SIGTERM');
@@ -83,7 +86,7 @@ describe('lock', () => {
     expect(run.stderr).toContain('the command was killed');
   });
 
-  it('ends what the command leaves behind before it releases the lock', async () => {
+  it("ends the command's leftover processes before releasing the lock", async () => {
     const { run, pids } = await hold('left', 'trap "" TERM; sleep 120 & echo $!');
     await expectNextHolderAlone('left', pids);
     expect((await run.finish()).code).toBe(0);

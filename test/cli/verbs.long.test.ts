@@ -64,25 +64,25 @@ it.concurrent('an error is one line and exit code 3', async () => {
   ]);
 });
 
-it.concurrent('list goes through all pages, and ends quietly with its reader', async () => {
+it.concurrent('list reads all pages, and exits quietly when its reader closes the pipe', async () => {
   const keys = Array.from({ length: 5_000 }, (_, n) => `page/${`${n}`.padStart(40, '0')}`);
   await client.ask(`MSET ${keys.map((key) => `${key} 1`).join(' ')}`);
   expect(await shell('d list page/')).toBe(`${keys.join('\n')}\n`);
   expect(await shell('(d list page/; echo $? > code) | head -n 1; cat code')).toBe(`${keys[0]}\n0\n`);
 });
 
-it.concurrent('list quotes what would not stay on its line, unless -0 is given', async () => {
+it.concurrent('list quotes keys and values that would break the line format, unless -0 is given', async () => {
   await client.ask(String.raw`MSET "odd/a\nb" "" odd/c "d e"`);
   expect(await shell('d list odd/ --values; d list odd/ -0 --limit 1')).toBe('"odd/a\\nb"\t""\nodd/c\td e\nodd/a\nb\0');
 });
 
-it.concurrent('list -0 refuses a word that its reader would take for two', async () => {
+it.concurrent('list -0 refuses a key or value that contains a NUL byte', async () => {
   await client.ask(String.raw`MSET "zero/key\u0000other" 1 zero/value "a\u0000b"`);
   const output = await shell('d list zero/key -0; echo $?; d list zero/value -0 --values; echo $?');
   expect(output).toMatch(/^(distributed: -0 cannot print "zero.*\n3\n){2}$/);
 });
 
-it.concurrent('lock does not run a command from which it has taken flags', async () => {
+it.concurrent('lock asks for -- instead of running a command whose flags it has consumed', async () => {
   const output = await shell('d lock flags echo a --timeout 5s; echo $?; d lock flags --timeout 5s echo b');
   expect(output).toMatch(/^distributed: put -- before the command.*\n2\nb\n$/);
 });
@@ -115,7 +115,7 @@ it.concurrent.each([
   ['a waiting lock', 'pipe', 'lock mode1 -- true', 'mode1'],
   ['a waiting lock', 'socket', 'lock mode2 -- true', 'mode2'],
   ['another command', 'pipe', 'cli --at $DISTRIBUTED_AT < mode3.commands', 'mode3'],
-])('%s leaves the %s of the holder blocking', async (_, kind, other, name) => {
+])("%s leaves the lock holder's %s in blocking mode", async (_, kind, other, name) => {
   const path = (end: string) => join(cluster.directory, `${name}.${end}`);
   execFileSync('mkfifo', [path('held'), path('go')]);
   writeFileSync(path('commands'), `SET ${name}-key 1\nBLPOP ${name}-list 60\n`);
@@ -182,7 +182,7 @@ it('RANGE refuses SIZES with values, and in a transaction', async () => {
   await client.ask('ROLLBACK');
 });
 
-it('lock names its holder', async () => {
+it('lock stores the host, pid and label of its holder', async () => {
   const cli = '"$NODE" "$MAIN" cli --at "$DISTRIBUTED_AT"';
   const page = await shell(`echo RANGE named namee VALUES | d lock named --label May -- ${cli}`);
   expect(JSON.parse(page).entries[0][1]).toMatch(/^\d{16} holder:\{"host":".+","pid":\d+,"label":"May"\}$/);

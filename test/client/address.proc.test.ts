@@ -13,13 +13,13 @@ describe('the error for a wrong address', () => {
     [new URL('redis://app:s3cret@db'), "host: 'db'"],
     [url, '"redis://***@127.0.0.1:7000" is not an address; it should be host:port, such as 127.0.0.1:7000'],
     ['app:p@s3cret/s3cret@db', '"***@db" is'],
-  ])('shows no secret of %j', async (address, shown) => {
+  ])('hides the password in %j', async (address, shown) => {
     const error: unknown = await Client.connect(address as string).catch((thrown: unknown) => thrown);
     expect(error).toMatchObject({ name: 'AddressError', message: expect.stringContaining(shown) });
     expect(String(error)).not.toContain('s3cret');
   });
 
-  it('shows none in the program, which repeats the argument', async () => {
+  it('hides the password when the CLI echoes the argument', async () => {
     const { code, stderr } = await runProgram(['user', 'list'], { env: { DISTRIBUTED_AT: `${url}/16` } });
     expect(code).toBe(2);
     expect(stderr).toContain("'redis://***@127.0.0.1:7000/16'");

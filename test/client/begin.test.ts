@@ -11,7 +11,7 @@ async function outcomes(calls: readonly Promise<unknown>[]): Promise<string[]> {
 }
 
 describe('calls that do not wait for begin', () => {
-  it('do not run on their own if the node refuses it', async () => {
+  it('do not run outside the transaction if the node refuses BEGIN', async () => {
     const { client, node, map } = await faked();
     node.script = (line) => (line === 'BEGIN' ? 'ERR no-leader none' : undefined);
     const calls = [['SET', 'a', '1'], ['PING'], ['GET', 'a'], ['COMMIT'], ['SET', 'b', '2']];
@@ -22,7 +22,7 @@ describe('calls that do not wait for begin', () => {
     expect([...map.keys()]).toEqual(['b', 'd']);
   });
 
-  it('run in their order if it succeeds, or if a transaction is open already', async () => {
+  it('run in order if BEGIN succeeds or a transaction is already open', async () => {
     const { client, node, map } = await faked();
     node.script = (line) => (line === 'BEGIN' && node.received.length === 6 ? 'ERR in-transaction open' : undefined);
     const first = [client.begin(), client.set('a', '1'), client.rollback()];

@@ -67,7 +67,7 @@ describe.each(ways)('a client $way', ({ connect }) => {
     await expect(client.get('b')).rejects.toMatchObject({ name: 'ConnectionLost' });
   });
 
-  it('refuses a reply whose form does not fit the command, and goes on', async () => {
+  it('refuses a reply whose form does not fit the command, and continues', async () => {
     const node = await startFake();
     const client = await connect(node);
     node.script = (line) => (line === 'GET a' ? '(integer) 1' : line === 'GET b' ? 'well, no' : undefined);
@@ -91,7 +91,7 @@ function startKeeping(): { client: Client; written: Buffer[] } {
 }
 
 describe('requests that are sent at once', () => {
-  it('leave together behind the first one, in their order, and large ones by themselves', async () => {
+  it('are batched in order after the first, except large ones, which are written separately', async () => {
     const { client, written } = startKeeping();
     const lost = [...'abcdef'].map((key) =>
       client.set(key, key === 'd' ? Buffer.alloc(100_000, 'x') : key).catch(() => {}),
@@ -107,7 +107,7 @@ describe('requests that are sent at once', () => {
     await Promise.all(lost);
   });
 
-  it('leave even if the client is closed next', async () => {
+  it('are written even if the client is closed right afterwards', async () => {
     const { client, written } = startKeeping();
     const lost = [client.set('a', '1'), client.set('b', '2')].map((call) => call.catch((error: unknown) => error));
     client.close();
@@ -117,7 +117,7 @@ describe('requests that are sent at once', () => {
 });
 
 describe('Client.connect', () => {
-  it('names what is no address', async () => {
+  it('rejects an invalid address and quotes it', async () => {
     const node = await startFake();
     const { host, port } = parseAddress(node.address);
     for (const address of [undefined, null, host, port, {}, [node.address], { host }, { host, port: port + 65_536 }])
@@ -189,7 +189,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
   it.each([
     '{"longRequests":1,"reservedMs":null}',
     '{"longRequests":0,"reservedMs":20000}',
-  ])('is kept while it says %s, and given up when it no longer does', async (busy) => {
+  ])('keeps its connection while it reports %s, and loses it afterwards', async (busy) => {
     const node = await startFake();
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     try {
@@ -219,7 +219,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     ['{"requestTimeoutMs":5000}', 30_000],
     ['{}', 30_000],
     ['silent', 30_000],
-  ])('has as much time as its requests may take: it says %s, and gets %i ms', async (status, limitMs) => {
+  ])('gets a timeout based on its own request timeout: for %s, %i ms', async (status, limitMs) => {
     const node = await startFake();
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     try {
@@ -246,7 +246,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     }
   });
 
-  it('is not one that answers many calls one by one', async () => {
+  it('is not confused with a slow node that keeps answering', async () => {
     const client = await connect(await startFake(new SlowNode()), 300);
     const started = performance.now();
     const replies = await Promise.all(Array.from({ length: 12 }, () => client.line('PING')));
@@ -254,7 +254,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     expect(performance.now() - started).toBeGreaterThan(300);
   });
 
-  it('may have unlimited time', async () => {
+  it('keeps its connection if the timeout is disabled', async () => {
     const client = await connect(await startFake(), Infinity);
     expect(await client.line('PING')).toBe('PONG');
   });
@@ -293,7 +293,7 @@ function block(ms: number): void {
 }
 
 describe('a node that answers while the application is busy', () => {
-  it.each(['TCP', 'a message port'])('is not taken for one that does not answer over %s', async (way) => {
+  it.each(['TCP', 'a message port'])('is not treated as unresponsive over %s', async (way) => {
     const { address, port, answered } = await startAnswering();
     const client = way === 'TCP' ? watched(await Client.connect(address, 5_000, 100)) : over(port, address, 100);
     const reply = client.line('PING');
@@ -302,7 +302,7 @@ describe('a node that answers while the application is busy', () => {
     expect(await reply).toBe('PONG');
   });
 
-  it('is connected, although the time for that is over', async () => {
+  it('is connected even though the connect timeout has passed', async () => {
     const { address } = await startAnswering();
     const connecting = Client.connect(address, 50);
     // The client dials in the next tick.

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { withDb } from './simulated.js';
 
 describe('collections', () => {
-  it('hashes hold any field, and the values of their space', () =>
+  it('hashes accept any field name, and encode values as their space does', () =>
     withDb(async (db) => {
       expect([await db.hgetall('h'), await db.hget('h', 'a'), await db.hset('h', {})]).toEqual([{}, undefined, 0]);
       const entries = [
@@ -81,7 +81,7 @@ describe('collections', () => {
       expect(() => db.lpop('l', { fence: 1 } as never)).toThrow('fence must be a lock');
     }));
 
-  it('pop once when a reply is lost, and reject if the session has not kept it', () =>
+  it('pop only once when a reply is lost, and reject if the session did not keep the reply', () =>
     withDb(async (db, loseReply) => {
       await db.rpush('l', ['short', 'x'.repeat(2_000), 'next', 'last']);
       loseReply();
@@ -139,7 +139,7 @@ describe('command', () => {
       expect(await db.hgetall('h')).toEqual({ é: '0', '\udcff': '1', '\udcfe': '2' });
     }));
 
-  it('says where an element is that lmove cannot decode', () =>
+  it('reports where lmove moved an element that it cannot decode', () =>
     withDb(async (db) => {
       await db.rpush('a', ['{']);
       await expect(db.json.lmove('a', 'b', 'left', 'left')).rejects.toThrow('the element was moved to "b"');
@@ -183,7 +183,7 @@ describe('command', () => {
       expect(await run("return redis.call('INCR', KEYS[1])")).toBe(2);
     }));
 
-  it('never sends a message twice', () =>
+  it('never resends a PUBLISH', () =>
     withDb(async (db, loseReply, packets) => {
       expect(await Promise.all([db.set('a', '1'), db.command('PUBLISH', 'c', 'first')])).toEqual([true, 0]);
       loseReply();

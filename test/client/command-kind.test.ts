@@ -36,17 +36,17 @@ describe('the kind of a line', () => {
     }
   });
 
-  it('follows from quoted words as from bare ones', () => {
+  it('is the same for quoted and unquoted arguments', () => {
     const lines = ['"ROLLBACK"', String.raw`"\u0042EGIN"`, '"SEQ" 1 "FROM" 1 "COMMIT"', '"GET', '"" a'];
     expect(lines.map((line) => kindOf(Buffer.from(line)))).toEqual(['rollback', 'begin', 'commit', 'write', 'write']);
   });
 
-  it('gives a sequence to the commands of Redis that may write keys', () => {
+  it('decides that only Redis commands that may write get a sequence number', () => {
     const lines = ['mset a 1', 'EVALSHA x 0', 'FLUSHALL', 'STRLEN a', 'EVAL_RO x 0', 'PUBLISH c m', 'SCRIPT FLUSH'];
     expect(lines.filter((line) => takesSequence(Buffer.from(line)))).toEqual(lines.slice(0, 3));
   });
 
-  it('lets an indented write have a sequence, and finds an indented SESSION', () => {
+  it('is recognized for an indented write and an indented SESSION', () => {
     const indented = (line: string) => Buffer.from(' '.repeat(64) + line);
     expect(takesSequence(indented('INCR a'))).toBe(true);
     expect(isOfSessions(indented('SESSION'))).toBe('SESSION');

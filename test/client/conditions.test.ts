@@ -16,7 +16,7 @@ describe('a condition on the value of a key that does not exist', () => {
     expect(node.received).toEqual(['GET a']);
   });
 
-  it("may stand beside only: 'absent', which says the same", async () => {
+  it("is allowed together with the equivalent only: 'absent'", async () => {
     const { client, node } = await faked();
     await client.set('a', '1', { only: 'absent', ifEqual: undefined });
     expect(node.received).toEqual(['SET a 1 NX']);

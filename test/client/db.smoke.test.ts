@@ -45,7 +45,7 @@ describe('plain calls', () => {
       expect(await db.entry('n')).toBeUndefined();
     }));
 
-  it('hold any bytes, and JSON in spaces', () =>
+  it('store arbitrary bytes, and JSON values in spaces', () =>
     withDb(async (db) => {
       const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
       const changed = Buffer.from(bytes);
@@ -60,7 +60,7 @@ describe('plain calls', () => {
       await expect(db.json.get('b')).rejects.toMatchObject({ code: 'bad-value' });
     }));
 
-  it('list a prefix page by page, after more writes than a session has answers', () =>
+  it('list a prefix page by page, after more writes than a session keeps replies for', () =>
     withDb(async (db) => {
       const keys = Array.from({ length: 1_300 }, (_, at) => `k/${String(at).padStart(4, '0')}`);
       for (const key of ['k', 'k0', ...keys]) void db.set(key, '');
@@ -69,7 +69,7 @@ describe('plain calls', () => {
       expect(await listed({ reverse: true, limit: 1_100 })).toEqual(keys.toReversed().slice(0, 1_100));
     }));
 
-  it('get the refusal of a write, and the calls behind it go on in order', () =>
+  it('continue in order after a write is refused', () =>
     withDb(async (db) => {
       const results = await Promise.allSettled([
         db.set('a', 'text'),
@@ -84,7 +84,7 @@ describe('plain calls', () => {
       expect(results).toMatchObject([{ value: true }, integer, large, large, { value: true }, { value: 'last' }]);
     }));
 
-  it('give no rounded count', () =>
+  it('reject a counter value that a number cannot represent exactly', () =>
     withDb(async (db) => {
       await db.set('n', String(Number.MAX_SAFE_INTEGER));
       await expect(db.increment('n', 2)).rejects.toMatchObject({ code: 'bad-value', definite: false });
@@ -92,7 +92,7 @@ describe('plain calls', () => {
 });
 
 describe('atomic', () => {
-  it('makes all writes or none, and names the check that failed', () =>
+  it('applies all writes or none, and reports which check failed', () =>
     withDb(async (db) => {
       await db.set('a', '1');
       const move = () => db.atomic().check('b', { exists: false }).check('a', { value: '1' }).set('b', '1').delete('a');
@@ -105,7 +105,7 @@ describe('atomic', () => {
 });
 
 describe('a fence', () => {
-  it('lets each kind of write through only while it holds', () =>
+  it('allows each kind of write only while its lock is held', () =>
     withDb(async (db) => {
       const fence = { key: 'lock', value: 'mine' };
       const writes = [
@@ -153,7 +153,7 @@ describe('a transaction', () => {
       expect(await db.get('a')).toBeUndefined();
     }));
 
-  it('ends at its deadline although its function has not, and frees its place in the pool', () =>
+  it('times out even if its function is still running, and frees its pool slot', () =>
     withDb(async (_, cluster) => {
       const db = cluster.db({ poolSize: 1 });
       await db.get('a');
@@ -167,7 +167,7 @@ describe('a transaction', () => {
 });
 
 describe('close', () => {
-  it('waits for the calls under way, and refuses later ones', () =>
+  it('waits for the calls in flight, and refuses later ones', () =>
     withDb(async (db, cluster) => {
       const calls = [db.set('a', '1'), db.transaction((tx) => tx.set('b', '2'))];
       const closed = db.close();
@@ -182,7 +182,7 @@ describe('bad input', () => {
   /** What a caller without types may pass. */
   const untyped = (value: unknown): never => value as never;
 
-  it('is a TypeError at the call that names the argument', () =>
+  it('throws a TypeError at once that names the argument', () =>
     withDb(async (db) => {
       const cases: [() => unknown, string][] = [
         [() => db.get(untyped(1)), 'key must be a string, not 1'],
@@ -221,7 +221,7 @@ describe('bad input', () => {
 describe('deletePrefix', () => {
   const fill = (db: Db) => Promise.all(Array.from({ length: 2_100 }, (_, n) => db.set(`s/a/${n}`, '1')));
 
-  it('deletes all batches, and leaves neighbours and locks', () =>
+  it('deletes every batch, and keeps neighbouring keys and locks', () =>
     withDb(async (db) => {
       await Promise.all([fill(db), db.set('s/a', '1'), db.set('s/a0', '1')]);
       const lock = await db.lock('s/a/lock');
@@ -232,7 +232,7 @@ describe('deletePrefix', () => {
       expect(await lock.release()).toBe(true);
     }));
 
-  it('tells how far it came', () =>
+  it('reports how many keys it had deleted when it is cancelled', () =>
     withDb(async (db) => {
       await fill(db);
       const stop = new AbortController();
@@ -244,7 +244,7 @@ describe('deletePrefix', () => {
     }));
 });
 
-it('a label follows the stamp of a lock, and is no value of an election', () =>
+it("a label is stored after a lock's token, and is not treated as an election value", () =>
   withDb(async (db) => {
     const lock = await db.lock('a', { label: 'ä\ud800' });
     expect((await db.get(lock.key))!.slice(16)).toBe(' holder:{"label":"ä\\ud800"}');

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { isErrorReply, parseError } from '../../src/client/error-reply.js';
 import { messages } from '../../src/protocol/commands.js';
 
-it('gives a subcode to exactly these messages of the protocol', () => {
+it('assigns subcodes to exactly the listed protocol errors', () => {
   const subcodes = Object.entries(messages)
     .filter(([, line]) => isErrorReply(line))
     .map(([name, line]) => [name, parseError(line).subcode])

@@ -59,7 +59,7 @@ function observed(cluster: SimCluster, isHeld = (_packet: string) => false) {
 }
 
 describe('a client', () => {
-  it('sends a read again that a node refuses for its full disk', async () => {
+  it('retries a read that a node refuses because its disk is full', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await db.set('a', '1');
@@ -69,7 +69,7 @@ describe('a client', () => {
     });
   });
 
-  it('keeps a message behind a write that is retried on the same connection', async () => {
+  it('holds back a published message while an earlier write is retried on the same connection', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await Promise.all([db.set('a', '1'), db.publish('c', 'first')]);
@@ -80,7 +80,7 @@ describe('a client', () => {
     });
   });
 
-  it('sends the calls of one tick in one packet, with two timers for all, and has none when it is idle', async () => {
+  it('sends the calls of one tick in one packet, using two timers in total and none when idle', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await db.set('a', '0');
@@ -111,7 +111,7 @@ describe('a client', () => {
     });
   });
 
-  it('keeps no calls that have ended behind one that waits through an outage', async () => {
+  it('frees finished calls that are queued behind one waiting through an outage', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       cluster.kill(await cluster.leader());
       const db = cluster.db({ timeoutMs: 10 });
@@ -141,7 +141,7 @@ describe('a client', () => {
     });
   });
 
-  it('goes on in a new session when its own is gone', async () => {
+  it('continues in a new session when its own is gone', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       const node = cluster.node(1);
@@ -157,7 +157,7 @@ describe('a client', () => {
     });
   });
 
-  it('keeps the order if a node refuses a write for the moment, and takes the next one', async () => {
+  it('keeps the order if a node temporarily refuses one write but accepts the next', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await db.set('a', '0');
@@ -180,7 +180,7 @@ describe('a client', () => {
   });
 });
 
-describe('a write that ends as unknown', () => {
+describe('a write with an unknown outcome', () => {
   type Write = (db: Db, value: string, options?: { timeoutMs: number }) => Promise<unknown>;
   const writes: Record<string, Write> = {
     set: (db, value, options) => db.set('a', value, options),
@@ -203,7 +203,7 @@ describe('a write that ends as unknown', () => {
     });
   });
 
-  it('happens at most once, and not after a later one', async () => {
+  it('takes effect at most once, and never after a later write', async () => {
     for (const first of Object.values(writes))
       for (const second of Object.values(writes))
         await simulate({ nodes: 1 }, async (cluster) => {
@@ -222,7 +222,7 @@ describe('a write that ends as unknown', () => {
         });
   });
 
-  it('is one that was sent before its signal aborted', async () => {
+  it('results from an abort only if the write was already sent', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const db = cluster.db();
       await db.set('a', '0');
@@ -249,7 +249,9 @@ describe('calls', () => {
     'cut off': { limitMs: 3_000, strike: (cluster: SimCluster, node: SimNode) => cluster.partition(node) },
   };
 
-  it.each(Object.entries(faults))('go on in time, once and in order, when the leader is %s', async (_, fault) => {
+  it.each(
+    Object.entries(faults),
+  )('resume promptly, exactly once and in order, when the leader is %s', async (_, fault) => {
     for (const seed of [1, 2, 3])
       await simulate({ seed }, async (cluster) => {
         const [leader, follower] = await leaderAndFollower(cluster);

@@ -219,7 +219,7 @@ it('tracing: the program compiles as TypeScript with the changes that the guide 
   expect(outcome).toMatchObject({ stdout: '', stderr: '' });
 });
 
-it('tracing: the SDK exports one trace, whose transaction has outlived the leader', async () => {
+it('tracing: the SDK exports one trace for a transaction that survives a failover', async () => {
   const leader = await cluster.leader(60_000);
   // It kills the node of the transaction, which is the leader unless a busy machine has caused an election.
   const prelude = `let port, runs = 0;

@@ -31,7 +31,7 @@ it.each([
   'network',
   'leader and a follower',
   'followers',
-])('notices without calls that it lost the %s', async (lost) => {
+])('an idle client notices that it lost the %s', async (lost) => {
   await simulate({ nodes: 3 }, async (cluster) => {
     const leader = await cluster.leader();
     const followers = cluster.nodes.filter((node) => node !== leader);
@@ -50,7 +50,7 @@ it.each([
   });
 });
 
-it('sends heartbeats only between the first question and its end, and trusts no closed connection', async () => {
+it('sends heartbeats only from the first read of db.state until close, and does not count a closed connection as ready', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const [{ db, packets }, late] = [tapped(cluster), cluster.db()];
     const sentIn = async (ms: number): Promise<string[]> => {

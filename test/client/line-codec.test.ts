@@ -18,7 +18,7 @@ function ask(harness: Harness, slot: number, ...words: Word[]) {
 
 const word = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.string({ unit: 'binary', maxLength: 40 }));
 
-describe('words', () => {
+describe('arguments', () => {
   it.each([JsStore, WasmStore])('of any bytes and characters come back unchanged from a %o', (AnyStore) => {
     const harness = new Harness(new AnyStore(testOptions()));
     const slot = harness.open();
@@ -41,7 +41,7 @@ describe('words', () => {
     expect(line).toBe('SET "a b" "" "\\"x" "l\\nf" "t\t\\\\\\""\n');
   });
 
-  it('get the replacement character for what is no character', () => {
+  it('encode a lone surrogate as U+FFFD', () => {
     expect(encodeLine(['\ud800']).toString()).toBe('\ufffd\n');
   });
 });
@@ -99,7 +99,7 @@ describe('replies', () => {
     expect(parseReply(Buffer.from(line))).toEqual(reply);
   });
 
-  it('that are errors have a code, and say whether anything can have happened', () => {
+  it('that are errors have a code, and say whether the failure is definite', () => {
     for (const [line, code, definite] of [
       ['ERR conflict key "a" has changed', 'conflict', true],
       ['UNKNOWN timeout no majority', 'timeout', false],
@@ -137,7 +137,7 @@ describe('replies', () => {
 });
 
 describe('lines', () => {
-  it('are the same wherever the stream is cut', () => {
+  it('are the same wherever the stream is split', () => {
     const lines = fc.array(fc.string({ unit: 'grapheme-ascii', maxLength: 12 }), { maxLength: 12 });
     fc.assert(
       fc.property(lines, fc.array(fc.nat(30)), fc.nat(12), (texts, cuts, limit) => {

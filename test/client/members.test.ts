@@ -71,7 +71,7 @@ it('keeps a given address that no node lists, as behind a port mapping', async (
   expect(hosts()).toEqual(['b', 'mapped']);
 });
 
-it('ignores the list of a node that is behind', async () => {
+it('ignores the member list of a lagging node', async () => {
   const { reconnect, hosts } = clientOf('a');
   await reconnect(clusterOf(['a', 'new'], 9));
   await reconnect({ a: { lists: ['a', 'old'], applied: 8 } });

@@ -10,8 +10,8 @@ async function inSession() {
   return { ...fake, froms: () => fake.node.received.slice(1).map((line) => Number(line.split(' ')[3])) };
 }
 
-describe('once', () => {
-  it('lets the node forget no answer that is still under way', async () => {
+describe('Client.once', () => {
+  it('never lets the node discard the reply of a command that is still in flight', async () => {
     const { client, froms } = await inSession();
     await Promise.all([client.once(1, incr), client.once(2, incr), client.once(3, incr, 2)]);
     await client.once(4, incr);
@@ -22,7 +22,7 @@ describe('once', () => {
     ['UNKNOWN timeout', 1],
     ['ERR no-leader', 1],
     ['ERR not-an-integer', 2],
-  ])('after %s for sequence 1 names %i as the lowest unanswered one', async (reply, lowest) => {
+  ])('after %s for sequence 1, sends %i as the lowest unanswered sequence', async (reply, lowest) => {
     const { client, node, froms } = await inSession();
     node.script = () => (node.received.length === 2 ? `${reply} why` : undefined);
     await expect(client.once(1, incr)).rejects.toThrow('why');

@@ -2,7 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ioredisOptions, nodeRedisOptions } from '../../src/client/client.js';
 
-it('gives addresses, name, TLS and login to the connections with sentinels and with the leader', () => {
+it('passes addresses, name, TLS and login to both the sentinel and the leader connections', () => {
   const given = ['a:1, [::1]:2', { token: 'app:x:y', tls: { serverName: 'db' }, masterName: 'shop' }] as const;
   const nodes = [
     { host: 'a', port: 1 },
@@ -48,7 +48,7 @@ it("makes ioredis 5 reject commands at the first attempt only, and keeps the pro
   expect(options.maxRetriesPerRequest).toBe(7);
 });
 
-it('reads the environment only without addresses', () => {
+it('reads the environment only if no addresses are given', () => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('DISTRIBUTED_ADDRESSES', 'b:2').stubEnv('DISTRIBUTED_TOKEN', 'app:x');
   expect(ioredisOptions()).toMatchObject({ sentinels: [{ host: 'b', port: 2 }], password: 'x' });

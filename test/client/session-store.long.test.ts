@@ -112,7 +112,7 @@ it.each([
   expect(sessions.map((session) => session?.visits)).toEqual(visits);
 });
 
-it('load gives a session of express-session', async () => {
+it('load returns an express-session Session object', async () => {
   const ann = browser();
   await ann.get('express', 'visit');
   const header = 'name=value; Path=/; HttpOnly; SameSite=Strict';
@@ -150,7 +150,7 @@ describe('the store alone', () => {
     expect(await storedKeys()).toEqual([]);
   });
 
-  it('touch does not bring back a session', async () => {
+  it('touch does not recreate a deleted session', async () => {
     await call('touch', 'id', {});
     expect(await storedKeys()).toEqual([]);
   });
@@ -176,7 +176,7 @@ describe('the store alone', () => {
     expect(() => sessionStore(db).get('id', undefined as never)).toThrow('callback must be a function');
   });
 
-  it('makes no application install a session library', () => {
+  it('does not depend on any session library', () => {
     expect(read('package.json')).not.toMatch(/express|fastify|connect-redis/);
     expect(read('dist/client/session-store.d.ts').match(/(?<=from ')[^.].*(?=')/g)).toEqual(['node:events']);
   });

@@ -64,7 +64,7 @@ class Customers {
   }
 }
 
-it('no request fails in failovers, each order is shipped exactly once, and live updates go on', async () => {
+it('no request fails in failovers, each order is shipped exactly once, and live updates continue', async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));

@@ -44,7 +44,7 @@ it('publishes the events of tracePromise, with neither keys nor values', async (
   });
 });
 
-it('counts the sendings of a call through a failover, and names the node that answered', async () => {
+it("counts a call's attempts through a failover, and reports the node that answered", async () => {
   await simulate({ nodes: 3 }, async (cluster) => {
     const leader = await cluster.leader();
     const db = cluster.db({ nodes: [leader] });
@@ -58,7 +58,7 @@ it('counts the sendings of a call through a failover, and names the node that an
   });
 });
 
-it('tells how transactions and locks went, also without a subscriber for calls', async () => {
+it('reports the outcomes of transactions and locks, even if calls have no subscriber', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const db = cluster.db();
     const traces = finished('transaction', 'lock');
@@ -83,7 +83,7 @@ it('tells how transactions and locks went, also without a subscriber for calls',
   });
 });
 
-it('runs the work of a transaction in a bound store', async () => {
+it("runs a transaction's function inside the bound AsyncLocalStorage context", async () => {
   const [start, store] = [channel('tracing:distributed:transaction:start'), new AsyncLocalStorage()];
   start.bindStore(store);
   onTestFinished(() => void start.unbindStore(store));

@@ -73,7 +73,7 @@ describe('collections in a transaction', () => {
       { poolSize: 200 },
     ));
 
-  it('resolve appends without a result, and read nothing for an empty one', () =>
+  it('resolve appends without a result, and read nothing for an empty append', () =>
     withDb(async (db, _, packets) => {
       const results = await db.transaction(async (tx) => {
         expectTypeOf(tx.json.rpush).returns.toEqualTypeOf<Promise<unknown>>();
@@ -140,13 +140,13 @@ describe('tx.command', () => {
       expect(await db.command('XRANGE', 's', '-', '+', { bytes: true })).toEqual(entries);
     }));
 
-  it('takes the subcommands on keys', () =>
+  it('accepts subcommands that act on keys, such as XINFO GROUPS', () =>
     withDb(async (db) => {
       await db.transaction((tx) => tx.command('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM'));
       expect(await db.transaction((tx) => tx.command('XINFO', 'GROUPS', 's'))).toHaveLength(1);
     }));
 
-  it('refuses what a transaction cannot take, without sending it', () =>
+  it('refuses commands that are not allowed in a transaction, without sending them', () =>
     withDb(async (db) => {
       await db.transaction(async (tx) => {
         for (const name of ['EVAL', 'PUBLISH', 'FLUSHDB', 'SCAN', 'ATOMIC'])

@@ -56,7 +56,7 @@ const elements = Array.from({ length: 40 }, () => newValue(1_000));
 const fields = elements.map((_, i) => `f${i}`);
 /** Bytes of values in a batch: about 1 MiB. */
 const batchBytes = sizes.reduce((sum, bytes) => sum + bytes) + 2 * elements.join('').length;
-/** The memory limit counts about so many bytes for each of them. */
+/** Approximate bytes that the memory limit counts for each byte of values. */
 const overhead = 1.17;
 
 type Exchange = readonly [request: string, reply: string];
@@ -135,7 +135,7 @@ async function startAndCheck(what: string, node: NodePlace, batches: number): Pr
   await exchangeAll(node, reads, batches);
 }
 
-it('a node keeps much data through a kill, a backup and its restore', { timeout: 3 * deadlineMs }, async () => {
+it('a node keeps a large data set through a kill, a backup and a restore', { timeout: 3 * deadlineMs }, async () => {
   const { cluster, batches } = await filled(1, 10_240);
   const node = cluster.node(1);
   await node.kill();

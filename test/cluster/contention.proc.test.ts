@@ -1,6 +1,6 @@
 /**
  * Many clients change one key in transactions, and try again at once. The test counts attempts, because time would
- * judge the machine: without gates (assembly/front/txn/gates.ts) some forty fail for each that succeeds.
+ * measure the machine: without gates (assembly/front/txn/gates.ts) some forty fail for each that succeeds.
  */
 import { expect, it } from 'vitest';
 import { Cluster, type NodePlace } from '../support/cluster.js';

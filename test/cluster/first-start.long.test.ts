@@ -72,7 +72,7 @@ describe('a cluster started with --peers', () => {
     expect(await reply(three, 'GET early')).toMatch(/^(\(nil\)|"1")\n$/);
   });
 
-  it('begins although a member dies and returns during the bootstrap', async () => {
+  it('starts even if a member dies and returns during the bootstrap', async () => {
     const cluster = await idleCluster();
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     await Promise.all([two.start(), three.start()]);
@@ -85,7 +85,7 @@ describe('a cluster started with --peers', () => {
     for (const node of cluster.nodes) expect(await reply(node, 'GET a')).toBe('"1"\n');
   });
 
-  it('lets a member that missed the bootstrap adopt the record later, from any other', async () => {
+  it('lets a member that missed the bootstrap get the bootstrap record later from any other member', async () => {
     const cluster = await idleCluster();
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     await Promise.all(cluster.nodes.map((node) => node.start()));
@@ -116,7 +116,7 @@ describe('a cluster started with --peers', () => {
     expect(after.map((s) => [s.stateHash, s.keys])).toEqual(before.map((s) => [s.stateHash, s.keys]));
   });
 
-  it('replaces the lost directory of a member by the new one, and says so', async () => {
+  it('readmits a member whose data directory was lost, and logs it', async () => {
     const cluster = await startedCluster();
     const three = cluster.nodes[2]!;
     expect(await reply(three, 'SET a 1')).toBe('OK\n');
@@ -168,7 +168,7 @@ describe('a single node', () => {
     expect((await node.status()).stateHash).toBe(stateHash);
   });
 
-  it('has the address at which it was started, even if it had another one before', async () => {
+  it('uses the address it was started with, even if it had another one before', async () => {
     const first = await single();
     await first.start();
     expect(await reply(first, 'SET a 1')).toBe('OK\n');
@@ -181,7 +181,7 @@ describe('a single node', () => {
     expect((await moved.status()).members).toEqual(members);
   });
 
-  it('says so if it listens on every address, and is known by the name of its machine', async () => {
+  it('reports that it listens on all interfaces, and advertises its host name', async () => {
     const node = await single(undefined, 1, ['--insecure', '--host', '0.0.0.0']);
     const run = node.spawn();
     await until('it is ready', hangMs, () => run.stdout !== '');
@@ -192,7 +192,7 @@ describe('a single node', () => {
 });
 
 describe('--store js', () => {
-  it('runs one node on the twin, and a cluster with both kinds agrees on its state', async () => {
+  it('runs a node on the JavaScript store, and a cluster with both stores agrees on its state', async () => {
     const cluster = await Cluster.start({ args: (id) => (id === 2 ? ['--store', 'js'] : []) });
     clusters.push(cluster);
     for (const node of cluster.nodes)
@@ -334,7 +334,7 @@ describe('a cluster without a quorum', () => {
 });
 
 describe('a node with a channel to its supervisor', () => {
-  it('stops when the channel closes, even if that happened before the node could look', async () => {
+  it('stops when the channel closes, even if it closed before the node had started', async () => {
     for (const ready of [false, true]) {
       const args = ['--port', String(await freePort()), '--data-dir', join(folder(), 'node')];
       const node = new Program(args, { ipc: true });

@@ -117,7 +117,7 @@ describe('a small disk', () => {
     ['128 MiB, three nodes', 3, 128],
     ['of unknown size', 1, 'unlimited'],
   ] as const)(
-    'has free space for a little data, however long clients overwrite it: %s',
+    'never fills up while clients keep overwriting a small data set: %s',
     async (_, size, mib) => {
       cluster = await together(size, mib);
       const client = await (await cluster.leader()).connect(20_000);
@@ -158,7 +158,7 @@ describe('a small disk', () => {
 });
 
 describe('a full disk', () => {
-  it('of the leader makes another node lead, writes go on, and the node catches up by itself when there is free space', async () => {
+  it('on the leader causes a failover, writes continue, and the node catches up once space is freed', async () => {
     cluster = await three();
     const full = await cluster.leader();
     const [other, third] = cluster.nodes.filter((node) => node !== full) as [NodePlace, NodePlace];
@@ -183,7 +183,7 @@ describe('a full disk', () => {
     for (const node of cluster.nodes) await writer.verify(node);
   });
 
-  it('on all nodes refuses writes and not reads; writes are accepted within 2 s after there is free space', async () => {
+  it('on all nodes refuses writes but not reads, and writes resume within 2 s of freeing space', async () => {
     cluster = await three();
     const writers = await Promise.all(
       cluster.nodes.map(async (node) => new Writer(await node.connect(20_000), `w${node.id}`)),
@@ -201,8 +201,8 @@ describe('a full disk', () => {
       for (const node of cluster.nodes) if (await servesReads(cluster, node)) serving++;
       expect(serving).toBeGreaterThanOrEqual(2);
       for (const node of cluster.nodes) diskOf(node).free();
-      // A few writes may fit into the space of removed segments before the nodes know of the free space. So many need
-      // it.
+      // A few writes may fit into the space of removed segments before the nodes know of the free space. This many do
+      // not.
       await until('writes are accepted again at every node', 10_000, async () => {
         const replies = (await Promise.all(writers.map((writer) => writer.write(1_000)))).flat();
         return replies.every((reply) => reply === 'OK') || undefined;

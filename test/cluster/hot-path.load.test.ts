@@ -11,7 +11,7 @@ afterEach(async () => {
 });
 
 describe('distributed bench cluster', () => {
-  it('measures a given cluster, and prints a table with percentiles, errors and the use of its own process', async () => {
+  it('measures a given cluster, and prints percentiles, errors and its own CPU use', async () => {
     cluster = await Cluster.start();
     const args = ['--clients', '4', '--seconds', '0.2', '--value-size', '10', '--keys', '50', '--read-ratio', '0.5'];
     const run = await runProgram(['bench', 'cluster', ...cluster.nodes.map((node) => node.address), ...args]);
@@ -59,7 +59,7 @@ describe('the JavaScript heap', () => {
     }
   });
 
-  it('is not marked again for every few megabytes of buffers outside it', async () => {
+  it('does not get a full GC mark for every few megabytes of external buffers', async () => {
     cluster = await Cluster.start({ nodeArgs: ['--import', probe], ipc: true });
     const targets = cluster.nodes.map(({ port }) => ({ host: '127.0.0.1', port }));
     const fixed = { clients: 48, pipeline: 32, readRatio: 0, valueSize: 1000, keys: 10_000, warmupSeconds: 0 };

@@ -144,7 +144,7 @@ describe('nodes that are started one by one', () => {
     expect(table.stdout.trimEnd().split('\n')).toHaveLength(4);
   });
 
-  it('accept a fourth under load, lose one, and change leaders: nothing is lost, and no request fails', async () => {
+  it('add a fourth node under load, remove one and change leaders, with no lost write or failed request', async () => {
     // A transfer ends after the shortest election timeout, which must outlast a node that stands still. If the last
     // handover fails for that reason, requests must outlast an election.
     const [one, two, three_, four] = await three(['--election', '4000-6000', '--request-timeout', '30s']);
@@ -181,7 +181,7 @@ describe('nodes that are started one by one', () => {
 });
 
 describe('a member whose directory was deleted', () => {
-  it('returns by itself after a normal start, and counts again', async () => {
+  it('rejoins by itself after a normal start, and counts towards the quorum again', async () => {
     const [one, two, three_] = await three();
     expect(await reply(one, 'SET a 1')).toBe('OK\n');
     for (const node of [three_, one]) {

@@ -6,7 +6,7 @@ import { Cluster, residentBytes, until } from '../support/cluster.js';
 let cluster: Cluster | undefined;
 afterAll(() => cluster?.stop());
 
-it('tells clients whose commands find no place in time that it is overloaded, and serves them afterwards', async () => {
+it('replies with an overload error to commands that queue for too long, and serves their clients afterwards', async () => {
   // A node that has given up its leader would answer `no-leader` instead.
   cluster = await Cluster.start({ steady: true, args: ['--request-timeout', '1s'] });
   const { nodes } = cluster;

@@ -24,7 +24,7 @@ async function follower(): Promise<NodePlace> {
   return cluster.nodes.find((node) => node !== leader)!;
 }
 
-describe('the transcript is the same byte for byte', () => {
+describe('the README transcript is reproduced byte for byte', () => {
   it('on a raw socket of every node, if it is sent at once', async () => {
     for (const node of cluster.nodes) expect((await exchange(node.port, [commandsText])).text).toBe(repliesText);
   });
@@ -51,7 +51,7 @@ describe('the transcript is the same byte for byte', () => {
   });
 });
 
-it('the CLI takes the commands of Redis, and so does a connection whose first line is one', async () => {
+it('Redis commands work in the CLI, and as the first line of a connection', async () => {
   const input = `MSET x 1 y 2\nEVAL "return {redis.call('DECR', KEYS[1]), ARGV}" 1 y a\nGETDEL y\nPUBLISH c m\nDEL x\n`;
   const replies = 'OK\n[1,["a"]]\n"1"\n(integer) 0\n(integer) 1\n';
   const node = await follower();
@@ -152,7 +152,7 @@ describe('the end of a connection', () => {
   });
 });
 
-describe('a connection that begins with something else gets one error line and is closed, and nothing of it runs', () => {
+describe('a connection that starts with a foreign protocol gets one error line and is closed, and runs no command', () => {
   const evil = 'SET evil 1\n';
   const tls = Uint8Array.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
   const first: readonly (readonly [string, string | Uint8Array])[] = [
@@ -170,7 +170,7 @@ describe('a connection that begins with something else gets one error line and i
     expect((await exchange(node.port, ['GET evil\n'])).text).toBe('(nil)\n');
   });
 
-  it('and the log has the remedy, which an HTTP client cannot show', async () => {
+  it('and for an HTTP client, the node logs the remedy', async () => {
     const node = cluster.nodes[1]!;
     await expect(fetch(`http://${node.address}/get/key`)).rejects.toThrow();
     await until('the warning', 60_000, () => node.run!.stderr.includes('for HTTP use --rest-port'));
@@ -310,7 +310,7 @@ describe('values and keys', () => {
     }
   });
 
-  it('that are no UTF-8 come back as escapes for the same bytes', async () => {
+  it('that are not valid UTF-8 come back as escapes of the same bytes', async () => {
     const port = cluster.nodes[0]!.port;
     const raw = Buffer.concat([
       Buffer.from('SET raw '),

@@ -56,7 +56,7 @@ const expectedOf = (commit: string): Expected =>
   JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
 
 /**
- * Starts a node on the directory, and asks for its state as it was written. A node soon raises the version of the log,
+ * Starts a node on the directory, and asks for its state as it was written. A node soon raises the data version,
  * which is part of the state. On a busy machine that can come first, and then this begins again.
  */
 async function open(commit: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
@@ -150,7 +150,7 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
 
 it.each(
   readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
-)('a node opens the data directory that %s wrote, finds everything in it, and writes on (store: %s)', async (commit, store) => {
+)('a node opens the data directory that %s wrote, finds all its data, and accepts writes (store: %s)', async (commit, store) => {
   const expected = expectedOf(commit);
   const { node, status } = await open(commit, store, expected.version);
   try {

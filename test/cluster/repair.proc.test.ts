@@ -7,7 +7,7 @@ import { Cluster, hangMs } from '../support/cluster.js';
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
 
-it('a node repairs a log with one flipped bit from the other members, and counts again', async () => {
+it('a node repairs a flipped bit in its log from the other members, and rejoins the quorum', async () => {
   cluster = await Cluster.start({ args: (id) => (id === 2 ? ['--store', 'js'] : []) });
   const leader = await cluster.leader();
   const client = await leader.connect(20_000);

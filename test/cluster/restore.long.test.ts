@@ -97,7 +97,7 @@ async function expectRejoined(cluster: Cluster, old: { cluster: string; revision
   for (const { revision } of statuses) expect(revision).toBeGreaterThan(2 ** 32);
 }
 
-it('a backup under load brings back a cluster that has lost all three directories', async () => {
+it('a backup taken under load restores a cluster that lost all three data directories', async () => {
   const cluster = await closedCluster();
   const [first, second] = [cluster.node(1), cluster.node(2)];
   const writer = await logIn(first);
@@ -124,7 +124,7 @@ it('a backup under load brings back a cluster that has lost all three directorie
   expect(Number(JSON.parse(await answer(first, 'GET count', /^"/)))).toBeGreaterThanOrEqual(before);
 }, 400_000);
 
-it('the last directory brings back a cluster, and a member that returns stops', async () => {
+it('recover rebuilds a cluster from the last data directory, and an old member that returns stops', async () => {
   const cluster = await closedCluster();
   const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const old = await statusOf(third);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { logins, reconnect } from './return.js';
 
-it.each(logins)('1,000 clients %s log in to a restarted node while others try passwords', async (_, secretOf) => {
+it.each(logins)('1,000 clients %s log in to a restarted node while others guess passwords', async (_, secretOf) => {
   // On a busy machine, 1,000 simultaneous handshakes would exceed the node's handshake timeout.
   expect((await reconnect(secretOf, 100)).replies).toEqual(['OK\n']);
 });

@@ -1,5 +1,5 @@
 /**
- * Passwords, certificates and authorities are exchanged while clients write, as docs/operating/security.md says. Each
+ * Passwords, certificates and CAs are exchanged while clients write, as docs/operating/security.md says. Each
  * write is there once, also those of clients that lost their connection and asked again.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
@@ -89,7 +89,7 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-it('a password: the user has two for a while', async () => {
+it('rotates a password under load, with both valid for a while', async () => {
   await sendAcl(admin(), 'SETUSER', 'app', '>second');
   await goOn();
   password = 'second';
@@ -101,7 +101,7 @@ it('a password: the user has two for a while', async () => {
   late.close();
 });
 
-/** The name of the authority that has signed the certificate which a node shows to new clients. */
+/** The name of the CA that has signed the certificate which a node shows to new clients. */
 function signerAt({ port }: NodePlace): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false }, () => {
@@ -122,7 +122,7 @@ async function restartEach(): Promise<void> {
   }
 }
 
-it('an authority, and with it the certificates of all nodes and clients', async () => {
+it('rotates the CA and all node and client certificates under load', async () => {
   const next = await makeCa('the next authority', 1);
   for (const { ca } of [...nodeFiles, own]) appendFileSync(ca, next.cert);
   await goOn();
@@ -143,7 +143,7 @@ it('an authority, and with it the certificates of all nodes and clients', async 
   expect(new Set(links).size).toBe(1);
 });
 
-it('every write is there once', async () => {
+it('every write made during the rotations took effect exactly once', async () => {
   isOver = true;
   await running;
   const client = await cluster.node(1).connect();

@@ -6,7 +6,7 @@ afterEach(() => cluster?.stop());
 
 const MiB = 1024 ** 2;
 
-it('a member that was away while the others shortened their logs catches up by a snapshot, and no directory grows', async () => {
+it('a member that was down during log compaction catches up from a snapshot, and disk use stays bounded', async () => {
   cluster = await Cluster.start({
     args: (id) => ['--snapshot-log-bytes', '1MiB', ...(id === 2 ? ['--store', 'js'] : [])],
   });

@@ -29,7 +29,7 @@ it('clients that ask for large values and do not read cost little memory, while 
   });
   for (const socket of crowd) socket.destroy();
   other.close();
-  // Of almost 3 GiB.
+  // The replies total almost 3 GiB.
   expect(maximum).toBeLessThan(300 * 1024 * 1024);
 });
 

@@ -90,7 +90,7 @@ async function askNewCommands(node: NodePlace): Promise<void> {
   connection.close();
 }
 
-it('commands that a released leader lacks are refused, or read on the upgraded member', async () => {
+it('commands that an older leader lacks are refused, or served as reads by the upgraded member', async () => {
   const { started } = await startReleased('e03d795');
   await upgrade(started, started.node(1));
   await handOver(started, started.node(3));
@@ -139,7 +139,7 @@ it.each(
   }
 });
 
-it('ioredis on /1 keeps its keys through an upgrade from e03d795, and gets them moved as the docs say', async () => {
+it('ioredis on database 1 keeps its keys through an upgrade from e03d795, and the documented steps move them', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const { Redis } = createRequire(join(root, 'test/redis/package.json'))('ioredis');
   const { started } = await startReleased('e03d795', true);
@@ -167,7 +167,7 @@ it('ioredis on /1 keeps its keys through an upgrade from e03d795, and gets them 
   expect([await program.llen('bull:jobs'), await admin.dbsize()]).toEqual([3, 0]);
 });
 
-/** Cleaning so many jobs takes more steps than a round allows, and fewer keys than data version 6 can commit. */
+/** Cleaning this many jobs takes more steps than a round allows, and fewer keys than data version 6 can commit. */
 const oldJobs = 6_000;
 
 /** Runs `clean` through one node after the other, without a pause, so that every step of an upgrade meets one. */
@@ -175,7 +175,7 @@ function startCleaning({ nodes }: Cluster) {
   const run = startSteps(process.execPath, ['test/redis/programs/long-scripts.mjs'], nodes);
   const gate = new Gate();
   let begun = 0;
-  /** Of each node, the number of its last long script that has committed. */
+  /** For each node, the number of its last committed long script. */
   const committed = nodes.map(() => -1);
   const work = gate.loop(async () => {
     const [number, at] = [begun, begun++ % nodes.length];

@@ -13,7 +13,7 @@ const series = <T>(length: number, make: (i: number) => T): T[] => Array.from({ 
 const member = (i: number): string => `member${100_000 + i}`.padEnd(i % 97 === 0 ? 400 : 0, '.');
 
 describe('sets', () => {
-  it('appends many members into the same pages as single insertions', () => {
+  it('a bulk append produces the same pages as single insertions', () => {
     const [bulk, single] = series(2, () => new Contents(keyspaceOver(), emptyHead).main);
     bulk!.appendAll(20_000, member, String);
     for (let i = 0; i < 20_000; i++) single!.set(member(i), String(i));
@@ -21,7 +21,9 @@ describe('sets', () => {
     expect([...bulk!.entries(0, 20_000)]).toEqual([...single!.entries(0, 20_000)]);
   });
 
-  it.each([2, 7, 50])('intersects and subtracts a set with every %ith member, and some beyond', (stride) => {
+  it.each([
+    2, 7, 50,
+  ])('SINTER and SDIFF are correct for a second set that has every %ith member and some extra ones', (stride) => {
     const keyspace = keyspaceOver();
     const [all, some] = [series(3_000, (i) => member(i + 100)), series(3_500 / stride, (i) => member(i * stride))];
     call(keyspace, 'SADD', 'all', ...all);

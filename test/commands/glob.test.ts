@@ -30,7 +30,7 @@ const random = new SeededRandom('glob');
 const below = (limit: number) => Math.floor(random.float() * limit);
 const text = (letters: string, length: number) => Array.from({ length }, () => letters[below(letters.length)]).join('');
 
-it('random patterns match what the reference does', () => {
+it('random glob patterns match the same names as the reference implementation', () => {
   let matched = 0;
   for (let i = 0; i < 60_000; i++) {
     const [pattern, name] = [text('aab***??[[]]^-\\\0\xff', below(9)), text('aaab]-\\\x1f \xff', below(6))];
@@ -41,7 +41,9 @@ it('random patterns match what the reference does', () => {
   expect(matched).toBeGreaterThan(2_000);
 });
 
-it.each([31, 32, 33, 64, 65, 200, 201, 256])('a part of %i bytes between stars is found where it is', (length) => {
+it.each([
+  31, 32, 33, 64, 65, 200, 201, 256,
+])('matches a segment of %i bytes between stars as a regular expression does', (length) => {
   for (let i = 0; i < 200; i++) {
     const name = text('aaaaaaaaaaaaaaab', 600);
     const from = below(600 - length);
@@ -69,7 +71,7 @@ it.each([
   expect(work).toBeLessThan(25 * 16_384);
 });
 
-it('only wildcards between stars are limited', () => {
+it('the pattern complexity limit applies only to wildcards between stars', () => {
   const uuid = [8, 4, 4, 4, 12].map((digits) => '[0-9a-f]'.repeat(digits)).join('-');
   expect(compiled(`*:${uuid}:*`).matches('job:123e4567-e89b-12d3-a456-426614174000:state')).toBe(true);
   expect(compiled(`*${'\\?'.repeat(1_000)}*`).matches('?'.repeat(1_001))).toBe(true);
@@ -77,7 +79,7 @@ it('only wildcards between stars are limited', () => {
   expect(globOf(`${'*?'.repeat(257)}*`)).toBeInstanceOf(Failure);
 });
 
-it('jobs share the budget of a loop iteration, and a short one does not wait for the end of a long one', async () => {
+it("pattern-matching jobs share each loop iteration's budget, so a short job does not wait for a long one", async () => {
   const deferred: (() => void)[] = [];
   const matcher = new Matcher({ defer: (callback) => void deferred.push(callback) });
   const done: string[] = [];
@@ -95,7 +97,7 @@ it('jobs share the budget of a loop iteration, and a short one does not wait for
   expect([done.length, done.indexOf('c')]).toEqual([17, 6]);
 });
 
-it('a listed key becomes its bytes again', () => {
+it('a listed key with surrogate escapes decodes to its original bytes', () => {
   const valid = 'a\x7f\x80\u07ff\u0800\uffff😀\u{10080}\u{10ffff}';
   expect(bytesIn(`\udc80${valid}\udcff`)).toBe(`\x80${Buffer.from(valid).toString('latin1')}\xff`);
 });

@@ -9,7 +9,7 @@ import { logicalSize } from '../../src/store/store.js';
 import { Dice } from '../store/dice.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
-/** That of a thread, where alone a script has the steps to reach most limits. */
+/** A thread's budget. Only on a thread does a script have enough steps to reach most limits. */
 const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
 
 const run = (keyspace: Keyspace, program: Program, more: Partial<Request> = {}): Outcome =>
@@ -24,7 +24,7 @@ function done(keyspace: Keyspace, program: Program, more: Partial<Request> = {})
 const errorOf = (keyspace: Keyspace, program: Program): string => encode(done(keyspace, program).reply, false);
 
 describe('the changes of a request', () => {
-  it('are its own last writes, with their growth', () => {
+  it('are its last write to each key, with the resulting size increase', () => {
     const keyspace = keyspaceOver(new MapSource({ old: 'x'.repeat(100), gone: '1' }));
     done(keyspace, ['SET', 'earlier', '1']);
     const lines = [
@@ -52,13 +52,13 @@ describe('the changes of a request', () => {
     });
   });
 
-  it('only delete if no value stays', () => {
+  it('count as delete-only if no written value remains', () => {
     const keyspace = keyspaceOver(new MapSource({ a: '1', b: '1' }));
     const source = "redis.call('incr', 'a') redis.call('del', 'a') redis.call('pexpireat', 'b', 1)";
     expect(done(keyspace, scriptOf(source)).changes).toMatchObject({ onlyDeletes: true, effects: { length: 2 } });
   });
 
-  it('stay up to an error of Lua, with the messages', () => {
+  it('and its messages are kept up to a Lua error', () => {
     const { changes } = done(
       keyspaceOver(),
       scriptOf("redis.call('incr', 'a') redis.call('publish', 'c', 'm') error()"),
@@ -66,7 +66,7 @@ describe('the changes of a request', () => {
     expect([changes.effects.length, changes.messages]).toEqual([1, [{ kind: 'channel', channel: 'c', text: 'm' }]]);
   });
 
-  it('leave out a script of an EXEC that was ended', () => {
+  it('exclude the writes of an aborted script in an EXEC', () => {
     const ended = scriptOf("redis.call('flushall') redis.call('publish', 'c', 'm') return ('x'):rep(9e6)");
     const { reply, changes } = done(keyspaceOver(undefined, { limits: smallLimits }), {
       parts: [['INCR', 'a'], ended, ['INCR', 'a']],
@@ -181,7 +181,7 @@ it.each([
   ['a deletion', ['DEL', 'a'], 'conflict'],
   ['a write of the absent key', ['SET', 'absent', '1'], 'conflict'],
   ['a wipe', ['FLUSHALL'], 'conflict'],
-])('WATCH after %s in the round', (_, words, kind) => {
+])('WATCH accounts for %s earlier in the same round', (_, words, kind) => {
   const keyspace = keyspaceOver(new MapSource({ a: '1' }));
   const watching = (revision: number) => {
     const watched = { count: 2, checks: `\x01a${String.fromCharCode(revision)}\x06absent\0` };
@@ -194,7 +194,7 @@ it.each([
   expect(watching(1)).toBe(kind);
 });
 
-it('a request that needs answers of the node comes back with all of its server calls, and has changed nothing', () => {
+it('a request that needs server state returns all its server calls, and changes nothing', () => {
   const keyspace = keyspaceOver();
   const script = scriptOf(`redis.call('publish', 'unheard', 'm')
     return {redis.call('incr', 'n'), redis.call('publish', 'a', 'm'), redis.call('publish', 'b', 'm')}`);
@@ -217,7 +217,7 @@ describe('a request beyond a limit', () => {
     expect(done(keyspace, ['EXISTS', 'first']).reply).toBe(0);
   });
 
-  it('takes its whole EXEC with it', () => {
+  it('aborts its whole EXEC', () => {
     const keyspace = keyspaceOver(undefined, { limits: smallLimits });
     const commands = Array.from({ length: 40 }, (_, i) => ['SETRANGE', `${i}`, '1000000', 'x']);
     expect(errorOf(keyspace, { parts: [['INCR', 'n'], scriptOf(fill(40))] })).toMatch(/^-EXECABORT too-large/);
@@ -230,7 +230,7 @@ it.each([
   ['changes', "for i = 1, 100001 do redis.call('set', i, 1) end"],
   ['reads', "for i = 1, 200001 do redis.call('get', i) end"],
   ['reads the bytes of', "for i = 1, 70 do redis.call('get', 'big' .. i) end"],
-])('no count limits the keys that a script %s', (_, source) => {
+])('there is no limit on the number of keys that a script %s', (_, source) => {
   const big = 'v'.repeat(1e6);
   const stored = new MapSource(Object.fromEntries(Array.from({ length: 71 }, (_, i) => [`big${i}`, big])));
   expect(done(keyspaceOver(stored, { limits: smallLimits }), scriptOf(`${source} return 1`)).reply).toBe(1);

@@ -58,7 +58,7 @@ it.each<[string, Value[]]>([
   expect(run(source)).toEqual(expected);
 });
 
-it('shows numbers as C does', () => {
+it('formats numbers as C does', () => {
   const shown = [0.1, 1 / 3, 1e100, -1.5, 123456789012345, 2 ** 53, 1e-5, 0.0001, 100, 5e-324, 0.5].map((n) =>
     showNumber(n),
   );
@@ -89,7 +89,7 @@ describe('a script that', () => {
     ['inserts far before the first element', 'table.insert({}, -2e9, 1)'],
     ['keeps a large table just full', 'local t = {} for i = 1, 1e5 do t[-i] = 1 t[16383 - i] = nil end'],
     ['sorts with a function that never ends', 'table.sort({1, 2}, function() while true do end end)'],
-  ])('%s is ended', (_, source) => {
+  ])('%s is aborted', (_, source) => {
     expect(() => run(source)).toThrow(ScriptEnd);
   });
 

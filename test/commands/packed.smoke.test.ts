@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { pack, unpack } from '../../src/commands/replies/packed.js';
 import { Failure, ScriptFailure } from '../../src/commands/replies/reply.js';
 
-it('keeps the numbers that released programs give to the kinds of replies', () => {
+it('keeps the reply kind numbers that released versions use', () => {
   const released = [
     'Elements',
     'FailureAfterEffects',

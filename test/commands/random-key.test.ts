@@ -32,7 +32,7 @@ describe.each([
     return { reply: outcome.reply, walks: keys.mock.results.reduce((sum, { value }) => sum + value.length, 0) / count };
   }
 
-  it('draws many different keys in few walks', () => {
+  it('returns many different random keys with few index walks', () => {
     const { reply, walks } = run("local t = {} for i = 1, 500 do t[i] = redis.call('randomkey') end return t");
     expect(new Set(reply as string[]).size).toBeGreaterThan(440);
     expect(walks).toBeLessThanOrEqual(maxWalks);

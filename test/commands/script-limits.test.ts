@@ -70,7 +70,7 @@ it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (bod
 it.each([
   "for i = 1, 100 do redis.call('incr', 'k') end",
   "redis.call('incr', 'k') for i = 1, 2e5 do end",
-])("%s leaves the node's thread if its few steps take long, and has changed nothing", (source) => {
+])('%s moves off the main thread, with nothing changed, if its few steps take long', (source) => {
   const replyAt = (msALook: number, cpuShare = 1, keyspace = holding()) => {
     let now = 0;
     const time = () => (now += msALook);
@@ -90,7 +90,7 @@ it.each([
   ['a costly pattern', [['KEYS', `*${'k?'.repeat(127)}y*`]]],
   ['writes into a long value', new Array(300).fill(['SETRANGE', 'k', '1000000', 'x'])],
   ['very large numbers', new Array(300).fill(['INCRBYFLOAT', 'k', '1e4900'])],
-])("an EXEC with %s leaves the node's thread when it is late", (_, parts: readonly (readonly string[])[]) => {
+])('an EXEC with %s moves off the main thread when it exceeds its time budget', (_, parts: readonly (readonly string[])[]) => {
   const late = new Budget(250_000, undefined, () => true);
   const keyspace = holding(longKeys);
   expect(reply({ parts: [['SET', 'first', '1'], ...parts] }, keyspace, late)).toBe('overrun');
@@ -104,7 +104,7 @@ const unread = "local s, t = ('0'):rep(1e6), {} for i = 1, 100 do t[i] = s .. i 
 it.each([
   'math.max(unpack(t))',
   "struct.pack(('c1'):rep(100), unpack(t))",
-])('%s ends amid its arguments when the steps are used up', (call) => {
+])('%s stops partway through its arguments when the step budget runs out', (call) => {
   expect(stepsIn(`${unread} ${call}`, new Budget(250_000))).toBeLessThan(500_000);
 });
 
@@ -117,7 +117,7 @@ it.each([
   expect(reply(`${unread} ${call}`, holding(), threadBudget())).toMatch(/^-ERR .*not enough memory/);
 });
 
-it('a thread checks its memory while strings are read whose steps were counted long before', () => {
+it('a thread checks its memory when a script first reads lazily built strings', () => {
   const looksOf = (source: string): number => {
     let looks = 0;
     stepsIn(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
@@ -127,7 +127,7 @@ it('a thread checks its memory while strings are read whose steps were counted l
   expect(looksOf(`${made} for i = 1, 8 do t[i]:byte() end`) - looksOf(made)).toBe(8);
 });
 
-it('a long text is found behind places where it nearly is', () => {
+it('finds a long substring after several near matches', () => {
   const source = "local a = ('a'):rep(300) return {(a .. 'c' .. a .. 'ab'):find(a .. 'b', 2, true)}";
   expect(reply(source)).toBe('*2\r\n:303\r\n:603\r\n');
 });
@@ -162,7 +162,7 @@ it.each([
      return {redis.sha1hex(p),redis.sha1hex(cmsgpack.pack(cmsgpack.unpack(p)))}`,
     '*2\r\n$40\r\n75f500bd7bd8c32a8ecacb933f43815e2d2a6ddf\r\n$40\r\n73df6740138d588eb1c60b0a75c2761e13d623ee\r\n',
   ],
-])('the steps of a medium script are enough for %s', (source, result) => {
+])("a medium script's step budget is enough for %s", (source, result) => {
   expect(reply(source)).toBe(result);
 });
 
@@ -172,14 +172,14 @@ it.each([
   '{err = s}',
   '{big_number = s}',
   "{verbatim_string = {format = 'txt', string = s}}",
-])('a reply of many times %s is refused', (element) => {
+])('an oversized reply that repeats %s is refused', (element) => {
   const of = (count: number) => `local s, t = ('x'):rep(1e6), {} for i = 1, ${count} do t[i] = ${element} end return t`;
   expect(reply(of(9))).toBe('overrun');
   const small = () => keyspaceOver(new MapSource(), { limits: smallLimits });
   for (const count of [9, 600]) expect(reply(of(count), small(), threadBudget())).toMatch(/^-ERR reply of more than/);
 });
 
-it('the scripts of an EXEC share their steps, and take back that EXEC alone', () => {
+it('the scripts of an EXEC share one step budget, and an overrun undoes only that EXEC', () => {
   const keyspace = holding();
   const long = scriptOf("redis.call('incr', 'k') for i = 1, 15e4 do end");
   const short = () => shortBudget(stillClock);
@@ -188,7 +188,7 @@ it('the scripts of an EXEC share their steps, and take back that EXEC alone', ()
   expect(keyspace.get('k')?.value).toBe('1');
 });
 
-it("an EXEC that lists keys again and again leaves the node's thread, and has changed nothing", () => {
+it('an EXEC that lists keys repeatedly moves off the main thread with nothing changed', () => {
   const keyspace = holding();
   let now = 0;
   const budget = shortBudget({ monotonic: () => (now += 40), cpu: () => now });
@@ -196,26 +196,26 @@ it("an EXEC that lists keys again and again leaves the node's thread, and has ch
   expect([reply({ parts }, keyspace, budget), keyspace.get('k')]).toEqual(['overrun', undefined]);
 });
 
-it("an EXEC of cheap commands stays on the node's thread, however late it is", () => {
+it('an EXEC of cheap commands stays on the main thread, even past its time budget', () => {
   const late = new Budget(250_000, undefined, () => true);
   expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
 });
 
-it("a command that overwrites many long values leaves the node's thread when it is late", () => {
+it('a command that overwrites many long values moves off the main thread past its time budget', () => {
   const long = 'v'.repeat(1e6);
   const keyspace = keyspaceOver(new MapSource(Object.fromEntries(keys.map((key) => [key, long]))));
   const words = ['MSET', ...keys.slice(0, 100).flatMap((key) => [key, '1'])];
   expect(reply(words, keyspace, new Budget(250_000, undefined, () => true))).toBe('overrun');
 });
 
-it('an EXEC makes no reply that is longer than a string can be', () => {
+it('an EXEC never builds a reply above the maximum string length', () => {
   const gets = Array.from({ length: 600 }, () => ['get', 'k']);
   expect(reply({ parts: [['set', 'k', 'x'.repeat(1e6)], ['dbsize'], ...gets] }, holding(), threadBudget())).toMatch(
     /^-UNKNOWN/,
   );
 });
 
-it('the CPU time of one compilation does not make a run late, up to a limit', () => {
+it('the CPU time of one compilation does not count against the time budget, up to a limit', () => {
   let [now, count] = [0, 0];
   const { compile } = compiler;
   const spy = vi.spyOn(compiler, 'compile');
@@ -240,13 +240,13 @@ it.each([
   "string.gsub, s, '^x', s:rep(16)",
   "struct.pack, ('c0'):rep(#t), unpack(t)",
   'table.concat, t',
-])('pcall(%s) catches a string above the limit, however far', (call) => {
+])('pcall(%s) catches the error for an oversized string of any length', (call) => {
   const source = `local s, t = ('x'):rep(2^20), {} for i = 1, 600 do t[i] = s end return select(2, pcall(${call}))`;
   const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
   expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory: .* \d+ bytes; process the data/);
 });
 
-it('a script gets its allowance of steps in a round, within its time, and commands do not', () => {
+it('scripts get a larger step budget in a round than commands, within the time budget', () => {
   const medium = (msALook = 0) => {
     let now = 0;
     const clock = { monotonic: () => (now += msALook), cpu: () => now };

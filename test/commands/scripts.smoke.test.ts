@@ -31,11 +31,11 @@ it.each([
     '*2\r\n+OK\r\n-ERR Wrong number of args calling Redis command from script\r\n',
   ],
   ["return redis.error_reply('NO \\195\\164')", '-NO ä\r\n'],
-])('%s is one reply that clients can read', (source, expected) => {
+])('%s gives one well-formed reply', (source, expected) => {
   expect(reply(source)).toBe(expected);
 });
 
-it('scripts and cursors are kept up to a number of bytes, the newest ones', () => {
+it('the cache for scripts and cursors keeps the newest entries within a byte limit', () => {
   const recent = new Recent(3, 100);
   for (const name of 'abc') recent.add(name, name.repeat(30));
   recent.add('a', 'A'.repeat(30));
@@ -47,13 +47,13 @@ it('scripts and cursors are kept up to a number of bytes, the newest ones', () =
   expect(recent.get('f')).toBe(undefined);
 });
 
-describe('a script that the node ends', () => {
+describe('a script that the node aborts', () => {
   it.each([
     ['takes too many steps', 'while true do end', /^overrun$/],
     ['unpacks what is nested too deep', 'cmsgpack.unpack(string.char(145):rep(1e5))', /^-ERR Maximum call stack/],
     ['has a long pattern', 'local s = ("a"):rep(20000) return s:match(s)', /^-ERR Maximum call stack/],
     ['returns too much', 'return ("x"):rep(9e6)', /^-ERR reply of more than/],
-  ])('because it %s has changed nothing, and harms no other', (_, end, error) => {
+  ])('because it %s changes nothing, and affects no other script', (_, end, error) => {
     const keyspace = newKeyspace();
     expect(reply("return redis.call('set', 'k', 'first')", keyspace)).toBe('+OK\r\n');
     const writes = "redis.call('set', 'k', 'second') redis.call('del', 'k') redis.call('publish', 'c', 'm')";
@@ -62,7 +62,7 @@ describe('a script that the node ends', () => {
   });
 });
 
-describe('a run sees nothing of an earlier one', () => {
+describe('a script run sees no state from an earlier run', () => {
   const probe = `local ok, place = pcall(error, 'here', 3)
     return {cjson.encode(1/3), tostring({}), tostring(redis.call('get', 'none')), #KEYS, place, math.random(1e9),
       select(2, pcall(loadstring('error("x")', '=second'))), type(string.len), type(rawget(_G, 'x')), type(redis.x)}`;
@@ -102,7 +102,7 @@ describe('the cache of compiled scripts', () => {
   }
   const padded = (name: string | number, bytes: number) => `return 1 --${name}${'.'.repeat(bytes)}`;
 
-  it('compiles a script once, and its steps do not show that', () => {
+  it('compiles a script once, but charges the same steps for every run', () => {
     const [first, second] = [measure(padded('once', 0)), measure(padded('once', 0))];
     expect(second.looks).toBeLessThan(first.looks);
     expect(second.steps).toBe(first.steps);
@@ -114,7 +114,7 @@ describe('the cache of compiled scripts', () => {
     expect(second.steps).toBe(first.steps);
   });
 
-  it('forgets the oldest scripts', () => {
+  it('evicts the oldest scripts', () => {
     const first = measure(padded('oldest', 0));
     for (let i = 0; i < 10; i++) measure(padded(i, 900_000));
     expect(measure(padded('oldest', 0))).toEqual(first);

@@ -115,7 +115,7 @@ describe('deploy/', () => {
     ['extraArgs', '--read=lease', '"--read=lease"'],
     ['caches', 'pages/', '"--cache=pages/"'],
     ['imagePullSecrets', 'pull', '{"name":"pull"}'],
-  ])('has a chart that takes one value of %s for a list of one', async (name, value, rendered) => {
+  ])('has a chart that treats a single value of %s as a one-element list', async (name, value, rendered) => {
     const command = `'${find('helm')}' template db deploy/helm --set image=x,archive.location=s3://b/p`;
     const render = (given: string) =>
       shell(`${command} --set '${name}=${given}'`, { cwd: root, env: { PATH: pathWith(), HOME: folder } });

@@ -78,7 +78,7 @@ const follower = (places: readonly Place[]): Promise<EmbeddedNode> =>
     return undefined;
   });
 
-test('blocked threads hold up neither writes, elections nor the reuse of memory, and read right afterwards', async () => {
+test('blocked reader threads delay no writes, elections or memory reuse, and read correct values afterwards', async () => {
   cluster = await LocalCluster.start({ memoryLimitBytes });
   const node = await follower(cluster.places);
   const client = node.client();

@@ -59,7 +59,7 @@ describe('an embedded node', () => {
     const client = node.client();
     await client.set('n', '0');
     const reader = new Reader(await node.reader());
-    // So many that this thread is mostly inside getMany when the node's thread applies a write.
+    // Enough that this thread is mostly inside getMany when the node's thread applies a write.
     const keys = Array<string>(5_000).fill('n');
     for (let n = 1; n <= 100; n++) {
       const write = client.set('n', `${n}`);
@@ -92,7 +92,7 @@ describe('an embedded node', () => {
     client.close();
   });
 
-  test('shows a collection to neither a reader nor a client as a string', async () => {
+  test('never returns a collection as a string to a reader or a client', async () => {
     const node = await start();
     const [client, db] = [node.client(), node.db()];
     await db.set('b', 'text');
@@ -109,7 +109,7 @@ describe('an embedded node', () => {
     await db.close();
   });
 
-  test('runs long scripts, and stops while one has no end', async () => {
+  test('runs long scripts, and can stop during an endless one', async () => {
     const node = await start();
     const port = Number(node.address.split(':')[1]);
     const [endless, other] = [new RespConnection(port), new RespConnection(port)];
@@ -120,7 +120,7 @@ describe('an embedded node', () => {
     expect(await endless.reply()).toMatch(/^-.*; nothing was done/);
   });
 
-  test('goes on while the program is busy, and loses nothing when it starts again', async () => {
+  test('keeps running while the host program is busy, and loses nothing on a restart', async () => {
     const dataDir = newFolder();
     const first = await start({ dataDir });
     const client = first.client();
@@ -138,7 +138,7 @@ describe('an embedded node', () => {
     expect(await again.client().get('a')).toEqual(Buffer.from('2'));
   });
 
-  test('serves its own program also while it has as many other clients as it may', async () => {
+  test('serves its host program even at the connection limit', async () => {
     const dataDir = newFolder();
     const node = await start({ dataDir, maxConnections: 2 });
     const others = [await Client.connect(node.address), await Client.connect(node.address)];
@@ -153,7 +153,7 @@ describe('an embedded node', () => {
     for (const other of others) other.close();
   });
 
-  test('tells revisions again after it could not', async () => {
+  test('answers revision() again after a failed call', async () => {
     const dataDir = newFolder();
     const node = await start({ dataDir });
     const [file, away] = [join(dataDir, ADMIN_FILE), join(dataDir, 'away')];
@@ -164,13 +164,13 @@ describe('an embedded node', () => {
     expect(await node.revision()).toBeGreaterThan(0);
   });
 
-  test('takes an option that is undefined for one that is not there', async () => {
+  test('treats an undefined option as absent', async () => {
     const node = await start({ id: undefined, requestTimeoutMs: undefined, electionMs: undefined, store: undefined });
     expect(await node.client().set('a', 'one')).toBe(true);
     expect(new Reader(await node.reader()).get('a')).toBeDefined();
   });
 
-  test('has TLS, which its own program does not need', async () => {
+  test('requires TLS from network clients, but not from its host program', async () => {
     const names = ['127.0.0.1'];
     const { cert, key, ca } = filesOf(issuer, await certificateOf(issuer, { names }));
     const node = await start({ tls: { cert, key, ca } });
@@ -192,7 +192,7 @@ describe('an embedded node', () => {
     );
   });
 
-  test('serves its own program where it has TLS and `default` is off', async () => {
+  test('serves its host program even with TLS on and the `default` user off', async () => {
     const node = await start({ tls: filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] })) });
     const early = node.client();
     await early.set('a', 'one');
@@ -209,7 +209,7 @@ describe('an embedded node', () => {
     expect(await node.revision()).toBeGreaterThan(0);
   });
 
-  test('does not show a private key that it gets in place of the name of its file', async () => {
+  test('does not print a private key that is passed instead of a file name', async () => {
     const files = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
     for (const key of [readFileSync(files.key), readFileSync(files.key, 'utf8')]) {
       const starting = start({ tls: { ...files, key: key as string } });
@@ -320,7 +320,7 @@ describe('a reader of an embedded node', () => {
     expect(reader.get('k')).toEqual(Buffer.from('v'));
   });
 
-  test('gives values that stay when another one is moved to a thread', async () => {
+  test('returns values that stay valid when another value is transferred to a thread', async () => {
     const node = await start();
     await node.client().set('k', 'v');
     const reader = new Reader(await node.reader());
@@ -355,7 +355,7 @@ describe('a reader of an embedded node', () => {
     expect(next.get('k')).toEqual(Buffer.from('v'));
     const { revision } = next;
     await node.client().set('k', 'w');
-    // It leaves the memory alone that is the other one's now.
+    // It does not touch the memory that now belongs to the other reader.
     await expect(reader.atLeast(1)).rejects.toThrow(/closed/);
     expect(next.revision).toBe(revision);
   });
@@ -387,7 +387,7 @@ describe('a reader of an embedded node', () => {
     expect(() => new Reader(handle)).toThrow('the node has stopped');
   });
 
-  test('is refused beyond a number of them, and with what it cannot take', async () => {
+  test('is refused above the reader limit, and rejects invalid arguments', async () => {
     const node = await start();
     const reader = new Reader(await node.reader());
     const revision = node.revision();
@@ -401,7 +401,7 @@ describe('a reader of an embedded node', () => {
     new Reader(await node.reader()).close();
   });
 
-  test('is not there with the store in plain JavaScript', async () => {
+  test('is unavailable with the JavaScript store', async () => {
     const node = await start({ store: 'js' });
     await expect(node.reader()).rejects.toThrow(/only the store 'wasm' has readers/);
   });

@@ -16,7 +16,7 @@ import { soak } from '../support/soak.js';
 
 const faults = 4 * soak.factor;
 const clientsOfNode = 8;
-/** Each thread asks for a revision so often, and reads at it. */
+/** Each thread asks for a revision at least this many times, and reads at it. */
 const minSteps = 150 * soak.factor;
 /** Both are written together, so they are equal at each revision. */
 const pairKeys = ['pair-0', 'pair-1'];
@@ -86,7 +86,7 @@ class ReadingThread {
   async #next(): Promise<{ readonly revision?: number; readonly handle?: ReaderHandle }> {
     const { node } = this.#place;
     try {
-      // Any node tells the revision. That of another one is often ahead of the memory that the thread reads.
+      // Any node can report the revision. Another node's revision is often ahead of the memory that the thread reads.
       const asked = this.#places[Math.floor(this.#random() * this.#places.length)]!;
       const revision = await asked.node!.revision();
       const handle = node && node !== this.#known ? await node.reader() : undefined;
@@ -179,7 +179,7 @@ async function record(cluster: LocalCluster): Promise<{ ofClients: readonly Oper
 }
 
 test(
-  'reads on threads are linearizable after atLeast, and others never go back, while leaders end',
+  'while leaders fail, reads on threads are linearizable after atLeast, and monotonic otherwise',
   async () => {
     // The log is short, so that nodes take snapshots while threads read, and load one when they start again.
     cluster = await LocalCluster.start({ snapshotLogBytes: 32_768 });

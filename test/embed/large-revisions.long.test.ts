@@ -33,7 +33,7 @@ async function expectLineProtocol(port: number, store: string, revision: number)
 it.each([
   'wasm',
   'js',
-] as const)('readers, sessions and transactions go on after a recovery (store: %s)', async (store) => {
+] as const)('readers, sessions and transactions continue after a recovery (store: %s)', async (store) => {
   const dataDir = join(temporaryDirectory(), 'node');
   unpack('e44c908', 'folder', dataDir);
   expect(await runProgram(['recover', '--data-dir', dataDir, '--yes'], { deadlineMs: 90_000 })).toMatchObject({

@@ -4,7 +4,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import { PortStream } from '../../src/embed/port-stream.js';
 
-test('a client ends with the node, which then need not wait for it', async () => {
+test('the client side of the stream ends with the node, so the node need not wait for it', async () => {
   const { port1, port2 } = new MessageChannel();
   const [node, client] = [new PortStream(port1, { allowHalfOpen: true }), new PortStream(port2)];
   node.resume();
@@ -16,7 +16,7 @@ test('a client ends with the node, which then need not wait for it', async () =>
   if (!node.closed) await once(node, 'close');
 });
 
-test('a message carries its own bytes, and not the memory around them', async () => {
+test('a message transfers only its own bytes, not the rest of their buffer', async () => {
   const { port1, port2 } = new MessageChannel();
   const stream = new PortStream(port1);
   for (const bytes of [Buffer.from('short'), Buffer.alloc(100_000, 'long')]) {

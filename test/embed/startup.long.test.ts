@@ -62,7 +62,7 @@ it('a node that listens on all addresses announces the name of its machine, as w
 });
 
 describe('a reader before the first leader', () => {
-  it('names the reason without blocking, and sees the data after ready()', async () => {
+  it('throws NotReadyError with the reason, and sees the data after ready()', async () => {
     const ports = [await freePort(), await freePort()];
     const peers = ports.map((port, i) => ({ id: i + 1, address: `127.0.0.1:${port}` }));
     const members = ports.map((port, i) => ({ id: i + 1, port, peers, dataDir: newFolder(), requestTimeoutMs: 500 }));

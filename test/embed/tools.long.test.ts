@@ -102,7 +102,7 @@ it('require and import give the same classes where Node.js can require an ES mod
   expect(await node('-e', code)).toBe('true\n');
 });
 
-it('a seed gives the same run under a module loader that takes its time', async () => {
+it('a seed gives the same simulation under a slow module loader', async () => {
   const hooks = `export const resolve = (name, context, next) =>
     new Promise((done) => setTimeout(done, 200)).then(() => next(name, context))`;
   const code = `import { register } from 'node:module';

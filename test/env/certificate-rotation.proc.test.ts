@@ -34,7 +34,7 @@ function open(first: Issued, trusted = issuer) {
   const log = (level: string) => (text: string) => void lines.push(`${level} ${text}`);
   const credentials = new Credentials(files, log('warn'), log('info'));
   let ms = 1e9;
-  /** Lets the credentials look at their files, however lately they did. */
+  /** Makes the credentials check their files now, however recently they last did. */
   const look = (): string => {
     ms += 2_000;
     const now = vi.spyOn(performance, 'now').mockReturnValue(ms);
@@ -96,7 +96,7 @@ describe('a new certificate', () => {
     expect(await rotate(next, chained(between, root))).toEqual([expect.stringMatching(/^info reloaded/)]);
   });
 
-  it('that was not valid yet is checked again when it is', async () => {
+  it('that was not yet valid is checked again once its validity starts', async () => {
     const { rotate, look, lines } = open(own);
     await rotate(await leaf({ notBefore: new Date(Date.now() + 3_600_000) }));
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_700_000);
@@ -126,7 +126,7 @@ describe('the expiry of a certificate', () => {
     ['root', 2, 3, 4],
     ['between', 3, 2, 4],
     [undefined, 3, 4, 2],
-  ])('is the first in its chain: that of %s', async (expiringCa, ...days) => {
+  ])('is the earliest in its chain, here that of %s', async (expiringCa, ...days) => {
     const top = await caBelow(undefined, 'root', inDays(days[0]));
     const between = await caBelow(top, 'between', inDays(days[1]));
     const last = await leaf(inDays(days[2]), between);
@@ -137,7 +137,7 @@ describe('the expiry of a certificate', () => {
   });
 });
 
-it('a node warns of its first certificate, and refuses a new one that names another node or host', async () => {
+it('a certificate for another node or host causes a warning at startup, and is refused on rotation', async () => {
   const between = await caBelow(root, 'between');
   const files = filesOf(between, await certificateOf(between, { names: ['127.0.0.1'] }));
   const args = ['--tls-cert', files.cert, '--tls-key', files.key, '--tls-ca', files.ca];

@@ -178,7 +178,7 @@ describe('the lock on a directory', () => {
     });
 
   for (const [kind, within] of Object.entries({ 'with the program flock': ownNetwork, 'without it': withoutFlock }))
-    it(`excludes other containers, with that program or without, if its owner is in one ${kind}`, async () => {
+    it(`excludes other containers, with or without flock, if its owner is in a container ${kind}`, async () => {
       const folder = newFolder();
       for (let round = 0; round < 2; round++) {
         const owner = locker(folder, { within: within() });
@@ -193,7 +193,7 @@ describe('the lock on a directory', () => {
       (await lockDataDir(folder))!.release();
     });
 
-  it('reports which processes it does not exclude if only this process cannot create a socket', async () => {
+  it('reports which processes it cannot exclude if this process cannot create a socket', async () => {
     const [command, ...flags] = ownNetwork();
     const without = [command!, '--mount', ...flags.slice(0, -1), 'mount -t tmpfs none /proc && exec "$0" "$@"'];
     expect(await answer(locker(newFolder(), { within: without, stay: false }))).toMatch(
@@ -213,7 +213,7 @@ describe('the lock on a directory', () => {
 
   const kinds = { flock: [ownNetwork], sockets: [withoutFlock], either: [ownNetwork, withoutFlock] } as const;
   for (const [by, far] of Object.entries(kinds))
-    it(`goes to exactly one of 200 that start at once after a kill, by ${by}`, async () => {
+    it(`goes to exactly one of 200 simultaneous contenders after a kill, using ${by}`, async () => {
       const folder = newFolder();
       const owner = locker(folder, { within: far[0]() });
       expect(await answer(owner)).toBe('1 held');
@@ -228,7 +228,7 @@ describe('the lock on a directory', () => {
       expect(held.sort()).toEqual(['0 held', '0 held', '0 held', '1 held']);
     });
 
-  it('also has one owner at a time by sockets, however slow some processes are', async () => {
+  it('has one owner at a time when it uses sockets, however slow some processes are', async () => {
     const folder = newFolder();
     const program = join(lockerProgram(), '../contend.js');
     // Each process creates a file while it has the directory, and fails if there is one.
@@ -240,7 +240,7 @@ describe('the lock on a directory', () => {
   it.each([
     'with',
     'without',
-  ])('leaves no socket in the directory, which some programs cannot copy, %s the program flock', async (kind) => {
+  ])('leaves no socket in the directory, which would break some copy tools, %s the flock program', async (kind) => {
     if (kind === 'without') process.env.PATH = newFolder();
     const folder = newFolder();
     for (let i = 1; i < 4; i++) {
@@ -297,7 +297,7 @@ describe('the lock on a directory', () => {
     (await lockDataDir(folder))!.release();
   });
 
-  it('uses sockets where flock says that it cannot lock, but not where it says that another process has the file', async () => {
+  it('falls back to sockets if flock cannot lock, but not if another process holds the file', async () => {
     for (const script of [
       'echo "flock: No locks available" >&2; exit 1',
       'echo "flock: 3: Operation not supported" >&2; exit 65',
@@ -337,7 +337,7 @@ it('locks a directory on Windows, where stat and fstat may differ in the number 
 });
 
 describe('the lock of the first release', () => {
-  it('excludes this program, and the other way round', async () => {
+  it('and the current lock exclude each other', async () => {
     const folder = newFolder();
     const old = await asFirstRelease(folder);
     expect(await lockDataDir(folder)).toBeUndefined();
@@ -363,7 +363,7 @@ describe('the lock of the first release', () => {
     }
   });
 
-  it('is a process id where there are no abstract sockets: that of another live process excludes this one', async () => {
+  it("is a pid file where there are no abstract sockets, and a live process's pid blocks the lock", async () => {
     const folder = newFolder();
     const file = join(folder, LOCK_FILE);
     const dead = spawn(process.execPath, ['-e', '0']);

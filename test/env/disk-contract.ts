@@ -29,14 +29,14 @@ export function written(file: DiskFile, content: Uint8Array, position: number): 
 
 /** `make` returns a disk, and a directory on it that does not exist yet. */
 export function diskContract(name: string, make: () => { disk: Disk; folder: string }): void {
-  describe(`${name}, as every disk,`, () => {
+  describe(`${name} (Disk contract)`, () => {
     const made = (): { disk: Disk; folder: string } => {
       const both = make();
       both.disk.mkdir(both.folder);
       return both;
     };
 
-    it('creates a directory with its parents, also if it exists', () => {
+    it('creates a directory with its parents, even if it exists', () => {
       const { disk, folder } = made();
       disk.mkdir(`${folder}/a/b`);
       disk.mkdir(`${folder}/a/b`);
@@ -44,7 +44,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect(disk.list(folder)).toEqual(['a']);
     });
 
-    it('keeps every write, wherever it goes, synchronous or not', async () => {
+    it('stores synchronous and asynchronous writes at any offset', async () => {
       const { disk, folder } = made();
       const file = disk.open(`${folder}/f`, { create: true, dsync: true });
       await written(file, bytes('world'), 6);
@@ -104,7 +104,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       file.close();
     });
 
-    it('calls nothing back after the file was closed', async () => {
+    it('runs no callback after the file is closed', async () => {
       const { disk, folder } = made();
       const file = disk.open(`${folder}/f`, { create: true });
       let called = false;
@@ -189,7 +189,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect([error?.code, error?.message.includes(`${folder}/none`), content]).toEqual(['missing', true, '']);
     });
 
-    it('removes an empty directory, and no other', () => {
+    it('removes a directory only if it is empty', () => {
       const { disk, folder } = made();
       disk.mkdir(`${folder}/a`);
       disk.open(`${folder}/a/f`, { create: true }).close();
@@ -206,7 +206,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect(code(() => disk.free(`${folder}/none`))).toBe('missing');
     });
 
-    it('locks a directory once, until it is released', async () => {
+    it('refuses a second lock on a directory until the first is released', async () => {
       const { disk, folder } = made();
       const lock = await disk.lock(folder);
       expect(lock).toBeDefined();

@@ -63,7 +63,7 @@ describe('the real disk', () => {
     expect(openFlags(join(folder, 'd'))).toEqual([]);
   });
 
-  it('closes the descriptor after a write that is under way', async () => {
+  it('closes the descriptor only after an in-flight write completes', async () => {
     const disk = realDisk();
     const folder = newFolder();
     disk.mkdir(folder);

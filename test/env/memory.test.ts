@@ -25,7 +25,7 @@ describe('the memory that a process may use', () => {
     expect(memory({ ...files, '/sys/fs/cgroup/user/memory.max': 'max\n' })).toBe(16 * GIB);
   });
 
-  it('is the lowest limit of its control group and the groups above it, in version 2', () => {
+  it('is the lowest cgroup v2 limit of its group and all parent groups', () => {
     const files = {
       '/proc/self/cgroup': '0::/pod/node\n',
       '/proc/self/mountinfo': version2,
@@ -35,7 +35,7 @@ describe('the memory that a process may use', () => {
     expect(memory({ ...files, '/sys/fs/cgroup/pod/memory.max': `${2 * GIB}\n` })).toBe(2 * GIB);
   });
 
-  it('is found in version 1 beside a hierarchy of version 2 without memory', () => {
+  it('comes from cgroup v1 when cgroup v2 has no memory controller', () => {
     const files = {
       '/proc/self/cgroup': '4:memory:/pod/node\n3:cpuset:/\n0::/\n',
       '/proc/self/mountinfo': `${version1}${version2.replace('/sys/fs/cgroup', '/sys/fs/cgroup/unified')}`,

@@ -1,4 +1,4 @@
-/** Slow look-ups of names. The tests provide the answers, and ask no name server. */
+/** Slow lookups of names. The tests provide the answers, and ask no name server. */
 import { createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Addresses, type NameService, Names } from '../../src/env/names.js';
@@ -12,7 +12,7 @@ class Slow implements NameService {
   readonly asked: string[] = [];
   readonly askedServers: string[] = [];
   readonly served = new Map<string, string>();
-  /** Peak number of system look-ups that were under way at once. */
+  /** Peak number of system lookups that were in flight at once. */
   peak = 0;
   readonly #open = new Map<string, (answer: Addresses | Error) => void>();
 
@@ -34,7 +34,7 @@ class Slow implements NameService {
     return [...this.#open.keys()];
   }
 
-  /** Answers the look-up of `name` that is under way. */
+  /** Answers the lookup of `name` that is in flight. */
   async answer(name: string, answer: Addresses | Error): Promise<void> {
     while (!this.#open.has(name)) await new Promise((resolve) => setImmediate(resolve));
     const settle = this.#open.get(name)!;
@@ -51,8 +51,8 @@ beforeEach(() => {
   names = new Names(service);
 });
 
-describe('the look-up of a name', () => {
-  it('happens one at a time, however many dials wait, and all dials for a name share its answer', async () => {
+describe('a DNS lookup', () => {
+  it('runs one at a time, and all dials for the same name share its answer', async () => {
     const found = ['slow', 'slow', 'a', 'b', 'slow', 'a'].map((name) => names.find(name));
     await service.answer('slow', at('127.0.0.1'));
     await service.answer('a', at('127.0.0.2'));
@@ -86,7 +86,7 @@ describe('the look-up of a name', () => {
     expect(await names.find('a')).toEqual(at('127.0.0.9'));
   });
 
-  it('follows a name that moves, and keeps its last address if the look-up fails', async () => {
+  it('follows an address change, and keeps the last address if it fails', async () => {
     for (const address of ['127.0.0.2', '127.0.0.3']) {
       const found = names.find('a');
       await service.answer('a', at(address));

@@ -164,7 +164,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect([...client.bytes]).toEqual([...Array(256).keys()]);
     });
 
-    it('has copied a write once nothing is queued', async () => {
+    it('lets the caller reuse a written buffer once nothing is queued', async () => {
       const [client, server] = await pair();
       const sent = Array.from({ length: 40 }, (_, at) => latin1(String(at % 10).repeat(100_000)));
       const expected = Buffer.concat(sent);
@@ -224,7 +224,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       }
     });
 
-    it('leaves the other direction open after a FIN, then closes both ends, once and last', async () => {
+    it('stays half-open after a FIN, and emits close exactly once, as the last event, on both ends', async () => {
       const [client, server] = await pair();
       client.socket.writeLatin1('question');
       client.socket.end();
@@ -252,7 +252,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect(client.error).toBeUndefined();
     });
 
-    it('closes an end with an error if it writes to one that is gone', async () => {
+    it('closes a socket with an error if it writes to a peer that is gone', async () => {
       const [client, server] = await pair();
       client.socket.destroy();
       await harness.until(() => {

@@ -3,7 +3,7 @@ import { realClock } from '../../src/env/real-time.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-it('the CPU clock is user and system time in ms, and asks the system once in a millisecond', () => {
+it('the CPU clock is user plus system time in ms, sampled at most once per millisecond', () => {
   const now = vi.spyOn(performance, 'now').mockReturnValue(1e9);
   const usage = vi.spyOn(process, 'cpuUsage').mockReturnValue({ user: 5_000, system: 2_000 });
   expect(realClock.cpu()).toBe(7);

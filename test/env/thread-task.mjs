@@ -7,7 +7,7 @@ export function misbehave(how, { mayGoOn }) {
   return how;
 }
 
-/** Keeps 16 MB, in a process that seems full for so many measurements. */
+/** Keeps 16 MB, in a process that seems full for this many measurements. */
 export function meetFullProcess(measurements, { mayGoOn }) {
   let left = measurements;
   process.memoryUsage.rss = () => (left-- > 0 ? Number.POSITIVE_INFINITY : 0);

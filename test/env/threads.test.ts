@@ -10,7 +10,7 @@ it.each([
   ['hoards', 60_000, { end: 'memory' }],
   ['litters', 60_000, { output: 'litters' }],
   ['throws', 60_000, { end: 'error', message: 'Error: on purpose' }],
-])('a thread tells of a task that %s, and takes the next call', async (how, maxMs, result) => {
+])('a thread reports a task that %s, and accepts the next call', async (how, maxMs, result) => {
   const thread = realThreads().open({ module, run: misbehave, heapMb: 32, stackMb: 4 });
   onTestFinished(() => thread.stop());
   const call = (input: string, ms: number) => new Promise((done) => thread.call(input, ms, done));
@@ -18,7 +18,7 @@ it.each([
   expect(await call('returns', 60_000)).toEqual({ output: 'returns' });
 });
 
-it('a slow start does not count as time of the task', async () => {
+it("a slow thread start does not count towards the task's time limit", async () => {
   const slow = `data:text/javascript,await new Promise((go) => setTimeout(go, 1200)); export * from '${module}'`;
   const thread = realThreads().open({ module: slow, run: misbehave, heapMb: 32, stackMb: 4 });
   onTestFinished(() => thread.stop());

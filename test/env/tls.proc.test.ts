@@ -69,7 +69,7 @@ async function seenOf(from?: Issued): Promise<Encryption> {
 }
 
 describe('the certificate of a client', () => {
-  it('is known by its names once an authority has signed it', async () => {
+  it('exposes its names if a trusted CA signed it', async () => {
     const names = ['distributed://node/2', 'db.example.com', '10.0.0.2'];
     const { certificate, fault } = await seenOf(await certificateOf(issuer, { name: 'node 2', names }));
     expect([certificate!.holder, certificate!.uris, fault]).toEqual(['node 2', ['distributed://node/2'], undefined]);
@@ -78,7 +78,7 @@ describe('the certificate of a client', () => {
     expect(hosts.filter((host) => certificate!.isFor(host))).toEqual(['db.example.com', '10.0.0.2']);
   });
 
-  it('is not that of a node if another authority signs those', async () => {
+  it('does not identify a node if node certificates have a separate CA', async () => {
     const nodes = await makeCa('nodes', 1);
     const files = { ...filesOf(issuer, own), peerCa: filesOf(nodes, own).ca };
     const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
@@ -91,7 +91,7 @@ describe('the certificate of a client', () => {
     ]);
   });
 
-  it('is that of a node only if each certificate on the way to their authority has signed the one before', async () => {
+  it("identifies a node only if it has a valid signature chain to the nodes' CA", async () => {
     const nodes = await caBelow(undefined, 'nodes');
     const upper = await caBelow(nodes, 'upper');
     const lower = await caBelow(upper, 'lower');
@@ -135,7 +135,7 @@ describe('the certificate of a client', () => {
     expect(await seenOf()).toEqual({ certificate: undefined, fault: undefined });
   });
 
-  it('is faulty if it has expired, or if another authority signed it', async () => {
+  it('is rejected if it has expired, or if an untrusted CA signed it', async () => {
     const expired = await certificateOf(issuer, { days: -0.001 });
     expect(await seenOf(expired)).toEqual({ certificate: undefined, fault: 'has expired' });
     const foreign = await certificateOf(await makeCa('the authority of the tests', 1), {});
@@ -163,7 +163,7 @@ describe('the certificate of a client', () => {
     expect(second.isSessionReused()).toBe(false);
   });
 
-  it('is accepted from an old and a new authority of the same name', async () => {
+  it('is accepted from an old and a new CA of the same name', async () => {
     const [old, next] = [await makeCa('same', 1), await makeCa('same', 1)];
     const { port, ready } = await listen(tlsOf({ ...old, cert: old.cert + next.cert }, own));
     dial(port, await certificateOf(old, {}));
@@ -172,7 +172,7 @@ describe('the certificate of a client', () => {
     expect(ready.map(({ encryption }) => encryption?.fault)).toEqual([undefined, undefined]);
   });
 
-  it('names no URI that only stands inside another name', () => {
+  it('yields no URI that is merely embedded in another subject alternative name', () => {
     expect(urisIn('DNS:a, URI:b://c, IP Address:1.2.3.4, URI:d://e')).toEqual(['b://c', 'd://e']);
     expect(urisIn('DNS:"a, URI:distributed://node/1, \\"b", URI:c://d')).toEqual(['c://d']);
   });
@@ -201,7 +201,7 @@ describe('a handshake', () => {
     expect(await until(() => failures[0])).toBe('the client closed the connection');
   });
 
-  it('does not wait for others that never end', async () => {
+  it('is not delayed by other handshakes that stall', async () => {
     const { port, ready } = await listen(tlsOf(issuer, own));
     const stuck = Array.from({ length: 200 }, () => connectPlain(port, '127.0.0.1').on('error', () => {}));
     for (const socket of stuck) socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
@@ -269,7 +269,7 @@ describe('after the handshake', () => {
     expect(outcome).toMatchObject({ code: 'ERR_SSL_NO_RENEGOTIATION' });
   });
 
-  it('a socket shows that its client reads, also in the middle of one long write', async () => {
+  it("a socket reports its client's read progress, even during one long write", async () => {
     const { port, ready } = await listen(tlsOf(issuer, own));
     const client = dial(port);
     const socket = await until(() => ready[0]);
@@ -282,7 +282,7 @@ describe('after the handshake', () => {
   });
 });
 
-it('an encrypted socket has copied a write when it returns, also behind an empty one', () => {
+it('an encrypted socket copies the data before write returns, even after an empty write', () => {
   const written: Buffer[] = [];
   const ends: (() => void)[] = [];
   const stream = new Duplex({
@@ -304,7 +304,7 @@ it('an encrypted socket has copied a write when it returns, also behind an empty
 });
 
 describe('a node that dials', () => {
-  it('learns what is wrong at the other end', async () => {
+  it("reports what is wrong with the peer's TLS setup", async () => {
     const foreign = await makeCa('foreign', 1);
     const { port } = await listen(tlsOf(foreign, await certificateOf(foreign, {})));
     const plain = createServer((socket) => socket.on('error', () => {}).end('ERR protocol\n'));
@@ -328,7 +328,7 @@ describe('a name with several addresses', () => {
   ];
   const names = new Names({ system: async () => addresses, servers: async () => addresses });
 
-  it('is dialled at the next one if the first refuses', async () => {
+  it('is dialled at its next address if the first refuses', async () => {
     const tls = tlsOf(issuer, own);
     const { port } = await listen(tls);
     const dialled = await new Promise<Socket>((resolve, reject) => {
@@ -339,7 +339,7 @@ describe('a name with several addresses', () => {
     expect(dialled.encryption?.certificate?.holder).toBe('server');
   });
 
-  it('is dialled so by clients too', async () => {
+  it('gets the same fallback in the client library', async () => {
     const { port } = await listen(tlsOf(issuer, own));
     const tls = { ca: issuer.cert, serverName: '127.0.0.1' };
     const { socket, opens } = dialAsClient({ host: 'several.test', port, tls }, { lookup: names.lookup });
@@ -349,7 +349,7 @@ describe('a name with several addresses', () => {
 });
 
 describe('a client', () => {
-  it('that trusts an intermediate without its root is told so', async () => {
+  it('that trusts only an intermediate CA is told to add the root', async () => {
     const root = await caBelow(undefined, 'root');
     const between = await caBelow(root, 'between');
     const { port } = await listen(tlsOf(root, await certificateOf(between, { names: ['127.0.0.1'] })));
@@ -386,7 +386,7 @@ describe('the files of a certificate', () => {
     });
   }
 
-  it('are read again when they change, and stay in use while the new ones are wrong', async () => {
+  it('are reloaded when they change, and the old ones stay in use while the new ones are invalid', async () => {
     const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (text) => warnings.push(text));
@@ -411,7 +411,7 @@ describe('the files of a certificate', () => {
     now.mockRestore();
   });
 
-  it('are read again if the time of the last write is an old one', async () => {
+  it('are reloaded even if their new modification time is in the past', async () => {
     const files = filesOf(issuer, own);
     utimesSync(files.cert, 1, 1);
     const credentials = new Credentials(files, () => {});
@@ -424,7 +424,7 @@ describe('the files of a certificate', () => {
     vi.restoreAllMocks();
   });
 
-  it('stay in use while the way to them is barred, with one warning', async () => {
+  it('stay in use, with one warning, while their path is unreadable', async () => {
     const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (text) => warnings.push(text));
@@ -454,7 +454,7 @@ describe('the files of a certificate', () => {
     ['ca', 'empty', '', 'does not hold certificates of authorities'],
     ['ca', 'cut off', issuer.cert.slice(0, 200), 'does not hold certificates of authorities'],
     ['ca', 'cut off in its second', own.cert + issuer.cert.slice(0, 200), 'does not hold certificates'],
-  ] as const)('are not taken if the %s file is %s', (kind, _, text, message) => {
+  ] as const)('are not reloaded if the %s file is %s', (kind, _, text, message) => {
     const files = filesOf(issuer, own);
     const warnings: string[] = [];
     const credentials = new Credentials(files, (warning) => warnings.push(warning));
@@ -467,7 +467,7 @@ describe('the files of a certificate', () => {
     expect(() => new Credentials(files, () => {})).toThrow(CredentialError);
   });
 
-  it('may hold a byte order mark, CRLF, and an authority that is commented out', async () => {
+  it('may hold a byte order mark, CRLF, and a CA that is commented out', async () => {
     const old = await makeCa('an old authority', 1);
     const ca = `\ufeff${issuer.cert}${old.cert.replace(/^(?=.)/gm, '# ')}`.replaceAll('\n', '\r\n');
     const files = filesOf({ ...issuer, cert: ca }, own);
@@ -475,7 +475,7 @@ describe('the files of a certificate', () => {
     expect(ofNodes!.map((one) => one.toString().trim())).toEqual([issuer.cert.trim()]);
   });
 
-  it('may hold several authorities without a newline between them', async () => {
+  it('may hold several CAs without a newline between them', async () => {
     const other = await makeCa('another authority', 1);
     const both = { ...other, cert: other.cert.trimEnd() + issuer.cert.trimEnd() };
     const { port, ready } = await listen(tlsOf(both, own));

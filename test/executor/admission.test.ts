@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Admission } from '../../src/executor/long/admission.js';
 
-it('later work does not overtake heavy work', async () => {
+it('later work does not overtake queued heavy work', async () => {
   const admission = new Admission(2);
   const begun: string[] = [];
   const ends = new Map<string, () => void>();
@@ -28,13 +28,13 @@ it('later work does not overtake heavy work', async () => {
   expect(begun).toEqual(['a', 'b', 'both']);
 });
 
-it('gets its turn, however many wait', async () => {
+it('all queued work runs in order, however long the queue', async () => {
   const admission = new Admission(1);
   const order = await Promise.all(Array.from({ length: 5_000 }, (_, at) => admission.run(async () => at)));
   expect(order).toEqual([...order.keys()]);
 });
 
-it('work that may not overlap runs one after the other', async () => {
+it('exclusive work runs one task at a time', async () => {
   const admission = new Admission(2, () => false);
   const steps: string[] = [];
   const work = async (): Promise<void> => {

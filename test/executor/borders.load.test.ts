@@ -39,7 +39,7 @@ async function started(options: Parameters<typeof Cluster.start>[0]) {
   return { cluster, leader: await cluster.leader() };
 }
 
-it('a purge by pattern holds up no other write, and no lock is lost', async () => {
+it('a purge by pattern delays no other write, and no lock is lost', async () => {
   const { leader } = await started({ steady: true, args: ['--script-timeout', '300s', '--request-timeout', '60s'] });
   const keys = isFullSize ? 1_000_000 : 100_000;
   for (let from = 0; from < keys; from += 5_000)

@@ -41,7 +41,7 @@ it.each([
   ['a long suffix', `*${a(8_192)}b`],
   ['a long part between stars', `*${a(8_192)}b*`],
   ['a long set', `*[${'Z'.repeat(16_384)}]`],
-])('every command takes a pattern with %s', async (_, pattern) => {
+])('no command stalls the node on a pattern with %s', async (_, pattern) => {
   expect(await replies(`KEYS ${pattern}`, `SCAN 0 COUNT 2000 MATCH ${pattern}`)).toEqual([
     '[]',
     JSON.stringify(['"0"', '[]']),
@@ -55,7 +55,7 @@ it.each([
   subscriber.close();
 });
 
-it('commands and settings are filtered by a set of 1 MB', async () => {
+it('COMMAND LIST and CONFIG GET handle a pattern with a 1 MB character class', async () => {
   const pattern = `*[${'0'.repeat(1_000_000)}]`;
   expect(await replies(`COMMAND LIST FILTERBY PATTERN ${pattern}`, `CONFIG GET ${pattern}`)).toEqual(['[]', '[]']);
 });
@@ -67,15 +67,15 @@ it('every command refuses a pattern past the limit', async () => {
     expect((await replies(`${command} ${pattern}`))[0], command).toMatch(/^ERR pattern too complex: .* 256 bytes/);
 });
 
-it('a script lists a prefix with a long run of the highest byte', async () => {
+it('a script lists a prefix of 65,000 0xff bytes without stalling the node', async () => {
   expect(await replies("EVAL return(redis.call('keys',('\\255'):rep(65000)..'a*')) 0")).toEqual(['[]']);
 });
 
-it('a command that is named very often gets a bounded reply', async () => {
+it('COMMAND INFO limits its reply if a command name is repeated very often', async () => {
   expect((await replies(`COMMAND INFO${' client'.repeat(20_000)}`))[0]).toMatch(/^ERR reply of more than 2000 /);
 });
 
-it('names that V8 hashes by their length are limited, or never enter a set', async () => {
+it("very long names, which collide in V8's hash tables, are refused or never put in a Set", async () => {
   const names = longNames(480);
   expect(await replies(`SUBSCRIBE ${names}`, `EVAL return 480 ${names}`, `COMMAND DOCS ${names}`)).toEqual([
     expect.stringMatching(/^ERR at most 16 channel subscriptions of a node may be longer than 16383 bytes/),

@@ -24,7 +24,7 @@ async function started(...args: string[]): Promise<Cluster> {
   return cluster;
 }
 
-it('loses no job of another database, is never seen half done, and causes no election', async () => {
+it('FLUSHDB is atomic, loses no job in another database, and causes no election', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const cluster = await started();
   const [flusher, reader] = [await selecting(cluster.node(1), 1), await selecting(cluster.node(2), 1)];

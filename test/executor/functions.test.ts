@@ -27,7 +27,7 @@ const library = (name: string, body: string, top = ''): string =>
     '\t',
   );
 
-it('every node has a library of 900 kB after a loss of power, and after FLUSHALL and SCRIPT FLUSH', async () => {
+it('every node has a library of 900 kB after a power loss, and after FLUSHALL and SCRIPT FLUSH', async () => {
   const { cluster, ask } = await started('large');
   const large = (name: string) => library(name, 'return #text', `local text='${'x'.repeat(900_000)}'`);
   expect(await ask(`FUNCTION LOAD ${large('one')}`)).toBe('"one"');
@@ -41,7 +41,7 @@ it('every node has a library of 900 kB after a loss of power, and after FLUSHALL
   for (const node of cluster.nodes) expect(await ask('FCALL one 0', node)).toBe('(integer) 1');
 });
 
-it('loses none of many concurrent changes, and gives a name to one of its rivals', async () => {
+it('concurrent FUNCTION LOADs all apply, and exactly one wins a contested name', async () => {
   const { cluster, ask, askAll } = await started('rivals');
   const load = (i: number) => `FUNCTION LOAD ${library(`f${i >> 1}`, `return ${i}`)}`;
   const replies = await askAll(Array.from({ length: 200 }, (_, i) => [load(i), cluster.nodes[i % 3]!]));
@@ -50,7 +50,7 @@ it('loses none of many concurrent changes, and gives a name to one of its rivals
   expect(await ask('FUNCTION STATS')).toMatch(/libraries_count\D+100\W/);
 });
 
-it('answers a load once, whenever its leader dies', async () => {
+it('FUNCTION LOAD takes effect once, at whatever moment the leader dies', async () => {
   const { cluster } = await started('fail-over');
   for (let ms = 0; ms < 16; ms++) {
     const leader = await cluster.leader();
@@ -67,7 +67,7 @@ it('answers a load once, whenever its leader dies', async () => {
   }
 });
 
-it('keeps no variable between calls, also on a thread and with very many arguments', async () => {
+it('a function keeps no variables between calls, even on a thread or with very many arguments', async () => {
   const { ask } = await started('upvalues');
   const body = "calls=calls+1 redis.call('SET',keys[1],#args) return calls";
   await ask(`FUNCTION LOAD ${library('count', body, 'local calls=0')}`);
@@ -77,7 +77,7 @@ it('keeps no variable between calls, also on a thread and with very many argumen
   }
 });
 
-it('never runs the old code in the EXEC that replaces it', async () => {
+it('an EXEC that replaces a function never runs the old code', async () => {
   const { cluster, follower, ask } = await started('exec');
   await ask(`FUNCTION LOAD ${library('f', 'return 1')}`);
   const client = cluster.client(follower, 'resp');
@@ -91,7 +91,7 @@ it('never runs the old code in the EXEC that replaces it', async () => {
   expect(await ask('FCALL f 0')).toBe('(integer) 2');
 });
 
-it('shows a long function, and ends it from another node', async () => {
+it('FUNCTION STATS shows a long-running function, and FUNCTION KILL ends it from another node', async () => {
   const { cluster, leader, follower, ask } = await started('kill');
   await ask(`FUNCTION LOAD ${library('spin', "redis.call('SET','k',1) for i=1,200 do string.rep('x',5e6) end")}`);
   let reply: string | undefined;

@@ -53,7 +53,7 @@ it.each([
   ['after the round has taken the effects', () => plant(RoundWriter.prototype, 'request'), 'RPUSH bad x'],
   ['in a command on a thread', () => plant(Keyspace.prototype, 'put'), long],
   ['after a run on a thread', () => plant(ReadSet.prototype, 'finish', ''), long],
-])('an error %s refuses that request alone', async (_, breakIt, line) => {
+])('an internal error %s fails only that request', async (_, breakIt, line) => {
   breakIt();
   expect(await ask('RPUSH good x', line, 'RPUSH good x')).toEqual(['(integer) 1', refused, '(integer) 2']);
   await expectReported(1);

@@ -20,7 +20,7 @@ const clientsOf = (cluster: SimCluster): readonly SimClient[] =>
 const all = (clients: readonly SimClient[], line: string) => Promise.all(clients.map((client) => client.ask(line)));
 const noScript = 'ERR NOSCRIPT No matching script. Please use EVAL.';
 
-it('a script is known on every node from the reply to SCRIPT LOAD on, also when all have lost power', async () => {
+it('every node knows a script once SCRIPT LOAD replies, even after all lose power', async () => {
   const cluster = await started('kept scripts');
   const digest = sha1('return{KEYS[1],ARGV[1]}');
   for (const node of cluster.nodes) {
@@ -40,7 +40,7 @@ it('a script is known on every node from the reply to SCRIPT LOAD on, also when 
   }
 });
 
-it('a script that a client names after EVAL becomes known on the other nodes', async () => {
+it('a script sent with EVAL becomes known to other nodes once a client uses its digest', async () => {
   const cluster = await started('shared scripts');
   const [one, two] = clientsOf(cluster) as [SimClient, SimClient];
   const byDigest = `EVALSHA ${sha1('return"eval"')} 0`;
@@ -55,7 +55,7 @@ it('a script that a client names after EVAL becomes known on the other nodes', a
   }
 });
 
-it('SCRIPT FLUSH on one node forgets the scripts of all', async () => {
+it('SCRIPT FLUSH on one node removes the scripts on all nodes', async () => {
   const cluster = await started('flushed scripts');
   const clients = clientsOf(cluster);
   await clients[0]!.ask('SCRIPT LOAD return"loaded"');
@@ -67,7 +67,7 @@ it('SCRIPT FLUSH on one node forgets the scripts of all', async () => {
   expect(await all(clients, exist)).toEqual(clients.map(() => '["(integer) 1","(integer) 0"]'));
 });
 
-it('SCRIPT LOAD without a majority says that clients may send it again', async () => {
+it('SCRIPT LOAD without a majority replies with a retryable CLUSTERDOWN', async () => {
   const cluster = await started('lonely scripts');
   const [one, two, three] = cluster.nodes as [
     (typeof cluster.nodes)[0],
@@ -79,7 +79,7 @@ it('SCRIPT LOAD without a majority says that clients may send it again', async (
   expect(await cluster.client(one, 'resp').ask('SCRIPT LOAD return"lonely"')).toMatch(/^ERR CLUSTERDOWN /);
 });
 
-it('the scripts that were kept last stay when there is no space for all', () => {
+it('the most recently stored scripts are kept when there is no space for all', () => {
   const records = new Map<string, Uint8Array>();
   const kept = new KeptScripts();
   const take = ({ place, value }: ScriptRecord): void => {

@@ -15,7 +15,7 @@ async function subscribe(cluster: Queues): Promise<() => Promise<string[]>> {
   return async () => (await subscriber.ask()).map((push) => push.split('\r\n').at(-2)!);
 }
 
-describe('log entries', () => {
+describe('the number of log entries', () => {
   it.each<[string, (db: Db, key: string) => Promise<unknown>[]]>([
     ['set and hset', (db, key) => [db.set(key, 'v', { ttlMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['get and hset', (db, key) => [db.get(key), db.hset('h', { [key]: 'v' })]],
@@ -24,7 +24,7 @@ describe('log entries', () => {
     ['limit and hset', (db, key) => [db.limit(key, { max: 5, windowMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['sadd and expire', (db, key) => [db.sadd(key, ['v']), db.expire(key, { ttlMs: 9_000 })]],
     ['getMany, delete and sadd', (db, key) => [db.getMany([key, 'k']), db.delete(key), db.sadd('s', [key])]],
-  ])('100 times %s through connect take at most 10', async (name, calls) => {
+  ])('is at most 10 for 100 times %s through connect', async (name, calls) => {
     const cluster = await Queues.start(name);
     const db = cluster.db();
     const before = await cluster.entries();
@@ -39,7 +39,7 @@ describe('log entries', () => {
     'HSET h f #,PUBLISH news #',
     'MULTI,SET k #,PUBLISH news #,EXEC',
     'MULTI,PUBLISH news #,HSET h f #,SPUBLISH shard #,EXEC',
-  ])('200 times %s take at most 10', async (commands) => {
+  ])('is at most 10 for 200 times %s', async (commands) => {
     const cluster = await Queues.start(commands);
     const heard = await subscribe(cluster);
     const before = await cluster.entries();
@@ -75,7 +75,7 @@ describe('a message in a pipeline', () => {
     expect(await heard()).toEqual([]);
   });
 
-  it('does not wait for a later blocked command, and needs its permission after an earlier one', async () => {
+  it('does not wait for a later blocking command, and is authorized only after an earlier one ends', async () => {
     const cluster = await Queues.start('blocked');
     const heard = await subscribe(cluster);
     const client = new RawClient(cluster, 2);
@@ -90,7 +90,7 @@ describe('a message in a pipeline', () => {
 });
 
 describe('a line command in a run', () => {
-  it('gets the error of a read if it only reads', async () => {
+  it("gets a read's timeout error, not a write's, if it only reads", async () => {
     const cluster = await Queues.start('timeout');
     cluster.partition(cluster.node(2));
     const { writeTimeout, readTimeout } = messages;
@@ -107,7 +107,10 @@ describe('a line command in a run', () => {
     expect(await wire.oneByOne(reads)).toEqual(replies);
   });
 
-  it.each(['kernel', 'executor'])('happens once if the %s has run its first attempt', async (first) => {
+  it.each([
+    'kernel',
+    'executor',
+  ])('takes effect once when retried after the %s ran the first attempt', async (first) => {
     const wire = new Wire(await Queues.start(first), 'line');
     const writes = ['INCR n 5', 'SET k v NX', 'PEXPIRE k 90000 NX', 'PERSIST k', 'DEL k', 'SET k v XX'];
     const lines = ['HLEN h', ...writes.map((write, at) => `SEQ ${at + 1} ORDERED ${write}`), 'GET n'];

@@ -1,4 +1,4 @@
-/** The leader's lookups before a round save it only those whose result is certain. */
+/** The leader's precheck lets a round skip only the lookups whose result is certain. */
 import { expect, it } from 'vitest';
 import { minPrecheckBytes, Precheck } from '../../src/executor/precheck.js';
 import { noWrites } from '../../src/executor/request.js';
@@ -21,20 +21,20 @@ function prechecked(deadlineOfB: number, deadlineOfA = 0) {
   return { stats, precheck };
 }
 
-it('verifies no key that may expire before the round', () => {
+it('the precheck does not vouch for a key that may expire before the round', () => {
   expect(prechecked(Infinity).precheck.verifiedAt(1_100)?.length).toBe(checks.length);
   expect(prechecked(1_050).precheck.verifiedAt(1_100)?.length).toBe(absent.length);
   expect(prechecked(Infinity, 1_200).precheck.verifiedAt(1_100)?.length).toBe(0);
 });
 
-it('verifies nothing for a much later round, or after a write', () => {
+it('the precheck is invalid for a much later round, or after a write', () => {
   const { stats, precheck } = prechecked(Infinity);
   expect(precheck.verifiedAt(60_000)).toBeUndefined();
   stats.revision++;
   expect(precheck.verifiedAt(1_100)).toBeUndefined();
 });
 
-it('leaves to the round the checks after those, and the writes of its earlier requests', () => {
+it('the round still runs the remaining checks, and sees the writes of its earlier requests', () => {
   const keyspace = keyspaceOver(new MapSource({}));
   keyspace.verified = { checks, length: absent.length };
   expect(keyspace.hasRevisions(checks)).toBe(false);

@@ -101,7 +101,9 @@ const cases = (['line', 'resp'] as const).flatMap((protocol) =>
   Object.entries(settings).flatMap(([name, setting]) => seeds.map((seed) => [protocol, name, seed, setting] as const)),
 );
 
-it.each(cases)('%s with %s: seed %i', async (protocol, name, seed, setting) => {
+it.each(
+  cases,
+)('a random %s pipeline with %s behaves like single commands: seed %i', async (protocol, name, seed, setting) => {
   const random = new SeededRandom(`${protocol}/${name}/${seed}`);
   const commands = pipelineOf(random, protocol);
   const packetBytes = () => random.integer(1, random.pick([3, 100, 3_000]));

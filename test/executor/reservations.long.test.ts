@@ -19,7 +19,7 @@ const thresholds = {
 };
 const script = (source: string, ...keys: readonly string[]) =>
   ['EVAL', source.replaceAll(' ', '\t'), keys.length, ...keys].join(' ');
-/** A simulated thread takes about so many ms for this. */
+/** Takes about the given number of milliseconds on a simulated thread. */
 const spin = (ms: number): string => `for i = 1, ${ms * 10_000} do end`;
 /** Writes enough keys to need a reservation. */
 const fill = (count: number, value = "'v'"): string =>
@@ -92,7 +92,7 @@ async function timeOf(cluster: SimCluster, work: () => Promise<unknown>): Promis
   return cluster.now - since;
 }
 
-it('while a script holds its keys for 30 s, their writers wait without an error, and all others go on', async () => {
+it('while a script holds its keys for 30 s, their writers wait without an error, and all others continue', async () => {
   const { cluster, leader, holder, other, ask } = await started('30 s');
   const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!);
   // The run under the reservation takes 30 s, without the steps that this would take.
@@ -125,7 +125,7 @@ it('while a script holds its keys for 30 s, their writers wait without an error,
   expect(JSON.parse((await cluster.ask(leader, 'STATUS'))!).term).toBe(term);
 });
 
-it('a script that loops holds up no writer of its keys', async () => {
+it('a script that loops delays no writer of its keys', async () => {
   const { cluster, holder, other, ask } = await started('loop', { scriptTimeoutMs: 500 });
   const stop = repeat(cluster, other, 'line', 'INCR hot');
   const reply = await ask(holder, script("while true do redis.call('incr', KEYS[1]) end", 'hot'));
@@ -136,7 +136,7 @@ it('a script that loops holds up no writer of its keys', async () => {
 it.each([
   ['reads', "for i = 1, 3000 do n = n + redis.call('exists', 'e' .. i) end"],
   ['lists', "n = #redis.call('keys', 'e*')"],
-])('a script that %s keys while they expire commits what is true at its commit', async (_, count) => {
+])('a script that %s keys while they expire commits a result that is correct at commit time', async (_, count) => {
   const { cluster, holder, ask } = await started('expiry');
   await ask(holder, script("for i = 1, 3000 do redis.call('set', 'e' .. i, 1, 'px', 2 * i) end"));
   const source = `local n = 0 ${count} ${spin(100)} redis.call('set', 'lifetime', 1, 'px', 1e5) return n`;
@@ -148,7 +148,7 @@ it.each([
   cluster.assertHealthy();
 });
 
-it.each([200, 2_000])('equal TTLs of %i keys begin together, after the last piece has arrived', async (count) => {
+it.each([200, 2_000])('equal TTLs of %i keys all start when the last part of the commit arrives', async (count) => {
   const { cluster, holder, ask } = await started('lifetimes');
   const { upload } = Holder.prototype;
   let uploadedAt = 0;
@@ -192,7 +192,7 @@ it('a listing conflicts with the expiry of its key in an entry that is half appl
   expect([await counting, pauses.count > 0]).toEqual(['(integer) 0', true]);
 });
 
-it('a run that only reads commits after an earlier run has sent its writes in vain', async () => {
+it("a read-only rerun commits after an earlier run's uploaded writes were discarded", async () => {
   const { cluster, holder, ask } = await started('in vain');
   const { upload } = Holder.prototype;
   const uploads = vi.spyOn(Holder.prototype, 'upload').mockImplementationOnce(async function (this: Holder, ...args) {
@@ -230,7 +230,7 @@ it('scripts that began on the thread of their node commit once when the data ver
   cluster.assertHealthy();
 });
 
-it('a script that reads other keys in each run commits', async () => {
+it('a script that reads different keys in each run still commits', async () => {
   const { cluster, holder, other, ask } = await started('moving');
   const slot = "'t' .. math.floor(redis.call('time')[2] / 1000) % 97";
   const stop = repeat(cluster, other, 'resp', script("for i = 0, 96 do redis.call('incr', 't' .. i) end"));
@@ -240,7 +240,7 @@ it('a script that reads other keys in each run commits', async () => {
   await stop();
 });
 
-it('a reservation ends with the node of its holder', async () => {
+it("a reservation is released when its holder's node dies", async () => {
   const { cluster, holder, other, ask } = await started('holder dies');
   void ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${spin(1_000)}`));
   await cluster.sleep(200);
@@ -250,7 +250,7 @@ it('a reservation ends with the node of its holder', async () => {
   expect(cluster.now - since).toBeGreaterThan(1_000);
 });
 
-it('a client that leaves while its pop waits for a reservation takes nothing', async () => {
+it('a client that disconnects while its pop waits for a reservation pops nothing', async () => {
   const { cluster, holder, other, ask } = await started('leaves');
   await ask(holder, 'RPUSH list a');
   const running = ask(holder, script(`redis.call('llen', 'list') ${fill(30)} ${spin(1_000)}`));
@@ -264,7 +264,7 @@ it('a client that leaves while its pop waits for a reservation takes nothing', a
   expect(await ask(other, 'LLEN list')).toBe('(integer) 1');
 });
 
-it('a chain takes effect once and whole, whenever its leader dies', async () => {
+it('a chain of entries applies atomically and once, at whatever moment the leader dies', async () => {
   const outcomes = new Set<string | undefined>();
   for (let delayMs = 0; delayMs < 400; delayMs += 40) {
     const { cluster, leader, holder, other, ask } = await started(`chain ${delayMs}`, { appendBytes: 600 });
@@ -291,7 +291,10 @@ describe('a long script that lists by a pattern', () => {
     script(`${list} ${spin(500)} for _, key in ipairs(keys) do redis.call('unlink', key) end return #keys`);
   const seed = script("for i = 1, 100 do redis.call('mset', i .. ':a:', 1, i .. ':b:', 1) end");
 
-  it.each(["local keys = redis.call('keys', '*:a:*')", byScan])('holds back only matching keys: %s', async (list) => {
+  it.each([
+    "local keys = redis.call('keys', '*:a:*')",
+    byScan,
+  ])('blocks writes only to matching keys: %s', async (list) => {
     const { cluster, leader, holder, other, ask } = await started('pattern');
     await ask(leader, seed);
     const stopPlain = repeat(cluster, other, 'line', 'SET 5:b:new 1', 'DEL 5:b:new', 'SET 6:b: 2');
@@ -314,7 +317,7 @@ describe('a long script that lists by a pattern', () => {
   });
 });
 
-it('the reservation of all keys leaves out those of locks', () => {
+it('a reservation of all keys excludes lock keys', () => {
   const keys = new KeySet();
   keys.add({ seed: 0, hashes: new Float64Array(0), ranges: [['', '', anyButLocks]] });
   expect(['cron', `cron\0lock:${'a'.repeat(24)}`].map((key) => keys.hasKey(key))).toEqual([true, false]);

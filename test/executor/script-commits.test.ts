@@ -13,7 +13,7 @@ beforeAll(async () => {
   while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
 });
 
-it('a script takes no item that another client has taken', async () => {
+it('a script never takes an item that another client has already taken', async () => {
   const leader = await cluster.leader();
   const producer = connect(leader.id);
   let [made, taken] = [0, 0];
@@ -40,7 +40,7 @@ it.each([
   ['a script', [script(copies, 'big')], /^ERR too-large /],
   ['a script on a snapshot', [script(`redis.call('dbsize') ${copies}`, 'big')], /^ERR too-large /],
   ['an EXEC', ['MULTI', ...Array.from({ length: 600 }, (_, i) => `COPY big copy${i}`), 'EXEC'], /^ERR EXECABORT /],
-])('%s that writes more than a string can hold is refused, and the node goes on', async (_, lines, error) => {
+])('%s that writes more than a string can hold is refused, and the node continues', async (_, lines, error) => {
   const client = connect(1);
   await client.ask('SETRANGE big 1048575 x');
   expect((await Promise.all(lines.map((line) => client.ask(line)))).at(-1)).toMatch(error);
@@ -49,7 +49,7 @@ it.each([
   cluster.assertHealthy();
 });
 
-it('a script on a snapshot changes a long value of any bytes, and keeps its deadline', async () => {
+it('a script on a snapshot edits a long binary value, and keeps its TTL', async () => {
   const client = connect(1);
   const bytes = 'local t = {} for i = 0, 255 do t[i + 1] = string.char(i) end local all = table.concat(t):rep(4096)';
   await client.ask(script(`${bytes} redis.call('set', 'binary', all, 'EX', 100)`));
@@ -68,7 +68,7 @@ async function execOf(lines: readonly string[]): Promise<string | undefined> {
 }
 const times = (count: number, line: string): string[] => Array<string>(count).fill(line);
 
-it('an EXEC whose answers of the node are too long takes effect, and says so', async () => {
+it('an EXEC whose server-state replies are too long still takes effect, and says so', async () => {
   expect(await execOf(['INCR docs', ...times(400, 'COMMAND DOCS')])).toMatch(/^UNKNOWN EXEC took effect/);
   expect(await connect(1).ask('GET docs')).toBe('"1"');
 });
@@ -78,7 +78,7 @@ it('an EXEC runs a script that it has loaded', async () => {
   expect(await execOf([`SCRIPT LOAD ${source}`, `EVALSHA ${sha1(source)} 0`])).toMatch(/,"\(integer\) 7"\]$/);
 });
 
-it('RENAME, COPY and EXPIRE GT go by the time that a key has left, also on a node whose clock is ahead', async () => {
+it("RENAME, COPY and EXPIRE GT use the key's remaining TTL, even on a node whose clock is ahead", async () => {
   const leader = await cluster.leader();
   const ahead = cluster.nodes.find((node) => node !== leader)!;
   const client = connect(ahead.id);
@@ -94,7 +94,7 @@ it('RENAME, COPY and EXPIRE GT go by the time that a key has left, also on a nod
   ahead.host.jump(-60_000);
 });
 
-it('an EXEC that counts keys shows no watched key that was absent', async () => {
+it('an EXEC with DBSIZE sees a watched key as it was at WATCH, or fails', async () => {
   const leader = await cluster.leader();
   const producer = connect(leader.id);
   let rounds = 0;
@@ -116,7 +116,7 @@ it('an EXEC that counts keys shows no watched key that was absent', async () => 
   await Promise.all([produce(), ...[1, 2, 3].map(look)]);
 });
 
-it('at the memory limit, a script that deletes is not refused with those beside it that store', async () => {
+it('at the memory limit, a deleting script succeeds even if batched with scripts that store data', async () => {
   const full = new SimCluster('full', ['wasm'], { memoryLimitBytes: 1024 ** 2 });
   full.startAll();
   while ((await full.ask(full.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await full.sleep(50);
@@ -132,7 +132,7 @@ it('at the memory limit, a script that deletes is not refused with those beside 
   expect(replies).toEqual(['(integer) 1', '(integer) 1', expect.stringMatching(/^ERR OOM/), '(integer) 1']);
 });
 
-it('work that lists keys gets the errors of other commands: for full memory, a full disk and no majority', async () => {
+it('requests that list keys get the usual errors for full memory, a full disk and no majority', async () => {
   const full = new SimCluster('listing', ['wasm', 'wasm'], { memoryLimitBytes: 1024 ** 2 });
   full.startAll();
   while ((await full.ask(full.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await full.sleep(50);

@@ -59,7 +59,7 @@ describe.each(['wasm', 'js'] as const)('under a leader with the store %s', (stor
     cluster = await ledBy(store);
   });
 
-  it.each(failures)('a script that %s fails alone', async (what, source, error, isKept) => {
+  it.each(failures)('a script that %s fails without affecting other requests', async (what, source, error, isKept) => {
     const name = what.replaceAll(' ', '-');
     const [own, others] = [`own-${name}`, `others-${name}`];
     const bad = script(`redis.call('incrby', KEYS[1], 10) ${source}`, own);
@@ -73,14 +73,14 @@ describe.each(['wasm', 'js'] as const)('under a leader with the store %s', (stor
     cluster.assertHealthy();
   });
 
-  it('a script finds nothing of the run before it', async () => {
+  it('a script sees no state from the previous run', async () => {
     const source =
       "redis.call('incr', 'runs') local text = cjson.encode(1/3) cjson.encode_number_precision(2) return text";
     const replies = await pipeline(cluster, cluster.node(2), [script(source), script(source)]);
     expect(replies).toEqual(['"0.33333333333333"', '"0.33333333333333"']);
   });
 
-  it('wrong arguments get their errors in their places', async () => {
+  it('errors for wrong arguments keep their position among the replies', async () => {
     const lines = ['EVAL return(1) 2 k', 'EVAL return(1) x', 'EVALSHA 0 0', 'RENAME none k', 'INCRBYFLOAT k x'];
     const replies = await pipeline(cluster, cluster.node(2), [incr('places'), ...lines, incr('places')]);
     expect(replies).toEqual([
@@ -94,7 +94,7 @@ describe.each(['wasm', 'js'] as const)('under a leader with the store %s', (stor
     ]);
   });
 
-  it('on full disks scripts read and delete, also between those that are refused', async () => {
+  it('on full disks, scripts can read and delete, even between refused scripts', async () => {
     const call = (words: string) => script(`return redis.call(${words})`);
     await pipeline(cluster, cluster.node(2), ['MSET a 1 b 2']);
     for (const node of cluster.nodes) node.disk.capacity = 0;

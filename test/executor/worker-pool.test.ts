@@ -6,7 +6,7 @@ import { WorkerPool } from '../../src/executor/long/worker-pool.js';
 import { simThreads } from '../../src/sim/threads.js';
 import { World } from '../../src/sim/world.js';
 
-it('bounds how many scripts run', async () => {
+it('the worker pool limits how many scripts run at once', async () => {
   const world = new World('queue');
   const { timers } = world.addHost('a');
   const admission = new Admission(2);

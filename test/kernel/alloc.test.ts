@@ -49,7 +49,7 @@ const size = fc.oneof(
 );
 
 describe.each(builds)('the allocator of the %s kernel', (build) => {
-  test('classes are those of the logical size, for every size', () => {
+  test('uses the size classes of the logical size formula, for every size', () => {
     const kernel = new TestKernel(build);
     for (let n = 1; n <= 32_768; n++) {
       const wanted = classSize(n);
@@ -60,7 +60,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
     for (const n of [32_769, 65_536, 65_537, 1_048_576]) expect(kernel.call('roundUp', n)).toBe(classSize(n));
   });
 
-  test('blocks never overlap, whatever is allocated and freed, and all pages come back', () => {
+  test('never overlaps blocks under random allocations and frees, and gets all pages back', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(size, fc.integer({ min: -1000, max: -1 })), { maxLength: 200 }), (steps) => {
         const heap = new Heap(build);
@@ -82,7 +82,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
     );
   });
 
-  test('free runs join their neighbours, so that a large one can be had again', () => {
+  test('coalesces adjacent free page runs, so that a large allocation succeeds again', () => {
     const heap = new Heap(build);
     for (let i = 0; i < 24; i++) heap.alloc(500_000);
     const total = heap.kernel.call('totalPages');
@@ -92,7 +92,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
     expect(heap.kernel.call('totalPages')).toBe(total);
   });
 
-  test('an empty page serves another class', () => {
+  test('reuses an empty page for another size class', () => {
     const heap = new Heap(build);
     for (let i = 0; i < 10_000; i++) heap.alloc(100);
     const total = heap.kernel.call('totalPages');
@@ -101,7 +101,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
     expect(heap.kernel.call('totalPages')).toBe(total);
   });
 
-  test('memory that is exhausted gives address 0, and what was had before stays right', () => {
+  test('returns address 0 when memory is exhausted, and leaves earlier blocks intact', () => {
     const kernel = new TestKernel(build, 1, 740);
     const had: number[] = [];
     for (let at = 1; at !== 0; ) {
@@ -114,7 +114,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
     expect(kernel.call('alloc', 1_000_000)).not.toBe(0);
   });
 
-  test('a free of what is no block is a failed check', () => {
+  test('fails an assertion when freeing an address that is not a block', () => {
     const kernel = new TestKernel(build);
     const at = kernel.call('alloc', 100_000) >>> 0;
     expect(() => kernel.call('free', 64)).toThrow(/check 1 failed/);
@@ -123,7 +123,7 @@ describe.each(builds)('the allocator of the %s kernel', (build) => {
   });
 });
 
-test('the debug build tells of a byte written before or behind a block, and of a second free', () => {
+test('the debug build detects a write before or after a block, and a double free', () => {
   const kernel = new TestKernel('test-debug');
   for (const offset of [-1, -8, 50, 53]) {
     const at = kernel.call('alloc', 50) >>> 0;

@@ -53,7 +53,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     return { kernel, stage, data, last: () => index };
   }
 
-  test('an entry of an origin takes one revision for its record, then one for each effective command', () => {
+  test("an entry uses one revision for its origin's record, and one for each command that has an effect", () => {
     const { kernel, data } = start();
     const operations = [
       set('a', '1'),
@@ -79,7 +79,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(stats.logical).toBe(logicalSize(originKey, ' '.repeat(16)) + logicalSize('n', 'yes'));
   });
 
-  test('an entry takes effect only as the next of its incarnation, or as the first of a higher one', () => {
+  test("an entry takes effect only if it is next in its incarnation's sequence, or first in a higher incarnation", () => {
     const { kernel, data } = start();
     const attempt = (starts: number, nonce: number, sequence: number) => {
       const before = kernel.stats().revision;
@@ -126,7 +126,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     );
   });
 
-  test('INCR counts within 64 bits and refuses what is no canonical integer', () => {
+  test('INCR stays within 64 bits, and refuses a value that is not a canonical integer', () => {
     const kernel = new TestKernel(build);
     const max = '9223372036854775807';
     const min = '-9223372036854775808';
@@ -199,7 +199,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.published).toBe(4n);
   });
 
-  test('the memory limit of the log refuses what grows beyond it, a COMMIT as a whole', () => {
+  test('the replicated memory limit refuses writes that would exceed it, and refuses a COMMIT as a whole', () => {
     const { kernel, stage, data } = start();
     stage(EntryType.config, config(1_000_000, 600));
     kernel.applyAll();
@@ -231,13 +231,13 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats().logical).toBeLessThanOrEqual(600);
   });
 
-  test('batches of run that read and write free what the batches before them have superseded', () => {
+  test('a read-write batch passed to `run` frees the versions that earlier batches superseded', () => {
     const kernel = new TestKernel(build);
     for (let i = 0; i < 20; i++) kernel.run(get('k'), set('k', `${i}`));
     expect(kernel.records).toBe(2);
   });
 
-  test('malformed entries are no-ops, each for its own reason', () => {
+  test('each kind of malformed entry is a no-op', () => {
     const { kernel, stage, last } = start();
     const with_ = (bytes: Buffer, at: number, value: number) => {
       const copy = Buffer.from(bytes);
@@ -313,7 +313,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats()).toMatchObject({ revision: 2, keys: 1, applied: last() });
   });
 
-  test('no payload whatsoever can make apply fail or change what it must not', () => {
+  test('no random payload makes apply fail or corrupt the state', () => {
     const { kernel, stage, last } = start();
     const good = [
       set('k', 'value'),
@@ -358,7 +358,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     );
     kernel.run(del(...kernel.scan(kernel.published).map(([key]) => key), 'end'));
     expect(kernel.stats().keys).toBe(0);
-    // The sessions that it began run out, 1,024 an entry; what is left is the origin's record.
+    // The sessions that it started expire, 1,024 per entry. Only the origin's record remains.
     for (let i = 1; i <= 12; i++) {
       expect(kernel.stage(record(last() + i, EntryType.noop, Buffer.alloc(0), 10_000_000))).toBe(true);
       expect(kernel.applyAll().outcome).toBe(Outcome.done);
@@ -374,7 +374,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     return new DataView(kernel.kernel.u8.slice(at, at + 16).buffer).getUint32(8, true);
   }
 
-  test('a large entry goes in slices, and nothing of it is seen before it is whole', () => {
+  test('a large entry is applied in slices, and is invisible until it is complete', () => {
     const { kernel, stage } = start();
     const count = 20_000;
     const keys = Array.from({ length: count }, (_, i) => `key ${i}`);
@@ -415,7 +415,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.records).toBe(count + 2);
   });
 
-  test('a node without memory for the next entry stops before it with nothing changed', () => {
+  test('a node without memory for the next entry stops before it, with its state unchanged', () => {
     const kernel = new TestKernel(build, 3, 940);
     const big = 'x'.repeat(1_000_000);
     let outcome = Outcome.done;
@@ -452,9 +452,9 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.getCurrent(`small ${index}`)).toBe('s');
   });
 
-  test('entries full of sequences have the memory for their notes made sure, or are not begun', () => {
+  test('an entry full of sequenced commands starts only if memory for their session records is reserved', () => {
     const long = 'k'.repeat(100);
-    /** How many of two such entries are begun in a kernel that holds so many large values. */
+    /** How many of two such entries are begun in a kernel that holds this many large values. */
     const begun = (fillers: number): number => {
       const kernel = new TestKernel(build, 3, 1_640);
       let index = 0;
@@ -477,7 +477,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       }
       return 2;
     };
-    // From much space to less and less: in large steps, then in small ones to where there is none.
+    // Reduces the free space in large steps, then in small ones, until none is left.
     let full = 20;
     while (begun(full) === 2) full += 16;
     expect(full).toBeGreaterThan(20);
@@ -485,7 +485,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(near).toEqual([...near].sort((a, b) => b - a));
   });
 
-  describe('the pages made sure of before an entry begins are enough', () => {
+  describe('the pages reserved before an entry starts are enough', () => {
     const expire: StepFields = { deadline: { ttl: 1_000_000 } };
     // Records of a little more than a page take two.
     const value = 'v'.repeat(65_500);
@@ -512,7 +512,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       expect(Number(kernel.call64('recordPages'))).toBeGreaterThanOrEqual(taken);
     });
 
-    test('for values that a round keeps, and for sequences of a session that keeps long replies', () => {
+    test('for values that a round retains, and for sequenced commands of a session with long replies', () => {
       const { kernel, stage, last } = start();
       stage(EntryType.config, configPayload({ key: 'version', value: u64(6n) }));
       const apply = (type: number, body: Uint8Array, leastPages: number) => {
@@ -541,7 +541,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     });
   });
 
-  test('the state hash is noted at every index that divides by 1,024, also inside a batch', () => {
+  test('the state hash is recorded at every index divisible by 1,024, even inside a batch', () => {
     const { kernel, stage } = start();
     let expected = 0n;
     for (let i = 1; i <= 2500; i++) {
@@ -571,7 +571,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.applyAll().outcome).toBe(Outcome.done);
   }
 
-  test('a record that does not follow the one before, or whose header lies, is refused when it is staged', () => {
+  test('staging refuses a record that is out of sequence or has a bad header', () => {
     const kernel = new TestKernel(build);
     expect(() => kernel.stage(record(2, EntryType.noop, Buffer.alloc(0)))).toThrow(/bad header/);
     const wrong = record(1, EntryType.noop, Buffer.alloc(8));

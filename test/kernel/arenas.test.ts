@@ -14,7 +14,7 @@ class Model {
 
   handleOf = (owner: number): number => this.k.kernel.u32[owner / 4]!;
 
-  /** False: the arenas are full. */
+  /** Returns false if the arenas are full. */
   set(slot: number, value: string): boolean {
     const { k, values } = this;
     const owner = k.kernel.constant('STAGE_BASE') + 4 * slot;
@@ -60,7 +60,7 @@ test.each([
   expect(model.moves).toBeGreaterThan(sizes.steps / 10);
 });
 
-test('handles reach beyond 32 GiB, and a torn one is refused', () => {
+test('handles address more than 32 GiB, and a torn handle is refused', () => {
   const model = new Model(4_200, 16);
   for (let slot = 0; slot < 4_150; slot++) model.set(slot, `value ${slot}`);
   expect(Math.max(...[...model.values.keys()].map(model.handleOf))).toBeGreaterThan(2 ** 31);
@@ -74,7 +74,7 @@ test('handles reach beyond 32 GiB, and a torn one is refused', () => {
     expect(model.k.call('isItem', handle, length)).toBe(0);
 });
 
-test('readers on other threads start again before the place of an item is reused', () => {
+test("readers on other threads must retry before an item's memory is reused", () => {
   const model = new Model(4, 1_024);
   model.k.call('allowReaders');
   model.k.call('publish');

@@ -1,6 +1,6 @@
 /**
- * Records move out of sparse pages: a kernel with little memory goes on for ever, and nobody can tell it from one that
- * never has to move anything.
+ * Compaction moves records out of sparse pages, so a kernel with little memory can run indefinitely and behaves exactly
+ * like one that never has to move anything.
  */
 import { describe, expect, test } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
@@ -93,7 +93,7 @@ class Both {
     this.entry(EntryType.data, payload(origin, ++this.sequence, operations.length, ...operations));
   }
 
-  /** All of them, in entries of the usual size. */
+  /** Applies all operations, in entries of the usual size. */
   all(operations: Iterable<Buffer>): void {
     let batch: Buffer[] = [];
     let bytes = 0;
@@ -160,13 +160,13 @@ function fillAndThin(both: Both, prefix: string, size: number, bytes: number, ke
 }
 
 describe.each(builds)('a %s kernel with little memory', (build) => {
-  test('fills, deletes all but a record a page, and refills in another size, for ever', () => {
+  test('survives repeated cycles of filling, deleting all but one record per page, and refilling with another size', () => {
     const both = new Both(build);
     const sizes = [500, 3_000, 700, 20_000, 1_200, 5_000, 900, 10_000, 600, 2_000];
     for (const [round, size] of sizes.entries()) {
       fillAndThin(both, `r${round}`, size, LIMIT * 0.8, Math.ceil(PAGE / size));
       both.compare();
-      // What the round before left goes, but for every fourth.
+      // Deletes what the previous cycle left, except every fourth key.
       const before = keys(`r${round - 1}`, 20_000).filter((_, i) => i % 4 !== 0);
       if (round > 0) both.all(before.map((key) => del(key)));
     }
@@ -205,7 +205,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(differences(new Snapshot(both.small).rest(), new Snapshot(both.large).rest())).toEqual([]);
   });
 
-  test('takes values of any size, records with deadlines and keys that come again, in any order', () => {
+  test('handles random value sizes, TTLs and recreated keys, in any order', () => {
     // Removals of expired records need 192 pages more, and the index of keys some 20.
     const both = new Both(build, 620, 8_000_000);
     const dice = new Dice(7);
@@ -257,7 +257,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call('usedRecords')).toBe(both.small.call('tableKeys'));
   });
 
-  test('moves long values too, so that longer ones find space between them', () => {
+  test('moves long values too, to make space for longer ones', () => {
     const both = new Both(build, 250);
     for (const [round, size] of [60_000, 200_000, 100_000, 400_000, 150_000, 70_000, 300_000].entries()) {
       fillAndThin(both, `r${round}`, size, LIMIT * 0.7, 3);
@@ -276,7 +276,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call('leavingKeys')).toBe(0);
   });
 
-  test('does it in slices, tells the bytes in use, and returns pages to the pool', () => {
+  test('compacts in slices, reports the bytes in use, and returns pages to the pool', () => {
     const both = new Both(build);
     sparse(both);
     both.small.call('removeDeletions');
@@ -300,7 +300,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.stats().reserved).toBeLessThanOrEqual(HEAP * PAGE);
   });
 
-  test('moves records while a snapshot is being written, and the snapshot holds what it began with', () => {
+  test('moves records while a snapshot is being written, without changing the snapshot', () => {
     const both = new Both(build);
     sparse(both);
     const wanted = new Map(both.small.scan(both.small.published));
@@ -318,7 +318,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('goes on with a window when a snapshot begins in the middle', () => {
+  test('continues compacting a window when a snapshot starts partway through', () => {
     const both = new Both(build);
     sparse(both);
     both.stageData(set('next', 'entry'));
@@ -335,7 +335,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('has no free space for all that a snapshot keeps: what it has written is freed, and writes go on before it has ended', () => {
+  test('frees old versions that a snapshot has already written, so writes resume before the snapshot ends', () => {
     const both = new Both(build);
     const names = keys('k', 5_500);
     both.all(names.map((key) => set(key, key.padEnd(800, '.'))));
@@ -358,7 +358,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('moves the versions that pins keep, and frees them when the pins go', () => {
+  test('moves pinned versions, and frees them when the pins are released', () => {
     const both = new Both(build);
     sparse(both, 150);
     const names = both.large.scan(both.large.published).map(([name]) => name);
@@ -378,7 +378,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('publishes what entries before have done, to have the space of what they replaced', () => {
+  test('publishes earlier entries to reclaim the versions that they replaced', () => {
     const both = new Both(build);
     const large = Array.from({ length: 12 }, (_, i) => `large ${i}`);
     both.entry(EntryType.config, config(0));
@@ -391,7 +391,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('that is full of what cannot be moved stops before the entry, and goes on when there is space', () => {
+  test('stops before an entry if it is full of unmovable data, and resumes when there is space', () => {
     const both = new Both(build);
     both.entry(EntryType.config, config(0));
     let outcome: number = Outcome.done;
@@ -410,7 +410,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
   });
 });
 
-/** Takes all pages but so many. */
+/** Allocates pages until only this many are free. */
 function leave(kernel: TestKernel, pages: number): void {
   const left = pagesFor(HEAP) - kernel.call('totalPages') + kernel.call('freePages');
   expect(left).toBeGreaterThan(pages);

@@ -41,7 +41,7 @@ class Timed {
     return this.kernel.applyAll();
   }
 
-  /** Key of the record that falls due first. */
+  /** The key of the record that expires first. */
   get first(): string | undefined {
     const found = this.kernel.call('expiryFirst') >>> 0;
     if (found === 0) return undefined;
@@ -60,7 +60,7 @@ interface Known {
   readonly order: number;
 }
 
-/** What falls due first, by deadline and then by the order of the writes. */
+/** The key that expires first, by deadline and then by write order. */
 function firstOf(model: ReadonlyMap<string, Known>): string | undefined {
   const due = [...model].filter(([, { deadline }]) => deadline > 0);
   due.sort(([, a], [, b]) => a.deadline - b.deadline || a.order - b.order);
@@ -68,7 +68,7 @@ function firstOf(model: ReadonlyMap<string, Known>): string | undefined {
 }
 
 describe.each(builds)('deadlines (%s)', (build) => {
-  test('the index has every record with a deadline in its order, whatever is done to them', () => {
+  test('the expiry index keeps all records in deadline order under random operations', () => {
     const key = fc.nat(30).map((n) => `k${n}`.padEnd(1 + (n % 9), '.'));
     const step = fc.oneof(
       fc.record({ what: fc.constant('set' as const), key, ms: fc.integer({ min: 1, max: 40 }) }),
@@ -105,7 +105,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
     fc.assert(property, { numRuns: 60 });
   });
 
-  test('a pinned revision shows a key at its own log time after the key has been removed, until the pin goes', () => {
+  test('a pinned revision still sees a key that expired later, until the pin is released', () => {
     const timed = new Timed(build);
     timed.apply(100, 1, setFor('a', 'value', 50));
     const { kernel } = timed;
@@ -122,7 +122,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
     expect(kernel.records).toBe(blocks - 1);
   });
 
-  test('a removal takes a revision for all that an entry removes', () => {
+  test('all keys that expire in one entry share one revision', () => {
     const timed = new Timed(build);
     timed.apply(100, 3, setFor('a', '1', 50), setFor('b', '1', 60), setFor('c', '1', 900));
     expect(timed.kernel.stats().revision).toBe(4);
@@ -149,10 +149,10 @@ describe.each(builds)('deadlines (%s)', (build) => {
     expect(kernel.records).toBe(blocks);
   });
 
-  test('PERSISTs of large values: they take effect although old and new values do not fit together', () => {
+  test('PERSIST of large values succeeds even if the old and new copies do not fit together', () => {
     const timed = new Timed(build, 1_440);
     const value = 'v'.repeat(1_000_000);
-    // 20 MB of values, in at most 50 MB of heap: they cannot stand there twice.
+    // 20 MB of values in at most 50 MB of heap: they do not fit twice.
     let n = 0;
     for (; n < 30 && timed.apply(1, 1, setFor(`k${n}`, value, 1_000_000)).outcome === Outcome.done; n++);
     expect(n).toBe(30);
@@ -162,7 +162,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
     expect(kernel.getCurrent('k29') === value).toBe(true);
   });
 
-  test('a large COMMIT with deadlines, removals before it, in slices of bounded work', () => {
+  test('a large COMMIT with TTLs, and the expiries before it, are applied in bounded slices', () => {
     const timed = new Timed(build);
     const keys = Array.from({ length: 12_000 }, (_, i) => `key ${i}`);
     timed.apply(1, 1, commit([], ...keys.map((key) => setFor(key, 'value', 10))));
@@ -176,7 +176,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
   });
 });
 
-test('records of every length with a deadline', () => {
+test('records of every length expire', () => {
   const timed = new Timed('test-debug');
   for (let length = 0; length < 70; length++) timed.apply(1, 1, setFor('k'.repeat(length), 'v'.repeat(length % 13), 5));
   expect(timed.expired(6)).toBe(70);

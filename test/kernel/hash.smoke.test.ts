@@ -104,7 +104,7 @@ describe.each(builds)('hashes of the %s kernel', (build) => {
     }
   });
 
-  test('the state hash reads nothing after data that ends where memory does', () => {
+  test('the state hash does not read past data that ends at the end of memory', () => {
     const { u8 } = kernel.kernel;
     for (let n = 1; n <= 33; n++) {
       u8.fill(0x6b, u8.length - n);
@@ -126,7 +126,7 @@ describe.each(builds)('hashes of the %s kernel', (build) => {
     );
   });
 
-  test('copy and equal are right for every length up to 700 bytes and touch nothing beside', () => {
+  test('copy and equal are correct for every length up to 700 bytes, and touch no adjacent byte', () => {
     for (let n = 0; n <= 700; n += n < 80 ? 1 : 31) {
       const data = Uint8Array.from({ length: n }, (_, i) => (i * 13 + n) & 0xff);
       const from = kernel.put(data, 1);

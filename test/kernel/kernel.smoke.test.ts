@@ -13,7 +13,7 @@ test.each([
   'release',
   'test-debug',
   'test-release',
-])('the %s module has no data segment, and imports nothing but memory, its place, and a few functions', (build) => {
+])('the %s module has no data segment, and imports only its memory, its base address and a few functions', (build) => {
   const wat = text(`build/${build}.wat`);
   expect(wat).not.toMatch(/^\s*\(data\b/m);
   const imports = [...wat.matchAll(/^\s*\(import "(\w+)" "(\w+)"/gm)].map((match) => `${match[1]}.${match[2]}`);
@@ -31,7 +31,7 @@ test.each([
   ]);
 });
 
-test('copyBytes copies into and out of shared memory, also above 2 GiB, and touches nothing beside', () => {
+test('copyBytes copies into and out of shared memory, even above 2 GiB, and touches no adjacent byte', () => {
   const memory = new Uint8Array(new wasm.Memory({ initial: 40_000, maximum: 40_000, shared: true }).buffer);
   for (const n of [0, 1, 511, 512, 5001]) {
     const bytes = Uint8Array.from({ length: n + 3 }, (_, i) => 1 + (i % 251)).subarray(3);
@@ -47,20 +47,20 @@ test('copyBytes copies into and out of shared memory, also above 2 GiB, and touc
 test('no Wasm global holds state: all are constants', () => {
   for (const build of ['debug', 'release']) {
     for (const [line] of text(`build/${build}.wat`).matchAll(/^\s*\(global .*$/gm)) {
-      // The compiler's own, for managed objects, which there are none of.
+      // These belong to the compiler's runtime for managed objects, which the kernel does not use.
       if (!line.includes('~lib/')) expect(line).not.toMatch(/\(mut /);
     }
   }
 });
 
-test('the memory that the loader makes is the one that was compiled for', () => {
+test("the loader's memory limits match those that the kernel was compiled with", () => {
   const { options } = JSON.parse(text('asconfig.json')) as {
     options: { initialMemory: number; maximumMemory: number };
   };
   expect([options.initialMemory, options.maximumMemory]).toEqual([INITIAL_PAGES, MAXIMUM_PAGES]);
 });
 
-test('a failed check arrives as an error that names it', () => {
+test('a failed kernel assertion throws a KernelError that names it', () => {
   const kernel = loadKernel({ seed });
   expect(() => kernel.exports.stageSpace!(0)).toThrow(KernelError);
   expect(() => kernel.exports.stageSpace!(0)).toThrow(
@@ -68,7 +68,7 @@ test('a failed check arrives as an error that names it', () => {
   );
 });
 
-test('a system without address space for the memory is told what to do', () => {
+test('the error for too little address space suggests raising the ulimit', () => {
   class NoMemory {
     constructor() {
       throw new RangeError('WebAssembly.Memory(): could not allocate memory');
@@ -88,7 +88,7 @@ test('a seed of the wrong length and a constant that does not exist are refused'
 });
 
 describe.each(builds)('the loader of the %s kernel', (build) => {
-  test('views follow the memory when it grows', () => {
+  test('refreshes its typed-array views when the memory grows', () => {
     const kernel = new TestKernel(build);
     const before = kernel.kernel.u8;
     const value = 'x'.repeat(900_000);

@@ -39,13 +39,13 @@ describe('a structure', () => {
     expect([sizeOf(name), constant(size)]).toEqual([bytes, bytes]);
   });
 
-  test('at a fixed address leaves half of its part of STATE to the arrays behind it', () => {
+  test('at a fixed address uses at most half of its STATE section, leaving the rest for its arrays', () => {
     const states = [...code.matchAll(/const \w+ = changetype<(\w+)>\(\w+_STATE\)/g)].map(([, name]) => name!);
     expect(states.length).toBeGreaterThan(20);
     for (const name of states) expect(sizeOf(name), name).toBeLessThanOrEqual(512);
   });
 
-  test('ends before its neighbour', () => {
+  test('does not overlap the next one', () => {
     expect(constant('AS_PAGES') + 4 * constant('LISTS')).toBeLessThanOrEqual(constant('OWNER'));
     expect(constant('OWNER') + sizeOf('Owner')).toBeLessThanOrEqual(1024);
     expect(constant('F_CHANNEL') + sizeOf('Channel')).toBeLessThanOrEqual(constant('F_STATE'));
@@ -69,7 +69,7 @@ test.each([
   ['LARGEST_TTL', format.MAX_TTL_MS],
   ['MAX_PERSISTS', format.MAX_PERSISTS],
   ['MAX_SESSIONS', format.MAX_SESSIONS],
-])('%s is what src/base says', (name, expected) => {
+])('%s matches the constant in src/base', (name, expected) => {
   // `constant` would cut a u64 to 32 bits.
   expect(Number((kernel.exports[name] as unknown as { value: number | bigint }).value)).toBe(expected);
 });
@@ -83,7 +83,7 @@ describe('the address map', () => {
     }),
   );
 
-  test('every region is drawn with its address and size', () => {
+  test('shows every region with its actual address and size', () => {
     expect(regions.map(({ name }) => name)).toEqual(
       expect.arrayContaining([
         'STATE',
@@ -177,7 +177,7 @@ describe('the address map', () => {
   });
 });
 
-test('the bits of a slot and of a record are those drawn', () => {
+test('the bit fields of a slot and a record match their diagrams', () => {
   const slot = source('table/table.ts');
   const [, last] = /^ \*\s+0 … (\d+)\s+address/m.exec(slot)!;
   expect(Number(last) + 1).toBe(constant('SLOT_ADDRESS_BITS'));
@@ -191,7 +191,7 @@ test('the bits of a slot and of a record are those drawn', () => {
   );
 });
 
-test('every file of assembly/ says what it is', () => {
+test('every file in assembly/ starts with a header comment', () => {
   for (const file of readdirSync(assembly, { recursive: true, encoding: 'utf8' })) {
     if (file.endsWith('.ts')) expect(source(file).trimStart(), file).toMatch(/^\/\*\*/);
   }

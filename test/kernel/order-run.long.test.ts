@@ -36,7 +36,7 @@ class Run {
   private readonly dice: Dice;
   private readonly kernel: TestKernel;
   private readonly heapStart: number;
-  /** Each key with its deadline; 0: none. */
+  /** Each key with its deadline, or 0 if it has none. */
   private readonly keys = new Map<string, number>();
   private readonly pins: { readonly revision: bigint; readonly time: number; readonly keys: string[] }[] = [];
   private snapshot: Snapshot | undefined;
@@ -65,7 +65,7 @@ class Run {
     return [...this.keys].filter(([, deadline]) => deadline === 0 || deadline > this.logTime).map(([key]) => key);
   }
 
-  /** Of several shapes: many close together, some far apart, and some with a long common beginning. */
+  /** Generates keys of several shapes: many close together, some far apart, and some with a long common prefix. */
   private key(): string {
     const n = this.dice.below(40_000);
     const shape = n % 4;
@@ -87,7 +87,9 @@ class Run {
     return ttl === 0 ? set(key, value) : setFor(key, value, ttl);
   }
 
-  /** An entry, in a phase in which so many of ten operations add a key, with values of up to `size` bytes. */
+  /**
+   * An entry, in a phase in which the given number out of ten operations add a key, with values of up to `size` bytes.
+   */
   entry(adds: number, size: number): void {
     this.logTime += this.dice.below(300);
     const all = Array.from({ length: 1 + this.dice.below(Math.min(800, ENTRY_BYTES / size)) }, () =>
@@ -179,7 +181,7 @@ function runAll(build: Build, seed: number): void {
 }
 
 test.each(builds)(
-  'a %s kernel lists the keys of a sorted list',
+  'the key index of a %s kernel matches a sorted list throughout a long random run',
   (build) => {
     try {
       runAll(build, firstSeed);

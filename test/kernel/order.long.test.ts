@@ -9,9 +9,9 @@ type Key = readonly [length: number, end: string];
 const textOf = ([length, end]: Key): string => 'x'.repeat(length) + end;
 
 const ends = (...bytes: string[]) => fc.array(fc.constantFrom(...bytes), { maxLength: 7 }).map((all) => all.join(''));
-/** Of few different bytes, among them the least and the greatest: many begin with one another. */
+/** Keys made of a few byte values, including the lowest and highest. Many are prefixes of others. */
 const short = fc.tuple(fc.constant(0), ends('\0', 'a', 'b', '\xfd', '\xfe', '\xff'));
-/** With long common beginnings: some differ only behind the offsets that a word can tell. */
+/** Keys with long common prefixes. Some differ only past the offsets that an index word can encode. */
 const long = fc.tuple(fc.constantFrom(3, 300, 65_530, 65_534, 65_535, 65_600), ends('a', 'b', '\xff'));
 const numbered = fc.tuple(
   fc.constant(0),
@@ -73,7 +73,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     ['in no order', (i: number) => number((i * 7_919) % 100_003), 14],
     ['upwards in many places', (i: number) => `${number((i * 7_919) % 500)}/${number(i)}`, 14],
     ['with long beginnings', (i: number) => 'x'.repeat(2_000) + number((i * 7_919) % 100_003), 14],
-  ] as const)('takes no more memory for keys that come %s than a bound', (_, name, maximum) => {
+  ] as const)('uses bounded memory per key when keys are inserted %s', (_, name, maximum) => {
     const kernel = new TestKernel(build);
     const count = name(0).length > 1_000 ? 4_000 : 40_000;
     const keys = Array.from({ length: count }, (_, i) => name(i));
@@ -86,7 +86,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(check.keys()).toEqual(sorted(keys));
     expect(check.withHeads).toBeGreaterThan(0);
     expect(bytesPerKey(kernel, count)).toBeLessThan(maximum);
-    // What is left when most keys have gone does not stand alone in its nodes.
+    // Nodes must not stay nearly empty after most keys are deleted.
     inBatches(
       kernel,
       keys.filter((_, i) => i % 8 !== 0).map((key) => del(key)),
@@ -108,7 +108,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
       expect(taken).toBeLessThanOrEqual(reserved);
       return taken / reserved;
     };
-    // Keys that come upwards in many places leave full leaves. Then others come between them.
+    // Ascending inserts in many places leave full leaves. Other keys are then inserted between them.
     const ends = Array.from({ length: 700 }, () => 0);
     for (let entry = 0; entry < 120; entry++) {
       const keys = Array.from({ length: 1 + dice.below(2_000) }, (_, i) => {
@@ -123,11 +123,11 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
       share(Array.from({ length: 5_000 }, (_, i) => `x${number(from + i)}`));
     }
     const splits = Array.from({ length: 6_000 }, (_, i) => `x${number((i >> 1) * 61 + 30)}+${i & 1}`);
-    // So the bound is not a multiple of what it has to be.
+    // This shows that the bound is not several times too high.
     expect(share(splits)).toBeGreaterThan(0.3);
   });
 
-  test('lets deleted keys wait for a batch, unseen, and keeps those that are written again', () => {
+  test('hides deleted keys while they await batched removal, and keeps those that are written again', () => {
     const kernel = new TestKernel(build);
     const dice = new Dice(9);
     const live = new Set(Array.from({ length: 4_000 }, (_, i) => number(i)));
@@ -148,7 +148,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(kernel.records).toBe(live.size);
   });
 
-  test('renews the heads of an inner node that gets a key without the bytes that they skip', () => {
+  test("rebuilds an inner node's heads when a new key lacks their common prefix", () => {
     // Before all other keys, and after them.
     for (const first of ['!', '~']) {
       const kernel = new TestKernel(build);
@@ -158,7 +158,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     }
   });
 
-  test('renews the heads of an inner node whose only key is replaced', () => {
+  test("rebuilds an inner node's heads when its only key is replaced", () => {
     const kernel = new TestKernel(build);
     const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => number(from + i));
     const remove = (keys: string[]): void => {
@@ -175,7 +175,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(new OrderCheck(kernel).keys()).toContain(number(3_000));
   });
 
-  test('keeps a deleted key for those who see it, and shows them no newer one', () => {
+  test('lists deleted keys, and no newer keys, at an older pinned revision', () => {
     const kernel = new TestKernel(build);
     const dice = new Dice(5);
     const live = new Set<string>();
@@ -196,7 +196,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(new OrderCheck(kernel).keys()).toEqual(sorted(live));
   });
 
-  test('examines a bounded number of keys in one step, and then says where to go on', () => {
+  test('examines a bounded number of keys per step, and returns where to resume', () => {
     const kernel = new TestKernel(build);
     const all = Array.from({ length: 20_000 }, (_, i) => number(i));
     inBatches(
@@ -234,7 +234,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(kernel.call('lastExamined')).toBe(0);
   });
 
-  test('tells keys apart whose hashes begin with the same bits, while they come and go', () => {
+  test('distinguishes keys with the same hash prefix through inserts and deletes', () => {
     const kernel = new TestKernel(build);
     const seen = new Map<bigint, string>();
     const pairs: [string, string][] = [];
@@ -283,7 +283,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(kernel.word('ORDER_STATE', 'OR_UNLINKED')).toBe(0);
   });
 
-  test('is there after a load, in whatever order the records came', () => {
+  test('is rebuilt by a snapshot load, whatever the order of the records', () => {
     const kernel = new TestKernel(build);
     const keys = Array.from({ length: 5_000 }, (_, i) => number((i * 7_919) % 10_007));
     inBatches(kernel, [set('', 'no bytes'), ...keys.map((key) => set(key, key))]);

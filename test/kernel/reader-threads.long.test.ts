@@ -79,9 +79,9 @@ describe.each([
   ['test-debug', false],
   ['test-release', false],
   ['test-release', true],
-] as const)('threads that read, %s, values spilled: %s', (build, spills) => {
+] as const)('reader threads (%s, values spilled: %s)', (build, spills) => {
   test(
-    'see whole pairs of one moment while a writer changes them',
+    'always see consistent key pairs while a writer changes them',
     async () => {
       const writer = new PairWriter(build, spills);
       const stop = new Int32Array(new SharedArrayBuffer(4));

@@ -2,8 +2,8 @@
  * A model of the protocol between the writer and readers on other threads (assembly/table/readers.ts), tried in every
  * order in which their steps can follow one another. Each step loads or stores one word, as on a real machine.
  *
- * The writer overwrites one key again and again: version n has the value n, in two words. It has three blocks of memory,
- * so it reuses each soon. Readers store nothing that others load, so one reader stands for any number of them.
+ * The writer overwrites one key again and again: version n has the value n, in two words. It has three blocks of
+ * memory, so it reuses each soon. Readers store nothing that others load, so one reader stands for any number of them.
  */
 import { describe, expect, test } from 'vitest';
 
@@ -150,7 +150,7 @@ function explore(fault: Fault): number {
 }
 
 describe('the protocol between the writer and its readers', () => {
-  test('confirms only what is right, in every order of their steps', () => {
+  test('validates only correct reads, in every interleaving', () => {
     expect(explore('none')).toBeGreaterThan(1_000);
   });
 

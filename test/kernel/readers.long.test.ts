@@ -225,7 +225,7 @@ function expectToWait(build: Build, state: string, lock: string, changed: string
 }
 
 describe.each(builds)('readers on other threads, %s', (build) => {
-  test('find no key in the old table that was deleted in the new one', () => {
+  test('do not find a key in the old table after it was deleted in the new one', () => {
     const { kernel, readerSlot, keys } = growing(build);
     const gone = keys.filter((_, i) => i % 40 === 0);
     kernel.run(...gone.map((key) => del(key)));
@@ -278,7 +278,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(keys.filter((key) => found(kernel, readerSlot, key) === 0)).toEqual([]);
   });
 
-  test('confirm only what was right at their revision, whatever the writer does between their steps', () => {
+  test('validate only values that were correct at their revision, whatever the writer does between their steps', () => {
     for (let seed = 1; seed <= 4; seed++) {
       const dice = new Dice(seed);
       const writer = new Writer(build, dice);
@@ -296,7 +296,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     }
   });
 
-  test('keep the memory of a deletion that they have found, also if an entry without a revision follows', () => {
+  test('keep a deletion record they have found from being freed, even if an entry without a revision follows', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
     const readerSlot = kernel.call('newReaderSlot') >>> 0;
@@ -319,7 +319,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     kernel.run(set('b', ''));
     expect(kernel.call('unchanged', readerSlot)).toBe(1);
     expect(newest('b')).not.toBe(deletion);
-    // Nor does it stay for good.
+    // It is freed eventually.
     for (let i = 0; i < 3; i++) {
       kernel.run(set('b', ''));
       kernel.call('nextEpoch');
@@ -328,7 +328,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(kernel.records).toBe(1);
   });
 
-  test('write nothing outside their reader slot, whatever stands in memory that was reused', () => {
+  test('write nothing outside their reader slot, whatever reused memory contains', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
     const readerSlot = kernel.call('newReaderSlot') >>> 0;
@@ -344,11 +344,11 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(behind.equals(kernel.kernel.u8.slice(readerSlot + size, readerSlot + size + length))).toBe(true);
   });
 
-  test('wait while a growing table changes words that belong together', () => {
+  test('wait while table growth updates its multi-word state', () => {
     expectToWait(build, 'TABLE_STATE', 'TS_LOCK', 'TS_SLOTS');
   });
 
-  test('wait while a publication changes words that belong together', () => {
+  test('wait while a publication updates its multi-word state', () => {
     expectToWait(build, 'VERSION_STATE', 'VS_LOCK', 'VS_PUBLISHED');
   });
 });

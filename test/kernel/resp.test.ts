@@ -1,6 +1,6 @@
 /**
- * The codec of RESP. Every request of the fixtures is split whole, byte by byte and at every place, with the same words
- * each time; and what is no request gets the error that Redis gives.
+ * The codec of RESP. Every request of the fixtures is split whole, byte by byte and at every place, with the same
+ * arguments each time; and an invalid request gets the error that Redis gives.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
@@ -38,7 +38,7 @@ class TestFront {
   }
 }
 
-/** One connection's input. What the splitter makes of it is collected as words, or as the text of an error. */
+/** One connection's input. Collects the splitter's output as arguments, or as the text of an error. */
 class Input {
   readonly found: (string[] | string)[] = [];
   isOver = false;
@@ -124,19 +124,19 @@ const steps = fixtureFiles()
 describe.each(builds)('the splitter of the %s kernel', (build) => {
   const kernel = new TestFront(build);
 
-  test('makes the words of every request in the fixtures', () => {
+  test('parses the arguments of every request in the fixtures', () => {
     for (const step of steps.filter((step) => !step.isRaw))
       expect(split(kernel, requestOf(step)).found).toEqual([wordsOf(step.text)]);
   });
 
-  test('gives the errors of Redis to bytes that are no requests', () => {
+  test('gives the same errors as Redis for invalid requests', () => {
     const wrong = steps.filter((step) => step.replies.at(-1)?.[2].startsWith('-ERR Protocol error'));
     expect(wrong.length).toBeGreaterThan(25);
     for (const step of wrong)
       expect(`${split(kernel, requestOf(step)).found.at(-1)}\r\n`, step.text).toBe(step.replies.at(-1)![2]);
   });
 
-  test('makes the same of a request that arrives in pieces, wherever it is cut', () => {
+  test('parses a request the same way wherever it is split into chunks', () => {
     const requests = new Set(steps.map((step) => requestOf(step).toString('latin1')));
     for (const text of requests) {
       const bytes = bytesOf(text);
@@ -149,7 +149,7 @@ describe.each(builds)('the splitter of the %s kernel', (build) => {
     }
   });
 
-  test('skips a value that is too long, keeps none of it, and goes on', () => {
+  test('skips a value that is too long, keeps none of it, and continues', () => {
     const small = new TestFront(build, { maxValue: 1000, maxLine: 5000 });
     const ping = array('PING');
     const long = Buffer.concat([array('SET', 'k', 'v'.repeat(1001)), ping]);
@@ -172,7 +172,7 @@ describe.each(builds)('the splitter of the %s kernel', (build) => {
     ]);
   });
 
-  test('ends a line that is too long', () => {
+  test('gives a protocol error for a line that is too long', () => {
     const long = bytesOf('1'.repeat(65_537));
     for (const [before, error] of [
       ['', 'inline request'],
@@ -184,7 +184,7 @@ describe.each(builds)('the splitter of the %s kernel', (build) => {
     }
   });
 
-  test('makes the same of damaged input, wherever it is cut', () => {
+  test('treats damaged input the same way wherever it is split', () => {
     const requests = steps.map((step) => requestOf(step)).filter((bytes) => bytes.length < 200);
     const dice = new Dice(7);
     for (let i = 0; i < 5_000; i++) {
@@ -280,7 +280,7 @@ describe.each(builds)('the encoder of the %s kernel', (build) => {
     }
   });
 
-  test('puts the number of elements before a list whose elements it has written', () => {
+  test('prepends the element count to a list that it has already written', () => {
     const element = kernel.put(bytes('abc'));
     for (const n of [0, 1, 9, 10, 1234]) {
       const list = written(() => {

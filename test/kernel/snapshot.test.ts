@@ -5,7 +5,7 @@ import { type Build, builds, bytesOf, del, EntryType, payload, record, set, setF
 
 const DONE = 0xffff_ffff;
 
-/** Takes the next chunk; undefined: that was all. */
+/** Returns the next chunk, or undefined after the last one. */
 function next(kernel: TestKernel, maximum: number): Buffer | undefined {
   const bytes = kernel.call('snapshotPick', maximum) >>> 0;
   if (bytes === DONE) return undefined;
@@ -63,7 +63,7 @@ function fill(kernel: TestKernel, count: number, value: (i: number) => string, p
 }
 
 describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
-  test('hold what the pin sees, through growth, shrinking, deletion and new keys', () => {
+  test('contain the pinned state, despite table growth, shrinking, deletions and new keys', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 9_000 }),
@@ -96,7 +96,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
     );
   });
 
-  test('take a bounded number of records a call, also when none of them is in the snapshot', () => {
+  test('examine a bounded number of records per call, even if none belongs in the snapshot', () => {
     const kernel = new TestKernel(build);
     const count = 60_000;
     fill(kernel, 1, () => 'old');
@@ -113,7 +113,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
     kernel.call('snapshotEnd');
   });
 
-  test('of a table that is nearly empty take a bounded number of slots a call', () => {
+  test('of a nearly empty table examine a bounded number of slots per call', () => {
     const kernel = new TestKernel(build);
     const count = 150_000;
     fill(kernel, count, () => '');
@@ -127,7 +127,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
     expect(calls).toBeGreaterThan(slots / 65_536);
   });
 
-  test('cannot be begun twice, nor be ended when none is under way', () => {
+  test('cannot be started twice, or ended when none is in progress', () => {
     const kernel = new TestKernel(build);
     expect(() => kernel.call('snapshotEnd')).toThrow(/out of order/);
     kernel.call('snapshotBegin');
@@ -136,7 +136,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
   });
 });
 
-/** How far behind its home a key of the table stands on average, in slots: what looking one up costs. */
+/** The mean distance of a key from its home slot, which is the cost of a lookup. */
 function meanDistance(kernel: TestKernel): number {
   const { u32 } = kernel.kernel;
   const bits = kernel.word('TABLE_STATE', 'TS_LOG');
@@ -190,7 +190,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
     expect(kernel.records).toBe(records);
   });
 
-  test('into a store with the seed of the one that wrote the snapshot, or into itself, keys stand near their homes', () => {
+  test('keeps probe distances short even if the snapshot was written with the same hash seed', () => {
     const writer = new TestKernel(build);
     fill(writer, 30_000, () => '');
     const chunks = snapshot(writer, 32 << 10);
@@ -207,7 +207,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
     }
   });
 
-  test('waits for what is staged', () => {
+  test('is refused while entries are staged', () => {
     const kernel = new TestKernel(build);
     fill(kernel, 20_000, () => 'x');
     kernel.stage(record(1, EntryType.noop, payload({ identity: 'a', starts: 1, nonce: 1 }, 1, 0)));
@@ -218,7 +218,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
     expect(kernel.call('tableGeneration')).toBeGreaterThan(generation);
   });
 
-  test('chunks of any bytes are taken or refused, and nothing traps', () => {
+  test('accepts or refuses arbitrary chunks without a trap', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('a', '1'), set('b', 'x'.repeat(50)), set('', ''));
     const good = Buffer.concat(snapshot(kernel, 1 << 20));
@@ -240,7 +240,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
     );
   });
 
-  test('without memory for all records says so', () => {
+  test('reports when there is not enough memory for all records', () => {
     const kernel = new TestKernel(build, 1, 740);
     const chunk = (i: number) => {
       const head = Buffer.alloc(24);
@@ -263,7 +263,7 @@ describe.each(builds)('loading into the %s kernel', (build: Build) => {
   });
 });
 
-/** Ends a load with this state; the hash is the one that has come out. */
+/** Ends a load with this state, using the hash that the load computed. */
 function end(kernel: TestKernel, revision: number, keys: number, logical: number): number {
   const args = kernel.kernel.constant('ARGS_BASE');
   kernel.kernel.f64.set([revision, 1, keys, logical, 0, 0, 0], args / 8);

@@ -1,4 +1,4 @@
-/** A kernel's inside for tests: the test builds, operations as bytes, `run` and `apply`, and a state hash written a second time. */
+/** Test access to the kernel: the test builds, encoded operations, `run` and `apply`, and an independent state hash. */
 
 import type { ArenaOptions } from '../../src/kernel/arenas.js';
 import { type Kernel, loadKernel } from '../../src/kernel/kernel.js';
@@ -46,7 +46,7 @@ export function setFor(key: string, value: string, ms: number, flags = 0): Buffe
 export function persist(key: string): Buffer {
   return operation(Code.persist, key);
 }
-/** SESSION; SESSION number; what stands before the command of a sequence. */
+/** Encoders for SESSION, SESSION with a number, and the prefix of a sequenced command. */
 export function session(number?: number): Buffer {
   return operation(Code.session, number === undefined ? '' : u64Text(number));
 }
@@ -208,7 +208,7 @@ export class TestKernel {
     return this.at + offset;
   }
 
-  /** Runs operations; the outcome, and what became of each command: an integer or a value as text, all else empty. */
+  /** Runs operations. Returns the outcome and each command's result: an integer or value as text, otherwise empty. */
   run(...operations: Buffer[]): { outcome: number; lines: string[] } {
     const bytes = Buffer.concat(operations);
     const outcome = this.call('run', this.put(bytes), bytes.length);
@@ -267,7 +267,7 @@ export class TestKernel {
     return this.call64('published');
   }
 
-  /** The value of a key as of a revision; undefined: absent. */
+  /** The value of a key as of a revision, or undefined if it is absent. */
   getAt(key: string, revision: bigint, time = 0n): string | undefined {
     const at = this.put(bytesOf(key));
     return this.valueOf(Number(this.call64('findAt', at, key.length, 0, revision, time)));
@@ -275,7 +275,7 @@ export class TestKernel {
   getCurrent(key: string): string | undefined {
     return this.valueOf(this.call('findCurrent', this.put(bytesOf(key)), key.length, 0));
   }
-  /** Revision of the newest record of a key; 0: absent. */
+  /** The revision of a key's newest record, or 0 if it is absent. */
   revisionOf(key: string): number {
     const found = this.call('findCurrent', this.put(bytesOf(key)), key.length, 0) >>> 0;
     return found === 0 ? 0 : Number(this.call64('recRevision', found));
@@ -329,7 +329,7 @@ export class TestKernel {
   }
 }
 
-/** A small generator of numbers: the same in every run. */
+/** A small deterministic random number generator. */
 export class Dice {
   private state: number;
   constructor(seed: number) {
@@ -352,7 +352,7 @@ export class Snapshot {
     kernel.call('snapshotBegin');
   }
 
-  /** The next chunk, of about so many bytes; ends with the last. */
+  /** Writes the next chunk, of about this many bytes. Ends the snapshot after the last one. */
   step(maximum: number): void {
     if (!this.running) return;
     const bytes = this.kernel.call('snapshotPick', maximum) >>> 0;
@@ -369,7 +369,7 @@ export class Snapshot {
     }
   }
 
-  /** All of users' keys and values that were in it. */
+  /** Finishes the snapshot, and returns all user keys and values in it. */
   rest(): Map<string, string> {
     while (this.running) this.step(50_000);
     return contents(this.chunks);

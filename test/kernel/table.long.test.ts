@@ -4,7 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { HEAP_LIMIT_BYTES } from '../../src/store/resident.js';
 import { type Build, builds, bytesOf, del, set, TestKernel } from './support.js';
 
-/** Keys whose hashes under this kernel's seed begin with the same bits: they all want the same slot of a small table. */
+/**
+ * Keys whose hashes under this kernel's seed begin with the same bits: they all want the same slot of a small table.
+ */
 function colliding(kernel: TestKernel, bits: number, count: number): string[] {
   const shift = BigInt(64 - bits);
   const wanted = BigInt.asUintN(64, kernel.call64('hashKey', kernel.put(bytesOf('first')), 5)) >> shift;
@@ -39,7 +41,7 @@ test('a slot that readers look at is written by one atomic store', () => {
 });
 
 describe.each(builds)('the table of the %s kernel', (build: Build) => {
-  test('it grows from one page to many keys with every key found at each moment', () => {
+  test('grows from one page to many keys, and finds every key at each step', () => {
     const kernel = new TestKernel(build);
     const sizes = new Set<number>();
     let moving = 0;
@@ -57,7 +59,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(new Set(kernel.scan(kernel.published).map(([key]) => key)).size).toBe(60_000);
   });
 
-  test('a likely slot counts only while it holds the key and belongs to the current table', () => {
+  test('uses a predicted slot only if it still holds the key and belongs to the current table', () => {
     const kernel = new TestKernel(build);
     const hashOf = (key: string) => kernel.call64('hashKey', kernel.put(bytesOf(key)), key.length);
     const likely = (key: string) => kernel.call64('likelySlot', hashOf(key));
@@ -77,7 +79,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(from(a, 'a')).toBe(likely('a'));
   });
 
-  test('touching a record in the last block of memory reads nothing after it', () => {
+  test('does not read past a record in the last block of memory when prefetching it', () => {
     const kernel = new TestKernel(build);
     const record = kernel.kernel.u8.length - 48;
     kernel.call64('insertSlot', 0n, record);
@@ -87,18 +89,18 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.kernel.u32[(lookup + kernel.kernel.constant('LOOKUP_RECORD')) / 4]).toBe(record);
   });
 
-  test('it takes no more memory for tables than was made sure of, and asks for none that is not needed', () => {
+  test('allocates no more memory than was reserved, and reserves none needlessly', () => {
     const kernel = new TestKernel(build);
     const pages = () => Number(kernel.call64('tableBytes')) / 65_536;
     let begun = 0;
     let names = 0;
     const keys: string[] = [];
     const add = () => {
-      // Never one that was there: its slot would be used again.
+      // Always a new key, because an earlier one would reuse its slot.
       keys.push(`key ${names++}`);
       return set(keys.at(-1)!, '');
     };
-    /** So many writes one by one, as of one entry: all pages that tables took meanwhile. */
+    /** Makes this many writes as if in one entry. Returns the pages that tables allocated meanwhile. */
     const entry = (writes: number, grows: boolean) => {
       const sure = kernel.call('growthPages', writes);
       let taken = 0;
@@ -143,11 +145,11 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(wasted.filter((more) => more > 0).length).toBeLessThan(wasted.length / 20);
   });
 
-  test('the most keys that a memory limit allows have space in a table of half a gigabyte', () => {
+  test('fits the most keys that a memory limit allows into half a gigabyte', () => {
     const kernel = new TestKernel(build);
     const maximum = HEAP_LIMIT_BYTES / 64;
     const state = kernel.kernel.constant('TABLE_STATE');
-    /** Pages for a new table when the present one has these keys, in so many slots that are in use or were. */
+    /** Pages for a new table when the present one has these keys, in this many slots that are in use or were. */
     const pages = (keys: number, used: number) => {
       for (const [name, value] of Object.entries({ TS_LOG: 26, TS_KEYS: keys, TS_USED: used }))
         kernel.kernel.u32[(state + kernel.kernel.constant(name)) >>> 2] = value;
@@ -159,7 +161,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(pages(0.9 * 2 ** 26, 0.91 * 2 ** 26)).toBe(16_384);
   });
 
-  test('updates and deletes hit the right table at every point of a move', () => {
+  test('applies updates and deletes to the right table at every point of a resize', () => {
     const kernel = new TestKernel(build);
     const model = new Map<string, string>();
     let i = 0;
@@ -185,7 +187,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.records).toBe(model.size);
   });
 
-  test('keys that all want one slot are kept apart, found, deleted and moved', () => {
+  test('finds, deletes and moves keys that collide on one slot', () => {
     const kernel = new TestKernel(build);
     const keys = colliding(kernel, 10, 120);
     inBatches(
@@ -210,7 +212,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.scan(kernel.published)).toHaveLength(9000 + keys.length);
   });
 
-  test('a table full of tombstones is made anew at the same size', () => {
+  test('is rebuilt at the same size when it is full of tombstones', () => {
     const kernel = new TestKernel(build);
     inBatches(
       kernel,
@@ -234,7 +236,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.records).toBe(1000);
   });
 
-  test('a key that comes and goes uses the same slot again: the table is not made anew for it', () => {
+  test('reuses the slot of a key that is repeatedly set and deleted, without a rebuild', () => {
     const kernel = new TestKernel(build);
     for (let i = 0; i < 20; i++) {
       const twice = Array.from({ length: 500 }, () => [set('guest', 'x'), del('guest')]).flat();
@@ -244,7 +246,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.call('tableGeneration')).toBe(0);
   });
 
-  test('tables that were used before are cleared before they are used again', () => {
+  test('clears the memory of an earlier table before reusing it', () => {
     const kernel = new TestKernel(build);
     for (let round = 0; round < 3; round++) {
       inBatches(

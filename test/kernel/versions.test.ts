@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Build, builds, commit, del, set, setFor, TestKernel, wipe } from './support.js';
 
-/** What every revision looked like, kept whole: the simplest store with versions there is. */
+/** The simplest versioned store: a full copy of every revision. */
 class Model {
   private readonly states = new Map<bigint, Map<string, string>>([[0n, new Map()]]);
   now = new Map<string, string>();
@@ -86,7 +86,7 @@ class Checked {
     expect(this.kernel.stats().keys).toBe(this.model.now.size);
   }
 
-  /** Lets go of everything; what is left must be nothing. */
+  /** Releases everything, and checks that nothing is left. */
   end(): void {
     for (const revision of this.pins.splice(0)) this.kernel.unpin(revision);
     // The second pass takes what waited for an older version.
@@ -100,7 +100,7 @@ class Checked {
 }
 
 describe.each(builds)('versions in the %s kernel', (build) => {
-  test('every pin sees what was published when it was taken, and memory comes back when they go', () => {
+  test('every pin sees the state published when it was taken, and releasing the pins frees the memory', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const checked = new Checked(build);
@@ -125,7 +125,7 @@ describe.each(builds)('versions in the %s kernel', (build) => {
     expect(kernel.records).toBe(1);
   });
 
-  test('pins of equal revisions count each for itself', () => {
+  test('pins of the same revision are counted separately', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('k', 'old'));
     const pins = [kernel.pin(), kernel.pin(), kernel.pin()];
@@ -138,7 +138,7 @@ describe.each(builds)('versions in the %s kernel', (build) => {
     expect(() => kernel.unpin(pins[2]!)).toThrow(/not pinned/);
   });
 
-  test('a pin that held ten thousand versions lets go of them in slices', () => {
+  test('releasing a pin frees its ten thousand old versions in slices', () => {
     const kernel = new TestKernel(build);
     const count = 10_000;
     const all = (value: string) => {
@@ -164,7 +164,7 @@ describe.each(builds)('versions in the %s kernel', (build) => {
     expect(kernel.getCurrent('key 77')).toBe('new');
   });
 
-  test('a deleted key stands for its pin, then leaves nothing but a tombstone', () => {
+  test('a deleted key stays visible to a pin, and leaves only a tombstone after its release', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('a', '1'), set('b', '2'));
     const pin = kernel.pin();
@@ -179,7 +179,7 @@ describe.each(builds)('versions in the %s kernel', (build) => {
     expect(kernel.call('tableKeys')).toBe(1);
   });
 
-  test('all keys go at once, with a deadline or without, and their memory comes back in slices', () => {
+  test('a wipe removes all keys at once, with or without a TTL, and frees their memory in slices', () => {
     const kernel = new TestKernel(build);
     const count = 10_000;
     const fill = (from: number) => {
@@ -208,7 +208,7 @@ describe.each(builds)('versions in the %s kernel', (build) => {
     expect(kernel.stats().revision).toBe(revision + 2 + count);
   });
 
-  test('many pins, let go in any order, never keep more versions than they see', () => {
+  test('many pins, released in any order, retain only the versions that they can see', () => {
     const kernel = new TestKernel(build);
     const pins: bigint[] = [];
     for (let i = 0; i < 300; i++) {

@@ -27,8 +27,8 @@ function expectOnly(kernel: TestKernel, keys: string[]): void {
   expect(kernel.records).toBe(keys.length);
 }
 
-describe.each(builds)('deletions that wait in the %s kernel', (build) => {
-  test('go with the wiped records, unless their keys are written again', () => {
+describe.each(builds)('pending deletions in the %s kernel', (build) => {
+  test('are freed with wiped records, unless their keys are written again', () => {
     const kernel = withWaiting(build);
     kernel.run(wipe(), ...sets(range(0, 3)));
     expect(kernel.call('leavingKeys')).toBe(WAITING - 3);
@@ -36,7 +36,7 @@ describe.each(builds)('deletions that wait in the %s kernel', (build) => {
     expectOnly(kernel, range(0, 3));
   });
 
-  test('leave before a sweep lists records, so that its list has no freed one', () => {
+  test('are removed before a sweep lists records, so that it lists no freed record', () => {
     const kernel = new TestKernel(build);
     const hashOf = (key: string) => BigInt.asUintN(64, kernel.call64('hashKey', kernel.put(bytesOf(key)), key.length));
     const keys = range(0, 100);

@@ -10,7 +10,7 @@ const SWEEP = { timeout: 600_000 };
 
 describe('a crash', () => {
   it(
-    'at any step loses nothing that was acknowledged and makes nothing up, whatever unsynced sectors it leaves',
+    'at any step loses no acknowledged entry and invents none, whichever unsynced sectors survive',
     SWEEP,
     async () => {
       for (const seed of [1, 2]) {
@@ -88,7 +88,7 @@ describe('a torn batch at the start of its segment', () => {
     return { disk, whole: entries.map(told) };
   }
 
-  it('is cut off for good, although the next batch goes into the segment before', async () => {
+  it('stays truncated even if the next batch goes into the previous segment', async () => {
     const { disk, whole } = await torn();
     const log = await open(disk, SMALL);
     expect(contents(log)).toEqual(whole);
@@ -119,7 +119,7 @@ describe('a torn batch at the start of its segment', () => {
   });
 });
 
-describe('a failed step', () => {
+describe('a failed disk operation', () => {
   /**
    * Lets the `nth` step of a kind fail, restarts the process, and checks what it finds. Returns false if there is no
    * such step.
@@ -141,17 +141,13 @@ describe('a failed step', () => {
   }
 
   for (const step of ['write', 'complete', 'sync', 'rename', 'syncDir', 'create', 'unlink'] as const) {
-    it(
-      `is final, and the next start reads what the disk holds, not what the page cache held (${step})`,
-      SWEEP,
-      async () => {
-        let nth = 1;
-        for (; await fails(step, nth, nth % 2 === 0); nth++) await fails(step, nth, nth % 2 === 1);
-        expect(nth).toBeGreaterThan(1);
-      },
-    );
+    it(`is fatal, and the next start reads the disk's contents, not the page cache's (${step})`, SWEEP, async () => {
+      let nth = 1;
+      for (; await fails(step, nth, nth % 2 === 0); nth++) await fails(step, nth, nth % 2 === 1);
+      expect(nth).toBeGreaterThan(1);
+    });
 
-    it(`is also final while snapshots are taken and installed (${step}, every 5th)`, SWEEP, async () => {
+    it(`is also fatal while snapshots are taken and installed (${step}, every 5th)`, SWEEP, async () => {
       let nth = 1;
       while (await fails(step, nth, nth % 2 === 0, true)) nth += 5;
       expect(nth).toBeGreaterThan(1);

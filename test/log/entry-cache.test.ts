@@ -3,7 +3,7 @@ import { EntryCache } from '../../src/log/segments/entry-cache.js';
 import type { Entry } from '../../src/raft/types.js';
 import { fake } from '../support/fake.js';
 
-it('counts what the small entries of an idle node take beside their bytes', () => {
+it('the entry cache counts the per-entry overhead of small entries', () => {
   const [cache, limitBytes, last] = [new EntryCache(0), 1024 ** 2, 20_000];
   for (let index = 1; index <= last; index++) {
     cache.put(fake<Entry>({ index, bytes: new Uint8Array(64) }));

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { EntryTable } from '../../src/log/segments/entry-table.js';
 
-it('keeps its rows while both ends move across pages', () => {
+it('the entry table keeps its rows while both its ends cross page boundaries', () => {
   const table = new EntryTable();
   table.reset(2 ** 33, 1);
   const segmentOf = (index: number): number => index - 2 ** 33;

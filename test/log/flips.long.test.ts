@@ -129,7 +129,7 @@ describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
     }
   });
 
-  it('of any file leaves the beginning of the log for a repair, with a warning (100 of them)', SWEEP, async () => {
+  it('in any file leaves a prefix of the log for repair, with a warning (100 samples)', SWEEP, async () => {
     const from = await compacted();
     const random = seeded(7);
     const names = from.disk.list(FOLDER).filter((name) => name !== 'meta');

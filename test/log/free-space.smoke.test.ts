@@ -41,7 +41,7 @@ function leave(disk: SimDisk, bytes: number): void {
   disk.capacity += bytes - disk.free(FOLDER);
 }
 
-/** The same, although the disk says something else. */
+/** Leaves this many bytes free, while the disk reports a different amount. */
 function leaveUnsaid(disk: SimDisk, bytes: number): void {
   const { free } = disk;
   disk.free = SimDisk.prototype.free;
@@ -124,14 +124,14 @@ describe('the log on a full disk', () => {
     expect((await open(simDisk(), SMALL)).hasSpace).toBe(true);
   });
 
-  it('keeps the last segment for entries that are appended all the same', async () => {
+  it('reserves the last segment for entries that are appended anyway', async () => {
     const { log, reports } = await cramped();
     expect(log.checkSpace()).toBe(false);
     for (let index = 1; index <= 7; index++) await persist(log, [entry(index, 1, 40)]);
     expect([log.lastIndex(), reports]).toEqual([7, []]);
   });
 
-  it('lets a batch without a segment wait, goes on reading, and writes the batch when there is space', async () => {
+  it('lets a batch without a segment wait, continues reading, and writes the batch when there is space', async () => {
     const { disk, log, reports } = await cramped();
     const entries = [entry(1, 1, 6000), entry(2, 1, 6000), entry(3, 1, 100)];
     await persist(log, [entries[0]!]);
@@ -167,7 +167,7 @@ describe('the log on a full disk', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(1);
   });
 
-  it('closes even if the disk fills up only then', async () => {
+  it('closes even if the disk fills up during the close', async () => {
     const { disk, log } = await cramped(9000);
     await persist(log, [entry(1, 1, 6000)]);
     disk.fail('complete', 1, 'full', (path) => path.includes('.tmp'));
@@ -202,7 +202,7 @@ describe('the log on a full disk', () => {
     expect(last.checkSpace()).toBe(true);
   });
 
-  it('uses the space for a snapshot for no spare segment', async () => {
+  it('does not use the space reserved for a snapshot to create a spare segment', async () => {
     const { disk, log } = await cramped(100_000);
     log.reserve(90_000);
     await persist(log, [entry(1)]);
@@ -260,7 +260,7 @@ describe('the log on a full disk', () => {
     expect([log.checkSpace(), reports]).toEqual([true, []]);
   });
 
-  it('has no space as long as no snapshot makes some', async () => {
+  it('reports no space until a snapshot frees some', async () => {
     const { log, reports } = await cramped(200_000);
     log.checkSpace();
     log.reserve(100_000);
@@ -291,7 +291,7 @@ describe('the log on a full disk', () => {
     }
   });
 
-  describe('that says that it has much', () => {
+  describe('that wrongly reports plenty of free space', () => {
     /** Makes the next writes of new segments find the disk full. */
     const refuse = (disk: SimDisk, times: number): void => {
       for (let nth = 1; nth <= times; nth++) disk.fail('complete', nth, 'full', (path) => path.includes('.seg.tmp'));
@@ -303,7 +303,7 @@ describe('the log on a full disk', () => {
       }
     };
     for (const segmentBytes of [8192, 2 ** 20])
-      it(`tries once more before it believes a write that found none, with segments of ${segmentBytes} bytes`, async () => {
+      it(`retries once before trusting an out-of-space error, with segments of ${segmentBytes} bytes`, async () => {
         const disk = simDisk();
         disk.capacity = 2 ** 30;
         const log = await open(disk, { ...SMALL, segmentBytes });
@@ -316,7 +316,7 @@ describe('the log on a full disk', () => {
         expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
       });
 
-    it('finds out within a minute that it does have it, although two writes found none', async () => {
+    it('detects free space within a minute after two writes failed for lack of it', async () => {
       const disk = simDisk();
       disk.capacity = 2 ** 30;
       const log = await open(disk, SMALL);
@@ -330,7 +330,7 @@ describe('the log on a full disk', () => {
       expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([true, [false, true], true]);
     });
 
-    it('is tested again and again when a quota is used up, without another word', async () => {
+    it('keeps probing, without further reports, while a quota is used up', async () => {
       const disk = simDisk();
       const log = await open(disk, SMALL);
       disk.free = () => 2 ** 30;
@@ -361,7 +361,7 @@ describe('the log on a full disk', () => {
     expect(log.checkSpace()).toBe(true);
   });
 
-  it('is emptied by an install although a batch waits for space', async () => {
+  it('is emptied by a snapshot install even while a batch waits for space', async () => {
     const { disk, log } = await cramped(8192);
     await persist(log, [entry(1, 1, 6000)]);
     await settle();
@@ -387,7 +387,7 @@ describe('the log on a full disk', () => {
     expect([again.firstIndex(), again.lastIndex()]).toEqual([51, 51]);
   });
 
-  it('writes a batch again at its place if there was no space for it in an allocated segment', async () => {
+  it('rewrites a batch in place after an out-of-space error in an allocated segment', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = simDisk(seed);
       const log = await open(disk, SMALL);
@@ -493,7 +493,7 @@ describe('a snapshot that a newer one has replaced', () => {
     expect([newest.read(0, into), log.reclaim()]).toEqual([10, false]);
   });
 
-  it('gives way to entries that have no space, although it is still being read', async () => {
+  it('is dropped when entries need its space, even if it is still being read', async () => {
     const disk = simDisk();
     const log = await four(disk);
     await take(log, snapshotOf(log, 2, { meta: randomBytes(8) }), randomBytes(100_000));
@@ -511,7 +511,7 @@ describe('a snapshot that a newer one has replaced', () => {
 });
 
 describe('the latency of writes', () => {
-  it('covers the durable writes of the last seconds, and the one under way', async () => {
+  it('covers the durable writes of the last seconds, and the one in flight', async () => {
     let now = 0;
     const pending: { at: number; callback: () => void }[] = [];
     const after = (ms: number, callback: () => void): void => void pending.push({ at: now + ms, callback });

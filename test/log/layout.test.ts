@@ -79,7 +79,7 @@ function spelled(magic: number): string {
   return String.fromCharCode(...[0, 8, 16, 24].map((shift) => (magic >>> shift) & 255));
 }
 
-describe('the drawn layout', () => {
+describe('the documented layout', () => {
   const drawn: [string, string, number, Record<string, number>, number][] = [
     ['meta.ts', 'DLM1', META_MAGIC, MetaOffset, META_BYTES],
     ['bootstrap-record.ts', 'DLF1', BOOTSTRAP_MAGIC, BootstrapOffset, -1],
@@ -121,7 +121,7 @@ describe('the drawn layout', () => {
     expect(decodeSnapshotHeader(bytes, new Uint8Array(16), crc32c)).toContain('another folder');
   });
 
-  it('of a block and the trailer of a snapshot holds, and they are valid in that snapshot only', () => {
+  it("of a snapshot's blocks and trailer is correct, and they are valid only in that snapshot", () => {
     const key = { index: 5, term: 2, stateHash: '0123456789abcdef', meta: Uint8Array.of(1, 2, 3) };
     const keyBytes = new Uint8Array(44);
     keyBytes.set(identity);
@@ -222,7 +222,7 @@ describe('the drawn layout', () => {
     expect(bytes.subarray(1212).every((byte) => byte === 0)).toBe(true);
   });
 
-  it('of a sector of the pattern holds, and the sector is valid at its own place only', () => {
+  it('of a fill-pattern sector is correct, and the sector is valid only at its own position', () => {
     const file = new Uint8Array(4 * SECTOR);
     fillPattern(place, 0, file);
     const view = new DataView(file.buffer);
@@ -241,7 +241,7 @@ describe('the drawn layout', () => {
 });
 
 describe('a batch header', () => {
-  it('is valid at its own place only', () => {
+  it('is valid only at the position it was written for', () => {
     const file = new Uint8Array(4096);
     const batch = new Uint8Array(batchBytes(100));
     writeBatchHeader(batch, { number: 1, length: 100, count: 1, firstIndex: 1 }, place, 1024, crc32c);
@@ -261,7 +261,7 @@ describe('a batch header', () => {
 });
 
 describe('a segment', () => {
-  it('has a name of generation and number, which sorts like the numbers', () => {
+  it('is named after its generation and number, so that names sort numerically', () => {
     expect(segmentName(1, 23)).toBe('wal-0000000001-0000000023.seg');
     expect(parseSegmentName(segmentName(4, 5))).toEqual({ generation: 4, segment: 5 });
     for (const name of ['meta', 'wal-1-1.seg', 'wal-0000000001-0000000023.seg.tmp']) {
@@ -282,7 +282,7 @@ describe('a segment', () => {
 });
 
 describe('a snapshot file', () => {
-  it('has a name of generation and index, which sorts like the numbers', () => {
+  it('is named after its generation and index, so that names sort numerically', () => {
     expect(snapshotName(1, 23)).toBe('snapshot-0000000001-0000000000000023.snap');
     expect(parseSnapshotName(snapshotName(4, 2 ** 52))).toEqual({ generation: 4, index: 2 ** 52 });
     for (const name of ['meta', 'snapshot-1-1.snap', `${snapshotName(1, 1)}.tmp`]) {

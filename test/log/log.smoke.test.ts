@@ -35,7 +35,7 @@ describe('the log', () => {
     expect(again.dataDir).toEqual(log.dataDir);
   });
 
-  it('has after a restart what was persisted', async () => {
+  it('keeps persisted entries across a restart', async () => {
     const disk = simDisk();
     const log = await open(disk);
     const entries = [entry(1), entry(2), entry(3, 2, 0), entry(4, 2, 1000)];
@@ -47,7 +47,7 @@ describe('the log', () => {
     expect([1, 2, 3, 4].map((index) => again.term(index))).toEqual([1, 1, 2, 2]);
   });
 
-  it('loses what was appended and never flushed', async () => {
+  it('loses entries that were appended but never flushed', async () => {
     const disk = simDisk();
     const log = await open(disk);
     await persist(log, [entry(1)]);
@@ -103,7 +103,7 @@ describe('the log', () => {
     expect(persisted).toEqual([2, 3, 4, 5]);
   });
 
-  it('reports a completed write with the term that its last entry had in it', async () => {
+  it('reports a completed write with the term of its last entry as written', async () => {
     const disk = simDisk();
     const log = await open(disk);
     const persisted: number[][] = [];
@@ -183,7 +183,7 @@ describe('the log', () => {
     // The second entry does not fit into the first segment, which has 4 MiB.
     const written = persist(log, [entry(1, 1, 2 ** 20), entry(2, 1, 3_500_000)]);
     for (let i = 0; i < 8; i++) {
-      // Only the writes that are under way now end.
+      // Only the writes that are in flight now end.
       disk.letGo();
       disk.hold();
       await settle();
@@ -233,7 +233,7 @@ describe('the log', () => {
     expect(() => log.entries(1, 2, 10_000)).toThrow(expect.objectContaining({ code: 'corrupt' }));
   });
 
-  it('refuses gaps, terms that fall, and records with another index or term', async () => {
+  it('refuses gaps, decreasing terms, and records with a mismatched index or term', async () => {
     const log = await open(simDisk());
     log.append([entry(1, 2)]);
     expect(() => log.append([entry(3, 2)])).toThrow('entry 3 does not follow entry 1');
@@ -306,7 +306,7 @@ describe('term, vote and bootstrap record', () => {
     expect(() => again.found(bootstrap)).toThrow('already');
   });
 
-  it('never go back, nor does a vote change within its term', async () => {
+  it('never go backwards, and a vote cannot change within its term', async () => {
     const log = await open(simDisk());
     log.saveVote({ term: 3, vote: 0, starts: 1 });
     log.saveVote({ term: 3, vote: 2, starts: 1 });
@@ -333,7 +333,7 @@ describe('term, vote and bootstrap record', () => {
     return found;
   };
 
-  it('show that another process has started on the directory since, and are not written over that one’s', async () => {
+  it('reveal that another process has since started on the directory, and do not overwrite its values', async () => {
     const disk = sharedDisk();
     const first = await open(disk);
     first.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -363,7 +363,7 @@ describe('term, vote and bootstrap record', () => {
     expect(await checked(first)).toMatchObject(refusal);
   });
 
-  it('are read once at a time, however slow the disk is, and not after the log has closed', async () => {
+  it('are reread by one check at a time, however slow the disk is, and never after close', async () => {
     const disk = sharedDisk();
     const log = await open(disk);
     log.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -507,7 +507,7 @@ describe('a log whose disk fails', () => {
 });
 
 describe('a data directory', () => {
-  it('opens once at a time', async () => {
+  it('cannot be opened twice at the same time', async () => {
     const disk = simDisk();
     const log = await open(disk);
     await expect(open(disk)).rejects.toMatchObject({ code: 'locked', message: expect.stringContaining(FOLDER) });

@@ -24,11 +24,11 @@ function sealed(payload: Uint8Array, of = fields): Uint8Array {
 }
 
 describe('the header of a record', () => {
-  it('uses CRC32C, with its check value', () => {
+  it('uses CRC32C, verified by the standard check value', () => {
     expect(plainCrc32c(new TextEncoder().encode('123456789'))).toBe(0xe3069283);
   });
 
-  it('has a CRC that follows from those of its parts', () => {
+  it('has a CRC that can be combined from the CRCs of its parts', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.uint8Array({ maxLength: 300 }), (first, second) => {
         const joined = joinedCrc(plainCrc32c(first), plainCrc32c(second), second.length);
@@ -39,7 +39,7 @@ describe('the header of a record', () => {
     expect(joinedCrc(5, plainCrc32c(long), long.length)).toBe(plainCrc32c(long, 5));
   });
 
-  it('has the layout that is drawn in the source', () => {
+  it('has the layout that is documented in the source', () => {
     const rows = drawing(readFileSync('src/log/record.ts', 'utf8'), 'magic 0x31454c44');
     const at = (text: string) => rows.find((row) => row.text.startsWith(text))?.offset;
     expect(at('magic')).toBe(RecordOffset.magic);
@@ -59,7 +59,7 @@ describe('the header of a record', () => {
     for (const [i, row] of rows.slice(0, -1).entries()) expect(row.offset + row.bytes).toBe(rows[i + 1]!.offset);
   });
 
-  it('is written byte for byte as drawn', () => {
+  it('is written byte for byte as documented', () => {
     const payload = new Uint8Array([1, 2, 3]);
     const record = sealed(payload);
     const view = new DataView(record.buffer);
@@ -77,7 +77,7 @@ describe('the header of a record', () => {
     expect(view.getBigUint64(56, true)).toBe(0n);
   });
 
-  it('is read back as it was sealed, for any fields and payload, at any offset', () => {
+  it('round-trips any fields and payload, at any offset', () => {
     const number = fc.maxSafeNat();
     const times = { logTime: number, wall: number, wallLead: fc.nat() };
     const any = fc.record({ index: number, term: number, ...times, type: fc.nat(255) });

@@ -174,7 +174,7 @@ describe('a directory that is opened for repair', () => {
     }
   });
 
-  it('takes the newest term that it finds, no vote and another start counter if both copies of them are damaged', async () => {
+  it('uses the newest term found, no vote and a new start counter if both vote files are damaged', async () => {
     const lost = (fork: SimDisk): void => {
       fork.flipBit(`${FOLDER}/vote-1`, 200);
       fork.flipBit(`${FOLDER}/vote-2`, 300);
@@ -238,7 +238,7 @@ describe('a directory that is opened for repair', () => {
     expect([again.damaged, contents(again)]).toEqual([true, all.slice(0, 4)]);
   });
 
-  it('keeps three directories of evidence', async () => {
+  it('keeps only the three newest quarantine directories', async () => {
     const disk = whole.disk.fork(simOptions());
     for (let round = 1; round <= 6; round++) {
       const segment = segmentsOf(disk)[0]!;
@@ -252,7 +252,7 @@ describe('a directory that is opened for repair', () => {
     expect(folders).toEqual(['damaged-4', 'damaged-5', 'damaged-6']);
   });
 
-  it('is still marked as damaged after a crash at any step of this', async () => {
+  it('stays marked as damaged after a crash at any step of the repair', async () => {
     const changes: [string, Sample, (fork: SimDisk) => void][] = [
       ['batch', whole, (fork) => fork.flipBit(segmentsOf(fork)[4]!, 8 * 1700)],
       ['first', whole, (fork) => fork.flipBit(FIRST_SEGMENT, 8 * 700)],

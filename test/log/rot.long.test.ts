@@ -157,7 +157,7 @@ describe('damage on disk', () => {
     expect(await opened(made, unwritten(SECTOR, SIZE))).toBe(0);
   });
 
-  it('in the whole last batch of a segment is noticed by the number of the next one', async () => {
+  it("in a segment's whole last batch is detected from the next batch's number", async () => {
     const disk = simDisk();
     const log = await open(disk, OPTIONS);
     await persist(log, [entry(1, 1, 100)]);
@@ -256,7 +256,7 @@ describe('a log whose last three batches were written up to any byte', () => {
   });
 });
 
-describe('bytes that do not belong there', () => {
+describe('foreign bytes in the data directory', () => {
   it('are refused if they are a segment of another directory, generation or number', async () => {
     const [made, other] = [await sample(1), await sampleOfAnotherFolder()];
     const foreign = other.disk.content(FIRST_SEGMENT);
@@ -299,7 +299,7 @@ describe('bytes that do not belong there', () => {
     expect(disk.content(FIRST_SEGMENT).subarray(SIZE - SECTOR)).toEqual(pattern);
   });
 
-  it('are removed if they are an empty segment of a later generation; a segment with a batch lacks its snapshot', async () => {
+  it('are removed if they are an empty segment of a later generation, and refused if that segment has a batch', async () => {
     const { disk, identity, states } = await sample();
     const later = `${FOLDER}/wal-0000000002-0000000001.seg`;
     const place = { identity, generation: 2, segment: 1 };

@@ -25,7 +25,7 @@ function newSupply(hasSegment: () => boolean): SegmentSupply {
   });
 }
 
-it('can be closed again after it has stopped the creation of a spare', async () => {
+it('the segment supply can be closed again after cancelling the creation of a spare', async () => {
   const supply = newSupply(() => true);
   let closed = 0;
   supply.prepare();
@@ -36,7 +36,7 @@ it('can be closed again after it has stopped the creation of a spare', async () 
   }
 });
 
-it('gives a batch that waited for space a segment of its size, although a spare was asked for meanwhile', async () => {
+it('a batch that waited for space gets a large enough segment, even if a spare was requested meanwhile', async () => {
   let hasSpace = false;
   const supply = newSupply(() => hasSpace);
   let taken: OpenSegment | undefined;

@@ -134,7 +134,7 @@ describe('a snapshot', () => {
     expect(() => log.beginSnapshot(info)).toThrow('two snapshots at once');
   });
 
-  it('gets its name only when the log is durable up to its last entry', async () => {
+  it('gets its final file name only once the log is durable up to its last entry', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     log.append([entry(3), entry(4)]);
@@ -150,7 +150,7 @@ describe('a snapshot', () => {
     expect([named, log.snapshot?.index]).toEqual([true, 3]);
   });
 
-  it('is written in the background, while the log goes on between its blocks', async () => {
+  it('is written in the background, while the log continues between its blocks', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const writer = log.beginSnapshot(snapshotOf(log, 2));
@@ -169,7 +169,7 @@ describe('a snapshot', () => {
     expect([over, writes.length]).toEqual([true, 3]);
   });
 
-  it('leaves nothing behind if it is given up, or if the disk is full', async () => {
+  it('leaves no file behind if it is aborted or the disk is full', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const info = snapshotOf(log, 2);
@@ -187,7 +187,7 @@ describe('a snapshot', () => {
     expect(log.snapshot?.index).toBe(2);
   });
 
-  it('makes the log fail if it cannot be written for another reason', async () => {
+  it('makes the log fail on a write error other than a full disk', async () => {
     for (const step of ['write', 'rename', 'syncDir'] as const) {
       const disk = simDisk();
       const log = await filled(disk, 2);
@@ -261,7 +261,7 @@ describe('compaction', () => {
     expect(again.lastIndex()).toBe(31);
   });
 
-  it('keeps what the caller wants to keep, and the tail', async () => {
+  it('keeps the entries that the caller asks for, and the configured tail', async () => {
     const disk = simDisk();
     const log = await filled(disk, 30, { tailBytes: 12_000 });
     await take(log, snapshotOf(log, 30), randomBytes(100));
@@ -304,7 +304,7 @@ describe('compaction', () => {
     expect(log.lastIndex()).toBe(301);
   });
 
-  it('may be interrupted by a crash that leaves any of the files: the log opens', async () => {
+  it('leaves a log that opens, whichever files remain after a crash during it', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const disk = simDisk(seed);
       const log = await filled(disk, 30);
@@ -319,7 +319,7 @@ describe('compaction', () => {
     }
   });
 
-  it('never drops the segment of the last durable batch while the next one goes elsewhere', async () => {
+  it('never drops the segment of the last durable batch while the next batch goes to another segment', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     await take(log, snapshotOf(log, 2), randomBytes(10));
@@ -373,7 +373,7 @@ describe('a received snapshot', () => {
     expect(third.snapshot?.index).toBe(53);
   });
 
-  it('continues in an empty log, written to or not, over restarts', async () => {
+  it('is followed by an empty log that survives restarts, with or without appends', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     await install(log, remote(9, randomBytes(5, 1)), randomBytes(5, 1));
@@ -390,7 +390,7 @@ describe('a received snapshot', () => {
     expect(segments(disk).every((name) => name.startsWith('wal-0000000003-'))).toBe(true);
   });
 
-  it('leaves the entries after it in a log that has its last entry (§7)', async () => {
+  it('keeps the later entries of a log that contains its last entry (§7)', async () => {
     const disk = simDisk();
     const log = await filled(disk, 10);
     const all = contents(log);
@@ -406,7 +406,7 @@ describe('a received snapshot', () => {
     expect(again.snapshot).toEqual(remote(6, content, 1));
   });
 
-  it('removes a log that has another entry in that place', async () => {
+  it('discards a log that has a conflicting entry at its last index', async () => {
     const disk = simDisk();
     const log = await filled(disk, 10);
     await install(log, remote(6, randomBytes(5, 1), 3), randomBytes(5, 1));
@@ -417,7 +417,7 @@ describe('a received snapshot', () => {
     expect([again.firstIndex(), again.lastIndex(), again.term(6)]).toEqual([7, 6, 3]);
   });
 
-  it('is continued on a new link and after a crash, from where it was durable', async () => {
+  it('resumes from its durable part on a new link and after a crash', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const content = randomBytes(3 * BLOCK_CONTENT + 100);
@@ -439,7 +439,7 @@ describe('a received snapshot', () => {
     expect(partials(disk)).toEqual([]);
   });
 
-  it('is written again when another process continues it, because only the page cache may hold the first part', async () => {
+  it('is rewritten when a new process resumes it, because its first part may be only in the page cache', async () => {
     const content = randomBytes(2 * BLOCK_CONTENT);
     const info = remote(50, content);
     const disk = simDisk();
@@ -458,7 +458,7 @@ describe('a received snapshot', () => {
     expect(Buffer.compare(snapshotContent(last)!, content)).toBe(0);
   });
 
-  it('is verified when it is continued, and dropped in favour of another one', async () => {
+  it('is verified when it is resumed, and discarded when a different snapshot arrives', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const content = randomBytes(3 * BLOCK_CONTENT);
@@ -476,7 +476,7 @@ describe('a received snapshot', () => {
     await settle();
   });
 
-  it('is not mixed with another one of the same entry, state and size that was written in another order', async () => {
+  it('is not resumed from an equivalent snapshot whose records are in a different order', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const [one, two] = [randomBytes(2 * BLOCK_CONTENT), randomBytes(2 * BLOCK_CONTENT)];
@@ -499,7 +499,7 @@ describe('a received snapshot', () => {
     expect(Buffer.compare(snapshotContent(log)!, one)).toBe(0);
   });
 
-  it('is complete or not installed', async () => {
+  it('is installed only if it is complete', async () => {
     const log = await filled(simDisk(), 2);
     const content = randomBytes(100);
     const receiver = await log.receiveSnapshot(remote(50, content));
@@ -508,7 +508,7 @@ describe('a received snapshot', () => {
     expect(() => receiver.install(() => {})).toThrow('99 bytes of a snapshot of 100');
   });
 
-  it('waits for the write in flight, drops what was not written, and lets the log accept no entries meanwhile', async () => {
+  it('is installed after the write in flight, dropping unwritten entries and refusing new ones meanwhile', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const persisted: number[] = [];
@@ -533,7 +533,7 @@ describe('a received snapshot', () => {
     expect(persisted).toEqual([5, 51]);
   });
 
-  it('stays when there is no space to install it, and so does the log', async () => {
+  it('is kept, along with the log, if there is no space to install it', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const before = contents(log);
@@ -550,7 +550,7 @@ describe('a received snapshot', () => {
     expect(log.lastIndex()).toBe(50);
   });
 
-  it('may be taken anew, or arrive again, before any entry follows it', async () => {
+  it('can be replaced by a local or received snapshot of the same index before any entry follows', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const content = randomBytes(50);
@@ -572,7 +572,7 @@ describe('a received snapshot', () => {
     expect((await open(disk, NO_TAIL)).lastIndex()).toBe(51);
   });
 
-  it('ends a snapshot that the node was taking', async () => {
+  it('aborts a local snapshot that is in progress', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const info: NewSnapshot = snapshotOf(log, 4);
@@ -662,7 +662,7 @@ describe('a damaged snapshot', () => {
     expect(() => reader.read(0, new Uint8Array(10))).toThrow(expect.objectContaining({ code: 'corrupt' }));
   });
 
-  it('or a good one shows that the log has lost its whole last batch', async () => {
+  it('reveals, as an intact one does, that the log has lost its whole last batch', async () => {
     const disk = simDisk();
     const log = await open(disk, { tailBytes: 0 });
     log.saveVote({ term: 1, vote: 1, starts: 1 });

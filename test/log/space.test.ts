@@ -4,7 +4,7 @@ import { spaceOf } from '../../src/log/space/space.js';
 const MIB = 1024 ** 2;
 const segmentBytes = 16 * MIB;
 
-describe('the space of a log', () => {
+describe('the disk space budget of a log', () => {
   it('has the configured size if there is much space, or if the disk does not report it', () => {
     for (const free of [1e12, Number.POSITIVE_INFINITY]) {
       const space = spaceOf({ free, held: 64 * MIB, reserve: 1e9, segmentBytes });
@@ -15,7 +15,7 @@ describe('the space of a log', () => {
     }
   });
 
-  it('follows the free space, whatever part of it the log uses already', () => {
+  it('depends on the available space, regardless of how much of it the log already uses', () => {
     const all = [0, 10, 30, 60].map((held) =>
       spaceOf({ free: (64 - held) * MIB, held: held * MIB, reserve: 4 * MIB, segmentBytes }),
     );
@@ -37,7 +37,7 @@ describe('the space of a log', () => {
     }
   });
 
-  it('is none where a snapshot has no space, and less than a log needs', () => {
+  it('admits no entries unless there is space for both a snapshot and a minimal log', () => {
     const takes = (free: number, held: number, reserve: number): boolean =>
       spaceOf({ free: free * MIB, held: held * MIB, reserve: reserve * MIB, segmentBytes }).entryBytes > 0;
     expect(takes(29, 60, 30)).toBe(false);
@@ -47,7 +47,7 @@ describe('the space of a log', () => {
     expect(takes(2, 0.5, 0)).toBe(true);
   });
 
-  it('lets a short log grow where there is no space, for deletions', () => {
+  it('lets a short log grow on a full disk, so that deletions are possible', () => {
     expect(spaceOf({ free: 0, held: 0, reserve: 30 * MIB, segmentBytes }).logBytes).toBe(MIB / 8);
   });
 

@@ -35,7 +35,7 @@ async function open(): Promise<{ probes: ProbeServer; port: number }> {
 }
 
 describe('the HTTP listener', () => {
-  it('serves the probes of a node and nothing else, and lets it stop', async () => {
+  it("serves only the node's probes, and does not keep the node from stopping", async () => {
     const http = await freePort();
     const node = new NodePlace({
       id: 1,
@@ -54,7 +54,7 @@ describe('the HTTP listener', () => {
     expect((await node.terminate()).code).toBe(0);
   });
 
-  it('answers while a start blocks the thread of the node', async () => {
+  it("answers while startup blocks the node's thread", async () => {
     const { probes, port } = await open();
     const done = new Int32Array(new SharedArrayBuffer(4));
     const prober = new Worker(
@@ -87,7 +87,7 @@ describe('the HTTP listener', () => {
     expect(await get(port, '/leaderz')).toEqual([503, 'this node does not lead\n']);
   });
 
-  it('closes the oldest of too many connections, and goes on answering', async () => {
+  it('closes the oldest of too many connections, and continues answering', async () => {
     const { port } = await open();
     const first = connect(port, '127.0.0.1').resume();
     await once(first, 'connect');
@@ -97,7 +97,7 @@ describe('the HTTP listener', () => {
     for (const socket of others) socket.destroy();
   });
 
-  it('closes a connection with too many unanswered requests, and goes on answering', async () => {
+  it('closes a connection with too many unanswered requests, and continues answering', async () => {
     const { port } = await open();
     const socket = connect(port, '127.0.0.1');
     const request = 'GET /metrics HTTP/1.1\r\nHost: a\r\n';
@@ -119,7 +119,7 @@ describe('the HTTP listener', () => {
   });
 });
 
-it('a node whose thread is silent is unready after 3 s, and dead after 60 s unless it starts', async () => {
+it('a node with an unresponsive thread is unready after 3 s, and dead after 60 s unless it is still starting', async () => {
   let now = 0;
   const timeOuts: (() => void)[] = [];
   const after = (_: number, call: () => void) => ({ cancel: () => {}, at: timeOuts.push(call) });

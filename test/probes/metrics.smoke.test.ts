@@ -38,7 +38,7 @@ async function pipeline(
 }
 
 describe('commands and errors', () => {
-  it('count once each, also those that wait and are parsed again', async () => {
+  it('are counted once each, even if they wait and are parsed again', async () => {
     const { cluster, follower } = await start('line');
     const lines = ['SET a x', 'KEYS', 'GET a', 'SET b 1', 'INCR a', 'NOPE', 'GET', 'HELP', 'PING', '"', 'COMMIT'];
     await pipeline(cluster, follower, [...lines, 'SESSION', 'SEQ 1 SET c 1']);
@@ -47,7 +47,7 @@ describe('commands and errors', () => {
     expect(counts(follower, 'errors_total')).toEqual({ syntax: 3, 'not-an-integer': 1, 'no-transaction': 1 });
   });
 
-  it('count in RESP, under no name that a client has chosen', async () => {
+  it('are counted in RESP, never under a client-chosen label', async () => {
     const { cluster, leader } = await start('resp');
     const scripts = ["EVAL return(redis.call('set','k','v')) 0", "EVAL return{err='SECRET'} 0"];
     const lines = ['SET a x', 'INCR a', 'SECRET', 'GET', 'PUBLISH c 1', 'SPUBLISH c 2', 'PUBLISH c 3', 'AUTH secret p'];
@@ -58,14 +58,14 @@ describe('commands and errors', () => {
     expect(JSON.stringify(leader.running!.metrics())).not.toMatch(/secret/i);
   });
 
-  it('tell a write with an unknown outcome', async () => {
+  it('include writes with an unknown outcome', async () => {
     const { cluster, leader } = await start('unknown');
     cluster.partition(leader);
     expect(await cluster.ask(leader, 'SET a 1')).toMatch(/^UNKNOWN /);
     expect(counts(leader, 'errors_total')).toEqual({ 'unknown-outcome': 1 });
   });
 
-  it('cost no sample each: durations are taken for batches', async () => {
+  it('are timed per batch, not per command', async () => {
     const { cluster, leader } = await start('batches');
     const add = vi.spyOn(Histogram.prototype, 'add');
     const client = cluster.client(leader);
@@ -76,7 +76,7 @@ describe('commands and errors', () => {
   });
 });
 
-describe('the figures of a cluster', () => {
+describe('the metrics of a cluster', () => {
   it('show a slow disk in writes and commits, and not in reads', async () => {
     const { cluster, leader } = await start('latency');
     const slow = (name: string): number => {
@@ -118,7 +118,7 @@ describe('the figures of a cluster', () => {
   });
 });
 
-it('Prometheus gets numbers, labels and histograms', async () => {
+it('the Prometheus format includes numbers, labels and histograms', async () => {
   const histogram = new Histogram();
   for (const ms of [1, 2, 60_000]) histogram.add(ms);
   const text = await exposition({

@@ -8,7 +8,7 @@ import { tables } from '../../src/server/commands/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 
-it('has a row for every subcommand that the node answers, and for no other', () => {
+it('the help table has a row for exactly the subcommands that the node handles', () => {
   const rows = redisCommands
     .filter(({ runs }) => runs === 'node')
     .flatMap(({ subcommands }) => subcommands.map(({ name }) => name));
@@ -20,7 +20,7 @@ it('has a row for every subcommand that the node answers, and for no other', () 
 
 it('describes arguments for exactly those commands and subcommands that take some', () => {
   for (const { name, arity, usage, subcommands } of redisRows.values()) {
-    // QUIT ignores its words, and Redis 7.0 names none for GETKEYS.
+    // QUIT ignores its arguments, and Redis 7.0 names none for GETKEYS.
     const takes = arity !== name.split('|').length && subcommands.length === 0 && !/^quit$|getkeys$/.test(name);
     expect(argumentsIn(usage).length > 0, name).toBe(takes);
   }
@@ -32,7 +32,7 @@ function withoutNewer(reply: string): unknown {
   return kept.length > 0 ? kept.map(withoutNewer) : reply;
 }
 
-it('says of SET what Redis 7.0 says, and what came with 8.4', () => {
+it('COMMAND DOCS SET matches Redis 7.0, plus the options added in 8.4', () => {
   const steps = readCases('server.txt').flatMap((one) => one.steps);
   const recorded = steps.find(({ text }) => text === 'COMMAND DOCS set')!.replies[0]![2];
   const reply = withoutSentences(encode(docsOf(['set']), false));

@@ -12,7 +12,7 @@ function reply(text: string): string {
 }
 
 describe('the first bytes of a connection', () => {
-  it('are a line for every command, in upper and lower case, with one blank or several', () => {
+  it('select the line protocol for every command, in either case and with any spacing', () => {
     for (const { name } of commands) {
       for (const word of [name, name.toLowerCase()]) {
         for (const line of [`${word}\n`, `${word}\r\n`, `${word} key\n`, `${word}  a b\r\n`, ` ${word}\ta b c\n`]) {
@@ -22,7 +22,7 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('are a line for a valid command with HTTP in its arguments', () => {
+  it('select the line protocol for a valid command with HTTP in its arguments', () => {
     const lines = ['SET /a HTTP/1.1\n', 'DEL / HTTP/1.0\r\n', 'EXISTS / HTTP/1.1\n', 'MGET / HTTP/1.1\n'];
     lines.push('INCR / HTTP/1.1\n', 'KEYS LIMIT HTTP/1.1\n', 'GET /\n', 'GET "/ HTTP/1.1"\n', 'GET HTTP/1.1\n');
     lines.push('MSET / HTTP/1.1\n', `EVAL ${'x'.repeat(SNIFF_BYTES)} 0\n`);
@@ -41,7 +41,7 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('are a line if they only resemble HTTP', () => {
+  it('select the line protocol if they only resemble HTTP', () => {
     const lines = [
       'GET / HTTP/1.1x\n',
       'GET / HTTP/1.2\n',
@@ -64,11 +64,11 @@ describe('the first bytes of a connection', () => {
       expect([bytes, kind(bytes)]).toEqual([bytes, 'resp']);
   });
 
-  it('are TLS if they begin with its hello', () => {
+  it('select TLS if they begin with a ClientHello', () => {
     expect(kind('\x16\x03\x01\x02\x00')).toBe('tls');
   });
 
-  it('are refused if they are no text, with a hint', () => {
+  it('are refused with a hint if they are not text', () => {
     for (const bytes of [
       '\x00',
       'GET\x01 a\n',
@@ -86,11 +86,11 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('may be anything after the first word', () => {
+  it('may be arbitrary after the command name', () => {
     for (const text of ['SET \xff\x00\x01 b\n', 'GET \xd1DST\n', 'SET a \x16\x03\n']) expect(kind(text)).toBe('line');
   });
 
-  it('are a peer if they are the magic, even byte by byte', () => {
+  it('select the peer protocol if they are its magic number, even byte by byte', () => {
     expect(TRANSPORT_MAGIC).toBe(PEER_MAGIC);
     for (let length = 1; length < 4; length++)
       expect(sniff(Uint8Array.from(PEER_MAGIC.slice(0, length))).kind).toBe('more');
@@ -106,14 +106,14 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('hide no command after an endless POST, wherever the bound cuts its first line', () => {
+  it('cannot smuggle a command in a POST with a very long first line', () => {
     for (let pad = SNIFF_BYTES - 40; pad < SNIFF_BYTES + 40; pad++) {
       expect(kind(`POST /${'a'.repeat(pad)} HTTP/1.1\r\nHost: x\r\n\r\nSET a b\r\n`)).toBe('reject');
     }
     expect(kind(`GET ${'a'.repeat(SNIFF_BYTES)}\n`)).toBe('line');
   });
 
-  it('have the same meaning however they are cut', () => {
+  it('are classified the same way however they are split', () => {
     const piece = fc.constantFrom(
       'GET',
       'POST',

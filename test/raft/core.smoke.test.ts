@@ -37,7 +37,7 @@ function trio(...logs: number[][]): [Host, Host, Host] {
   return [a!, b!, c!];
 }
 
-describe('what the disk confirms', () => {
+describe('disk write completions', () => {
   test('a write that completes after its entries were replaced confirms nothing', () => {
     const host = new Host();
     host.step(append(host, 2, 2, { entries: entriesOf([1, 2, 2]) }));
@@ -66,7 +66,7 @@ describe('what the disk confirms', () => {
     expect(host.raft.commit).toBe(2);
   });
 
-  test('a conflicting append lowers the index up to which the disk counts', () => {
+  test('a conflicting append lowers the persisted index', () => {
     const host = new Host({ terms: [1, 1, 1, 1] });
     host.step(append(host, 2, 2, { prevIndex: 2, prevTerm: 1, entries: entriesOf([2, 2], 3) }));
     // The same append again: entries 3 and 4 are in memory, but not on disk.
@@ -92,7 +92,7 @@ describe('what the disk confirms', () => {
     expect(sent).toMatchObject([{ ok: true, index: 2 }]);
   });
 
-  test('a new leader of the same log verifies it anew', () => {
+  test("a new leader must verify a follower's log again before the follower acknowledges it", () => {
     const host = new Host();
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1, 1]) }));
     host.step(heartbeat(host, 3, 2));
@@ -102,7 +102,7 @@ describe('what the disk confirms', () => {
     ]);
   });
 
-  test('one answer serves all appends of a loop iteration', () => {
+  test('one response acknowledges all appends of a loop iteration', () => {
     const host = new Host({ terms: [1] });
     for (let index = 2; index <= 9; index++) {
       host.raft.step(append(host, 2, 1, { prevIndex: index - 1, prevTerm: 1, entries: [entry(index, 1)] }));
@@ -112,7 +112,7 @@ describe('what the disk confirms', () => {
 });
 
 describe('reads', () => {
-  test('a read joins only a round that has not been sent', () => {
+  test('a read joins only a heartbeat round that has not been sent yet', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
     host.iterate();
@@ -187,7 +187,7 @@ describe('reads', () => {
     expect([early.raft.role, early.reads]).toEqual(['follower', [{ id: 3, index: -1 }]]);
   });
 
-  test('a follower answers -1 at once without a leader, and as soon as its leader is gone', () => {
+  test('a follower fails a read with index -1 if it has no leader or loses it', () => {
     const host = new Host();
     host.raft.readIndex(1);
     host.iterate();
@@ -226,7 +226,7 @@ describe('reads', () => {
     expect(only('readIndex', host.tick(6))).toEqual([]);
   });
 
-  test('an answer to a request from before a restart answers no new one', () => {
+  test('a response to a request from before a restart does not complete a new read', () => {
     let draws = 0;
     const host = new Host({ random: () => (draws++ % 97) / 97 });
     host.step(heartbeat(host, 2, 1));
@@ -270,7 +270,7 @@ describe('flow control', () => {
     expect(sizes).toEqual([[30, 30, 30], [30], [500], [10]]);
   });
 
-  test('the last append that fits in flight is cut to the remaining bytes', () => {
+  test('the last append within the in-flight limit is shortened to the remaining bytes', () => {
     const host = settledLeader(new Host({ maxAppendBytes: 100, maxInflightBytes: 300 }));
     host.propose(...Array.from({ length: 20 }, () => sized(40)));
     const counts = only('append', host.iterate()).filter(({ to }) => to === 2);
@@ -285,7 +285,7 @@ describe('flow control', () => {
     expect(only('append', host.step(ack(host, 2, 1)))).toMatchObject([{ to: 2, prevIndex: 1 }]);
   });
 
-  test('back-off: a log that differs by thousands of entries in few terms takes few round trips', () => {
+  test('backtracking takes few round trips if logs differ by thousands of entries in few terms', () => {
     const long = (term: number, count: number): number[] => Array.from({ length: count }, () => term);
     const [leader, second, third] = trio(
       [...long(1, 500), ...long(6, 500)],
@@ -300,7 +300,7 @@ describe('flow control', () => {
     expect([second.disk, third.disk]).toEqual([leader.disk, leader.disk]);
   });
 
-  test('back-off: a follower skips the entries of terms that the leader does not have there', () => {
+  test("backtracking skips a follower's entries of terms that the leader lacks at those indexes", () => {
     const long = (term: number, count: number): number[] => Array.from({ length: count }, () => term);
     const [leader, second, third] = trio([1, ...long(2, 500)], [1, ...long(3, 500)], [1]);
     // Node 3 decides the election, because node 2 has the later last entry.
@@ -310,7 +310,7 @@ describe('flow control', () => {
     expect(second.disk).toEqual(leader.disk);
   });
 
-  test('back-off: interleaved terms cost at most a round trip each', () => {
+  test('backtracking costs at most one round trip per interleaved term', () => {
     const terms = (of: readonly number[]): number[] => of.flatMap((term) => Array.from({ length: 50 }, () => term));
     const [leader, second, third] = trio(terms([1, 3, 5, 7, 9]), terms([1, 2, 4, 6, 8]), [1]);
     leader.raft.campaign();
@@ -319,7 +319,7 @@ describe('flow control', () => {
     expect(second.disk).toEqual(leader.disk);
   });
 
-  test('the leader ignores late refusals of appends that have been settled', () => {
+  test('the leader ignores stale rejections of appends that are already resolved', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1), sized(1));
     host.iterate();
@@ -392,7 +392,7 @@ describe('flow control', () => {
     ]);
   });
 
-  test('any message from a follower ends its state as unreachable', () => {
+  test('any message from a follower marks it reachable again', () => {
     const host = settledLeader(new Host());
     host.raft.unreachable(2);
     host.propose(sized(1));
@@ -425,7 +425,7 @@ describe('flow control', () => {
     expect(next).toMatchObject([{ type: 'append', prevIndex: 3, commit: 3 }]);
   });
 
-  test('a heartbeat that only tells the commit index gets no answer, unless its sender is deposed', () => {
+  test('a heartbeat that only announces the commit index gets no response, unless its sender is deposed', () => {
     const host = new Host({ id: 2 });
     host.step(append(host, 1, 1, { entries: [entry(1, 1)] }));
     host.sync();
@@ -478,7 +478,7 @@ describe('roles', () => {
     expect(host.raft.lastIndex).toBe(0);
   });
 
-  test('a leader seals its records in order, with index and term, and the no-op without a record', () => {
+  test('a leader stamps its records with index and term in order, and creates the no-op without a record', () => {
     const sealed: unknown[] = [];
     const seal: HostOptions['seal'] = (index, term, proposal) => {
       sealed.push([index, term, proposal?.record.length]);
@@ -494,7 +494,7 @@ describe('roles', () => {
     ]);
   });
 
-  test('a candidate asks a voter again that it can now reach, if that one has not answered', () => {
+  test('a candidate repeats its vote request when a voter that has not answered becomes reachable', () => {
     const host = new Host();
     host.raft.campaign();
     host.iterate();
@@ -514,7 +514,7 @@ describe('roles', () => {
     expect([host.raft.role, host.raft.term]).toEqual(['follower', 0]);
   });
 
-  test('a leader that stepped down without answers leads again only in another term', () => {
+  test('a leader that stepped down for lack of a quorum leads again only in a later term', () => {
     const host = settledLeader(new Host());
     host.tick(19);
     expect([host.raft.role, host.raft.term]).toEqual(['follower', 1]);
@@ -548,7 +548,7 @@ describe('roles', () => {
     expect(host.raft.ready()).toBeUndefined();
   });
 
-  test('a node ignores messages for others, from itself, and answers and requests from nodes that are no members', () => {
+  test('a node ignores misaddressed messages, its own messages, and responses and requests from non-members', () => {
     const host = new Host();
     const message = request(host, 2, 5);
     const strange: Message[] = [
@@ -581,7 +581,7 @@ describe('roles', () => {
   });
 });
 
-describe('a broken invariant stops the node', () => {
+describe('the node stops on an invariant violation:', () => {
   test('two leaders in one term', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1));
@@ -620,7 +620,7 @@ describe('a broken invariant stops the node', () => {
     }
   });
 
-  test('a host whose memory lacks entries that it was handed', () => {
+  test('a host that has lost entries that the core gave it', () => {
     const host = new Host({ voters: [1] });
     host.tick();
     host.memory.pop();
@@ -641,7 +641,7 @@ describe('a broken invariant stops the node', () => {
     for (const [options, text] of wrong) expect(() => new Host(options)).toThrow(text);
   });
 
-  test('its error has a stable code', () => {
+  test('the error has a stable code', () => {
     expect(() => new Host({ voters: [1, 1] })).toThrow(expect.objectContaining({ code: 'raft-invariant' }));
   });
 });

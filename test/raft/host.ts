@@ -177,7 +177,7 @@ export class Host implements LogReader {
     return found;
   }
 
-  /** Carries out every Ready there is. Returns the messages that were sent. */
+  /** Executes every Ready there is. Returns the messages that were sent. */
   iterate(): Message[] {
     const from = this.sent.length;
     for (let ready = this.raft.ready(); ready !== undefined; ready = this.raft.ready()) this.#execute(ready);
@@ -238,7 +238,7 @@ export class Host implements LogReader {
     if (last !== undefined) this.raft.persisted(last.index, last.term);
   }
 
-  /** Writes everything, and carries out what follows. Returns the messages that were sent. */
+  /** Writes everything, and executes what follows. Returns the messages that were sent. */
   sync(): Message[] {
     const from = this.sent.length;
     this.iterate();

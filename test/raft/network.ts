@@ -67,7 +67,7 @@ interface Flying {
   readonly message: Message;
 }
 
-/** A snapshot under way. It belongs to one life of its sender. */
+/** A snapshot in progress. It belongs to one life of its sender. */
 interface Shipment {
   readonly at: number;
   readonly from: Member;
@@ -278,7 +278,7 @@ export class Cluster implements Watcher {
 
   #crash(member: Member): void {
     if (member.crashed) return;
-    // The last Ready may have been carried out or not.
+    // The last Ready may have been executed or not.
     if (this.#chance(0.5)) this.#iterate(member);
     member.crashed = true;
     member.asleep = this.#now + 1 + this.#int(40);

@@ -42,7 +42,7 @@ function change(leader: Host, hosts: readonly Host[], membership: Membership): v
 
 const record = (): Uint8Array => new Uint8Array(1);
 
-describe('the membership in force', () => {
+describe('the active membership', () => {
   test('dissertation §4.1 a server always uses the latest configuration in its log, regardless of whether it is committed', () => {
     const host = new Host();
     const membership = members([1, 2], [1, 2, 3]);
@@ -52,7 +52,7 @@ describe('the membership in force', () => {
     expect(host.raft.membership.committed).toBe(true);
   });
 
-  test('dissertation §4.1 if it is removed from the log again, the server falls back to the previous configuration', () => {
+  test('dissertation §4.1 if a configuration entry is truncated, the server falls back to the previous configuration', () => {
     const host = new Host();
     host.step(
       append(host, 2, 1, { entries: [entry(1, 1), { ...entry(2, 1), membership: members([1, 2], [1, 2, 3]) }] }),
@@ -79,7 +79,7 @@ describe('the membership in force', () => {
     expect(host.change(members([1, 2, 3], [], [4, 5]))).toBe(3);
   });
 
-  test('Ongaro’s correction of §4.1 the leader may not begin one before it has committed an entry of its own term', () => {
+  test('Ongaro’s correction of §4.1: a leader may not change the membership before it has committed an entry of its term', () => {
     const host = new Host();
     elect(host);
     expect(host.change(members([1, 2, 3], [], [4]))).toBe('too-early');
@@ -185,7 +185,7 @@ describe('joint consensus', () => {
     expect(host.leaveJoint).toEqual(members([1, 4, 5]));
   });
 
-  test('the core asks for the end of a joint membership as long as it is due', () => {
+  test('the core keeps asking to leave a joint membership until that is proposed', () => {
     const host = joint();
     host.step(ack(host, 2, 2), ack(host, 4, 2));
     host.leaveJoint = undefined;
@@ -222,7 +222,7 @@ describe('joining and leaving', () => {
     expect(host.raft.commit).toBe(2);
   });
 
-  test('dissertation §4.2.1 a learner neither asks for votes, nor is asked for its own, nor counts if it gives it', () => {
+  test('dissertation §4.2.1 a learner does not campaign, is not asked to vote, and its vote does not count', () => {
     const membership = members([1, 2, 3], [], [4]);
     const learner = new Host({ id: 4, membership });
     expect([learner.raft.role, learner.raft.isVoter]).toEqual(['learner', false]);
@@ -236,7 +236,7 @@ describe('joining and leaving', () => {
     expect(host.raft.term).toBe(0);
   });
 
-  test('dissertation §4.1 a server that knows no configuration accepts a leader’s log, for it can learn of it nowhere else', () => {
+  test('dissertation §4.1 a server without a configuration accepts a leader’s log, its only source for one', () => {
     const hosts = cluster([1, 2, 3], [4]);
     const leader = leading(hosts);
     leader.propose(record(), record());
@@ -283,7 +283,7 @@ describe('joining and leaving', () => {
     ]);
   });
 
-  test('dissertation §4.2.1 a round without new entries is over at once, however long the one before took', () => {
+  test('dissertation §4.2.1 a catch-up round without new entries ends at once, however long the previous one took', () => {
     const host = settledLeader(new Host());
     host.change(members([1, 2, 3], [], [4]));
     for (let i = 0; i < 25; i++) {
@@ -343,7 +343,7 @@ describe('joining and leaving', () => {
     expect(only('vote', host.sent).filter(({ term }) => term > 1)).toEqual([]);
   });
 
-  test('dissertation §4.2.2, figure 4.6: a server that alone has the entry which removes it stands for election', () => {
+  test('dissertation §4.2.2, figure 4.6: a server still campaigns if only it has the entry that removes it', () => {
     const entries = [
       { ...entry(1, 1), membership: members([2], [1, 2]) },
       { ...entry(2, 1), membership: members([2]) },
@@ -396,7 +396,7 @@ describe('joining and leaving', () => {
     }
   });
 
-  test('§6, a removed leader’s cluster goes on without it', () => {
+  test('§6, a removed leader’s cluster continues without it', () => {
     const hosts = cluster([1, 2, 3]);
     const leader = leading(hosts);
     change(leader, hosts, members([2, 3], [1, 2, 3]));

@@ -64,13 +64,13 @@ describe('ReadIndex', () => {
 
   const confirming = { type: 'readIndex', from: 2, to: 1, term: 1, id: 5, confirms: true } as const;
 
-  test("a follower's request confirms the leader where both are a majority", () => {
+  test("a follower's read request confirms the leadership if the two nodes form a majority", () => {
     expect(settledLeader(new Host()).step(confirming)).toMatchObject([
       { type: 'readIndexResponse', to: 2, id: 5, index: 1 },
     ]);
   });
 
-  test('a request confirms nothing among five voters, in half of a joint membership, or before the first commit', () => {
+  test("a follower's read request is not enough with five voters, a joint membership, or before the first commit", () => {
     const five = settledLeader(new Host({ membership: members([1, 2, 3, 4, 5]) }));
     const joint = settledLeader(new Host());
     joint.change(members([1, 4, 5], [1, 2, 3]));
@@ -79,7 +79,7 @@ describe('ReadIndex', () => {
     for (const host of [five, joint, elected]) expect(only('readIndexResponse', host.step(confirming))).toEqual([]);
   });
 
-  test('a leader keeps a request once, however often it comes before the first commit', () => {
+  test('a leader deduplicates read requests that are repeated before its first commit', () => {
     const host = new Host();
     elect(host);
     host.step(confirming, confirming, { ...confirming, from: 3 }, confirming);
@@ -88,7 +88,10 @@ describe('ReadIndex', () => {
     expect(only('readIndexResponse', host.step(heartbeatResponse(host, 2, 1)))).toMatchObject([{ to: 2 }, { to: 3 }]);
   });
 
-  test.each([false, true])('a request confirms unless its sender abstains (%s)', (abstains) => {
+  test.each([
+    false,
+    true,
+  ])("a follower's read request confirms the leadership unless the follower abstains (%s)", (abstains) => {
     const follower = new Host({ id: 2, abstains });
     follower.step({ type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0, isNotice: false });
     follower.raft.readIndex(1);
@@ -159,7 +162,7 @@ describe('leases', () => {
     expect([ask(host, 4), host.reads.find(({ id }) => id === 3)?.index]).toEqual([1, 1]);
   });
 
-  test('have ended when a stalled process wakes up, although it has passed only one tick', () => {
+  test('have expired when a stalled process wakes up, even though it has counted only one tick', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     beat(host, clock, [2, 3]);
@@ -169,7 +172,7 @@ describe('leases', () => {
     expect(ask(host, 2)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 end for good when the leader hands over, because another node may be elected at any time', () => {
+  test('dissertation §6.4.1 end permanently when the leader hands over, because another node may be elected at any time', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     host.propose(new Uint8Array(1));
@@ -187,7 +190,7 @@ describe('leases', () => {
     expect(ask(host, 3)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 bind a voter after a restart: it votes for no node for an election timeout', () => {
+  test('dissertation §6.4.1 keep a restarted voter from voting for one election timeout', () => {
     const clock = new Clock();
     const host = new Host({ lease: clock.lease });
     host.step(append(host, 2, 1, { entries: entriesOf([1]) }));
@@ -239,7 +242,7 @@ describe('leases', () => {
     ]);
   });
 
-  test('keep a node that is to be the only voter from electing itself over its leader', () => {
+  test('keep a node that is becoming the only voter from electing itself while its leader may hold one', () => {
     const host = new Host({ lease: new Clock().lease });
     const entries = [
       { ...entry(1, 1), membership: members([1], [1, 2]) },

@@ -48,7 +48,7 @@ describe('a log that begins after a snapshot', () => {
     expect(host.raft.role).toBe('follower');
   });
 
-  test('§5.4.1 the snapshot’s last entry is the last one of a log without any other, when logs are compared', () => {
+  test('§5.4.1 an otherwise empty log uses the snapshot’s last entry when logs are compared', () => {
     const host = new Host({ snapshot: snapshotOf(5, 2), hardState: { term: 2, vote: 0 } });
     host.tick(20);
     expect(only('vote', host.sent)).toMatchObject([
@@ -62,7 +62,7 @@ describe('a log that begins after a snapshot', () => {
     ['up to its end', 3, entriesOf([1, 2], 4), 5],
     ['past its end', 3, entriesOf([1, 2, 2, 2], 4), 7],
     ['none', 2, [], 5],
-  ])('§7 a follower takes the entries after its own snapshot from an older append, and answers: %s', (_name, prevIndex, entries, end) => {
+  ])('§7 a follower accepts the part of an old append that follows its snapshot: %s', (_name, prevIndex, entries, end) => {
     const host = new Host({ snapshot: snapshotOf(5, 2), hardState: { term: 2, vote: 0 } });
     const sent = host.step(append(host, 2, 2, { prevIndex, prevTerm: 1, entries }));
     const [answer] = only('appendResponse', [...sent, ...host.sync()]).slice(-1);
@@ -145,7 +145,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(host.raft.peers()[1]).toMatchObject({ match: 19, state: 'replicating' });
   });
 
-  test('is asked what it has when the snapshot has arrived and no entry follows, until it answers', () => {
+  test('is probed until it answers if no entry follows the delivered snapshot', () => {
     const host = ordered();
     host.step(ack(host, 2, 19));
     host.compact(19);
@@ -160,7 +160,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(only('append', host.tick(5))).toEqual([]);
   });
 
-  test('may itself report that it has the snapshot', () => {
+  test('may report the installed snapshot itself, by acknowledging its index', () => {
     const host = ordered();
     host.propose(record());
     host.iterate();
@@ -266,7 +266,7 @@ describe('a snapshot that is installed', () => {
     expect(host.raft.membership).toEqual({ index: 2, membership: trioMembers, committed: true });
   });
 
-  test('makes a write under way for the replaced entries confirm nothing', () => {
+  test('makes the core ignore the completion of an in-flight write of the replaced entries', () => {
     const host = new Host();
     host.step(append(host, 2, 2, { entries: entriesOf([1, 1, 2]) }));
     host.write();
@@ -278,7 +278,7 @@ describe('a snapshot that is installed', () => {
     expect(host.raft.lastIndex).toBe(5);
   });
 
-  test('makes a node without members a member', () => {
+  test('gives a joining node its first membership', () => {
     const [leader, second, third] = oneBehind();
     const joiner = new Host({ id: 4, voters: [] });
     const hosts = [leader, second, third, joiner];

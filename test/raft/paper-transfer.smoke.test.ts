@@ -67,7 +67,7 @@ describe('transfer of leadership', () => {
     expect(host.raft.transfer(3)).toBeUndefined();
   });
 
-  test('dissertation §4.2.3 a vote request of a transfer is not ignored, however fresh the leader is', () => {
+  test('dissertation §4.2.3 a vote request from a transfer is not ignored, however recently the leader was heard', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1));
     expect(host.step(request(host, 3, 2))).toEqual([]);
@@ -76,7 +76,7 @@ describe('transfer of leadership', () => {
     ]);
   });
 
-  test('dissertation §3.10 nor does it win with an older log', () => {
+  test('dissertation §3.10 a transfer target with an outdated log does not win', () => {
     const host = new Host({ terms: [1, 1] });
     host.step(heartbeat(host, 2, 1));
     expect(host.step(request(host, 3, 2, { transfer: true, lastIndex: 1, lastTerm: 1 }))).toMatchObject([
@@ -94,7 +94,7 @@ describe('transfer of leadership', () => {
     expect([host.raft.role, host.raft.term]).toEqual(['candidate', 2]);
   });
 
-  test('a candidate whose request was lost asks with a pre-vote the next time', () => {
+  test('a transfer target whose vote request was lost uses a pre-vote the next time', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1), { type: 'timeoutNow', from: 2, to: 1, term: 1 });
     host.outgoing();
@@ -105,7 +105,7 @@ describe('transfer of leadership', () => {
     ]);
   });
 
-  test('the leader hands over to another voter only, to one at a time', () => {
+  test('the leader transfers only to another voter, and to one at a time', () => {
     expect(new Host().raft.transfer(2)).toBe('not-leader');
     const host = settledLeader(new Host({ membership: members([1, 2, 3], [], [4]) }));
     expect([1, 4, 9].map((id) => host.raft.transfer(id))).toEqual(['not-eligible', 'not-eligible', 'not-eligible']);
@@ -145,7 +145,7 @@ describe('transfer of leadership', () => {
   });
 });
 
-describe('no disturbance', () => {
+describe('avoiding needless elections', () => {
   test('a late tick begins no election, because the leader’s messages may still be unread', () => {
     const host = new Host({ electionTicks: [10, 10] });
     host.step(heartbeat(host, 2, 1));
@@ -157,13 +157,13 @@ describe('no disturbance', () => {
     expect(host.raft.role).toBe('follower');
   });
 
-  test('a host that is always late campaigns in the end', () => {
+  test('a host whose ticks are always late still campaigns eventually', () => {
     const host = new Host({ electionTicks: [10, 10] });
     for (let tick = 0; tick < 20; tick++) host.raft.tick(true);
     expect(host.raft.role).toBe('candidate');
   });
 
-  test('a host that stalled for long passes one tick, and begins no election', () => {
+  test('a long stall counts as one tick, and starts no election', () => {
     const hosts = trio();
     const [leader, second, third] = hosts;
     for (let stall = 0; stall < 30; stall++) {
@@ -218,7 +218,7 @@ describe('no disturbance', () => {
     expect(host.step(...votes)).toMatchObject([{ type: 'voteResponse', pre: true, granted: false }]);
   });
 
-  test('a vote that a node gives, and an append that it gets, start its timeout again', () => {
+  test('granting a vote or receiving an append resets the election timeout', () => {
     const host = new Host({ electionTicks: [10, 10] });
     host.tick(9);
     host.step(append(host, 2, 1, { entries: entriesOf([1]) }));

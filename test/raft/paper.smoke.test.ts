@@ -221,7 +221,7 @@ describe('elections', () => {
     }
   });
 
-  test('figure 2: a follower waits for an election timeout anew when it has granted its vote', () => {
+  test("figure 2: granting a vote resets a follower's election timeout", () => {
     const host = new Host({ electionTicks: [10, 10] });
     host.tick(9);
     expect(only('voteResponse', host.step(request(host, 2, 1)))).toMatchObject([{ granted: true }]);
@@ -352,7 +352,7 @@ describe('replication', () => {
     expect(host.commit).toBe(4);
   });
 
-  test('§5.3, figure 2: commitIndex becomes min(leaderCommit, index of last new entry): what is behind may be another leader’s', () => {
+  test('§5.3, figure 2: commitIndex becomes min(leaderCommit, index of last new entry): later entries may be another leader’s', () => {
     const host = new Host({ terms: [1, 1, 2, 2, 2] });
     host.step(append(host, 3, 3, { prevIndex: 1, prevTerm: 1, entries: [entry(2, 1)], commit: 4 }));
     expect([host.commit, host.terms]).toEqual([2, [1, 1, 2, 2, 2]]);
@@ -382,7 +382,7 @@ describe('replication', () => {
     expect(host.disk.map(({ term }) => term)).toEqual([1, 1, 3]);
   });
 
-  test('§5.3, figure 2: an append whose entries are all there deletes nothing behind them: it may only be late', () => {
+  test('§5.3, figure 2: an append of entries that are already present truncates nothing, because it may just be late', () => {
     const host = new Host({ terms: [1, 1, 1, 1] });
     const sent = host.step(append(host, 2, 1, { prevIndex: 0, entries: entriesOf([1, 1]) }));
     expect([host.terms, host.raft.lastIndex]).toEqual([[1, 1, 1, 1], 4]);
@@ -516,7 +516,7 @@ describe('replication', () => {
     expect(host.raft.commit).toBe(1);
   });
 
-  test('dissertation §10.2.1 a follower answers for what it has written to disk only', () => {
+  test('dissertation §10.2.1 a follower acknowledges only what it has written to disk', () => {
     const host = new Host();
     expect(host.step(append(host, 2, 1, { entries: entriesOf([1]) }))).toEqual([]);
     host.write();

@@ -42,7 +42,7 @@ describe('the log view', () => {
     persist: fc.option(fc.nat(10), { nil: undefined }),
   });
 
-  test('always holds the log that the leaders wrote, and confirms what the disk has', () => {
+  test('always matches the log that the leaders wrote, and tracks what is persisted', () => {
     fc.assert(
       fc.property(fc.array(takeover, { maxLength: 30 }), (steps) => {
         const host = new Memory();
@@ -83,7 +83,7 @@ describe('the log view', () => {
     );
   });
 
-  test('reads entries from before and after the hand-out in one call, as many as fit', () => {
+  test('reads entries held by the host and by the core in one call, up to the byte limit', () => {
     const host = new Memory();
     const view = new LogView(host, 0, noMembers());
     for (let index = 1; index <= 3; index++) view.append(entry(index, 1, new Uint8Array(10)));
@@ -114,14 +114,14 @@ describe('the log view', () => {
     );
   });
 
-  test('hands out no entry that already counts as persisted', () => {
+  test('fails an assertion if an entry counts as persisted before the host has it', () => {
     const view = new LogView(new Memory(), 0, noMembers());
     view.append(entry(1, 1));
     view.persisted = 1;
     expect(() => view.take()).toThrow('an entry counts as persisted before the host has it');
   });
 
-  test('refuses a gap, and a term that falls', () => {
+  test('refuses a gap, and a decreasing term', () => {
     const view = new LogView(new Memory(), 0, noMembers());
     expect(() => view.append(entry(2, 1))).toThrow('entry 2 appended to a log that ends at 0');
     view.append(entry(1, 3));
@@ -130,7 +130,7 @@ describe('the log view', () => {
 });
 
 describe('the quorum', () => {
-  test('what a majority has reached is what counting finds, and two majorities share a member', () => {
+  test('the majority index matches a naive count, and any two majorities overlap', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 9 }), (matches) => {
         const voters = new Voters(matches.map((_, i) => i + 1));
@@ -187,7 +187,7 @@ describe('the quorum', () => {
     ]);
   });
 
-  test('an election is lost when the open answers cannot win it any more', () => {
+  test('an election is lost once the outstanding votes cannot win it', () => {
     const quorum = new Quorum(members([1, 2, 3, 4]));
     const stats = (...votes: [number, boolean][]): string => quorum.voteResult(new Map(votes));
     expect(stats([1, true], [2, true])).toBe('open');
@@ -200,7 +200,7 @@ describe('the quorum', () => {
 describe('memberships', () => {
   const now = members([1, 2, 3], [], [4]);
 
-  test('change in one step or two, and two different changes do not follow each other before the first has ended', () => {
+  test('change in one or two steps, and a new change cannot start before the previous one ends', () => {
     const ids = fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(ids, ids, ids, (before, voters, more) => {
@@ -230,7 +230,7 @@ describe('memberships', () => {
     expect(isSingleStep(current, next)).toBe(false);
   });
 
-  test('have an error that names the fault', () => {
+  test('that are invalid get an error that names the problem', () => {
     expect(membershipProblem(members([1, 1]))).toMatch(/at most once/);
     expect(membershipProblem(members([], [], [1]))).toBe('there are no voters');
     expect(membershipProblem(members([70_000]))).toMatch(/1 to 65535/);
@@ -264,7 +264,7 @@ describe('the progress of a follower', () => {
     expect(() => peer.sent(45, 6, 0)).toThrow(expect.objectContaining({ code: 'invariant' }));
   });
 
-  test('keeps match below next, and what is in flight between them, whatever is sent, answered, refused and lost', () => {
+  test('keeps match below next, with in-flight entries between them, under any sequence of events', () => {
     const host = new Memory();
     host.append(entriesOf(Array.from({ length: 60 }, (_, i) => 1 + Math.floor(i / 7))));
     const log = new LogView(host, 60, noMembers());

@@ -14,7 +14,7 @@ function repairing(): Host {
 }
 
 describe('a member that repairs its log', () => {
-  test('acknowledges what it has, and says that it does not count', () => {
+  test('acknowledges its entries, but marks the response as abstaining', () => {
     const host = repairing();
     expect(host.raft.abstaining).toBe(true);
     const sent = host.step(heartbeat(host, 1, 2), append(host, 1, 2, { prevIndex: 5, prevTerm: 2 }));
@@ -55,7 +55,7 @@ describe('a member that repairs its log', () => {
     expect(host.raft.commit).toBe(3);
   });
 
-  test('counts again when its disk holds everything up to the index that its leader cleared, and not before', () => {
+  test('rejoins the quorum only when its disk has everything up to the index that the leader cleared', () => {
     const host = repairing();
     host.step(heartbeat(host, 1, 2));
     const repair = only('heartbeatResponse', host.sent)[0]!.abstains;
@@ -93,7 +93,7 @@ describe('a member that repairs its log', () => {
     expect(host.raft.abstaining).toBe(false);
   });
 
-  test('confirms reads for its leader, unless it has lost its term too: then that leader may be an old one', () => {
+  test('confirms reads for its leader, unless it has also lost its term, because that leader could be stale', () => {
     const beat = (round: number) =>
       ({ type: 'heartbeat', from: 1, to: 3, term: 2, commit: 0, round, isNotice: false }) as const;
     for (const votesLost of [false, true]) {
@@ -152,7 +152,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.commit).toBe(4);
   });
 
-  test('clears an index that was committed since by an entry of its own term, repeats it with each heartbeat, and then counts the member', () => {
+  test('sends a cleared index once a new entry of its term commits, repeats it with each heartbeat, then counts the member', () => {
     const host = leader();
     expect(only('cleared', host.sync())).toEqual([]);
     expect(only('cleared', host.step(ack(host, 2, 4)))).toEqual([
@@ -168,7 +168,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.commit).toBe(5);
   });
 
-  test('clears no index within the log that it had at the time, because the member may have been counted for that', () => {
+  test('clears no index from before the repair began, because the member may have been counted for it', () => {
     const host = settledLeader(new Host());
     host.propose(record(), record());
     host.sync();
@@ -180,7 +180,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(only('cleared', host.step(ack(host, 2, 4)))).toMatchObject([{ index: 4 }]);
   });
 
-  test('does not count an answer from before the repair that arrives late', () => {
+  test('ignores a late acknowledgement from before the repair', () => {
     const host = leader();
     host.propose(record());
     host.sync();
@@ -216,7 +216,7 @@ describe('a leader whose follower repairs its log', () => {
     expect([host.raft.lastIndex, host.raft.peers()[1]?.abstains]).toEqual([5, true]);
   });
 
-  test('lets the member confirm reads, because that has kept its term', () => {
+  test('lets the member confirm reads, because the member has kept its term', () => {
     const host = leader();
     host.raft.readIndex(1);
     host.iterate();
@@ -225,7 +225,7 @@ describe('a leader whose follower repairs its log', () => {
   });
 });
 
-test('a cluster of three repairs a member, which can then replace another', () => {
+test('a cluster of three repairs a member, and then survives the loss of another', () => {
   const hosts = [1, 2, 3].map((id) => new Host({ id })) as [Host, Host, Host];
   const [leader, second] = hosts;
   leader.raft.campaign();

@@ -1,13 +1,13 @@
 /**
- * Judges a cluster of cores from outside. It reports every step to the checker of figure 3, which the simulation of
- * whole nodes uses too. Itself it checks what only these hosts show: that messages agree with the disk, and what §8,
+ * Checks a cluster of cores from outside. It reports every step to the checker of figure 3, which the simulation of
+ * whole nodes uses too. It also checks what only these hosts show: that messages agree with the disk, and what §8,
  * the membership changes of §6, snapshots and repairs promise. It shares only the message types with the cores.
  */
 import type { Entry, Membership, Message, Ready } from '../../src/raft/types.js';
 import { type EntryMark, RaftChecker } from '../../tools/sim/check/raft.js';
 import type { Host, Snapshot } from './host.js';
 
-/** What the judge saw at the last look at a host, to check values that never fall. */
+/** What the checker last saw of a host, to check values that never decrease. */
 interface Seen {
   term: number;
   leading: boolean;

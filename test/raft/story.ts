@@ -3,7 +3,7 @@
  * begin with `#` stay as they are. Lines that begin with `>` are inputs, and `tell` writes the result of each one below
  * it, indented.
  *
- *     nodes 1,2,3 [voters 1,2] [learners 3]   these nodes; by default all of them found the cluster
+ *     nodes 1,2,3 [voters 1,2] [learners 3]   these nodes; by default all of them bootstrap the cluster
  *     log 1 1,1,2 [term 3]                    node 1 starts with entries of these terms on its disk
  *     campaign 1 · tick 1 [times] · propose 1 [entries] · read 1 · restart 1
  *     change 1 voters 1,4 [outgoing 1,2,3] [learners 5] · leave 1 (the end of a joint membership, as requested)
@@ -129,7 +129,7 @@ class Story {
     this.#look();
   }
 
-  /** Removes messages that are under way: all, or those of links like 1>2. */
+  /** Removes messages that are in flight: all, or those of links like 1>2. */
   #take(links: Words): Message[] {
     const named = ({ from, to }: Message): boolean => links.length === 0 || links.includes(`${from}>${to}`);
     const taken = this.#flying.filter(named);
@@ -152,7 +152,7 @@ class Story {
     }
   }
 
-  /** Lets every node carry out its Ready, and describes what changed and what was sent. */
+  /** Lets every node execute its Ready, and describes what changed and what was sent. */
   #look(): void {
     for (const host of this.#hosts) {
       const orders = host.orders.length;

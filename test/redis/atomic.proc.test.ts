@@ -1,4 +1,4 @@
-/** Scripts, and EXECs that the kernel cannot carry out alone, are one atomic step, whatever writes beside them. */
+/** Scripts, and EXECs that the kernel cannot execute alone, are one atomic step, whatever writes beside them. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.js';
 import { request } from './fixtures.js';
@@ -46,7 +46,7 @@ const ways: Readonly<Record<string, (client: RespConnection, key: string) => Pro
   },
 };
 
-it('loses no change to a key that all use', async () => {
+it('concurrent scripts and EXECs lose no update to a shared key', async () => {
   const keys = ['a', 'b', 'c'];
   await ask(connections[0]!, ['MSET', 'a', '0', 'b', '0', 'c', '0']);
   const done = new Map(Object.keys(ways).map((way) => [way, 0]));
@@ -64,7 +64,7 @@ it('loses no change to a key that all use', async () => {
   for (const [way, count] of done) if (way !== 'watched') expect(count, way).toBe(15);
 });
 
-it('lets scripts through on all nodes while others write the same key all the time', async () => {
+it('scripts on all nodes make progress while other clients keep writing the same key', async () => {
   await ask(connections[0]!, ['SET', 'hot', '0']);
   let isOver = false;
   let others = 0;
@@ -97,7 +97,7 @@ it('does nothing, and publishes nothing, when a watched key has changed', async 
   }
 });
 
-it('gives the types of RESP3 to a client whose script the leader has run', async () => {
+it('a RESP3 client gets RESP3 types even if the leader ran its script', async () => {
   const clients = Array.from({ length: 6 }, (_, i) => new RespConnection(cluster.nodes[i % 3]!.port));
   const typed = ['EVAL', "redis.call('incr', KEYS[1]) return {double = 1.5}", '1', 'typed'];
   const work = clients.map(async (client) => {
@@ -108,7 +108,7 @@ it('gives the types of RESP3 to a client whose script the leader has run', async
   await Promise.all(work);
 });
 
-it('tells a script how many clients on all nodes get its message, which leaves once', async () => {
+it('PUBLISH in a script returns the subscriber count of all nodes, and sends the message once', async () => {
   const subscribers = cluster.nodes.map(({ port }) => new RespConnection(port));
   for (const subscriber of subscribers) await ask(subscriber, ['SUBSCRIBE', 'count'], ['PSUBSCRIBE', 'cou*']);
   expect(await ask(connections[0]!, ['EVAL', "return redis.call('publish', 'count', 'once')", '0'])).toBe(':6\r\n');
@@ -119,7 +119,7 @@ it('tells a script how many clients on all nodes get its message, which leaves o
   }
 });
 
-it('ends a script whose reply has no end', async () => {
+it('aborts a script that returns an infinitely nested reply', async () => {
   const endless = 'local t = {} t[1], t[2] = t, t return t';
   expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR (reply of more|the script took)/);
 });
@@ -129,6 +129,6 @@ it.each([
   ["local n = 0 for i = 1, 20 do n = n + #('x'):rep(1e7) end return n", /^:200000000\r/],
   ['local function f(n) return n == 0 and 0 or 1 + f(n - 1) end return f(15000)', /^:15000\r/],
   ['local function f() return 1 + f() end return select(2, pcall(f))', /\nuser_script:1: stack overflow\r/],
-])('has the steps and the stack for %s', async (source, reply) => {
+])('a script has enough steps and stack for %s', async (source, reply) => {
   expect(await ask(connections[0]!, ['EVAL', source, '0'])).toMatch(reply);
 });

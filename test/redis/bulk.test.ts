@@ -1,4 +1,6 @@
-/** Requests with very many words: they get their usual replies, and no node's own thread holds an object for each. */
+/**
+ * Requests with very many arguments: they get their usual replies, and no node's own thread holds an object for each.
+ */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sha1 } from '../../src/env/sha1.js';
 import { Forwarder } from '../../src/executor/forwarder.js';
@@ -39,7 +41,7 @@ async function lastReply(cluster: Queues, lines: readonly string[]): Promise<str
   return (await cluster.repliesOf(await cluster.block(2, lines))).at(-1);
 }
 
-describe('a request with very many words', () => {
+describe('a request with very many arguments', () => {
   it('runs as a command or a script', async () => {
     const cluster = await Queues.start('commands');
     expect(await lastReply(cluster, ['RPUSH l a', `RPUSH l ${keys(many)}`, 'LLEN l'])).toBe(`(integer) ${many + 1}`);
@@ -52,7 +54,7 @@ describe('a request with very many words', () => {
     expect(await cluster.run(`SCAN 0 ${'MATCH x '.repeat(many / 2)}MATCH l`, 2)).toMatch(/"l\\/);
   });
 
-  it('runs as an EXEC, with scripts, errors and the answers of the node in their places', async () => {
+  it('runs as an EXEC, with the replies of scripts, errors and server commands in order', async () => {
     const cluster = await Queues.start('exec');
     const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(maxArgs / 1_000)}`);
     const others = ['SCRIPT LOAD return\t7', `EVALSHA ${sha1('return\t7')} 0`, 'EVALSHA none 0', 'UNWATCH', 'LLEN s'];
@@ -87,7 +89,7 @@ describe('a request with very many words', () => {
     for (const script of scripts) expect(await cluster.repliesOf(script)).toEqual([expect.stringContaining('6000 ms')]);
   });
 
-  it('has the time of a script on its thread', async () => {
+  it('has the same time limit on its thread as a script', async () => {
     const cluster = await Queues.start('slow machine', { scriptTimeoutMs: 10_000 });
     for (const [workedMs, reply] of [
       [9_000, '(integer) 0'],
@@ -116,7 +118,7 @@ describe('a request with very many words', () => {
     }
   });
 
-  it('has its checks looked up in slices', async () => {
+  it('has its watched keys checked in slices', async () => {
     const cluster = await Queues.start('precheck');
     const client = cluster.client(cluster.node(2), 'resp');
     const { revisionOf } = WasmStore.prototype;
@@ -154,7 +156,7 @@ describe('a request with very many words', () => {
     expect(await cluster.repliesOf(served)).toEqual([array(`k${many - 1}`, 'a')]);
   });
 
-  it('does not block when its session has its reply', async () => {
+  it('does not block on a retry if its session has stored the reply', async () => {
     const cluster = await Queues.start('session');
     const client = cluster.client(cluster.node(2));
     expect(await client.ask('SESSION')).toMatch(/^\(integer\) /);
@@ -163,7 +165,7 @@ describe('a request with very many words', () => {
   });
 });
 
-it('a short script with as many arguments as a round pays for needs no thread', async () => {
+it("a short script with as many arguments as a round's budget allows needs no thread", async () => {
   const cluster = await Queues.start('short');
   const script = "EVAL return\tredis.call('rpush',KEYS[1],#ARGV) 1 l";
   expect(await cluster.run(`${script}${' x'.repeat(2 ** 17)}`, 2)).toBe('(integer) 1');

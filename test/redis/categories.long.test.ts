@@ -75,7 +75,7 @@ async function commandsOf(port: number): Promise<Map<string, readonly string[]>>
   );
 }
 
-it('a user may run the commands that Redis allows it, but for the differences in the docs', async () => {
+it('ACL categories allow the same commands as in Redis, except for the documented differences', async () => {
   const cluster = await Cluster.start({ size: 1 });
   const { port } = cluster.node(1);
   const differences: Record<string, string> = {};
@@ -105,7 +105,7 @@ it('a user may run the commands that Redis allows it, but for the differences in
   expect(differences).toEqual(documented);
 });
 
-it('accepts the denial of every command and subcommand of Redis', async () => {
+it('accepts a deny rule for every Redis command and subcommand', async () => {
   await withRedis(await freePort(), async ({ port }) => {
     const names = respValue(await ask(port, ['COMMAND', 'LIST']))!.value as readonly string[];
     expect(names).toContain('config|rewrite');
@@ -113,7 +113,7 @@ it('accepts the denial of every command and subcommand of Redis', async () => {
   });
 });
 
-it('undoes no denial of a command that Redis keeps, in random lists of rules', async () => {
+it('a command that Redis denies stays denied under random rule lists', async () => {
   const groups = ['acl', 'client', 'function', 'cluster', 'memory', 'config', 'script', 'command'];
   const names = [...groups, ...Object.values(documented).flatMap((list) => list.split(' '))];
   const categories = redisCategories.map((name) => `@${name}`);

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { Cluster, until } from '../support/cluster.js';
 import { read, root } from '../support/sources.js';
 
-it('node-redis keeps its cache right through a change of leader', async () => {
+it('node-redis keeps its client-side cache correct through a failover', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const { createClient } = createRequire(join(root, 'test/redis/package.json'))('redis');
   const cluster = await Cluster.start({ steady: true });

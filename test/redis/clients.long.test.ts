@@ -30,7 +30,7 @@ it.each([
   ['redis.mjs', 'redis-5'],
   ['redis-4.mjs', 'redis-4'],
   ['packages.mjs'],
-])('%s %s', async (...program) => {
+])('runs unchanged against three nodes: %s %s', async (...program) => {
   const args = [`test/redis/programs/${program[0]}`, ...program.slice(1), ...addresses];
   const { stderr } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
   expect(stderr).toBe('');
@@ -49,7 +49,7 @@ it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {
   expect((await run('redis-cli', [...at(2), 'GETDEL', 'counter:__rand_int__'])).stdout).toBe('640\n');
 });
 
-it('go on without the leader, and lose no acknowledged write, while it dies 20 times', async () => {
+it('Redis clients keep working and lose no acknowledged write while the leader dies 20 times', async () => {
   const loads = programs.map((titles) => new Load(titles, addresses));
   const wentOn = async () => (await Promise.all(loads.map((load) => load.wentOn()))).flat();
   try {

@@ -17,7 +17,7 @@ function caller(values: Readonly<Record<string, string>> = {}) {
   return (...words: string[]) => encode(callCommand(keyspace, words), false);
 }
 
-it('writes bits up to 1 MiB, and names that limit', () => {
+it('bit writes are limited to 1 MiB, and the error names the limit', () => {
   const call = caller();
   expect(call('SETBIT', 'k', '8388608', '1')).toContain('1 MiB');
   expect(call('BITFIELD', 'k', 'SET', 'u1', '0', '1', 'SET', 'u2', '8388607', '1')).toContain('1 MiB');
@@ -26,7 +26,7 @@ it('writes bits up to 1 MiB, and names that limit', () => {
   expect(call('BITPOS', 'k', '1')).toBe(':8388607\r\n');
 });
 
-it('keeps the deadline of a value whose bits or registers change', () => {
+it("bitmap and HyperLogLog updates keep the key's TTL", () => {
   const call = caller();
   call('PFADD', 'h', 'a');
   call('PEXPIRE', 'h', '5000');
@@ -36,7 +36,7 @@ it('keeps the deadline of a value whose bits or registers change', () => {
   }
 });
 
-it('refuses LCS above its limit, and lets the clock end a long one below it', () => {
+it('refuses LCS above its size limit, and ends a slow one below it by the time budget', () => {
   const values = { a: 'a'.repeat(8_192), b: 'b'.repeat(16_384), c: 'c'.repeat(16_385) };
   expect(caller(values)('LCS', 'a', 'c')).toMatch(/^-ERR too-large LCS/);
   const request = { program: ['LCS', 'a', 'b'], permissions: 'all' } as const;
@@ -45,7 +45,7 @@ it('refuses LCS above its limit, and lets the clock end a long one below it', ()
   expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
 });
 
-it('sorts by patterns that find much on a thread, and stores up to the limit of writes', () => {
+it('SORT moves to a thread if its patterns read much data, and stores up to the write limit', () => {
   const values = { w1: 'v'.repeat(1024 ** 2) };
   const push = ['RPUSH', 'l', ...Array<string>(65).fill('1')];
   const sort = ['SORT', 'l', 'BY', 'w*', 'ALPHA'];

@@ -23,7 +23,7 @@ import { withRedis } from './redis-server.js';
 import { elementsOf, inAnyOrder } from './replies.js';
 import { newestVersion } from './server.js';
 
-/** The run ends after so many differences. */
+/** The run ends after this many differences. */
 const maxShown = 20;
 /** A command that fills a collection has many thousand characters. */
 const maxLine = 500;
@@ -177,7 +177,7 @@ async function differenceIn(
   return step < 0 ? undefined : { step, expected: expected![step]!, got: got![step]! };
 }
 
-/** Leaves out every step without which there is a difference still. */
+/** Removes every step that is not needed to reproduce the difference. */
 async function shortest(
   steps: readonly RandomStep[],
   hasDifference: (steps: readonly RandomStep[]) => Promise<boolean>,
@@ -215,7 +215,7 @@ function shown(steps: readonly RandomStep[], { step, expected, got }: Difference
 }
 
 export interface Plan {
-  /** Of the families, which take turns. */
+  /** The names of the families, which take turns. */
   readonly names: Words;
   readonly commands: number;
   readonly seed: number;
@@ -285,7 +285,7 @@ function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; famil
 const hasSameEvents = (name: string, steps: readonly RandomStep[]): boolean =>
   !largeFamilies[name] && (needsRedis8(name) || !steps.some(setsPastDate));
 
-/** Plays cases until there were so many commands. */
+/** Plays cases until this many commands have run. */
 async function compare(players: readonly [Player, Player], plan: Plan): Promise<Outcome> {
   const small = plan.names.filter((name) => !largeFamilies[name]);
   const order = plan.names.flatMap((name) => (largeFamilies[name] ? name : []));
@@ -305,7 +305,7 @@ async function compare(players: readonly [Player, Player], plan: Plan): Promise<
       async (some) => (await differenceIn(some, players, protocol, family)) !== undefined,
     );
     const difference = await differenceIn(short, players, protocol, family);
-    // One that does not come again is shown as it was.
+    // A difference that does not reproduce is shown unshrunk.
     const text = difference ? shown(short, difference, protocol) : `case ${i} of seed ${plan.seed} differed once`;
     // The same commands fail with other arguments.
     const kind = short.map(({ words }) => words[0]!.toLowerCase()).join(' ');

@@ -6,7 +6,7 @@
  *
  * ```
  * # a comment
- * > SET k "a b"              words, which connection a sends as an array of bulk strings
+ * > SET k "a b"              arguments, which connection a sends as an array of bulk strings
  * < +OK\r\n                  the reply, in both protocols
  * b> GET nothing             connection b
  * <2 $-1\r\n                 the reply in RESP2
@@ -46,7 +46,7 @@ export interface Step {
   readonly connection: string;
   /** As the file shows it. */
   readonly text: string;
-  /** Whether `text` is bytes, not words. */
+  /** Whether `text` is raw bytes rather than arguments. */
   readonly isRaw: boolean;
   readonly replies: readonly Reply[];
   readonly closes: boolean;
@@ -56,7 +56,7 @@ export interface Case {
   /** File and line, for messages. */
   readonly place: string;
   readonly comments: readonly string[];
-  /** None: the block is a comment on the cases after it. */
+  /** Empty if the block is only a comment on the cases after it. */
   readonly steps: readonly Step[];
 }
 
@@ -104,7 +104,7 @@ export function requestOf(step: Step): Buffer {
 /** An array of bulk strings. */
 export const request = (...words: readonly string[]): Buffer => longRequest(words);
 
-/** For more words than a call can take as arguments. */
+/** Builds a request with more arguments than a JavaScript call can take. */
 export function longRequest(words: readonly string[]): Buffer {
   const parts = words.map((word) => `$${word.length}\r\n${word}\r\n`);
   return Buffer.from(`*${words.length}\r\n${parts.join('')}`, 'latin1');
@@ -155,7 +155,7 @@ function repliesIn(place: string, lines: readonly string[]): Reply[] {
   return replies.length > 0 ? replies : [{ 2: '', 3: '', like: undefined }];
 }
 
-/** The words of a step: plain, or in double quotes. */
+/** The arguments of a step: plain, or in double quotes. */
 export function wordsOf(text: string): string[] {
   const words = text.match(/"(?:[^"\\]|\\.)*"|[^" ]+/g) ?? [];
   return words.map((word) => unescaped(word.startsWith('"') ? word.slice(1, -1) : word));
@@ -186,7 +186,7 @@ function linesOf({ connection, text, isRaw, replies, closes }: Step): string[] {
 
 const shortEscapes: Readonly<Record<string, string>> = { '\r': '\\r', '\n': '\\n', '\t': '\\t', '\\': '\\\\' };
 
-/** A word of a request, in quotes if need be. */
+/** Formats an argument of a request, in quotes if necessary. */
 export function wordText(word: string): string {
   return /^[!#-[\]-~]+$/.test(word) ? word : `"${escaped(word).replaceAll('"', '\\"')}"`;
 }

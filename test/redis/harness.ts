@@ -1,4 +1,4 @@
-/** A store alone, on which all commands of RESP connections work that the kernel carries out. */
+/** A store alone, on which all commands of RESP connections work that the kernel executes. */
 import { defaultLimits, EntryType, type StoreLimits } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from '../store/harness.js';

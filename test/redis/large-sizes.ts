@@ -1,8 +1,8 @@
-/** Counts the large sizes that the random commands have reached, judged by the requests and the replies of Redis. */
+/** Counts the large sizes that the random commands have reached, based on the requests and the replies of Redis. */
 import type { Words } from './generators/generator.js';
 import { MIB } from './generators/large.js';
 
-/** A command with its reply. The words of a command that a script relays are those of that command. */
+/** A command with its reply. For a relaying script, the arguments are those of the relayed command. */
 interface Call {
   readonly words: Words;
   readonly reply: string;
@@ -26,7 +26,7 @@ const kinds: Readonly<Record<string, (call: Call) => boolean>> = {
 };
 
 export class LargeSizes {
-  /** Of each kind: all commands, and those of them in MULTI and in scripts. */
+  /** For each kind: the number of commands in total, in MULTI and in scripts. */
   readonly counts = Object.fromEntries(Object.keys(kinds).map((kind) => [kind, { all: 0, multi: 0, script: 0 }]));
 
   note(call: Call, isInMulti: boolean, isInScript: boolean): void {

@@ -17,7 +17,9 @@ beforeAll(async () => {
 });
 afterAll(async () => cluster?.stop());
 
-it.each(largeCases)('%s of size %i succeeds at the first call, beside a producer and a worker', async (name, size) => {
+it.each(
+  largeCases,
+)('%s of size %i succeeds on the first call, while a producer and a worker run', async (name, size) => {
   const args = ['test/redis/programs/large.mjs', cluster.nodes.map(({ address }) => address).join(), `${name}=${size}`];
   const { stderr } = await run(process.execPath, args, { cwd: root, timeout: 300_000 });
   expect(stderr).toBe('');

@@ -1,4 +1,4 @@
-/** Replies of the commands of Redis as lines, and what the client makes of them. */
+/** Replies of the Redis commands as lines, and what the client makes of them. */
 import { expect, it } from 'vitest';
 import { parseReply, ServerError } from '../../src/client/line-codec.js';
 import { lineReply } from '../../src/commands/replies/line-reply.js';
@@ -61,6 +61,6 @@ it.each([
   expect(new ServerError(line)).toMatchObject({ code, definite: !text.startsWith('UNKNOWN') });
 });
 
-it('does not say that nothing happened if escapes make a reply too long', () => {
+it('replies UNKNOWN, not ERR, if escaping makes a reply too long', () => {
   expect(lineReply('\x00'.repeat(2 ** 21), false)).toMatch(/^UNKNOWN too-large /);
 });

@@ -113,7 +113,7 @@ class ConnectionLimiter implements StoreSink {
 /** CPU time includes V8's own threads and grows on a shared machine, so this only detects superlinear work. */
 const maxTurnMs = 500;
 
-it('get a protocol error or a reply each, and leave nothing behind', () => {
+it('each malformed request gets a protocol error or a reply, and leaks no memory', () => {
   const limiter = new ConnectionLimiter();
   const dice = new Dice(22);
   let [refused, answered, used] = [0, 0, 0];
@@ -164,7 +164,7 @@ it.each(
     const limiter = new ConnectionLimiter();
     const slot = limiter.store.open('resp');
     limiter.replies.set(slot, '');
-    // Only so many pieces of a size: a cost that grows with what has arrived shows in the last ones.
+    // Limits the number of chunks of each size. A cost that grows with the buffered input shows in the last chunks.
     const from = Math.max(0, request.length - piece * 2_000);
     if (from > 0) limiter.store.feed(slot, request.subarray(0, from));
     for (let at = from; at < request.length; at += piece) {

@@ -122,7 +122,7 @@ const others: Readonly<Record<string, Make>> = {
   nothing: (dice) => [value(dice)],
 };
 
-/** A command with its words, some of which are wrong now and then. */
+/** A command with its arguments, which are sometimes wrong. */
 function command(dice: Dice, from: Readonly<Record<string, Make>>): readonly string[] {
   const name = dice.of(...Object.keys(from));
   const made = [...name.split(' '), ...from[name]!(dice)];
@@ -131,7 +131,7 @@ function command(dice: Dice, from: Readonly<Record<string, Make>>): readonly str
   // What Redis lists from a cursor that it never gave depends on its hash table.
   if (name === 'scan' && /^-?\d+$/.test(made[1] ?? '')) made[1] = '0';
   if (dice.once(4)) made[0] = made[0]!.toUpperCase();
-  // A word that came or went can move a small number to where a time in ms stands.
+  // An extra or missing argument can shift a small number into the position of a time in ms.
   const hasMillis = /^p(setex|expire)$/.test(name) || made.includes('PX');
   return hasMillis ? made.map((word) => (word === '1' || word === '10' ? '2000000' : word)) : made;
 }

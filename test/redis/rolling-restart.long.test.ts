@@ -6,7 +6,7 @@ import { Cluster, until } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 import { newestVersion } from './server.js';
 
-it('consumers get every job once, and no error', async () => {
+it('blocked consumers get every job once, and no error, during a rolling restart', async () => {
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const { Redis } = load('ioredis');
   const cluster = await Cluster.start();

@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(async () => cluster?.stop());
 
 // The test asks the nodes for their leader as the user `default`.
-it.each(faults)('the documented connections with TLS go on after the leader is %s', async (fault) => {
+it.each(faults)('the documented connections with TLS continue after the leader is %s', async (fault) => {
   const env = { CA: ca, PASSWORD: token };
   const { titles } = await expectFailover(cluster, fault, (nodes) => javaScript(fault, nodes, env));
   expect(titles).toEqual(
@@ -60,16 +60,16 @@ function talk(program: string, args: readonly string[], input: string, last: Reg
   });
 }
 
-describe('without the user default', () => {
+describe('with the default user disabled', () => {
   beforeAll(async () => void (await setUser('default', 'off')));
 
-  it.each(['ioredis', 'ioredis-5', 'redis', 'redis-5', 'redis-4'])('%s', async (name) => {
+  it.each(['ioredis', 'ioredis-5', 'redis', 'redis-5', 'redis-4'])('%s logs in over TLS', async (name) => {
     const args = ['test/redis/programs/secure.mjs', name, ca, ...addresses];
     const { stderr } = await run(process.execPath, args, { cwd: root, timeout: 60_000 });
     expect(stderr).toBe('');
   });
 
-  it('redis-cli', async () => {
+  it('redis-cli logs in over TLS, and is limited to its permissions', async () => {
     const { port } = cluster.node(2);
     const at = ['-h', '127.0.0.1', '-p', String(port), '--tls', '--cacert', ca];
     const login = ['--user', 'app', '--pass', 'secret', '--no-auth-warning'];
@@ -83,7 +83,7 @@ describe('without the user default', () => {
     expect(await talk('redis-cli', at, 'GET app:cli\n', /NOAUTH/)).toMatch(/^NOAUTH Authentication required\./);
   });
 
-  it('openssl s_client', async () => {
+  it('openssl s_client logs in over the line protocol, and is limited to its permissions', async () => {
     const args = ['s_client', '-quiet', '-verify_return_error', '-CAfile', ca, '-connect', addresses[2]!];
     const said = await talk(
       'openssl',

@@ -30,7 +30,9 @@ const redisPy = (nodes: readonly NodePlace[]) =>
 describe('three nodes', () => {
   withCluster(3);
 
-  it.each(faults)('the documented connections go on after the leader is %s, and make no write twice', async (fault) => {
+  it.each(
+    faults,
+  )('the documented connections continue after the leader is %s, and make no write twice', async (fault) => {
     const { titles } = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
     const pages = ['reference/client', 'reference/coordination', 'guides/job-queue', 'reference/redis'].map(
       (name) => `docs/${name}.md`,
@@ -43,7 +45,7 @@ describe('three nodes', () => {
 describe('one node', () => {
   withCluster(1, '--script-timeout', '5s');
 
-  it('no page shows a connection that is not run', async () => {
+  it('every connection snippet in the docs is covered by a test', async () => {
     expect(await started(process.execPath, [program], [])('untested')).toEqual([]);
     expect(filesUnder('docs', '.md').filter((page) => read(page).includes('```python'))).toEqual([
       'docs/reference/redis.md',
@@ -81,7 +83,7 @@ describe('one node', () => {
 describe('--master-name', () => {
   withCluster(1, '--master-name', 'shop');
 
-  it('names the master, and has no blanks', async () => {
+  it('sets the Sentinel master name, and rejects spaces', async () => {
     const { port, directory } = cluster.node(1);
     const { stdout } = await run('redis-cli', ['-h', '127.0.0.1', '-p', String(port), 'SENTINEL', 'MASTERS']);
     expect(stdout.split('\n').slice(0, 2)).toEqual(['name', 'shop']);

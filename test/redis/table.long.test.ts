@@ -36,7 +36,7 @@ XGROUP NO a; OBJECT HELP x; BITOP AND d a b; LCS a b; SORT a; SORT a BY store GE
 SORT_RO a BY b; PFMERGE d a; LMOVE a b LEFT LEFT; MEMORY USAGE a; EVAL s 0 a; EVAL s 2 a; EVAL s 1 a b
 GEORADIUS a 0 0 1 m; GEORADIUS a 0 0 1 m COUNT 1 STORE d; GEORADIUSBYMEMBER a store 1 m STOREDIST d`;
 
-it('says of each command what Redis says', async () => {
+it('the command table matches the COMMAND replies of Redis', async () => {
   expect(rows.length).toBeGreaterThan(130);
   const questions = [
     ...rows.flatMap(({ name }) => [`INFO ${name}`, `DOCS ${name}`]),

@@ -9,7 +9,7 @@ import type { Forward } from '../../src/transport/types.js';
 // These rules hold while gathering pauses. latency.test.ts has the others.
 beforeEach(() => void vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false));
 
-/** A node whose first round took `roundMs`. Its second one, of `commands` as well, is under way at the time 5. */
+/** A node whose first round took `roundMs`. Its second one, of `commands` as well, is in flight at the time 5. */
 function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
   const raft = { role, term: 1, commit: 0, lastPersisted: 0, lastIndex: 0 };
   const store = { openCommands: 0, openBytes: 0 };
@@ -70,7 +70,7 @@ describe('under load', () => {
     expect([sent, group.canSend(6)]).toEqual([[7, 8, 'own'], false]);
   });
 
-  it('a follower seals when its log is on disk', () => {
+  it('a follower seals its next batch once its log is on disk', () => {
     const { raft, group, sent, write } = setUp({ role: 'follower' });
     write(5);
     expect(sent).toEqual([]);
@@ -95,7 +95,7 @@ describe('under load', () => {
   });
 });
 
-describe('nothing waits', () => {
+describe('group commit does not delay an entry', () => {
   it.each([
     ['with few commands', { commands: 1 }, 5],
     ['where rounds are slow', { roundMs: 2 }, 5],
@@ -106,7 +106,7 @@ describe('nothing waits', () => {
     expect(sent).toEqual(['own']);
   });
 
-  it('with many bytes', () => {
+  it('if it has many bytes', () => {
     const { sent, forward } = setUp();
     forward(1);
     forward(2, { bytes: 300_000 });

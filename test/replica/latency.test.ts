@@ -88,7 +88,11 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     { ids: [2], roundTripMs: 5, clientsMs: 1 },
     { ids: [2, 3], roundTripMs: 1, clientsMs: 0.2 },
     { ids: [1, 2, 3], roundTripMs: 1, clientsMs: 0.2 },
-  ])('50 waiting clients take at most 1.3 times as long as a lone one: %j', async ({ ids, roundTripMs, clientsMs }) => {
+  ])('50 closed-loop clients have at most 1.3 times the latency of a single one: %j', async ({
+    ids,
+    roundTripMs,
+    clientsMs,
+  }) => {
     const cluster = await start(roundTripMs, clientsMs);
     const alone: number[] = [];
     for (const id of ids) alone.push(await waiting(cluster, [id], load, 1));
@@ -101,7 +105,7 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     { ids: [1], perMs: 5 },
     { ids: [2], perMs: 2 },
     { ids: [1, 2, 3], perMs: 4 },
-  ])('independent arrivals lose at most a tenth: %j', async ({ ids, perMs }) => {
+  ])('independently arriving requests have at most 10 percent more latency: %j', async ({ ids, perMs }) => {
     const gathered = await independent(ids, load, perMs);
     withoutGathering();
     const ratio = gathered / (await independent(ids, load, perMs));
@@ -109,7 +113,7 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
   });
 });
 
-it.each([1, 2])('a lone client on node %i never waits for others, also after many have left', async (id) => {
+it.each([1, 2])('a lone client on node %i never waits for others, even after many have left', async (id) => {
   const cluster = await start();
   await waiting(cluster, [id], 'both', 50);
   await cluster.sleep(5);
@@ -119,7 +123,7 @@ it.each([1, 2])('a lone client on node %i never waits for others, also after man
   expect(holds).not.toHaveReturnedWith(true);
 });
 
-describe('runs on the leader', () => {
+describe('executor runs on the leader', () => {
   /** Sends each command on its own connection after its delay. Returns replies and their times, in that order. */
   async function timeline(cluster: SimCluster, commands: readonly (readonly [delayMs: number, command: string])[]) {
     const clients = commands.map(() => cluster.client(cluster.node(1), 'resp'));
@@ -144,7 +148,7 @@ describe('runs on the leader', () => {
   }
   const cycleMs = 2.7;
 
-  it('a run shares the cycle of a string write that arrives with it', async () => {
+  it('a run shares the commit cycle of a string write that arrives with it', async () => {
     const [, run] = await timeline(await startWithoutJitter(), [
       [0, 'SET k v'],
       [0, 'HSET h f v'],

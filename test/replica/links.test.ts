@@ -7,7 +7,7 @@ const told = (node: SimNode): string[] => node.lines.map((line) => line.replace(
 const warnings = (node: SimNode): string[] => told(node).filter((line) => line.startsWith('warn'));
 
 describe('the log of a node', () => {
-  it('has no warning, and no line about links that come and go, when a cluster begins', async () => {
+  it('has no warnings or link flapping messages when a cluster starts', async () => {
     for (const seed of ['a', 'b', 'c', 'd', 'e', 'f']) {
       const cluster = await three(`begins ${seed}`);
       await cluster.sleep(1_000);

@@ -64,14 +64,14 @@ describe('the docs', () => {
   });
 });
 
-describe('a row', () => {
+describe('a row of the option table', () => {
   const table = {
     pauseMs: { flag: '--pause <time>', type: 'duration', bounds: [1, 9_000], default: 5, help: '', up: true },
     isLoud: { flag: '--loud', type: 'switch', help: '', up: true },
     width: { flag: '--line-width <n>', type: 'integer', bounds: [1, 99], default: 80, help: '' },
   } as const;
 
-  it('gives a flag, whose value arrives under the key of the row', () => {
+  it("defines a flag whose value is stored under the row's key", () => {
     const node = new Command();
     for (const option of flagsOf(table)) node.addOption(option);
     node.parse(['--pause', '2s', '--loud'], { from: 'user' });

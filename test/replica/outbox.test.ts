@@ -73,7 +73,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([3]);
   });
 
-  it('seals more of them when commands wait and the disks are slow, unless the entries are large', () => {
+  it('seals more entries when commands wait and the disks are slow, unless the entries are large', () => {
     for (const [bytes, expected] of [
       [20_000, [1, 2, 3, 4]],
       [100_000, [1, 2]],
@@ -105,7 +105,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([2]);
   });
 
-  it('sends them once more for a gap, however many entries after the gap report it', () => {
+  it('resends only once for a gap, however many later entries report it', () => {
     const { outbox, write, sequences } = setUp();
     for (let now = 0; now < 10 * 20; now += 20) {
       write(now);
@@ -124,7 +124,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([...all.slice(1), ...all.slice(1)]);
   });
 
-  it('keeps at most 128 of them undecided', () => {
+  it('keeps at most 128 entries undecided', () => {
     const { outbox, write, sequences } = setUp();
     for (let now = 0; now < 200 * 20; now += 20) {
       write(now);
@@ -144,7 +144,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([1, 2]);
   });
 
-  it('never passes on a record with a filled-in header: a later leader gets a copy', () => {
+  it('never reuses a record whose header a leader filled in, and sends a later leader a copy', () => {
     const { outbox, sent, state, write } = setUp();
     state.way = 'proposed';
     write(0);
@@ -157,7 +157,7 @@ describe('the outbox', () => {
     expect(sent[2]!.record[0]).toBe(0);
   });
 
-  it('gives up entries that have waited for too long: with a definite error if they never left, otherwise with an unknown outcome', () => {
+  it('times out waiting entries with a definite error if never sent, otherwise with an unknown outcome', () => {
     const { outbox, store, sent, state, write, sequences } = setUp();
     write(0);
     state.way = 'no-leader';
@@ -176,7 +176,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([1, 2]);
   });
 
-  it('tells commands without a place whether there are too many, or no majority answers', () => {
+  it('refuses queued commands with "overloaded" under load, and with "timeout" if no majority answers', () => {
     const { outbox, store, write } = setUp();
     for (const now of [0, 10, 20]) write(now);
     const refusedAt = (now: number, hasLeader = true) => {

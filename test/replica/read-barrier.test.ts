@@ -146,7 +146,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('failed timeout');
   });
 
-  it('evaluates a batch that shows log time when the applied state is recent, and requests one entry for that', () => {
+  it('delays a batch that reports log time until the applied state is recent, and requests one entry for that', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gathered: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
@@ -174,7 +174,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('evaluated');
   });
 
-  it('waits for any entry after the index when the leader does not send its time, once for all batches of a while', () => {
+  it('waits for any later entry if the leader sends no time, and shares that wait among nearby batches', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gathered: 1, applied: 7, slices: 9, readsShowTime: true });
     const ask = (id: number, now: number) => {
@@ -195,7 +195,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('time wanted');
   });
 
-  it('shows the present log time when no entry comes, and does not wait again until one does', () => {
+  it('uses the current log time if no entry arrives, and does not wait again until one does', () => {
     const { store, barrier } = setUp();
     const ask = (id: number, now: number) => {
       Object.assign(store, { gathered: 1, slices: 1, readsShowTime: true });
@@ -218,7 +218,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('time wanted');
   });
 
-  it('fails no read because no recent entry comes', () => {
+  it('does not fail a read just because no recent entry arrives', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gathered: 1, readsShowTime: true });
     barrier.start(0);

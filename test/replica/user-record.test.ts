@@ -30,7 +30,7 @@ describe('the record of the users', () => {
   });
 });
 
-describe('rules', () => {
+describe('ACL rules', () => {
   it.each([
     ['on nopass allkeys allchannels +@all', 'user app on nopass ~* &* +@all'],
     [
@@ -45,7 +45,7 @@ describe('rules', () => {
     [`#${'a'.repeat(64)} !${'a'.repeat(64)} +@read`, 'user app off resetchannels -@all +@read'],
     [`nopass #${'a'.repeat(64)}`, `user app off #${'a'.repeat(64)} resetchannels -@all`],
     ['on ~* reset', 'user app off resetchannels -@all'],
-  ])('%s make: %s', (rules, line) => {
+  ])('%s result in: %s', (rules, line) => {
     const user = changed(rules) as User;
     expect(describeUser(user)).toBe(line);
     // The line makes the same user again.
@@ -57,7 +57,7 @@ describe('rules', () => {
     expect(changed(rule)).toMatch(/^ERR Error in ACL SETUSER modifier '/);
   });
 
-  it('that allow everything ask for nothing', () => {
+  it('that allow everything need no permission checks', () => {
     expect(permissionsOf(everyone)).toBe('all');
     expect(permissionsOf(changed('allkeys +@all') as User)).toMatchObject({ categories: EVERY_CATEGORY });
   });

@@ -24,7 +24,7 @@ async function started() {
   return server;
 }
 
-it('runs the guide', async () => {
+it('the examples of the HTTP guide run as written', async () => {
   const { restUrl, url } = await started();
   const { DISTRIBUTED_TOKEN: restToken } = await addGuideUser('http', url);
   const env = { PATH: process.env.PATH, UPSTASH_REDIS_REST_URL: restUrl, UPSTASH_REDIS_REST_TOKEN: restToken };

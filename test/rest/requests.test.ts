@@ -1,4 +1,4 @@
-/** The forms, limits and tokens of commands over HTTP, on a test server. */
+/** The request formats, limits and tokens of commands over HTTP, on a test server. */
 import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -63,7 +63,7 @@ it('splits and encodes replies wherever their bytes are cut', () => {
   }
 });
 
-it.each([false, true])('makes long JSON in short pieces (base64: %s)', (isBase64) => {
+it.each([false, true])('encodes a long JSON reply in small chunks (base64: %s)', (isBase64) => {
   const bytes = Buffer.from('😀\0é'.repeat(100_000));
   const reply = `*3\r\n$${bytes.length}\r\n${bytes.toString('latin1')}\r\n-ERR a\r\n*90000\r\n${'*0\r\n'.repeat(90_000)}`;
   const pieces = piecesOf(reply, reply.length, isBase64 ? base64Format : jsonFormat, 1)[0]!;
@@ -91,7 +91,7 @@ it('takes a command as JSON or as a path, and encodes its reply as asked', async
 
 const batch = (...commands: string[]) => commands.map((command) => command.split(' '));
 
-it('fails one command of a pipeline, and discards a whole transaction', async () => {
+it('a bad command fails alone in a pipeline, but discards a whole transaction', async () => {
   const error = { error: expect.any(String) };
   expect((await call(`${url}/pipeline`, batch('INCR p', 'MULTI', 'INCR p'))).body).toEqual([
     { result: 1 },
@@ -115,7 +115,7 @@ it('fails only the command with a null in a pipeline, and all commands of a tran
   ]);
 });
 
-it('names a byte-order mark before JSON, and keeps one in a value', async () => {
+it('rejects a byte-order mark before JSON with a clear error, and preserves one in a value', async () => {
   const utf16 = () => Buffer.from('\ufeff["PING"]', 'utf16le');
   for (const body of ['\ufeff["PING"]', utf16(), utf16().swap16()])
     for (const path of ['/', '/pipeline'])
@@ -124,7 +124,7 @@ it('names a byte-order mark before JSON, and keeps one in a value', async () => 
   expect(await call(`${url}/get/marked`)).toEqual(result('\ufeffa'));
 });
 
-it('refuses commands that block or leave state', async () => {
+it('refuses commands that block or leave state on the connection', async () => {
   const stateful = batch('SELECT 1', 'multi', 'WATCH a', 'AUTH a b', 'HELLO 3', 'CLIENT REPLY OFF', 'SSUBSCRIBE a');
   for (const command of [
     ...stateful,
@@ -139,7 +139,7 @@ it('answers pipelined requests in order', async () => {
   expect(replies.match(/\{.*?\}/g)).toEqual(['{"result":1}', '{"result":2}']);
 });
 
-it('takes an empty body for the value that the path lacks, and for nothing else', async () => {
+it('treats an empty body as an empty value only if the path lacks the value', async () => {
   expect(await call(`${url}/set/empty?NX`, '')).toEqual(result('OK'));
   expect(await call(`${url}/get/empty`, '')).toEqual(result(''));
   expect(await call(`${url}/set/empty/1?NX`, '')).toEqual(result(null));
@@ -184,7 +184,7 @@ it('refuses slow headers and a slow body', async () => {
   for (const reply of await Promise.all(slow)) expect(reply).toMatch(/^HTTP.1.1 408.*nothing was done/s);
 });
 
-it('limits each command of a pipeline, and not their sum', async () => {
+it('applies the size limit to each command of a pipeline, not to their sum', async () => {
   const value = 'v'.repeat(500_000);
   const results = async (commands: unknown[]) => (await call(`${url}/pipeline`, commands)).body;
   expect(await results(Array(22).fill(['SET', 'long', value]))).toEqual(Array(22).fill({ result: 'OK' }));
@@ -216,7 +216,7 @@ it('keeps the known replies of a pipeline whose connection ends, and says which 
   expect(await call(`${url}/get/brief`)).toEqual(result('600'));
 });
 
-it("holds a token to its user's permissions, until it is revoked", async () => {
+it("limits a token to its user's permissions, and rejects it once revoked", async () => {
   const { as, revoke } = await userWith('app', '~app:*', '+@read', '+@write', '>a-long-password');
   expect(await call(`${url}/set/other/1`, '', { agent: as.agent })).toEqual(result('OK'));
   for (const path of ['get/other', 'acl/list', 'subscribe/news'])
@@ -250,7 +250,7 @@ it('streams messages as one event each, until the token is revoked', async () =>
   );
 });
 
-it('forgets a subscriber that has left', async () => {
+it('unsubscribes an HTTP subscriber that has disconnected', async () => {
   (await open(`${url}/subscribe/left`)).destroy();
   await until('no subscriber', 60_000, async () => (await call(`${url}/pubsub/numsub/left`)).body.result[1] === 0);
 });
@@ -266,7 +266,7 @@ it("shows a request in MONITOR with its client's address, and in the statistics"
   expect((await call(`${url}/info/commandstats`)).body.result).toContain('cmdstat_strlen:calls=1,');
 });
 
-it('takes any token only at a loopback name, and only while `default` is open', async () => {
+it('accepts an arbitrary token only for a loopback host name, and only while `default` needs no password', async () => {
   const { restUrl, stop } = await startTestServer({ rest: true });
   onTestFinished(stop);
   expect(await call(restUrl, ['PING'], { headers: { host: 'page.test' } })).toEqual(failure(403, /localhost/));

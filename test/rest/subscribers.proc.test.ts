@@ -39,7 +39,7 @@ it.each(['subscribe', 'psubscribe'])('joins a pipeline of messages into few writ
   expect(mock.calls.length).toBeLessThan(8 * heard.length);
 });
 
-it('keeps the events of an HTTP subscriber that does not read in blocks', async () => {
+it('buffers events in large blocks for an HTTP subscriber that does not read', async () => {
   const { url } = await smallNode();
   const stream = await open(`${url}/subscribe/news`);
   await call(url, ['PUBLISH', 'news', 'fills the socket buffers'.padEnd(10_000_000)]);

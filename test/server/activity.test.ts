@@ -60,7 +60,7 @@ afterEach(() => {
 });
 
 describe('INFO', () => {
-  it('counts the calls and errors of both protocols, whichever way they take', async () => {
+  it('counts the calls and errors of both protocols, on every execution path', async () => {
     await ask(...times(500, 'SET a x'), 'INCR a', 'HSET h f v', 'GET h', 'GET', 'NOSUCH', ['SET', 'large', large]);
     await ask('MULTI', 'SET a x', ['SET', 'large', large], 'EXEC', ['EVAL', "return {err='my key'}", '0']);
     for (const line of ['GET h', 'LLEN h']) await cluster.ask(cluster.node(2), line);
@@ -83,7 +83,7 @@ describe('INFO', () => {
     expect(metric('keyspace_hits_total', 1)).toBe(0);
   });
 
-  it('counts expired keys on every node, and RESETSTAT leaves the metrics', async () => {
+  it('counts expired keys on every node, and RESETSTAT does not reset the metrics', async () => {
     await ask('SET a 1 PX 500', 'SET b 1 PX 500', 'DEL b', 'SADD s x', 'PEXPIRE s 500');
     await cluster.sleep(3_000);
     expect((await info('stats')).expired_keys).toBe('2');
@@ -119,7 +119,7 @@ it('CLIENT LIST shows the idle time and the last command', async () => {
 });
 
 describe('SLOWLOG', () => {
-  it('has reads, rounds, listings and EXEC on the node that was asked, without the commit or a secret', async () => {
+  it("logs reads, rounds, listings and EXEC on the client's node, without commit time or secrets", async () => {
     await ask('CONFIG SET slowlog-log-slower-than 0', 'CLIENT SETNAME me', 'HSET h f v');
     expect(await ask('SLOWLOG GET')).toEqual([
       [expect.any(Number), expect.any(Number), 0, ['HSET', 'h', 'f', 'v'], expect.stringContaining(':'), 'me'],
@@ -140,7 +140,7 @@ describe('SLOWLOG', () => {
     ]);
   });
 
-  it('keeps the newest entries, and takes all settings or none', async () => {
+  it('keeps the newest entries, and CONFIG SET applies all of its settings or none', async () => {
     await ask('CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2', 'HKEYS a', 'HKEYS b', 'HKEYS c');
     for (const bad of [
       'maxmemory 1',
@@ -259,7 +259,7 @@ describe('MONITOR', () => {
     expect(await isAttached()).toBe(false);
   });
 
-  it('gives a host and a port to the line for dropped commands', async () => {
+  it('includes a host and port in the line that reports dropped commands', async () => {
     const { take } = await monitor();
     const overflow = vi.spyOn(WasmStore.prototype, 'takeMonitored').mockReturnValueOnce(7);
     await ask('PING');

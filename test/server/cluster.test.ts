@@ -33,7 +33,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('wakes up rarely when idle: for heartbeats, their answers and pings, and never for a loop iteration', async () => {
+  it('wakes up only for heartbeats, their responses and pings when idle', async () => {
     const { cluster } = three('idle');
     const first = await leader(cluster);
     expect(await cluster.ask(first, 'SET a 1')).toBe('OK');
@@ -96,7 +96,7 @@ describe('a cluster of three in a simulated world', () => {
     }
   });
 
-  it('refuses to start a member at an address where the others do not look for it', async () => {
+  it('refuses to start a member at an address other than its recorded one', async () => {
     const { cluster, nodes } = three('misplaced');
     const [one, two] = nodes;
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
@@ -169,7 +169,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.world.play(() => replies === 20_000, 20_000)).toBe(true);
   });
 
-  it('makes replies only as far as a client reads them, and serves others meanwhile', async () => {
+  it('builds replies only as fast as a client reads them, and serves others meanwhile', async () => {
     const cluster = new SimCluster('slow reader', ['wasm']);
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];
@@ -236,7 +236,7 @@ describe('a cluster of three in a simulated world', () => {
     }
   });
 
-  it('reports a lost quorum within the request timeout: UNKNOWN for a write that had left, ERR for the rest', async () => {
+  it('reports a lost quorum within the request timeout: UNKNOWN for a write that was already sent, ERR for the rest', async () => {
     const { cluster } = three('quorum');
     const last = await leader(cluster);
     expect(await cluster.ask(last, 'SET a 1')).toBe('OK');
@@ -282,7 +282,7 @@ describe('a single node in a simulated world', () => {
     expect(await used.ask('COMMIT')).toBe('OK');
   });
 
-  it('makes few entries from the writes of many clients', async () => {
+  it('batches the writes of many clients into few entries', async () => {
     const { cluster, node } = one();
     expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
     const before = number(await cluster.ask(node, 'STATUS'), 'commit');
@@ -305,7 +305,7 @@ describe('a single node in a simulated world', () => {
     expect(replies).toEqual([undefined]);
   });
 
-  it('writes again without help when a full disk has free space', async () => {
+  it('resumes writing by itself when a full disk gets free space', async () => {
     const cluster = new SimCluster('full', ['js'], { requestTimeoutMs: 2_000, segmentBytes: 8_192 });
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];

@@ -1,4 +1,4 @@
-/** How clients of Redis find the leader when the one that they used has died. */
+/** How Redis clients find the leader when the one that they used has died. */
 import { expect, it } from 'vitest';
 import { clusterCommands } from '../../src/server/commands/discovery.js';
 import type { Request } from '../../src/server/commands/handler.js';
@@ -6,7 +6,7 @@ import type { Node } from '../../src/server/node.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
 
-it('after the death of the leader, clients are told of the next one, and of no dead member as if it lived', async () => {
+it('after the leader dies, clients learn the new leader, and no dead member is reported as alive', async () => {
   const cluster = new SimCluster('discovery', ['wasm', 'wasm', 'wasm']);
   cluster.startAll();
   const dead = await cluster.leader();
@@ -44,7 +44,7 @@ it('a node that is cut off sends clients to another one', async () => {
   expect(cluster.now - began).toBeLessThan(3_000);
 });
 
-it('however many clients wait for a leader, a node looks for it once at a time', async () => {
+it('a node runs one leader lookup at a time, however many clients wait', async () => {
   let now = 0;
   let looks = 0;
   const after = (ms: number, callback: () => void) => {

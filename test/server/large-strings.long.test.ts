@@ -36,7 +36,7 @@ it('keeps the order of a pipeline in which a string grows large and small again'
   cluster.assertHealthy();
 });
 
-it('has a SET of the line protocol above 1 MiB, exactly once, but not in a transaction', async () => {
+it('a line-protocol SET above 1 MiB applies exactly once, but is refused in a transaction', async () => {
   const cluster = await start('line');
   const client = cluster.client(cluster.node(2));
   const value = 'v'.repeat(1024 ** 2 + 1);
@@ -49,7 +49,7 @@ it('has a SET of the line protocol above 1 MiB, exactly once, but not in a trans
   cluster.assertHealthy();
 });
 
-it('is no secret to a listing, a watch or a mirror', async () => {
+it('a listing, a watch and a mirror report a large string instead of skipping it', async () => {
   const cluster = await start('watch');
   const db = cluster.db({ nodes: [cluster.node(2)] });
   const resp = cluster.client(cluster.node(3), 'resp');

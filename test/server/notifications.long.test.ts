@@ -108,7 +108,7 @@ describe('tracking', () => {
     expect(JSON.stringify(clients.map(([, { pushes }]) => pushes))).not.toMatch(/secret|filler/);
   });
 
-  it('invalidates once for a read, in any database, and everything for a flush or an overrun', async () => {
+  it('invalidates a read key once, in any database, and all keys after a flush or an overflow', async () => {
     const cluster = await Queues.start('once', { changeRingBytes: 4_096 });
     const client = await connected(cluster, 2, 'SELECT 1', 'CLIENT TRACKING ON', 'MULTI', 'HGET h f', 'EXEC');
     await client.ask('SET k 1 PX 300');
@@ -132,7 +132,9 @@ describe('tracking', () => {
     expect(client.cache.has('0'.padEnd(16_000, 'k'))).toBe(false);
   });
 
-  it.each([2_000, 12_000])('tells 100 clients of BCAST of %i keys without work for each pair', async (count) => {
+  it.each([
+    2_000, 12_000,
+  ])('notifies 100 BCAST clients of %i keys without work for each client-key pair', async (count) => {
     const cluster = await Queues.start('broadcast');
     const clients: Caching[] = [];
     for (let n = 0; n < 100; n++)
@@ -148,7 +150,7 @@ describe('tracking', () => {
     expect(new Set(told)).toEqual(new Set([count > 10_000 ? 'all' : count]));
   });
 
-  it('names a key once to each client with a matching prefix, however prefixes nest', async () => {
+  it('sends a key once to each client with a matching prefix, even if prefixes overlap', async () => {
     const cluster = await Queues.start('prefixes');
     const names = ['a', 'b'].flatMap((first) => ['', 'a', 'b', 'aa', 'ab', 'ba', 'bb'].map((rest) => first + rest));
     const clients = new Map<Caching, string[]>();
@@ -166,7 +168,7 @@ describe('tracking', () => {
       );
   });
 
-  it('drops the replies of the EXEC that switches it on', async () => {
+  it('invalidates the replies of the EXEC that enables it', async () => {
     const client = await connected(
       await Queues.start('exec'),
       1,
@@ -179,7 +181,7 @@ describe('tracking', () => {
     expect(client.pushes).toEqual([['invalidate', null]]);
   });
 
-  it('names what it refuses', async () => {
+  it('explains why it refuses an unsupported mode', async () => {
     const cluster = await Queues.start('refusals');
     expect(await cluster.ask(cluster.node(1), 'CLIENT TRACKING ON')).toContain('needs RESP');
     expect(await cluster.run('CLIENT TRACKING ON REDIRECT 9999')).toContain('to the same node');
@@ -187,7 +189,7 @@ describe('tracking', () => {
   });
 });
 
-describe('events', () => {
+describe('keyspace events', () => {
   const texts = ({ pushes }: Caching) => pushes.map((push) => push.slice(-2).join(' '));
 
   it('reach each node once and in order, with the keys that a user may read', async () => {
@@ -233,7 +235,7 @@ describe('events', () => {
     return cluster;
   }
 
-  it.each(['quorum', 'stale'] as const)('do not come again when a node replays its log: --read %s', async (read) => {
+  it.each(['quorum', 'stale'] as const)('are not repeated when a node replays its log: --read %s', async (read) => {
     const cluster = await beforeReplay(read);
     const client = await connected(cluster, 2);
     client.send('SUBSCRIBE __keyevent@0__:expired');
@@ -244,7 +246,7 @@ describe('events', () => {
     expect(texts(client)).toEqual(['__keyevent@0__:expired new']);
   });
 
-  it('close a subscriber from before the replay, and do not reach it', async () => {
+  it('are not delivered to a subscriber from before the log replay, which is disconnected', async () => {
     const cluster = await beforeReplay();
     const clients: Caching[] = [];
     for (const pattern of ['__keyevent@*', '*', '*:chat'])
@@ -320,7 +322,7 @@ describe('FLUSHDB', () => {
   });
 });
 
-describe('events of writes', () => {
+describe('keyspace events for writes', () => {
   const lua = (source: string) => `EVAL ${source.replaceAll(' ', '\t')} 0`;
   const pushing = (count: number) => lua(`for i = 1, ${count} do redis.call('set', 'k', i) end`);
   const slowly = 'for i = 1, 3e5 do end';
@@ -343,7 +345,7 @@ describe('events of writes', () => {
     return { cluster, writer, subscriber, eventsOf };
   }
 
-  it('have the names of Redis, in order with expiry and the writes of the line protocol', async () => {
+  it('have the same names as in Redis, and stay in order with expiries and line-protocol writes', async () => {
     const { cluster, eventsOf } = await start('EA');
     expect(await cluster.run('CONFIG GET notify-keyspace-events')).toContain('AE');
     expect(await eventsOf('INCR n', 'RENAME n m', 'SET t 1 PX 100')).toBe(
@@ -355,7 +357,7 @@ describe('events of writes', () => {
     expect(await eventsOf('FLUSHALL')).toBe('set a, sadd s, set a, del s');
   });
 
-  it('follow their classes, and a change of the setting', async () => {
+  it('are filtered by the configured classes, and follow changes to that setting', async () => {
     const { eventsOf } = await start('El');
     const writes = ['SET a 1', 'RPUSH l x', 'LPOP l', 'SADD s x', 'ZADD z 1 x', 'XADD t * f v', 'DEL s z'];
     expect(await eventsOf(...writes)).toBe('rpush l, lpop l');
@@ -364,7 +366,7 @@ describe('events of writes', () => {
       expect(await eventsOf(`CONFIG SET notify-keyspace-events ${classes}`, ...writes)).toBe(events);
   });
 
-  it('come once from a thread, also from a chain or without effects, and not from what is undone', async () => {
+  it('are sent once for a request on a thread, even with a chain or no effects, and never for undone writes', async () => {
     const { eventsOf } = await start('EA');
     expect(await eventsOf(lua(`redis.call('incr', 'a') ${slowly}`))).toBe('incrby a');
     expect(await eventsOf(lua(`${slowly} for i = 1, 5 do redis.call('incr', i) end`))).toBe(
@@ -405,7 +407,7 @@ describe('events of writes', () => {
     expect(await writer.ask('GET a')).toBe('1');
   });
 
-  it('are refused while a member is older', async () => {
+  it('cannot be enabled while a member runs an older version', async () => {
     const versions = { oldest: 1, newest: 10 };
     const cluster = new SimCluster('older', ['wasm', 'wasm', 'wasm']);
     for (const node of cluster.nodes)

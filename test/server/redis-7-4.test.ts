@@ -29,11 +29,16 @@ describe('in a script', () => {
     expect(await inScript(command)).toContain('v');
   });
 
-  it.each(['WAIT 2 0', 'WAITAOF 1 2 0', 'WAIT x 0', 'WAITAOF 2 0 0'])('%s replies as outside', async (command) => {
+  it.each([
+    'WAIT 2 0',
+    'WAITAOF 1 2 0',
+    'WAIT x 0',
+    'WAITAOF 2 0 0',
+  ])('%s gives the same reply as outside a script', async (command) => {
     expect(await inScript(command)).toBe(await client.ask(command));
   });
 
-  it('os.clock advances with the work of the script, and is all that os has', async () => {
+  it("os.clock advances with the script's work, and is the only member of os", async () => {
     const spin = 'local start, n = os.clock(), 0; while os.clock() - start < 0.001 do n = n + 1 end; return n';
     const first = await run(spin);
     expect(first).toMatch(/^\(integer\) \d{3,}$/);

@@ -1,4 +1,4 @@
-/** Commands of Redis that the node makes of several steps: each is one atomic step, on whichever node it is asked. */
+/** Redis commands that the node makes of several steps: each is one atomic step, on whichever node it is asked. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { SimCluster } from '../../src/sim/cluster.js';
 
@@ -65,7 +65,7 @@ it('scripts that keep arriving at one node lose no write of another one', async 
   expect(await cluster.ask(two, 'GET busy')).toBe('"240"');
 });
 
-it('a script that moves an amount keeps the sum, also where others see it', async () => {
+it('a transfer script preserves the total, as seen by all other clients', async () => {
   const move = "local\tn=redis.call('get',KEYS[1]);redis.call('set',KEYS[1],n-1);return(redis.call('incr',KEYS[2]))";
   await cluster.ask(one, 'SET left 100');
   const sum = "return(redis.call('get','left')+(redis.call('get','right')or(0)))";
@@ -75,7 +75,7 @@ it('a script that moves an amount keeps the sum, also where others see it', asyn
   expect([await cluster.ask(two, 'GET left'), await cluster.ask(two, 'GET right')]).toEqual(['"70"', '"30"']);
 });
 
-it('CLIENT KILL ends the clients that it names, its own one after the reply', async () => {
+it('CLIENT KILL closes the matching clients, and closes the caller only after the reply', async () => {
   const [client, other, third] = Array.from({ length: 3 }, () => cluster.client(three, 'resp'));
   const id = (await other!.ask('CLIENT ID'))!.slice(10);
   expect(await client!.ask(`CLIENT KILL ID ${id}`)).toBe('(integer) 1');
@@ -87,7 +87,7 @@ it('CLIENT KILL ends the clients that it names, its own one after the reply', as
   expect(third!.closed).toBe(false);
 });
 
-it('a member with more names of channels than a message holds keeps its links', async () => {
+it('a member keeps its links even if its channel names exceed one peer message', async () => {
   const lost = () => cluster.nodes.flatMap(({ lines }) => lines).filter((line) => line.includes('lost the link'));
   const [asker, , subscriber] = clients();
   const before = lost().length;
@@ -183,7 +183,7 @@ it('all keys are counted and deleted in one step, however many there are', async
   for (const one of [client, other]) one.close();
 });
 
-it('a script may read thousands of keys that it has not named', async () => {
+it('a script may read thousands of undeclared keys', async () => {
   const client = cluster.client(one, 'resp');
   for (let at = 0; at < 6_000; at += 1_000)
     await client.ask(`MSET ${Array.from({ length: 1_000 }, (_, i) => `n${at + i} 1`).join(' ')}`);

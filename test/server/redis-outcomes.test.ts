@@ -1,5 +1,5 @@
 /**
- * What clients of Redis learn when a command fails. They send again by themselves on CLUSTERDOWN and TRYAGAIN, and when
+ * What Redis clients learn when a command fails. They send again by themselves on CLUSTERDOWN and TRYAGAIN, and when
  * the connection ends. So a node says these only where nothing happened, and UNKNOWN on a connection that stays open
  * where that is not known.
  */
@@ -44,7 +44,10 @@ const writes: Readonly<Record<string, (key: string) => readonly string[]>> = {
 };
 
 describe('without a majority', () => {
-  it.each(['leader', 'follower'] as const)('a %s says what is known, and no connection ends', async (role) => {
+  it.each([
+    'leader',
+    'follower',
+  ] as const)('a %s reports accurately whether a command may have run, and closes no connection', async (role) => {
     const { cluster, leader, follower } = await start(`outcomes ${role}`);
     const node = role === 'leader' ? leader : follower;
     expect(await cluster.ask(node, 'SET source 1')).toBe('OK');
@@ -73,7 +76,7 @@ describe('without a majority', () => {
     cluster.assertHealthy();
   });
 
-  it('EXEC does nothing after a WATCH that failed, wherever the majority is by then', async () => {
+  it('EXEC aborts after a failed WATCH, even if the majority has returned', async () => {
     const { cluster, follower } = await start('watch');
     const others = cluster.nodes.filter((node) => node !== follower);
     for (const other of others) cluster.kill(other);
@@ -90,7 +93,7 @@ describe('without a majority', () => {
     cluster.assertHealthy();
   });
 
-  it('a leader that had sent a write does not say that nothing happened', async () => {
+  it('a leader that has already sent a write replies UNKNOWN', async () => {
     const { cluster, leader } = await start('unknown');
     const others = cluster.nodes.filter((node) => node !== leader);
     cluster.partition(leader);

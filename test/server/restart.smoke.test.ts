@@ -41,7 +41,7 @@ describe.each(['wasm', 'js'] as const)('a restarted node without a leader (%s)',
     expect(await cluster.ask(one, 'GET a')).toBe('"1"');
   });
 
-  it('differs from a new node, which has no keys', async () => {
+  it('is distinguished from a new node, which serves stale reads of its empty state', async () => {
     const cluster = new SimCluster('new', [store, store, store], { read: 'stale' });
     cluster.start(cluster.node(1));
     expect(await cluster.ask(cluster.node(1), 'GET a STALE')).toBe('{"revision":0,"value":null}');

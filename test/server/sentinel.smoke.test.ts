@@ -74,7 +74,7 @@ describe('the announcement of a new leader', () => {
       expect(listener.received, name).toEqual(heads.map((head) => [...head, texts[head.at(-1)!]]));
   });
 
-  it('names the master as the connection has, and follows the answers to clients that wait for a leader', async () => {
+  it("uses each connection's master name, and follows the replies to clients that wait for a leader", async () => {
     const { cluster, leader, followers, ask } = await started('names');
     const [node] = followers;
     const jedis = await listen(cluster, node, 'SENTINEL GET-MASTER-ADDR-BY-NAME any', 'SUBSCRIBE +switch-master');
@@ -141,7 +141,7 @@ describe('a cluster with a steady leader', () => {
     expect(listener.texts()).toEqual([]);
   });
 
-  it('leaves other channels that begin with + to its clients', async () => {
+  it('lets clients use other channels that begin with +', async () => {
     const { cluster, leader, ask } = steady;
     const listener = await listen(cluster, leader, 'SUBSCRIBE +15550100');
     await ask(leader, 'PUBLISH +15550100 ring');
@@ -166,7 +166,7 @@ describe('a cluster with a steady leader', () => {
   });
 });
 
-it('PSUBSCRIBE * hears and counts only the channels of its user', async () => {
+it('PSUBSCRIBE * receives, and is counted for, only the channels that its user may access', async () => {
   const { cluster, leader, followers, ask } = await started('wildcard');
   const listener = await listen(cluster, followers[0], login, 'PSUBSCRIBE *');
   const counts = async () => [

@@ -61,7 +61,7 @@ describe('a cluster with TLS', () => {
     cluster.assertHealthy();
   });
 
-  it('serves clients of Redis too, also with commands for which the node asks itself', async () => {
+  it('serves Redis clients too, including commands that run in the executor', async () => {
     const cluster = three('redis');
     cluster.startAll();
     await admit(cluster, cluster.node(1), 'app');
@@ -75,7 +75,7 @@ describe('a cluster with TLS', () => {
     cluster.assertHealthy();
   });
 
-  it('takes certificates that were made for the hosts of its members', async () => {
+  it("accepts certificates issued for its members' host names", async () => {
     const cluster = three('hosts', ['node1', 'node2', 'node3'].map(ofHost));
     cluster.startAll();
     await admit(cluster, cluster.node(1), 'app');
@@ -138,7 +138,7 @@ describe('the certificate of a node', () => {
     expect(await cluster.status(cluster.node(1))).toMatchObject({ certificateExpires: '2030-01-01T00:00:00.000Z' });
   });
 
-  it('makes the node warn once a day from four weeks before', () => {
+  it('causes a daily warning from four weeks before it expires', () => {
     const dayMs = 86_400_000;
     const network = { tls: { expires: 100 * dayMs } } as unknown as Network;
     let now = 0;
@@ -153,7 +153,7 @@ describe('the certificate of a node', () => {
     expect(lines[29]).toContain('expired on 1970-04-11');
   });
 
-  it('makes the node name the authority that expires before it', () => {
+  it('causes a warning that names its CA if the CA expires first', () => {
     const network = { tls: { expires: 1_000, expiringCa: 'company' } } as unknown as Network;
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };

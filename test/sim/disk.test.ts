@@ -57,7 +57,7 @@ describe('after a power failure the simulated disk', () => {
     expect(disk.content('d/f').length).toBe(0);
   });
 
-  it('has torn the write under way by sectors, in a different way for each seed', () => {
+  it('has torn the write in flight by sectors, in a different way for each seed', () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = make(seed);
@@ -73,7 +73,7 @@ describe('after a power failure the simulated disk', () => {
     expect(seen.size).toBeGreaterThan(15);
   });
 
-  it('has any of the names that were not synced', () => {
+  it('keeps a random subset of the directory entries that were not synced', () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = make(seed);
@@ -104,7 +104,7 @@ describe('after a power failure the simulated disk', () => {
 });
 
 describe('the simulated disk', () => {
-  it('keeps its page cache if only the process dies, with the first sectors of a write under way', () => {
+  it('keeps its page cache if only the process dies, with the first sectors of a write in flight', () => {
     const lengths = new Set<number>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = make(seed);
@@ -172,7 +172,7 @@ describe('the simulated disk', () => {
     expect([left.includes(1), left.includes(3)]).toEqual([true, true]);
   });
 
-  it('has no more free space when a file is removed, until that file is closed everywhere', () => {
+  it("frees a removed file's space only when all its handles are closed", () => {
     const disk = make();
     disk.capacity = 5000;
     const files = [disk.open('d/f', { create: true }), disk.open('d/f')];
@@ -190,7 +190,7 @@ describe('the simulated disk', () => {
     expect(disk.free('d')).toBe(5000);
   });
 
-  it('has the free space that its capacity leaves, which may change', () => {
+  it('computes its free space from a capacity that may change', () => {
     const disk = make();
     durableFile(disk, 1, 8);
     disk.capacity = 5000;

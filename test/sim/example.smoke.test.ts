@@ -57,7 +57,7 @@ it('a run is the same for the same seed, and another one for another seed', asyn
   expect(other.traceHash).not.toBe(one.traceHash);
 });
 
-it('the nodes have the commands of production, such as those of a lock', async () => {
+it('simulated nodes support the production commands, such as SET NX PX for a lock', async () => {
   await simulate({}, async (cluster) => {
     const client = cluster.client(cluster.node(1));
     expect(await client.ask('SET lock mine NX PX 30000')).toBe('OK');
@@ -66,7 +66,7 @@ it('the nodes have the commands of production, such as those of a lock', async (
   });
 });
 
-it('the simulation reports what the application does wrong', async () => {
+it('the simulation passes on a failed assertion of the application', async () => {
   const wrong = simulate({ seed: 1 }, async (cluster) => {
     await cluster.ask(cluster.node(1), 'SET a 1');
     expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"2"');
@@ -74,7 +74,7 @@ it('the simulation reports what the application does wrong', async () => {
   await expect(wrong).rejects.toThrow('to be');
 });
 
-it('the simulation does not wait for ever', async () => {
+it('the simulation fails a program that never ends', async () => {
   const endless = simulate({ limitMs: 5_000 }, (cluster) => cluster.sleep(1_000_000));
   await expect(endless).rejects.toThrow('had not ended after 5000');
 });

@@ -143,7 +143,7 @@ describe('faults of the simulated network', () => {
     expect(talk.serverEvents).toEqual([]);
   });
 
-  it('report no loss of power, and reset connections that the restarted machine does not know', () => {
+  it('do not signal a power loss, and reset connections that the restarted machine does not know', () => {
     const talk = new Talk(7).connected();
     talk.b.powerOff();
     talk.client.writeLatin1('anybody there?');

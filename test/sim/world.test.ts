@@ -12,7 +12,7 @@ function hostOf(world: World, name = 'a'): { host: SimHost; env: Env } {
 }
 
 describe('the simulated world', () => {
-  it('calls events by their time, and those of one time in the order in which they were scheduled', () => {
+  it('runs events in time order, and simultaneous ones in scheduling order', () => {
     const world = new World(1);
     const { env } = hostOf(world);
     const calls: string[] = [];
@@ -101,7 +101,7 @@ describe('the simulated world', () => {
     expect(calls).toEqual(['new', 'its machine']);
   });
 
-  it('delays what is due during a pause until its end, and an interval only once', () => {
+  it('delays timers until a pause ends, and fires a missed interval only once', () => {
     const world = new World(7);
     const { host, env } = hostOf(world);
     const calls: string[] = [];
@@ -140,7 +140,7 @@ describe('the simulated world', () => {
     expect(fast.env.clock.monotonic()).toBeCloseTo(210);
   });
 
-  it('notices a loop that never leaves one moment', () => {
+  it('detects an event loop that never advances the time', () => {
     const world = new World(9);
     const { env } = hostOf(world);
     const spin = (): void => env.timers.defer(spin);

@@ -88,7 +88,7 @@ function tableOf(tasks: readonly Task[]): string {
 const violationsOf = ({ name, checks }: Task): string[] =>
   [...checks].flatMap(([rule, { failures }]) => failures.slice(0, 3).map((one) => `${name}: ${rule}: ${one}`));
 
-it('applications keep their promises through faults', { timeout: maxRunMs + 300_000 }, async () => {
+it('all application workloads keep their invariants through faults', { timeout: maxRunMs + 300_000 }, async () => {
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const restPorts = await Promise.all([1, 2, 3].map(freePort));
   const cluster = await Cluster.start(clusterOptions(restPorts));

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, type NodePlace, until } from '../support/cluster.js';
 
 export const MIB = 1024 ** 2;
-/** How long anything may take on a healthy cluster. It ends a hang, and does not judge speed. */
+/** How long anything may take on a healthy cluster. It ends a hang, and does not measure speed. */
 export const timeoutMs = 180_000;
 export const pick = <T>(list: readonly T[]): T => list[Math.floor(Math.random() * list.length)]!;
 
@@ -54,7 +54,7 @@ export class Task {
   #loops = 0;
   /** The steps that have never succeeded. */
   readonly #cold = new Set<unknown>();
-  /** Outside fault windows. */
+  /** Counts only successes outside fault windows. */
   #successes = 0;
   readonly #failures: string[] = [];
 

@@ -54,7 +54,7 @@ describe('old versions', () => {
     return { h, usedBytes };
   }
 
-  test('of a snapshot delay no entry, and are freed in the background', () => {
+  test('released by a snapshot are freed in the background without delaying any entry', () => {
     const { h, usedBytes } = afterSnapshot();
     commit(h, [set('key0', 'end')]);
     expect(h.store.apply()).toBe('done');
@@ -63,7 +63,7 @@ describe('old versions', () => {
     expect(h.store.stats().usedBytes).toBeLessThan(usedBytes + 100_000);
   });
 
-  test('do not pile up under writes that leave no time for the background', () => {
+  test('do not pile up when writes leave no time for background work', () => {
     const { h, usedBytes } = afterSnapshot();
     for (let i = 0; i < 10; i++) overwrite(h, `v0${i}`);
     const entryBytes = h.store.stats().usedBytes - usedBytes;

@@ -120,7 +120,7 @@ describe('CHANGES', () => {
     expect(slices).toBeGreaterThan(5);
   });
 
-  it('continues inside a revision with SKIP, on a store with another seed and another ring', () => {
+  it('resumes within a revision with SKIP, even on a store with another seed and ring size', () => {
     const [one, other] = [started(), started(3 << 20, 2)];
     const keys = times(3_000, (i) => `${i % 3 === 0 ? 'other' : 'k'}${(i * 7919) % 3_000}`);
     one.write('SET k first', 'BEGIN', ...keys.map((key) => `SET ${key} ${'v'.repeat(400)} PX 50`), 'COMMIT');
@@ -153,7 +153,7 @@ describe('CHANGES', () => {
   });
 });
 
-describe('a wait', () => {
+describe('a waiting CHANGES request', () => {
   it('ends with a change, and the reply needs no read barrier', () => {
     const { h, store, slot, ask, write, now } = started();
     expect(ask(`${now()} WAIT 5000 k`)).toBe('');
@@ -167,7 +167,7 @@ describe('a wait', () => {
     expect(JSON.parse(h.take(slot))).toEqual({ revision: now(), changes: [['set', 'k1', 'v', now()]] });
   });
 
-  it('ends at its time, and lists the touches that did not end it', () => {
+  it('ends at its timeout, and lists the touch events that did not wake it', () => {
     const { h, store, slot, ask, write, now } = started();
     write('SET k v PX 9000');
     ask(`${now()} WAIT 500 k`);
@@ -183,7 +183,7 @@ describe('a wait', () => {
     expect(store.waitsDue).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('ends before the ring loses a touch', () => {
+  it('ends before a touch event would be overwritten in the ring', () => {
     const { h, slot, ask, write, now } = started(4096);
     write('SET k v PX 9000');
     ask(`${now()} WAIT 500 k`);
@@ -192,7 +192,7 @@ describe('a wait', () => {
     expect(brief(JSON.parse(h.take(slot)))).toEqual(['touch k null']);
   });
 
-  it('ends with a following command, which is answered second, and with the end of the input', () => {
+  it('ends when another command arrives, which is answered second, or when the input ends', () => {
     const { h, store, slot, ask, now } = started();
     const empty = `{"revision":${now()},"changes":[]}\n`;
     ask('NOW WAIT 5000 k');
@@ -219,7 +219,7 @@ describe('a wait', () => {
     expect(h.send(slot, 'PING\n')).toBe('PONG\n');
   });
 
-  it('makes no reply for a client that does not read, and has it afterwards', () => {
+  it('delays its reply until the client reads again', () => {
     const { h, store, slot, ask, write } = started();
     ask('NOW WAIT 5000 k');
     store.pause(slot, true);
@@ -260,7 +260,7 @@ describe('a wait', () => {
   });
 });
 
-describe('WasmStore, debug: the ring', () => {
+describe('WasmStore, debug: the change ring', () => {
   it('etcd 15220: the covered revision never overtakes an event, and advances on a quiet prefix', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask(`${now()} WAIT 5000 k`);
@@ -323,7 +323,7 @@ describe('WasmStore, debug: the ring', () => {
     }
   });
 
-  it('begins again if a revision goes on after omitted deletions', () => {
+  it('is reset if a revision continues after omitted deletions', () => {
     const { h, store, ask, poll, write, now } = started(1_024);
     store.setDatabaseMode('on');
     const other = h.open('resp');
@@ -337,7 +337,7 @@ describe('WasmStore, debug: the ring', () => {
     expect(brief(poll(`${floor} ""`))).toEqual(['set k v']);
   });
 
-  it('begins again after a change that is larger than itself', () => {
+  it('is reset after a change that is larger than the ring', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask('NOW WAIT 5000 k');
     write(`SET large ${'v'.repeat(1024)}`);
@@ -368,7 +368,7 @@ describe('the work for watchers', () => {
   it.each([
     ['writes', (i: number) => `SET k${i} v`],
     ['touches and writes', (i: number) => (i < 100 ? `PEXPIRE k ${9_000 + i}` : `SET k${i} v`)],
-  ])('is a sum, not a product, for the %s of an entry and the clients that wait for them', (_, line) => {
+  ])("grows with the sum, not the product, of an entry's %s and the waiting clients", (_, line) => {
     const { h, store, ask, write } = started();
     write('SET k v');
     const clients = times(100, () => h.open());

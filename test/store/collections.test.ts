@@ -178,7 +178,7 @@ describe('the kernel', () => {
         h.commitPayload(new Uint8Array(0), EntryType.noop);
       },
     ],
-  ])('makes the trash of %s, whether or not it fits beside the heads', (_, drop) => {
+  ])('creates the trash for %s, whether or not it fits beside the heads', (_, drop) => {
     const [tight, roomy] = [withHeads(720), withHeads(1_600)];
     for (const h of [tight, roomy]) {
       drop(h);
@@ -237,7 +237,7 @@ describe('the kernel', () => {
     expect(h.store.stats().usedBytes - before).toBeLessThan(10_000);
   });
 
-  it('shows heads in the change feed, and tells a new deadline from new pages', () => {
+  it('shows collections in the change feed, and distinguishes a TTL change from a content change', () => {
     const h = kernel();
     const same = head('h', idOf(1), 90);
     const requests = [[same, page(pageKey(idOf(1), 0), '')], [same], [retime('h', 8, 99)], [put('h', idOf(1), 99)]];
@@ -250,7 +250,7 @@ describe('the kernel', () => {
     ]);
   });
 
-  it('has a state with collections that a backup checks and a restore rewrites', async () => {
+  it('has collections that survive backup verification and restore', async () => {
     const h = kernel();
     play(h, [], [head('h', idOf(1)), head('g', idOf(2)), page(pageKey(idOf(1), 0), 'page')], [remove('g')]);
     const changes = { revision: 99, logTimeMs: 99, limitBytes: 0, drops: () => true, adds: [] };

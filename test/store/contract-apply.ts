@@ -53,7 +53,7 @@ function originTests(make: MakeHarness): void {
     return key in contents(h);
   };
 
-  test('an entry takes effect if it is the next of its origin, else it changes nothing but the applied index', () => {
+  test("an entry takes effect only if it is next in its origin's sequence, and otherwise just advances the applied index", () => {
     const h = make();
     expect(entry(h, peer, 2, 'gap at the start')).toBe(false);
     expect(entry(h, peer, 1, 'a')).toBe(true);
@@ -85,7 +85,7 @@ function originTests(make: MakeHarness): void {
     expect(entry(h, { ...next, starts: 3 }, 1, 'void')).toBe(false);
   });
 
-  test('another nonce at the same counter is not the recorded incarnation', () => {
+  test('an entry with the same start counter but another nonce has no effect', () => {
     const h = make();
     const twin = { ...peer, nonce: 6 };
     expect(entry(h, peer, 1, 'a')).toBe(true);
@@ -94,7 +94,7 @@ function originTests(make: MakeHarness): void {
     expect(entry(h, peer, 2, 'b')).toBe(true);
   });
 
-  test('origins do not disturb each other, and are no keys of users', () => {
+  test('origins are independent of each other, and their records are not user keys', () => {
     const h = make();
     const other = { ...peer, identity: 98 };
     expect(entry(h, peer, 1, 'a')).toBe(true);
@@ -108,7 +108,7 @@ function originTests(make: MakeHarness): void {
     expect(entry(h, peer, 3, 'd')).toBe(true);
   });
 
-  test('a sequence beyond 32 bits is compared as a whole', () => {
+  test('sequence numbers above 32 bits are compared in full', () => {
     const h = make();
     expect(entry(h, peer, 1, 'a')).toBe(true);
     const payload = dataPayload(peer, 2, 1, set('b', '1'));
@@ -118,7 +118,7 @@ function originTests(make: MakeHarness): void {
     expect(contents(h)).toEqual({ a: '1' });
   });
 
-  test('no-ops and entries of unknown type move the applied index alone', () => {
+  test('no-ops and entries of unknown type only advance the applied index', () => {
     const h = make();
     const before = h.store.stats();
     h.commitPayload(new Uint8Array(0), EntryType.noop);
@@ -283,7 +283,7 @@ function malformedTests(make: MakeHarness): void {
     expect(contents(h)).toEqual({ good: '1', n: '1' });
   });
 
-  test('what is odd but allowed takes effect: padding, empty keys, an empty COMMIT, several DELs, an empty entry', () => {
+  test('unusual but valid entries take effect: padding, empty keys, an empty COMMIT, several DELs, an empty entry', () => {
     const h = make();
     const padded = set('abc', 'de');
     padded.fill(255, 17);
@@ -298,7 +298,7 @@ function malformedTests(make: MakeHarness): void {
     expect(contents(h)).toEqual({ twice: 'b' });
   });
 
-  test('config entries are judged the same way', () => {
+  test('config entries are validated like data entries', () => {
     const h = make();
     const limit = { key: 'limit', value: u64(5_000n) };
     const malformed = [
@@ -368,7 +368,7 @@ function stateTests(make: MakeHarness): void {
     expect(h.store.stats().revision).toBe(12);
   });
 
-  test('the state hash is the one of an independent implementation, of the contents alone', () => {
+  test('the state hash matches an independent implementation, and depends only on the contents', () => {
     const h = make();
     const lengths = [0, 1, 3, 4, 5, 11, 12, 15, 16, 17, 31, 32, 33, 100, 1_000];
     const operations = lengths.flatMap((n) => [
@@ -405,7 +405,7 @@ function stateTests(make: MakeHarness): void {
     expect(h.store.stats().stateHash).toBe(referenceState([originRecord(peer, 2, 4)]));
   });
 
-  test('the hash does not depend on the order in which records came to be', () => {
+  test('the hash does not depend on the order in which records were written', () => {
     const hashes = [0, 1].map((direction) => {
       const h = make();
       const keys = Array.from({ length: 300 }, (_, i) => `key ${i}`);
@@ -455,7 +455,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.send(c, `MGET k5 k${many - 1}\n`)).toBe('["new","new"]\n');
   });
 
-  test('a large COMMIT too, and a transaction of before still sees what was', () => {
+  test('a large COMMIT is applied in slices, and an earlier transaction still sees the old values', () => {
     const h = make();
     const [c, t] = [h.open(), h.open()];
     h.send(c, 'SET k0 old\nSET k7 old\n');
@@ -497,7 +497,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ keys: 0, revision: 0, applied: 1 });
   });
 
-  test('a large own entry is answered completely, and what is read meanwhile sees nothing of it', () => {
+  test('a large local entry gets all its replies, and concurrent reads see none of it', () => {
     const h = make({ limits: { maxEntry: 8_388_608 } });
     const [c, o] = [h.open(), h.open()];
     h.send(c, 'SET a 0\n');
@@ -534,7 +534,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.store.applied).toBe(500);
   });
 
-  test('stage says when there is no space, and has some again after apply', () => {
+  test('stage reports when its buffer is full, and has space again after apply', () => {
     const h = make();
     const big = set('k', 'x'.repeat(1_000_000));
     for (let sequence = 1; sequence <= 120; sequence++) h.commitPayload(dataPayload(peer, sequence, 1, big));
@@ -566,7 +566,7 @@ function statsTests(make: MakeHarness): void {
     expect(make().store.stats().checkpoint).toEqual({ index: 0, stateHash: '0000000000000000' });
   });
 
-  test('counters count what their names say', () => {
+  test('the counters track parsed, encoded, checked and applied commands, and reads', () => {
     const h = make();
     const c = h.open();
     h.send(c, 'PING\nfoo\n\nSET a 1\nDEL a b c\nGET a\nMGET a b\nCOUNT\nEXISTS a\nKEYS\nSTATUS\n');
@@ -622,7 +622,7 @@ function statsTests(make: MakeHarness): void {
 }
 
 function runTests(make: MakeHarness): void {
-  test('run carries out a batch, reads included, and publishes it', () => {
+  test('run executes a batch, reads included, and publishes it', () => {
     const h = make();
     const batch = join(
       get('a'),

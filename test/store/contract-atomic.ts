@@ -45,7 +45,7 @@ export function atomicContract(make: MakeHarness): void {
 }
 
 function outcomeTests(make: MakeHarness): void {
-  test('an ATOMIC gives its revision and its deletions, or its first failed condition', () => {
+  test('an ATOMIC returns its revision and deletion count, or its first failed condition', () => {
     const both = atomic(present('a'), present('b'), remove('a'), remove('a'), remove('b'), put('c'));
     expect(run(make(), atomic(put('a')), both, set('b', '1'), both, atomic(present('c')))).toEqual([
       '{"revision":1,"deleted":0}',
@@ -75,7 +75,7 @@ function outcomeTests(make: MakeHarness): void {
     ).toEqual(['OK', '{"revision":9007199254740991,"deleted":0}', '"9007199254740990"', '"9007199254740991!"']);
   });
 
-  test('a guard is judged before the checks', () => {
+  test('a guard is evaluated before the conflict checks', () => {
     const stale = guarded(guard, commit([{ key: 'a', revision: 9 }], set('a', '1')));
     const fresh = guarded(guard, commit([{ key: 'a', revision: 0 }], set('a', '2')));
     expect(run(make(), stale, fresh, set('lock', 'me'), stale, fresh, get('a'))).toEqual([

@@ -68,7 +68,7 @@ function records(make: MakeHarness, makePlain: MakeHarness): void {
     }
   });
 
-  it('writes a snapshot of the types and pages at its beginning, after which trash goes on', () => {
+  it("snapshots types and pages as of the snapshot's start, and trash numbering continues after a load", () => {
     const h = make();
     play(h, [], [head('h', one), head('g', two), page(first, 'old'), page(second, 'old')], [remove('g')]);
     const later: Effect[][] = [[page(first, 'new'), page(second, null), put('h', '')], [{ kind: 'wipe' }]];
@@ -164,7 +164,7 @@ function trash(make: MakeHarness): void {
     ['an ATOMIC replaces', (h) => command(h, atomic(['h', { does: { put: '' } }]))],
     ['expires', expire],
     ['has expired, whatever replaces it', (h) => play(h, [], [head('h', value, 1)], [{ ...put('h', ''), ...kept }])],
-  ])('makes trash of a head that %s', (_, change) => expect(after(change)).toEqual([value]));
+  ])('moves a collection to the trash if its head %s', (_, change) => expect(after(change)).toEqual([value]));
 
   it.each<[string, (h: Harness) => void]>([
     ['is rewritten', (h) => play(h, [], [head('h', `${one}other`)])],
@@ -172,7 +172,7 @@ function trash(make: MakeHarness): void {
     ['PERSIST rewrites', (h) => command(h, persist('h'))],
     ['is renamed', (h) => play(h, [], [{ ...remove('h'), ...kept }, head('g', value)])],
     ['has freed its pages', (h) => play(h, [], [{ ...head('h', noPages), ...kept }], [remove('h')])],
-  ])('makes no trash of a head that %s', (_, change) => expect(after(change)).toEqual([]));
+  ])('creates no trash for a head that %s', (_, change) => expect(after(change)).toEqual([]));
 
   it('appends a record to the trash by an effect, from data version 8 on', () => {
     const effects: Effect[] = [{ kind: 'trash', value: `${one}cut` }, remove('h'), { kind: 'trash', value: two }];

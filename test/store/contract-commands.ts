@@ -22,7 +22,7 @@ export function commandContract(make: MakeHarness): void {
 }
 
 function valueTests(make: MakeHarness): void {
-  test('SET and GET', () => {
+  test('GET returns what SET stored', () => {
     const send = session(make);
     expect(
       send('GET a', 'SET a b', 'GET a', 'SET a c', 'GET a', 'SET "" empty', 'GET ""', 'SET a ""', 'GET a'),
@@ -44,7 +44,7 @@ function valueTests(make: MakeHarness): void {
     expect(send('SET a 5 XX', 'SET a 6 nx', 'GET a')).toEqual(['(nil)', 'OK', '"6"']);
   });
 
-  test('another option of SET is named', () => {
+  test('the error for an invalid SET option names it', () => {
     const send = session(make);
     expect(send('SET a 1 EX', 'SET a 1 ""', 'SET a 1 "N\\nX"', 'GET a')).toEqual([
       'ERR syntax SET takes EX seconds or PX milliseconds, and NX, XX or IFEQ value, once each after the value, not "EX"',
@@ -147,7 +147,7 @@ function arithmeticTests(make: MakeHarness): void {
     '9223372036854775808',
     '-9223372036854775809',
     '12345678901234567890123',
-  ])('"%s" is not an integer, neither as what INCR adds nor as a value', (text) => {
+  ])('INCR rejects "%s" both as an increment and as a stored value', (text) => {
     const send = session(make);
     expect(send(`INCR n "${text}"`)).toEqual([`ERR not-an-integer INCR takes a 64-bit integer, not "${text}"`]);
     expect(send(`SET n "${text}"`, 'INCR n', 'GET n')).toEqual(['OK', notInteger, `"${text}"`]);
@@ -207,7 +207,7 @@ function listTests(make: MakeHarness): void {
     expect(h.send(c, 'KEYS "" LIMIT 1\n')).toBe(list(1));
   });
 
-  test('what stands where LIMIT or its number should is named', () => {
+  test('the error for an invalid LIMIT clause quotes the bad argument', () => {
     const send = session(make);
     const error = (word: string) =>
       `ERR syntax KEYS takes AFTER and a key, and LIMIT and a number from 1 to 1000000, after the prefix, not "${word}"`;

@@ -12,7 +12,7 @@ export function configContract(make: MakeHarness): void {
 }
 
 function configTests(make: MakeHarness): void {
-  test('set limit and members, alone or both, and system() gives the published ones', () => {
+  test('set the limit, the members or both, and system() returns the published values', () => {
     const h = make();
     expect(h.store.system('members')).toBeUndefined();
     h.commit(h.store.configRecord({ limitBytes: 5_000, members: bytes(3, 7) }), EntryType.config);
@@ -69,12 +69,12 @@ function configTests(make: MakeHarness): void {
     expect(other.store.system('scriptf')).toEqual(bytes(1, 3));
   });
 
-  test('members and users of more than 64 KiB are not made', () => {
+  test('cannot be created with member or user records above 64 KiB', () => {
     expect(() => make().store.configRecord({ members: bytes(65_537, 1) })).toThrow('at most 65536 are allowed');
     expect(() => make().store.configRecord({ users: bytes(65_537, 1) })).toThrow('at most 65536 are allowed');
   });
 
-  test('a malformed one changes nothing', () => {
+  test('change nothing if they are malformed', () => {
     const h = make();
     const members = (length: number) => ({ key: 'members', value: bytes(length, 1) });
     const limit = { key: 'limit', value: u64(1n) };
@@ -108,7 +108,7 @@ function configTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: 1, logicalBytes: referenceSize(7, 65_536) });
   });
 
-  test('a snapshot holds what they set', () => {
+  test('have their settings included in a snapshot', () => {
     const h = make();
     h.commit(h.store.configRecord({ limitBytes: 9_000, members: bytes(500, 3) }), EntryType.config);
     h.applyAll();

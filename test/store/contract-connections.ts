@@ -10,13 +10,13 @@ export function connectionContract(make: MakeHarness): void {
   describe('modes', () => modeTests(make));
   describe('side reads', () => sideReadTests(make));
   describe('barriers', () => barrierTests(make));
-  describe('holding back', () => holdTests(make));
+  describe('backpressure', () => holdTests(make));
   describe('the end of a connection', () => endTests(make));
   describe('slots', () => slotTests(make));
 }
 
 function modeTests(make: MakeHarness): void {
-  test('an idle connection gets constants at once', () => {
+  test('an idle connection gets fixed replies, such as PONG, at once', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'PING\nfoo\nPING\n');
@@ -26,7 +26,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.store.gathered).toBe(0);
   });
 
-  test('reads gather, constants among them keep their place', () => {
+  test('reads are batched, and fixed replies among them stay in order', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'GET a\nPING\nCOUNT\nfoo\n');
@@ -54,7 +54,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n');
   });
 
-  test('reads of a connection whose reads are in flight gather for the next batch', () => {
+  test('new reads wait for the next batch while the connection has reads in flight', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'GET a\n');
@@ -71,7 +71,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('(integer) 0\n');
   });
 
-  test('writes join the open entry, also of connections that already write', () => {
+  test('writes join the open entry, even from connections that already have writes in it', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\nSET a 2\n');
@@ -84,7 +84,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.records).toHaveLength(1);
   });
 
-  test('more writes join the next entry while earlier ones are under way', () => {
+  test('more writes join the next entry while earlier ones are in flight', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'INCR n\n');
@@ -100,7 +100,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('(integer) 1\n(integer) 2\n');
   });
 
-  test('a connection without open commands that still waits for an entry gets nothing at once', () => {
+  test('a connection that is waiting for a sealed entry gets no immediate reply to later commands', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -118,7 +118,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('PONG\n"1"\n');
   });
 
-  test('a connection that is held until it is idle stays so when others open an entry, and when more input comes', () => {
+  test('a connection that is held until idle stays held when others open an entry or more input arrives', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\n');
@@ -154,7 +154,7 @@ function modeTests(make: MakeHarness): void {
 }
 
 function sideReadTests(make: MakeHarness): void {
-  test('a side read sees exactly its place in the entry, with the writes of others before it', () => {
+  test("a read between pipelined writes sees the state at its position in the entry, including other clients' writes", () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET k 1\nGET k\nMGET k x\n');
@@ -169,7 +169,7 @@ function sideReadTests(make: MakeHarness): void {
     expect(h.take(b)).toBe('OK\nOK\n');
   });
 
-  test('a read behind a write of its own connection joins a later entry that is open, not one that has left', () => {
+  test("a read after its connection's write joins a later open entry, not one that was already sent", () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET k 1\n');
@@ -189,7 +189,7 @@ function sideReadTests(make: MakeHarness): void {
     expect(h.take(a)).toBe('"2"\n');
   });
 
-  test('side reads behind the last command of an entry are answered with it', () => {
+  test('reads after the last write of an entry are answered with that entry', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET k 1\nGET k\n');
@@ -198,7 +198,7 @@ function sideReadTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n"1"\n');
   });
 
-  test('a side read sees the writes of entries before its own', () => {
+  test('a read between pipelined writes sees the writes of earlier entries', () => {
     const h = make();
     const c = h.open();
     h.send(c, 'SET k old\n');
@@ -209,7 +209,7 @@ function sideReadTests(make: MakeHarness): void {
 }
 
 function barrierTests(make: MakeHarness): void {
-  test('BEGIN and KEYS wait until nothing is unanswered, and nothing passes them', () => {
+  test('BEGIN and KEYS wait for all earlier replies, and no later command overtakes them', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nKEYS\nSET b 1\n');
@@ -226,7 +226,7 @@ function barrierTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n');
   });
 
-  test('a control command waits for everything before it, and what follows waits for release', () => {
+  test('a control command waits for all earlier commands, and later ones wait until it is released', () => {
     const h = make();
     const c = h.open();
     h.onControl = () => `{"commands":${h.store.stats().counters.applied}}`;
@@ -235,7 +235,7 @@ function barrierTests(make: MakeHarness): void {
     );
   });
 
-  test('control names the command and its connection, and release lets it go on', () => {
+  test('a control event names the command and its connection, and release resumes the connection', () => {
     const h = make();
     const c = h.open();
     const seen: number[][] = [];
@@ -264,7 +264,7 @@ function barrierTests(make: MakeHarness): void {
 }
 
 function holdTests(make: MakeHarness): void {
-  test('a paused connection is not parsed until it is let go', () => {
+  test('a paused connection is not parsed until it is resumed', () => {
     const h = make();
     const c = h.open();
     h.store.pause(c, true);
@@ -279,7 +279,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.held.has(c)).toBe(false);
   });
 
-  test('a pause lets unanswered commands be answered', () => {
+  test('a paused connection still gets replies to its pending commands', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -301,7 +301,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.held.has(c)).toBe(false);
   });
 
-  test('the window follows the size of replies: short ones widen it, long ones narrow it', () => {
+  test('the window of unanswered commands grows with short replies and shrinks with long ones', () => {
     const h = make();
     const c = h.open();
     h.send(c, 'SET a 1\n');
@@ -323,7 +323,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n'.repeat(40));
   });
 
-  test('writes wait while the open entry is full, and go on when it is sealed', () => {
+  test('writes wait while the open entry is full, and continue when it is sealed', () => {
     const h = make({ limits: { maxEntry: 1_000 } });
     const [a, b] = [h.open(), h.open()];
     const value = 'x'.repeat(400);
@@ -346,7 +346,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.take(b)).toBe('OK\n');
   });
 
-  test('reads go on while writes of others wait for a full entry', () => {
+  test('reads continue while writes of others wait for a full entry', () => {
     const h = make({ limits: { maxEntry: 100 } });
     const [a, b] = [h.open(), h.open()];
     h.feed(a, `SET a ${'x'.repeat(100)}\nSET a 1\n`);
@@ -358,7 +358,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.take(a)).toBe('OK\nOK\n');
   });
 
-  test('hold and unhold alternate', () => {
+  test('hold and unhold events strictly alternate', () => {
     const h = make();
     const c = h.open();
     for (let round = 0; round < 5; round++) h.send(c, 'GET a\nSET a 1\nGET a\nSTATUS\nSET a 2\n'.repeat(5));
@@ -438,7 +438,7 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().keys).toBe(0);
   });
 
-  test('what a client that is gone has under way is carried out and answered to nobody', () => {
+  test('the in-flight writes of a disconnected client are executed, and their replies are dropped', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\nGET a\nSET b 1\n');
@@ -451,7 +451,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(b, 'GET b\n')).toBe('"1"\n');
   });
 
-  test('reads of a client that is gone are answered to nobody', () => {
+  test('replies to the reads of a disconnected client are dropped', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'GET x\nCOUNT\n');
@@ -463,7 +463,7 @@ function endTests(make: MakeHarness): void {
     expect(h.take(b)).toBe('(nil)\n');
   });
 
-  test('a client that goes during its BEGIN or KEYS leaves nothing behind', () => {
+  test('a client that disconnects during BEGIN or KEYS leaks nothing', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'BEGIN\n');
@@ -476,7 +476,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(h.open(), 'SET a 1\nGET a\n')).toBe('OK\n"1"\n');
   });
 
-  test('input that was fed and not parsed goes with its client, also if the slot is taken at once', () => {
+  test('unparsed input is discarded with its client, even if the slot is reused at once', () => {
     const h = make();
     const a = h.open();
     h.feed(a, 'SET a 1\n');
@@ -487,7 +487,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(b, 'GET a\n')).toBe('(nil)\n');
   });
 
-  test('replies that were not yet handed out go with their client, also if the slot is taken at once', () => {
+  test('unsent replies are discarded with their client, even if the slot is reused at once', () => {
     const h = make();
     const a = h.open();
     h.feed(a, 'PING\nSTATUS\n');
@@ -499,7 +499,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(b, 'PING\n')).toBe('PONG\n');
   });
 
-  test('a pause, a hold or a FIN of the one before is not inherited with a slot', () => {
+  test('a reused slot inherits no pause, hold or FIN from the previous connection', () => {
     const h = make();
     for (let round = 0; round < 3; round++) {
       const c = h.open();
@@ -516,7 +516,7 @@ function endTests(make: MakeHarness): void {
 }
 
 function slotTests(make: MakeHarness): void {
-  test('slots differ, and are reused only when nothing of the one before is left', () => {
+  test('slots are unique, and are reused only when the previous connection has nothing pending', () => {
     const h = make();
     const slots = Array.from({ length: 100 }, () => h.open());
     expect(new Set(slots).size).toBe(100);

@@ -1,5 +1,5 @@
 /**
- * Clients that ask and do not read: replies are made only as far as they are taken, and nobody else waits. What is
+ * Clients that ask and do not read: replies are made only as far as they are taken, and no other client waits. What is
  * counted is work and bytes, so these tests do not depend on how fast the machine is.
  */
 import { describe, expect, test } from 'vitest';
@@ -86,7 +86,7 @@ function slowReaderTests(make: MakeHarness): void {
 }
 
 function pausedTests(make: MakeHarness): void {
-  test('reads of a paused connection are deferred, and answered in their order from the state of then', () => {
+  test("a paused connection's reads are deferred, and answered in order from the state at that later time", () => {
     const h = make();
     const [c, o] = [h.open(), h.open()];
     h.send(o, 'SET a 1\n');
@@ -104,7 +104,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.aside).toBe(0);
   });
 
-  test('later reads of a connection stay behind those deferred, also when they fail', () => {
+  test('later reads of a connection stay behind those deferred, even when they fail', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);
@@ -139,7 +139,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(`[null,"${value}"]\n`.repeat(8));
   });
 
-  test('a BEGIN or a KEYS of a paused connection waits, and others are carried out', () => {
+  test('a BEGIN or a KEYS of a paused connection waits, and others are executed', () => {
     const h = make();
     const [b, k, o] = [h.open(), h.open(), h.open()];
     h.send(o, Array.from({ length: 9_000 }, (_, i) => `SET key${i} 1\n`).join(''));
@@ -163,7 +163,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.aside).toBe(0);
   });
 
-  test('a client that goes leaves no deferred read, and its slot is free', () => {
+  test('a client that disconnects leaves no deferred read, and frees its slot', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);
@@ -184,7 +184,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.stats().usedBytes).toBe(before);
   });
 
-  test('a node that stops answers what is deferred', () => {
+  test('a stopping node answers its deferred reads', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'GET a\nPING\n');
@@ -215,7 +215,7 @@ function sideTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(`${`"${value}"\n`.repeat(36)}OK\n"2"\n`);
   });
 
-  test('half-closed, a client gets all that it asked for before the end', () => {
+  test('a half-closed client gets all its replies before the connection closes', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);

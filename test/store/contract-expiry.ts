@@ -83,13 +83,14 @@ function commandTests(make: MakeHarness): void {
     for (let cut = 0; cut <= input.length; cut++) {
       const h = make();
       const c = h.open();
-      // Whole entries between the parts let log time pass: what is left differs by a few milliseconds, nothing else does.
+      // Whole entries between the parts let log time pass: what is left differs by a few milliseconds, nothing else
+      // does.
       const parts = h.send(c, input.slice(0, cut)) + h.send(c, input.slice(cut));
       expect(parts.replace(/\b(6\d\d|700)\b/, 'ms')).toBe(expected.replace(/\b(6\d\d|700)\b/, 'ms'));
     }
   });
 
-  test('TTL counts a second that has begun, PTTL milliseconds; both tell no deadline from no key', () => {
+  test('TTL rounds up to seconds, PTTL gives milliseconds, and both distinguish no TTL from no key', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 2001', 'SET b 1');
     expect(send('TTL a', 'PTTL a', 'TTL b', 'PTTL b', 'TTL c', 'PTTL c')).toEqual([
@@ -108,7 +109,7 @@ function commandTests(make: MakeHarness): void {
     expect(send('TTL a', 'PTTL a', 'GET a')).toEqual(['(integer) -2', '(integer) -2', '(nil)']);
   });
 
-  test('a plain SET clears a deadline; INCR and CAS keep it; DEL and SET begin anew', () => {
+  test('a plain SET or a DEL clears the TTL, while INCR and CAS keep it', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 1000', 'SET b 1 PX 1000', 'SET c 1 PX 1000', 'SET d 1 PX 1000');
     send('SET a 2', 'INCR b', 'CAS c 1 2', 'DEL d', 'SET d 2');
@@ -122,7 +123,7 @@ function commandTests(make: MakeHarness): void {
     expect(send('MGET a b c d')).toEqual(['["2",null,null,"2"]']);
   });
 
-  test('PERSIST takes a deadline away, once, and takes a revision', () => {
+  test('PERSIST removes a TTL, and uses a revision only if there was one', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 1000');
     const { revision } = h.store.stats();
@@ -139,7 +140,7 @@ function commandTests(make: MakeHarness): void {
     expect(h.store.earliestDeadline).toBeUndefined();
   });
 
-  test('more PERSISTs than an entry may hold are carried out in several', () => {
+  test('more PERSISTs than one entry allows are spread over several entries', () => {
     const { h, send } = start(make);
     const keys = Array.from({ length: 150 }, (_, i) => `k${i}`);
     send(...keys.map((key) => `SET ${key} v PX 5000`));
@@ -148,7 +149,7 @@ function commandTests(make: MakeHarness): void {
     expect(send(`TTL ${keys[149]}`)).toEqual(['(integer) -1']);
   });
 
-  test('a batch of reads says whether it shows log time', () => {
+  test('a batch of reads reports whether its replies depend on log time', () => {
     const h = make();
     const says = (input: string): boolean => {
       h.feed(h.open(), `${input}\nGET a\n`);
@@ -252,7 +253,7 @@ function absenceTests(make: MakeHarness): void {
 }
 
 function removalTests(make: MakeHarness): void {
-  test('any entry removes what is due, before all else, at a revision of its own', () => {
+  test('every entry first removes expired keys, at a separate revision', () => {
     const h = make();
     h.commitPayload(dataPayload(peer, 1, 2, setFor('a', '1', 10), setFor('b', '1', 20)));
     h.applyAll();
@@ -280,7 +281,7 @@ function removalTests(make: MakeHarness): void {
     ['a gap', (h: Harness) => h.commitPayload(dataPayload(peer, 5, 1, set('x', '1')))],
     ['a malformed config', (h: Harness) => h.commitPayload(new Uint8Array(7), EntryType.config)],
     ['a config entry', (h: Harness) => h.commitLimit(0)],
-  ])('%s removes it too', (_, commitEntry) => {
+  ])('%s also removes expired keys', (_, commitEntry) => {
     const h = make();
     h.commitPayload(dataPayload(peer, 1, 1, setFor('a', '1', 10)));
     h.applyAll();
@@ -298,7 +299,7 @@ function removalTests(make: MakeHarness): void {
 
   test('an entry removes 1,024 records, in the order of deadline, revision and key', () => {
     const h = make();
-    // One COMMIT: all at one revision, so the keys' order decides; the last ones fall due earlier.
+    // One COMMIT: all at one revision, so the keys' order decides; the last ones expire earlier.
     const keys = Array.from({ length: 2_100 }, (_, i) => `k${String((i * 11) % 2_100).padStart(4, '0')}`);
     const late = commit([], ...keys.map((key) => setFor(key, '1', 20)));
     const early = commit([], ...['y', 'z'].map((key) => setFor(key, '1', 10)));
@@ -317,7 +318,7 @@ function removalTests(make: MakeHarness): void {
     expect(sizes).toEqual([1_078, 54, 0]);
   });
 
-  test('which records go first does not depend on the order in which they came', () => {
+  test('the removal order does not depend on the insertion order', () => {
     const hashes = [1, 1_499].map((stride) => {
       const h = make();
       const keys = Array.from({ length: 1_500 }, (_, i) => `k${(i * stride) % 1_500}`);
@@ -329,7 +330,7 @@ function removalTests(make: MakeHarness): void {
     expect(hashes[0]).toBe(hashes[1]);
   });
 
-  test('an entry stops removing after keys of 1 MiB', () => {
+  test('an entry stops removing once the removed keys total 1 MiB', () => {
     const h = make();
     const keys = Array.from({ length: 40 }, (_, i) => String(i).padStart(60_000, 'x'));
     for (const [i, key] of keys.entries()) h.commitPayload(dataPayload(peer, i + 1, 1, setFor(key, '1', 500 - i)));
@@ -341,7 +342,7 @@ function removalTests(make: MakeHarness): void {
     expect(count()).toBe(40 - 36);
   });
 
-  test('what has been deleted or written again leaves no deadline behind', () => {
+  test('deleting or overwriting a key removes its old deadline', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 100', 'SET b 1 PX 100', 'SET c 1 PX 100', 'SET d 1 PX 100');
     send('DEL a', 'SET b 2', 'PERSIST c', 'SET d 1 PX 9000');
@@ -383,7 +384,7 @@ function removalTests(make: MakeHarness): void {
 }
 
 function transactionTests(make: MakeHarness): void {
-  test('read at the log time of BEGIN, however late it gets', () => {
+  test('reads use the log time of BEGIN, however much time passes', () => {
     const { h, send } = start(make);
     const other = h.open();
     h.send(other, 'SET a 1 PX 1000\nSET b 2 PX 5000\n');
@@ -399,7 +400,7 @@ function transactionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('COMMIT takes a key that expired meanwhile for absent: who saw it is in conflict', () => {
+  test('COMMIT conflicts if a key that the transaction read has since expired', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 1000', 'BEGIN', 'GET a', 'SET x 1');
     pass(h, 2_000);
@@ -409,7 +410,7 @@ function transactionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('COMMIT lets who saw no key pass when one came and went, or had expired before BEGIN', () => {
+  test('COMMIT succeeds if a key read as absent was created and expired meanwhile, or had expired before BEGIN', () => {
     const { h, send } = start(make);
     const other = h.open();
     send('BEGIN', 'GET a', 'SET x 1');
@@ -421,7 +422,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('BEGIN', 'EXISTS b', 'SET x 2', 'COMMIT', 'GET x')).toEqual(['OK', '(integer) 0', 'OK', 'OK', '"2"']);
   });
 
-  test('a time to live runs from COMMIT', () => {
+  test('a TTL starts at COMMIT', () => {
     const { h, send } = start(make);
     expect(send('BEGIN', 'SET a 1 PX 5000', 'TTL a', 'PTTL a')).toEqual(['OK', 'OK', '(integer) 5', '(integer) 5000']);
     pass(h, 60_000);
@@ -453,7 +454,7 @@ function transactionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('a plain SET and a DEL end a deadline of the transaction too', () => {
+  test('a plain SET or a DEL also clears a TTL set earlier in the transaction', () => {
     const { send } = start(make);
     send('SET a 1 PX 9000', 'BEGIN', 'INCR a', 'SET a 5', 'SET b 1 EX 5', 'DEL b', 'SET b 2');
     expect(send('TTL a', 'TTL b', 'COMMIT', 'TTL a', 'TTL b')).toEqual([
@@ -465,7 +466,7 @@ function transactionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('PERSIST is part of the transaction, and depends on the key', () => {
+  test('PERSIST takes effect at COMMIT, and adds a conflict check for its key', () => {
     const { h, send } = start(make);
     const other = h.open();
     send('SET a 1 PX 9000', 'SET b 1', 'BEGIN', 'SET d 1 EX 9');
@@ -485,7 +486,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('COMMIT')).toEqual(['ERR conflict key "a" has changed since BEGIN; nothing was written']);
   });
 
-  test('a transaction that read TTL notices PERSIST', () => {
+  test('a transaction that read a TTL conflicts with a concurrent PERSIST', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 9000', 'BEGIN', 'TTL a', 'SET x 1');
     h.send(h.open(), 'PERSIST a\n');
@@ -503,7 +504,7 @@ function transactionTests(make: MakeHarness): void {
     expect(h.send(c, 'SET c 1 EX 1\nPERSIST b\nCOMMIT\n')).toBe('OK\n(integer) 1\nOK\n');
   });
 
-  test('operations of entries: a COMMIT that keeps a deadline, deletes what has expired, or sets one', () => {
+  test('a COMMIT operation can keep a deadline, set one, or delete an expired key', () => {
     const h = make();
     h.commitPayload(dataPayload(peer, 1, 2, setFor('a', '1', 1_000), setFor('b', '1', 10)));
     h.applyAll();

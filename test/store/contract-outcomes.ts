@@ -1,4 +1,4 @@
-/** Sealing, giving up, gaps, failed reads: what commands are told that get no result. */
+/** Sealing, abandoned entries, gaps and failed reads: the replies of commands that get no result. */
 import { describe, expect, test } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
 import { type GiveUp, StoreEvent } from '../../src/store/store.js';
@@ -25,8 +25,8 @@ const reasons = Object.keys(definite) as GiveUp[];
 
 export function outcomeContract(make: MakeHarness): void {
   describe('sealed entries', () => sealTests(make));
-  describe('giving up', () => giveUpTests(make));
-  describe('held input that has waited for too long', () => heldTests(make));
+  describe('abandoned entries', () => giveUpTests(make));
+  describe('the timeout of held input', () => heldTests(make));
   describe('gaps and resending', () => gapTests(make));
 }
 
@@ -38,7 +38,7 @@ function sealTests(make: MakeHarness): void {
     expect(h.sealEntry()).toBeUndefined();
   });
 
-  test('a sealed entry is what docs/internals/formats.md draws', () => {
+  test('a sealed entry has the layout documented in docs/internals/formats.md', () => {
     const h = make({ identity: new Uint8Array(16).fill(99), starts: 1, nonce: 5 });
     h.feed(h.open(), 'SET abc "d\\ne"\nSET a b NX\nSET a b XX\n');
     h.ingest();
@@ -74,7 +74,7 @@ function sealTests(make: MakeHarness): void {
     expect(Buffer.from(entry.record)).toEqual(before);
   });
 
-  test('CRC32C, also in parts', () => {
+  test('CRC32C gives the standard values, even when computed in parts', () => {
     const { crc32c } = make().store;
     expect(crc32c(bytesOf('123456789'))).toBe(0xe3069283);
     expect(crc32c(new Uint8Array(0))).toBe(0);
@@ -91,7 +91,7 @@ function sealTests(make: MakeHarness): void {
 }
 
 function giveUpTests(make: MakeHarness): void {
-  test('an entry that is given up between two slices of an entry before it is answered', () => {
+  test('an entry abandoned while an earlier entry is partly applied still gets its replies', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\n');
@@ -130,7 +130,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(empty.payloadCrc).toBe(h.store.crc32c(empty.record.subarray(HEADER_BYTES)));
   });
 
-  test.each(reasons)('writes of an entry that may have left get UNKNOWN, reads an error: %s', (why) => {
+  test.each(reasons)('in an entry that may have been sent, writes get UNKNOWN and reads get an error: %s', (why) => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nGET a\nfoo\nINCR a\n');
@@ -143,7 +143,7 @@ function giveUpTests(make: MakeHarness): void {
     );
   });
 
-  test('on full disks only what deletes is taken; the rest is refused in its place', () => {
+  test('on full disks only deletions are accepted, and other writes are refused in order', () => {
     const h = make();
     const c = h.open();
     expect(h.send(c, 'SET a 1\nSET b 1\nSET c 1\nSET d 1\n')).toBe('OK\n'.repeat(4));
@@ -160,7 +160,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(c, 'SET a 2\nCOUNT\n')).toBe('OK\n(integer) 1\n');
   });
 
-  test('the empty entry takes the place of the one given up, and the next one follows', () => {
+  test('an empty entry replaces an abandoned one, and the next entry follows it', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -184,7 +184,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(c, 'MGET a b\n')).toBe('[null,"1"]\n');
   });
 
-  test('an entry that was given up and is applied with its content all the same answers nobody', () => {
+  test('an abandoned entry that is applied anyway sends no second reply', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nGET a\n');
@@ -201,7 +201,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(c, 'GET a\n')).toBe('"1"\n');
   });
 
-  test('items of an entry given up are answered behind those of the entries before it', () => {
+  test('the commands of an abandoned entry are answered after those of earlier entries', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -221,7 +221,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(`OK\n${unknown.timeout}${definite['no-leader']}`);
   });
 
-  test('giving up the open entry answers its items and lets held writes go on', () => {
+  test('abandoning the open entry answers its commands and resumes held writes', () => {
     const h = make({ limits: { maxEntry: 100 } });
     const c = h.open();
     h.feed(c, `SET a ${'x'.repeat(100)}\nGET a\nPING\nSET b 1\n`);
@@ -237,7 +237,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.records).toHaveLength(1);
   });
 
-  test.each(reasons)('reads in flight that fail get an error, constants keep their reply: %s', (why) => {
+  test.each(reasons)('failed in-flight reads get an error, while fixed replies such as PONG are kept: %s', (why) => {
     const h = make();
     const [a, b, c] = [h.open(), h.open(), h.open()];
     h.feed(a, 'GET x\nPING\nCOUNT\nMGET x\n');
@@ -257,7 +257,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(b, 'GET a\n')).toBe('"1"\n');
   });
 
-  test('failing reads leaves those that still gather alone, and does nothing when none are in flight', () => {
+  test('failing the in-flight reads does not affect the next batch, and is a no-op if there are none', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.store.failReads('timeout');
@@ -289,7 +289,7 @@ function heldTests(make: MakeHarness): void {
     return { h, c, sequence, since };
   }
 
-  test('is refused when it comes up, one after the other; what needs no majority is answered', () => {
+  test('refuses overdue commands one by one, except those that need no majority', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nPING\nSET a 2\nBEGIN\nCOUNT\nSESSION\nINCR\nDEL a b\nKEYS\n');
     h.store.giveUp(sequence, 'timeout', true);
     h.store.refuseHeld(since, 'timeout');
@@ -299,11 +299,11 @@ function heldTests(make: MakeHarness): void {
       `${unknown.timeout}${timeout}PONG\n${timeout.repeat(4)}ERR syntax usage: INCR key [by] [PX ms]\n${timeout.repeat(2)}`,
     );
     expect([h.store.openCommands, h.store.gathered]).toEqual([0, 0]);
-    // What comes in now has all its time.
+    // New input gets the full timeout.
     expect(h.send(c, 'GET a\n')).toBe('(nil)\n');
   });
 
-  test('goes on, with the time that is left, when it has not waited for so long', () => {
+  test('lets a command that is not yet overdue continue with its remaining time', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nSET a 2\n');
     h.store.giveUp(sequence, 'timeout', true);
     h.store.refuseHeld(since - 1, 'timeout');
@@ -318,7 +318,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.openSince).toBe(since);
   });
 
-  test('waits anew since a command before it was carried out', () => {
+  test('restarts when an earlier command is executed', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nSET a 2\n');
     h.commit(h.store.giveUp(sequence, 'timeout', true));
     h.applyAll();
@@ -345,7 +345,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(0);
   });
 
-  test('input that is parsed early, because there is too much of it, came in now, not in the previous loop iteration', () => {
+  test('starts now, not in the previous loop iteration, for input that is parsed early because of its size', () => {
     let now = 1_000;
     const h = make({ now: () => now });
     h.send(h.open(), 'PING\n');
@@ -372,7 +372,7 @@ function heldTests(make: MakeHarness): void {
 }
 
 function gapTests(make: MakeHarness): void {
-  test('own entries that come out of order are no-ops over a gap, and take effect when sent again in order', () => {
+  test('local entries that arrive after a gap are no-ops, and take effect when resent in order', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'INCR n\n');

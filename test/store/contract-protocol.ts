@@ -1,4 +1,4 @@
-/** Words, quotes, escapes, strings on the way out, and what a line without a command gets. */
+/** Argument parsing, quotes, escapes, strings in replies, and the errors for lines without a valid command. */
 
 import { describe, expect, test } from 'vitest';
 import type { MakeHarness } from './contract.js';
@@ -23,13 +23,13 @@ function echo(make: MakeHarness, lines: string): string {
 }
 
 export function protocolContract(make: MakeHarness): void {
-  describe('words', () => wordTests(make));
-  describe('strings on the way out', () => stringTests(make));
+  describe('argument parsing', () => wordTests(make));
+  describe('strings in replies', () => stringTests(make));
   describe('lines without a command', () => lineTests(make));
 }
 
 function wordTests(make: MakeHarness): void {
-  test('blanks are spaces and tabs, any number of them, also around the line', () => {
+  test('any number of spaces and tabs may separate or surround arguments', () => {
     expect(echo(make, ' \t SET \t\t a   b\t \nGET\ta\n')).toBe('OK\n"b"\n');
   });
 
@@ -37,7 +37,7 @@ function wordTests(make: MakeHarness): void {
     expect(echo(make, 'SET a b\r\nGET a\r\r\nGET a\r\n')).toBe('OK\n(nil)\n"b"\n');
   });
 
-  test('a quote inside a bare word is itself', () => {
+  test('a quote inside an unquoted argument is literal', () => {
     expect(wordOf(make, 'a"b"')).toBe('a"b"');
     expect(wordOf(make, 'a\\n')).toBe('a\\n');
   });
@@ -53,11 +53,11 @@ function wordTests(make: MakeHarness): void {
     ['"\\ud800\\udc80"', utf8('\u{10080}')],
     ['"x\\udc80\\udcFFy"', 'x\x80\xffy'],
     ['"\\udcc3\\udca9"', '\xc3\xa9'],
-  ])('the word %s is resolved', (word, bytes) => {
+  ])('the argument %s is unescaped', (word, bytes) => {
     expect(wordOf(make, word)).toBe(bytes);
   });
 
-  test('every byte stands for itself in a bare word, but blanks and the newline', () => {
+  test('every byte of an unquoted argument is literal, except whitespace and the newline', () => {
     const bytes = Array.from({ length: 256 }, (_, i) => String.fromCharCode(i)).join('');
     const word = `x${bytes.replace(/[ \t\n\r]/g, '')}`;
     expect(wordOf(make, word)).toBe(word);
@@ -105,7 +105,7 @@ function wordTests(make: MakeHarness): void {
     );
   });
 
-  test('of several bad words the first one is told, before anything else that is wrong', () => {
+  test('the first malformed argument is reported, before any other error', () => {
     expect(echo(make, 'nonsense "a"b "\\x"\n')).toMatch(/^ERR syntax a closing quote/);
     expect(echo(make, 'nonsense "\\x"b "c\n')).toMatch(/^ERR syntax bad escape/);
     expect(echo(make, 'PING "\\x\n')).toMatch(/^ERR syntax bad escape/);
@@ -118,7 +118,7 @@ function wordTests(make: MakeHarness): void {
     );
   });
 
-  test('bytes that look like letters of another script are not letters of a command', () => {
+  test('non-ASCII bytes do not match the letters of a command name', () => {
     expect(echo(make, 'p\xeeng\n')).toBe('ERR syntax unknown command "p\\udceeng"; HELP lists the commands\n');
   });
 }
@@ -165,7 +165,7 @@ function stringTests(make: MakeHarness): void {
     expect(out(bytes)).toBe(`"${text}"`);
   });
 
-  test('every byte string comes back as it went in, also out of the reply that shows it', () => {
+  test('every byte string round-trips through SET and the quoted reply', () => {
     const h = make();
     const c = h.open();
     let state = 12_345;
@@ -195,7 +195,7 @@ function lineTests(make: MakeHarness): void {
     expect(echo(make, '\n\r\n \t \nPING\n')).toBe(`${error.repeat(3)}PONG\n`);
   });
 
-  test('an unknown command is named as a string of its first 64 bytes', () => {
+  test('the error for an unknown command quotes its first 64 bytes', () => {
     const unknown = (shown: string) => `ERR syntax unknown command ${shown}; HELP lists the commands\n`;
     expect(echo(make, 'FOO a b\n')).toBe(unknown('"FOO"'));
     expect(echo(make, '"a\\nb\\udcff"\n')).toBe(unknown('"a\\nb\\udcff"'));
@@ -243,7 +243,7 @@ function lineTests(make: MakeHarness): void {
     );
   });
 
-  test('input may be cut anywhere', () => {
+  test('input gives the same replies wherever it is split', () => {
     const input = 'SET "a b" "\\u00e9"\r\nGET "a b"\n\nMGET x "a b"\nnonsense\n';
     const whole = echo(make, input);
     for (let cut = 0; cut <= input.length; cut++) {

@@ -48,7 +48,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, { from: 'aa', to: '', keys: [] })).toBe(conflict('aa'));
     });
 
-    test('does not depend on values, unless it has seen them', () => {
+    test('conflicts on a changed value only if it has read the values', () => {
       const h = make();
       run(h, set('a', '1'));
       const { revision } = h.store.stats();
@@ -59,7 +59,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, seen)).toBe(OK);
     });
 
-    test('sees what the entry has done before it, and nothing of its own', () => {
+    test('sees earlier commands of the entry, but not its own writes', () => {
       const h = make();
       const own = { from: 'k', to: 'l', keys: [{ key: 'k1' }] };
       const both = { from: 'k', to: 'l', keys: [{ key: 'k1' }, { key: 'k2' }] };
@@ -118,7 +118,7 @@ export function rangeContract(make: MakeHarness): void {
     });
   });
 
-  test('keys are bytes', () => {
+  test('compares keys as raw bytes', () => {
     const h = make();
     run(h, set('\xff', ''), set('\xfe', ''));
     expect(bytesOf('\xff')).toEqual(Uint8Array.of(255));

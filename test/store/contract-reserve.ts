@@ -43,7 +43,7 @@ function fillWithSessions(h: Harness): number {
 }
 
 export function reserveContract(make: MakeHarness): void {
-  describe('the reserve', () => reserveTests(make));
+  describe('the reserve above the memory limit', () => reserveTests(make));
   describe('trash at the memory limit', () => trashTests(make));
   describe('the resident limit', () => residentTests(make));
 }
@@ -97,14 +97,14 @@ function residentTests(make: MakeHarness): void {
       (n: number) =>
         list([], step('large', { does: 'delete' }), ...many((i) => step(`k${i}`, { does: { put: '' } }), n)),
     ],
-  ])('lets a large value pay only for its key in %s', (_, swap) => {
+  ])("credits only the key's size for a deleted large value in %s", (_, swap) => {
     const { h } = crowded();
     const used = apply(h);
     expect(apply(h, swap(2))).toBe(used);
     expect(apply(h, swap(1))).toBeLessThan(used);
   });
 
-  test('has a reserve that no excess raises, and holds after a snapshot with its error in a session', () => {
+  test('has a fixed reserve, and survives a snapshot together with its error stored in a session', () => {
     const { h, resident, send } = crowded();
     configure(h, 'excess', 1e9);
     send('SESSION\n');
@@ -123,7 +123,7 @@ function residentTests(make: MakeHarness): void {
 }
 
 function reserveTests(make: MakeHarness): void {
-  test('lets a new client delete once, and write nothing', () => {
+  test('lets a new client open a session and delete, but not store data', () => {
     const { h } = full(make, 7);
     const c = h.open();
     expect(h.send(c, 'SESSION\n')).toMatch(/^\(integer\) /);
@@ -131,7 +131,7 @@ function reserveTests(make: MakeHarness): void {
     expect(h.send(c, 'BEGIN\nDEL h\nSEQ 2 COMMIT\nCOUNT\n')).toBe('OK\n(integer) 1\nOK\n(integer) 0\n');
   });
 
-  test('gives locks three quarters, and sessions all of it', () => {
+  test('lets locks use three quarters of it, and sessions all of it', () => {
     const { h, used } = full(make, 7);
     expect(3 * QUARTER - (apply(h, ...many(lock)) - used)).toSatisfy((left: number) => left >= 0 && left < 400);
     expect(4 * QUARTER - (fillWithSessions(h) - used)).toSatisfy((left: number) => left >= 0 && left < 80);
@@ -141,7 +141,7 @@ function reserveTests(make: MakeHarness): void {
     ['a stamp without a deadline', atomic(['k', { does: { stamp: '' } }])],
     ['a put with a deadline', atomic(['k', { does: { put: '' }, deadline: { ttl: 9 } }])],
     ['a put beside a lock', atomic(['k', { does: { put: '' } }], ['l', { does: { stamp: '' }, deadline: { ttl: 9 } }])],
-  ])('is not for %s', (_, command) => {
+  ])('is not available to %s', (_, command) => {
     const { h, used } = full(make, 7);
     expect(apply(h, command)).toBe(used);
   });
@@ -151,7 +151,7 @@ function reserveTests(make: MakeHarness): void {
     expect(apply(h, session(), lock(1))).toBe(used);
   });
 
-  test('begins above the excess, also after a snapshot', () => {
+  test('starts above any existing excess over the limit, even after a snapshot', () => {
     const { h } = full(make, 7);
     configure(h, 'limit', 1);
     configure(h, 'excess', 50_000);
@@ -204,7 +204,7 @@ function trashTests(make: MakeHarness): void {
     ['a list', list([], step('h', { does: 'delete' }), step('other', { does: { put: value } }))],
     ['a transaction that replaces it', commit([], set('h', value))],
     ['a transaction that deletes it', commit([], del('h'), set('other', value))],
-  ])('%s gets no credit for a head that becomes trash, from version 7 on', (_, command) => {
+  ])('%s does not count a trashed collection as freed memory, from data version 7 on', (_, command) => {
     const [now, before] = [full(make, 7), full(make, 6)];
     expect(apply(now.h, command)).toBe(now.used);
     expect(apply(before.h, command)).toBeGreaterThan(before.used + value.length);

@@ -39,7 +39,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
     }
   };
 
-  it('publishes a chain at its end, at one revision and one time, and then decides its batch', () => {
+  it('publishes a chain at its last entry, with one revision and one time, and then completes its batch', () => {
     const h = make();
     play(h, [], [put('brief', 'x'.repeat(50), h.logTime + 3)]);
     const [before, first] = [h.store.stats(), h.records.length + 1];
@@ -67,7 +67,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
     expect([h.store.stats().keys, h.store.applied]).toEqual([0, h.records.length]);
   });
 
-  it('loads a snapshot in the middle of a chain, and goes on after it', () => {
+  it('loads a snapshot in the middle of a chain, and continues after it', () => {
     const [h, ahead] = [make(), make()];
     const entries = chainOf(1, [foreign(1)], [put('a', '1')], [put('b', '2')]);
     apply(h, entries.slice(0, -1));
@@ -81,7 +81,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
 }
 
 function effects(make: MakeHarness): void {
-  it('gives each writing request one revision, as `firstRevision` foresees', () => {
+  it('gives each writing request one revision, as `firstRevision` predicts', () => {
     const h = make();
     play(h, [foreign(1)], [put('gone', '', 3)]);
     const first = firstRevision(h.store, 3);
@@ -94,7 +94,7 @@ function effects(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: first + 1, keys: 2 });
   });
 
-  it('changes a deadline without logging the value, if the key has a value of the stated length', () => {
+  it('logs a TTL change without the value, and applies it if the value has the stated length', () => {
     const h = make();
     const value = 'v'.repeat(500_000);
     play(h, [], [put('a', value), put('b', 'x', 90), put('c', 'x')]);
@@ -104,14 +104,14 @@ function effects(make: MakeHarness): void {
     expect(stored(h, 'a')).toBe(value);
   });
 
-  it('wipes what earlier requests and the same one have written', () => {
+  it('a wipe deletes the writes of earlier requests and of its own request', () => {
     const h = make();
     play(h, [foreign(1)], [put('a', '1')], [put('b', '1'), { kind: 'wipe' }, put('c', '1')]);
     expect(h.store.keys('', '', 9, 2)).toEqual(['c']);
     expect(h.store.sequenceOf(foreign(1).origin)).toBe(1);
   });
 
-  it('does not judge the memory limit', () => {
+  it('are applied without checking the memory limit', () => {
     const h = make();
     h.commitLimit(1);
     play(h, [], [put('a', '1')]);
@@ -135,7 +135,7 @@ function effects(make: MakeHarness): void {
 }
 
 function admission(make: MakeHarness, makePlain: MakeHarness): void {
-  it('is a no-op unless it directly follows its base', () => {
+  it('a round is a no-op unless it directly follows its base entry', () => {
     for (const base of [0, 2, 3]) {
       const h = make();
       const { stateHash, revision } = h.store.stats();
@@ -145,13 +145,13 @@ function admission(make: MakeHarness, makePlain: MakeHarness): void {
     }
   });
 
-  it('is a no-op before data version 6', () => {
+  it('a round is a no-op before data version 6', () => {
     const h = makePlain();
     play(h, [foreign(1)], [put('a', '1')]);
     expect(h.store.stats()).toMatchObject({ revision: 0, applied: 1 });
   });
 
-  it('takes effect only if every batch is the next of its origin', () => {
+  it("a round takes effect only if every batch is next in its origin's sequence", () => {
     const h = make();
     play(h, [foreign(1, 2), foreign(1, 1, 98), foreign(2, 2)]);
     const { stateHash } = h.store.stats();
@@ -215,15 +215,15 @@ function malformed(make: MakeHarness): void {
     h.applyAll();
     return h.store.stats().revision;
   };
-  it('takes the well-formed rounds that the malformed ones are made of', () => {
+  it('accepts the well-formed rounds from which the malformed cases are derived', () => {
     expect(revisionAfter(payload(operation(5, session, join(u64(1n), Uint8Array.of(0, 13, 0, 0)))))).toBe(3);
     expect(revisionAfter(payload(operation(4, 'a', u32(MAX_RECORD_BYTES - HEADER_BYTES - 60))))).toBe(3);
   });
-  it.each(Object.keys(cases))('is a no-op with %s', (name) => expect(revisionAfter(cases[name]!)).toBe(1));
+  it.each(Object.keys(cases))('a round is a no-op with %s', (name) => expect(revisionAfter(cases[name]!)).toBe(1));
 }
 
 function batches(make: MakeHarness, makePlain: MakeHarness): void {
-  it('numbers batches and entries alike, and reports gaps of both', () => {
+  it('batches and entries share one sequence, and gaps are reported for both', () => {
     const h = make();
     const slot = h.open();
     const first = h.store.sealBatch();
@@ -242,7 +242,7 @@ function batches(make: MakeHarness, makePlain: MakeHarness): void {
     expect(h.take(slot)).toBe('OK\n');
   });
 
-  it('decides a batch that was given up once: by its replacement or by a round', () => {
+  it('an abandoned batch is decided only once, by its replacement or by a round', () => {
     const h = make();
     const [first, second] = [h.store.sealBatch(), h.store.sealBatch()];
     h.commit(h.store.giveUp(1, 'timeout', true));
@@ -283,7 +283,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     return { slot, session };
   };
 
-  it('repeats a reply of up to 1 KiB, and says that a longer one is lost, after a snapshot too', () => {
+  it('a session repeats a reply of up to 1 KiB and reports a longer one as lost, even after a snapshot', () => {
     const h = make();
     const kept = `"${'x'.repeat(1_022)}"`;
     const { slot, session } = sessionWith(h, [kept, `${kept} `, '[1]']);
@@ -300,7 +300,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(other.store.session(session, h.logTime + 3_600_000)).toBeUndefined();
   });
 
-  it('keeps 16 KiB of long replies and all short ones, and has space again after FROM', () => {
+  it('a session keeps 16 KiB of long replies and all short ones, and FROM frees that space', () => {
     const h = make();
     const [long, short] = ['1'.repeat(1_024), '2'.repeat(63)];
     const { slot, session } = sessionWith(h, [...Array<string>(16).fill(long), `${short}2`, short]);
@@ -311,7 +311,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(repliedTo(withReply(h.store.session(session, h.logTime)!, command, long), command)).toBe(long);
   });
 
-  it('takes no record with more long replies from a round', () => {
+  it("rejects a round's session record that exceeds the limit for long replies", () => {
     const h = make();
     const { session } = sessionWith(h, Array<string>(16).fill('1'.repeat(1_024)));
     const full = h.store.session(session, h.logTime)!;
@@ -334,7 +334,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(after(line(63))).toBe(line(63));
   });
 
-  it('logs the record of a session once, and has memory for many more SEQs on the largest', () => {
+  it('logs a session record once per round, and has memory for many more SEQs on the largest record', () => {
     const h = make();
     const { slot } = sessionWith(h, [
       ...Array<string>(16).fill('1'.repeat(1_024)),
@@ -347,7 +347,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
 }
 
 function reads(make: MakeHarness): void {
-  it('reads, lists and counts at a later time than log time', () => {
+  it('the executor can read, list and count as of a time later than log time', () => {
     const h = make();
     const keys = Array.from({ length: 3_000 }, (_, i) => `k${String(i).padStart(4, '0')}`);
     play(h, [], [put('', 'e'), put('\xff', 'f'), ...keys.map((key, i) => put(key, '', i % 1_500 === 7 ? 0 : 100))]);

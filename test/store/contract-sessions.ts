@@ -96,7 +96,7 @@ export function sessionContract(make: MakeHarness): void {
 }
 
 function sessionTests(make: MakeHarness): void {
-  test('registers a session, each time another, and goes on with one that there is', () => {
+  test('registers a new session each time, or resumes an existing one by number', () => {
     const { send, n } = start(make);
     const [again] = send('SESSION');
     expect(again).toMatch(/^\(integer\) \d+$/);
@@ -122,7 +122,7 @@ function sessionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('has the lines behind it wait for what comes of it, however the input is cut', () => {
+  test('makes later lines wait for its result, however the input is split', () => {
     const input = 'SET b 1\nSESSION\nSEQ 1 INCR a\nGET a\nSESSION 77\nSEQ 1 INCR a\nSESSION\nSEQ 1 INCR a\nPING\n';
     for (let cut = 0; cut <= input.length; cut++) {
       const h = make();
@@ -150,7 +150,7 @@ function sessionTests(make: MakeHarness): void {
     );
   });
 
-  test('that was given up leaves it without one too, although it takes effect', () => {
+  test('that timed out leaves the connection without a session, even if it takes effect', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SESSION\nSEQ 1 SET a 1\n');
@@ -165,7 +165,7 @@ function sessionTests(make: MakeHarness): void {
     expect(h.send(c, 'SEQ 1 SET a 1\nSESSION 2\nSEQ 1 SET a 1\n')).toBe(`${noSession}\nOK\nOK\n`);
   });
 
-  test('is refused in a transaction; the session outlives one', () => {
+  test('is refused inside a transaction, and an existing session survives the transaction', () => {
     const { send } = start(make);
     expect(send('BEGIN', 'SESSION', 'SESSION 5', 'ROLLBACK', 'SEQ 1 SET a 1')).toEqual([
       'OK',
@@ -176,7 +176,7 @@ function sessionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('belongs to its connection: the next one in the same slot has none', () => {
+  test('is not inherited by the next connection in the same slot', () => {
     const { h, c } = start(make);
     h.store.close(c);
     h.run();
@@ -184,7 +184,7 @@ function sessionTests(make: MakeHarness): void {
     expect(h.send(next, 'SEQ 1 SET a 1\n')).toBe(`${noSession}\n`);
   });
 
-  test('is a system record: no key of a user', () => {
+  test('creates a system record that is not visible as a key', () => {
     const { send } = start(make);
     expect(send('COUNT', 'KEYS', 'SEQ 1 SET a 1', 'COUNT', 'KEYS')).toEqual([
       '(integer) 0',
@@ -197,7 +197,7 @@ function sessionTests(make: MakeHarness): void {
 }
 
 function sequenceTests(make: MakeHarness): void {
-  test('has a write done once, and answers it the same each time', () => {
+  test('applies a write once, and gives every retry the same reply', () => {
     const { send } = start(make);
     const writes: [string, string][] = [
       ['SET a 1', 'OK'],
@@ -217,11 +217,11 @@ function sequenceTests(make: MakeHarness): void {
       expect(send(`SEQ ${i + 1} ${line}`), line).toEqual([reply]);
       expect(send(`SEQ ${i + 1} ${line}`), line).toEqual([reply]);
     }
-    // What else is sent under a number is not looked at: it was answered.
+    // A different command with the same number is ignored, because that number is already answered.
     expect(send('SEQ 3 DEL a', 'SEQ 11 COMMIT', 'MGET a b')).toEqual(['(integer) 42', '(integer) 2', '[null,null]']);
   });
 
-  test('does so on every connection that goes on with the session, and for each session on its own', () => {
+  test('deduplicates across all connections of a session, and separately for each session', () => {
     const { h, send, n } = start(make);
     const other = talk(h, n);
     const third = talk(h);
@@ -236,7 +236,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('SEQ 3 INCR a', 'SEQ 4 INCR a')).toEqual(['(integer) 4', '(integer) 3']);
   });
 
-  test('counts once within one entry, one chunk and one batch of many', () => {
+  test('deduplicates retries within one entry, one chunk or one large batch', () => {
     const { h, c, send } = start(make);
     const lines = Array.from({ length: 300 }, (_, i) => `SEQ ${(i % 100) + 1} INCR a\n`).join('');
     const replies = h.send(c, lines).split('\n');
@@ -246,7 +246,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('GET a')).toEqual(['"100"']);
   });
 
-  test('passes over a DEL of many keys and a time to live, and what follows is done', () => {
+  test('skips a repeated multi-key DEL or SET with a TTL, and runs the commands after it', () => {
     const { h, c } = start(make);
     h.send(c, 'SET a 1\nSET b 1\n');
     const input =
@@ -254,7 +254,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(h.send(c, input)).toBe('(integer) 2\nOK\n(integer) 2\nOK\nOK\nOK\n["2",null,"1","3"]\n');
   });
 
-  test('keeps what is not said to be answered, 256 numbers wide', () => {
+  test('keeps unacknowledged replies within a window of 256 sequence numbers', () => {
     const { send } = start(make);
     expect(send('SEQ 256 INCR a', 'SEQ 257 INCR a', 'SEQ 1 INCR a')).toEqual([
       '(integer) 1',
@@ -274,7 +274,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('SEQ 9007199254740991 INCR a', 'GET a')).toEqual(['(integer) 4', '"4"']);
   });
 
-  test('forgets nothing by a command that is refused or was answered', () => {
+  test('ignores FROM on a command that is refused or already answered', () => {
     const { send } = start(make);
     send('SEQ 1 INCR a', 'SEQ 5 INCR a');
     expect(send('SEQ 5 FROM 5 INCR a', 'SEQ 1 INCR a', 'SEQ 500 FROM 200 INCR a', 'SEQ 1 INCR a')).toEqual([
@@ -285,7 +285,7 @@ function sequenceTests(make: MakeHarness): void {
     ]);
   });
 
-  test('is refused, with nothing done, in the order of what is wrong', () => {
+  test('reports errors in a fixed order of precedence, and changes nothing', () => {
     const { h, send } = start(make);
     const bare = h.open();
     expect(h.send(bare, 'SEQ 1 SET a 1\nSEQ 1 COMMIT\nSEQ 1 SET a\nSEQ 1 SET a 1 x\n').split('\n')).toEqual([
@@ -326,7 +326,7 @@ function sequenceTests(make: MakeHarness): void {
     ).toEqual(['(integer) 1', '(integer) 1', '(integer) 2']);
   });
 
-  test('stands in no transaction, but before its COMMIT', () => {
+  test('is refused inside a transaction, except before its COMMIT', () => {
     const { h, c, send } = start(make);
     const inTransaction = 'ERR in-transaction between BEGIN and COMMIT only the COMMIT takes SEQ';
     expect(send('BEGIN', 'SEQ 1 SET a 1', 'SEQ 1 GET a', 'SET a 1')).toEqual([
@@ -339,13 +339,13 @@ function sequenceTests(make: MakeHarness): void {
     expect(h.send(c, 'SEQ 1 SET a 1\nSET a 1\nROLLBACK\nSEQ 1 SET a 1\n')).toBe(`${idle}\n${idle}\nOK\nOK\n`);
   });
 
-  test('has reads of its connection at their place beside it', () => {
+  test('keeps its order among the reads of its connection', () => {
     const { h, c } = start(make);
     const input = 'SEQ 1 SET a 1\nGET a\nSEQ 1 SET a 2\nGET a\nSEQ 2 INCR a\nGET a\nSET a 7\nSEQ 2 INCR a\nGET a\n';
     expect(h.send(c, input)).toBe('OK\n"1"\nOK\n"1"\n(integer) 2\n"2"\nOK\n(integer) 2\n"7"\n');
   });
 
-  test('that left and was given up happens once when it is sent again', () => {
+  test('takes effect once if it is resent after a timeout', () => {
     const { h, c, send } = start(make);
     h.feed(c, 'SEQ 1 INCR a\n');
     h.ingest();
@@ -363,7 +363,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('GET a')).toEqual(['"1"']);
   });
 
-  test('closes an entry at 1,024 of it', () => {
+  test('closes an entry after 1,024 sequenced commands', () => {
     const { h, c } = start(make);
     const before = h.records.length;
     h.send(c, 'PING\n');
@@ -424,25 +424,25 @@ function commitTests(make: MakeHarness): void {
     ]);
   });
 
-  test('logs one that wrote nothing too, and never has it conflict', () => {
+  test('logs even a read-only transaction, which never conflicts', () => {
     const { h, send } = start(make);
     send('BEGIN', 'GET a');
     h.send(h.open(), 'SET a 1\n');
     expect(send('SEQ 1 COMMIT', 'SEQ 1 COMMIT', 'BEGIN', 'SEQ 2 COMMIT')).toEqual(['OK', 'OK', 'OK', 'OK']);
   });
 
-  test('without its transaction fences the number: it did not happen, and never will', () => {
+  test('without an open transaction fences the sequence number, so the original COMMIT can never apply', () => {
     const { h, send, n } = start(make);
     const node = new Peer(h);
     expect(send('SEQ 1 COMMIT', 'SEQ 1 COMMIT')).toEqual([fenced, fenced]);
     node.apply(1, seq(n, 1), commit([], set('a', '1')));
     expect(send('EXISTS a')).toEqual(['(integer) 0']);
-    // And one that came first has happened.
+    // A COMMIT that arrived before the fence has taken effect.
     node.apply(1, seq(n, 2), commit([], set('b', '1')));
     expect(send('SEQ 2 COMMIT', 'GET b', 'SEQ 1 COMMIT')).toEqual(['OK', '"1"', fenced]);
   });
 
-  test('of a transaction that was idle for too long fences it, and ends the transaction', () => {
+  test('fences the sequence number and ends the transaction if that was idle for too long', () => {
     const { h, send } = start(make);
     send('BEGIN', 'SET a 1');
     h.store.rollBackIdle(Number.POSITIVE_INFINITY);
@@ -455,7 +455,7 @@ function commitTests(make: MakeHarness): void {
     expect(h.send(c, 'BEGIN\nSET a 1\nSEQ 1 COMMIT\nCOMMIT\nGET a\n')).toBe(`OK\nOK\n${noSession}\nOK\n"1"\n`);
   });
 
-  test('passes over a large one in slices', () => {
+  test('skips a repeated large COMMIT in slices', () => {
     const { h, send, n } = start(make);
     const node = new Peer(h);
     const writes = Array.from({ length: 20_000 }, (_, i) => set(`k${i}`, 'v'));
@@ -475,7 +475,7 @@ function sessionsIn(h: Harness): ReferenceRecord[] {
 }
 
 function recordTests(make: MakeHarness): void {
-  test('is as drawn, with what takes a revision', () => {
+  test('has the documented layout, and uses a revision for each update', () => {
     const h = make();
     const node = new Peer(h);
     node.apply(1, session());
@@ -532,7 +532,7 @@ function recordTests(make: MakeHarness): void {
     expect(h.store.earliestDeadline).toBeUndefined();
   });
 
-  test('goes with the users’ expired records, in one order', () => {
+  test('expires in the same order as user records', () => {
     const { h, c } = start(make);
     h.send(c, `SET a 1 PX ${HOUR}\n`);
     talk(h);
@@ -542,7 +542,7 @@ function recordTests(make: MakeHarness): void {
     expect(h.store.stats().keys).toBe(0);
   });
 
-  test('counts against the memory limit, with space for its outcome, before anything is done', () => {
+  test('counts against the memory limit, including space for the reply, before the command runs', () => {
     const { h, send } = start(make);
     send('SET free 1');
     h.commitLimit(1 << 20);
@@ -558,11 +558,11 @@ function recordTests(make: MakeHarness): void {
       '"3"',
     ]);
     expect(h.store.stats().logicalBytes).toBe(limit);
-    // Nothing was noted of the fourth: with less to keep it is done.
+    // The fourth was not recorded, so it runs once FROM has freed space.
     expect(send('SEQ 4 FROM 2 SET k 4', 'GET k')).toEqual(['OK', '"4"']);
   });
 
-  test('has its space taken when its command is judged, whose refusal is an answer like any other', () => {
+  test('reserves its space before the command is checked, and stores a refusal like any other reply', () => {
     const { h, send } = start(make);
     send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     h.commitLimit(1 << 20);
@@ -583,7 +583,7 @@ function recordTests(make: MakeHarness): void {
     expect(other.h.store.stats().logicalBytes).toBe(needed + 16);
   });
 
-  test('is refused when the limit is reached; DEL goes on', () => {
+  test('cannot be created at the memory limit, while DEL still works', () => {
     const { h, send } = start(make);
     send('SET a 1');
     h.commitLimit(1);
@@ -598,7 +598,7 @@ function recordTests(make: MakeHarness): void {
     ]);
   });
 
-  test('takes a fence’s number when the limit is reached too: a COMMIT that comes later does not happen', () => {
+  test('records a fence even at the memory limit, so that a late COMMIT has no effect', () => {
     const { h, n } = start(make);
     const node = new Peer(h);
     node.apply(3, seq(n, 1), set('a', '1'), seq(n, 2), set('a', '2'), seq(n, 3), set('a', '3'));
@@ -610,7 +610,7 @@ function recordTests(make: MakeHarness): void {
     expect(send('EXISTS late', 'SEQ 4 COMMIT')).toEqual(['(integer) 0', fenced]);
   });
 
-  test('goes with a snapshot into either kind of store', () => {
+  test('is restored from a snapshot by either kind of store', () => {
     const { h, send, n } = start(make);
     send('SEQ 1 INCR a', 'SEQ 2 SET b 1 NX', 'BEGIN', 'SET c 1', 'SEQ 3 COMMIT', 'SEQ 4 COMMIT');
     const taken = take(h.store);
@@ -644,7 +644,7 @@ function recordTests(make: MakeHarness): void {
     expect(values).toEqual(version === 5 ? [] : [`${textOf(join(u64(2n + 2n ** 63n), u64(77n)))}\x00\x00`]);
   });
 
-  test('from a snapshot is refused when it is not as drawn', () => {
+  test('is refused in a snapshot if it is malformed', () => {
     const n = (value: number) => textOf(u64(BigInt(value)));
     const owned = (lowest: number) => `${n(lowest).slice(0, 7)}\x80`;
     const good: [string, string, number][] = [
@@ -691,7 +691,7 @@ function recordTests(make: MakeHarness): void {
     expect(taken('limit', n(1), 9)).toBe(false);
   });
 
-  test('operations that are not as drawn make their entry malformed', () => {
+  test('malformed session operations make their whole entry malformed', () => {
     const h = make();
     const node = (() => {
       let sequence = 0;

@@ -27,7 +27,7 @@ function lines(count: number, line: (i: number) => string): string {
   return Array.from({ length: count }, (_, i) => `${line(i)}\n`).join('');
 }
 
-/** What a state says, but for what is of the store itself and not of what it holds. */
+/** The stats that describe a store's contents, without those specific to the store instance. */
 function held(store: Store) {
   const { revision, applied, keys, stateHash, logicalBytes, limitBytes, checkpoint } = store.stats();
   const state: SnapshotState = {
@@ -49,7 +49,7 @@ function texts(records: readonly ReferenceRecord[]): string[] {
     .sort();
 }
 
-/** The chunks are all that the state speaks of, each record once. */
+/** Checks that the chunks contain exactly the records that the state describes, each once. */
 function expectWhole({ state, chunks }: Taken): void {
   const records = recordsIn(chunks);
   const names = records.map(({ key, system }) => `${system} ${textOf(key)}`);
@@ -74,12 +74,12 @@ export function snapshotContract(make: MakeHarness): void {
   describe('the order of calls', () => orderTests(make));
   describe('loading into a new store', () => loadTests(make));
   describe('deadlines', () => deadlineTests(make));
-  describe('loading what is wrong', () => wrongTests(make));
+  describe('loading an invalid snapshot', () => wrongTests(make));
   describe('loading into a running store', () => runningTests(make));
 }
 
 function writeTests(make: MakeHarness): void {
-  test('an entry is what docs/internals/formats.md draws', () => {
+  test('uses the record layout in docs/internals/formats.md', () => {
     const h = make();
     h.commitPayload(dataPayload(peer, 1, 2, set('abc', 'de'), setFor('', '', 2 ** 40)));
     h.applyAll();
@@ -135,7 +135,7 @@ function writeTests(make: MakeHarness): void {
     expect(texts(recordsIn(snapshot.chunks).filter(({ system }) => !system))).toEqual(before.records);
   });
 
-  test('holds what was published when it was begun in the middle of a long entry', () => {
+  test('holds only the published state if it starts in the middle of a long entry', () => {
     const h = make();
     const count = 30_000;
     h.commitPayload(dataPayload(peer, 1, 1, set('a', 'before')));
@@ -176,7 +176,7 @@ function writeTests(make: MakeHarness): void {
     }
   });
 
-  test('has the log time, limit and checkpoint of its moment', () => {
+  test('records the log time, limit and checkpoint as of its start', () => {
     const h = make();
     h.commitLimit(5_000_000);
     for (let i = 0; i < 1_100; i++) h.commitPayload(dataPayload(peer, i + 1, 1, set(`k${i % 50}`, `${i}`)));
@@ -189,7 +189,7 @@ function writeTests(make: MakeHarness): void {
 }
 
 function orderTests(make: MakeHarness): void {
-  test('one snapshot at a time; it can be given up, and begun again', () => {
+  test('only one snapshot runs at a time, and it can be aborted and restarted', () => {
     const h = make();
     const c = h.open();
     h.send(
@@ -230,7 +230,7 @@ function orderTests(make: MakeHarness): void {
 }
 
 function loadTests(make: MakeHarness): void {
-  test('gives the same state, and the same from there on', () => {
+  test('gives the same state, which stays the same under later entries', () => {
     const source = make();
     const c = source.open();
     source.commitLimit(900_000);
@@ -258,7 +258,7 @@ function loadTests(make: MakeHarness): void {
     expect(after.revision).toBeGreaterThan(source.store.stats().revision);
   });
 
-  test('of an empty snapshot is a new store at another index', () => {
+  test("gives an empty store at the snapshot's index if the snapshot is empty", () => {
     const source = make();
     source.commitPayload(new Uint8Array(0), 0);
     source.applyAll();
@@ -269,7 +269,7 @@ function loadTests(make: MakeHarness): void {
     expect(h.send(c, 'SET a 1\nGET a\n')).toBe('OK\n"1"\n');
   });
 
-  test('chunks may come in any order, be cut otherwise at entries, and be of no bytes', () => {
+  test('accepts chunks in any order, split at any record boundary, or empty', () => {
     const source = make();
     source.send(
       source.open(),
@@ -286,7 +286,7 @@ function loadTests(make: MakeHarness): void {
     expect(held(whole.store)).toEqual(held(source.store));
   });
 
-  test('conflicts are found by the revisions that were loaded', () => {
+  test('detects conflicts using the loaded revisions', () => {
     const source = make();
     const c = source.open();
     source.send(c, 'SET a 1\nSET b 1\n');
@@ -300,7 +300,7 @@ function loadTests(make: MakeHarness): void {
   });
 }
 
-/** Entries that both apply, each so many ms of log time after the one before; they hold the same after each. */
+/** Applies entries to all stores, each the given ms of log time after the last, and compares the stores after each. */
 function goOn(source: Harness, others: readonly Harness[], steps: readonly number[]): void {
   for (const ms of steps) {
     source.logTime += ms - 1;
@@ -339,7 +339,7 @@ function deadlineTests(make: MakeHarness): void {
   };
   const timed = 'SET a 1 PX 100\nSET b 1 PX 100\nSET c 1 EX 5\nSET d 1\nSET e 1 PX 40\nSET e 1 PX 900\n';
 
-  test('are kept: keys expire as where they were written, and are told by TTL', () => {
+  test('survive a snapshot: keys expire at the same time, and TTL reports the same values', () => {
     const source = make();
     const c = source.open();
     source.send(c, timed);
@@ -366,7 +366,7 @@ function deadlineTests(make: MakeHarness): void {
     expect(source.store.earliestDeadline).toBeUndefined();
   });
 
-  test('of what has expired and is not removed: it is in the snapshot, counts as no key, and goes with the same entries', () => {
+  test('an expired but unremoved key is in the snapshot, is not counted, and is removed by the same entry after a load', () => {
     const source = make();
     const operations = Array.from({ length: 3_000 }, (_, i) => setFor(`k${(i * 7) % 3_000}`, `${i}`, 1 + (i % 60)));
     source.commitPayload(dataPayload(peer, 1, 3_001, ...operations, set('stays', '1')));
@@ -392,7 +392,7 @@ function deadlineTests(make: MakeHarness): void {
     expect(source.store.earliestDeadline).toBeUndefined();
   });
 
-  test.each([0, 1_000])('are indexed in up to %i slices, and by the end of the load', (calls) => {
+  test.each([0, 1_000])('are indexed in up to %i slices, and completely by the end of the load', (calls) => {
     const source = make();
     // More than the kernel has piles (assembly/table/expiry-piles.ts).
     const count = 10_000;
@@ -423,7 +423,7 @@ function deadlineTests(make: MakeHarness): void {
     expect(target.store.earliestDeadline).toBeUndefined();
   });
 
-  test('of records that expire, go and come again while the snapshot is written', () => {
+  test('are correct for records that expire, are deleted or are recreated while the snapshot is written', () => {
     const source = make();
     source.commitPayload(
       dataPayload(peer, 1, 4_000, ...Array.from({ length: 4_000 }, (_, i) => setFor(`k${i}`, `${i}`, 1 + (i % 400)))),
@@ -448,7 +448,7 @@ function deadlineTests(make: MakeHarness): void {
     goOn(source, others, [100, 1, 1, 1, 1]);
   });
 
-  test('are forgotten by the store that loads: those of the snapshot alone count', () => {
+  test("from before a load are discarded, and only the snapshot's remain", () => {
     const source = make();
     const c = source.open();
     source.send(c, 'SET a 1\n');
@@ -537,7 +537,7 @@ function wrongTests(make: MakeHarness): void {
     expect(h.store.loadEnd(state)).toBe('chunk');
   });
 
-  test('a state that is not that of the chunks is refused, and the store says so from then on', () => {
+  test('a state header that does not match the chunks is refused, and the store stays failed', () => {
     const from = source();
     const { state, chunks } = take(from.store);
     const other = (change: Partial<SnapshotState>) => {
@@ -580,7 +580,7 @@ function runningTests(make: MakeHarness): void {
     h.drain();
   };
 
-  test('replaces all there was; memory, keys, versions and tables with it', () => {
+  test('replaces all earlier keys, versions and tables, and frees their memory', () => {
     const h = make();
     const c = h.open();
     h.send(
@@ -596,7 +596,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.send(c, 'GET a\nGET old5\nGET old6\nCOUNT\n')).toBe('"1"\n"new"\n(nil)\n(integer) 2\n');
   });
 
-  test('transactions are aborted; their next command is told', () => {
+  test('aborts open transactions, whose next command gets an error', () => {
     const h = make();
     const [c, d, e] = [h.open(), h.open(), h.open()];
     h.send(c, 'SET a 1\n');
@@ -613,7 +613,7 @@ function runningTests(make: MakeHarness): void {
     h.run();
   });
 
-  test('reads that were gathered or in flight, a KEYS under way among them, see the loaded state', () => {
+  test('pending and in-flight reads, including a running KEYS, see the loaded state', () => {
     const h = make();
     const [c, d, e] = [h.open(), h.open(), h.open()];
     h.send(
@@ -646,7 +646,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^"(old|new)"\n$/);
   });
 
-  test('own entries that the snapshot holds are answered UNKNOWN and reported, later ones stay undecided', () => {
+  test('local entries included in the snapshot get UNKNOWN and are reported, and later ones stay undecided', () => {
     const h = make();
     const [c, d] = [h.open(), h.open()];
     h.send(c, 'SET a 0\n');
@@ -678,7 +678,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.send(c, 'GET a\nGET open\n')).toBe('"3"\n"1"\n');
   });
 
-  test('what was given up before is told that, in its place', () => {
+  test('entries abandoned before the load keep their own error, in order', () => {
     const h = make();
     const c = h.open();
     const entries = ['SET a 1\n', 'SET a 2\nGET a\n', 'SET a 3\n'].map((input) => {
@@ -704,7 +704,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^OK\nERR stopping .*\n$/);
   });
 
-  test('entries of another incarnation of the own directory decide nothing', () => {
+  test('entries from another incarnation of this node do not decide its pending entries', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -720,7 +720,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^ERR timeout/);
   });
 
-  test('clients that are gone, held input and long values are no obstacle', () => {
+  test('works despite disconnected clients, held input and long values', () => {
     const h = make();
     const [c, d] = [h.open(), h.open()];
     h.feed(c, `SET a 1\nSET b 2\nGET a\n`);
@@ -741,7 +741,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.open()).toBe(c);
   });
 
-  test('again and again, from and into stores that are used meanwhile', () => {
+  test('works repeatedly between stores that are in use', () => {
     const pair = [make(), make(testOptions(9))];
     const clients = pair.map((h) => h.open());
     for (let round = 0; round < 6; round++) {

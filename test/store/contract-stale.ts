@@ -29,7 +29,7 @@ export function staleContract(make: MakeHarness): void {
       expect(h.store.gathered).toBe(1);
     });
 
-    test('shows nothing that is not published, and nothing older than the own writes', () => {
+    test("shows no unpublished write, and nothing older than the connection's own writes", () => {
       const h = make();
       const [c, other] = [h.open(), h.open()];
       h.feed(c, 'SET a 1\nGET a STALE\n');
@@ -61,7 +61,7 @@ export function staleContract(make: MakeHarness): void {
       expect(h.send(c, 'GET a STALE\n')).toMatch(/^{"revision":\d+,"value":null}\n$/);
     });
 
-    test('another word than STALE, a key too long, and a transaction are refused', () => {
+    test('is refused with an unknown option, with too long a key, or in a transaction', () => {
       const h = make({ limits: { maxKey: 5 } });
       const c = h.open();
       expect(h.send(c, 'GET a OLD\nGET abcdef STALE\nGET abcdef OLD\n')).toBe(

@@ -72,7 +72,7 @@ function conditionTests(make: MakeHarness): void {
     [{ revision: 1 }, 'OK', '(nil)'],
     [{ revision: 2 }, '(nil)', '(nil)'],
     [{ revision: 0 }, '(nil)', 'OK'],
-  ])('on the value: %o', (condition, there, absent) => {
+  ])("compare the key's value: %o", (condition, there, absent) => {
     for (const [key, reply] of [
       ['there', there],
       ['absent', absent],
@@ -92,7 +92,7 @@ function conditionTests(make: MakeHarness): void {
     ['later', 0, 1, 0, 0],
     ['earlier', 1, 0, 0, 1],
     ['set, earlier', 0, 0, 0, 1],
-  ])('on the deadline: %s', (condition, ...expected) => {
+  ])("compare the key's deadline: %s", (condition, ...expected) => {
     const h = make();
     run(h, set('none', '1'), setFor('early', '1', 50), setFor('same', '1', 100), setFor('late', '1', 200));
     const expire = (key: string) => step(key, { ifDeadline: condition, deadline: { ttl: 100 }, gives: 'count' });
@@ -103,7 +103,7 @@ function conditionTests(make: MakeHarness): void {
 }
 
 function effectTests(make: MakeHarness): void {
-  test('put, delete, add and splice, and what each gives', () => {
+  test('put, delete, add and splice each return the requested result', () => {
     const h = make();
     const gives = (key: string, does: StepFields['does'], outcome: StepFields['gives']) =>
       run(h, step(key, { does, gives: outcome }))[0];
@@ -129,7 +129,7 @@ function effectTests(make: MakeHarness): void {
     expect(run(h, step('n', { if: 'absent', does: { add: 1n }, gives: 'integer' }))).toEqual(['(nil)']);
   });
 
-  test('a splice is refused if the value would be longer than it may, and only then', () => {
+  test('a splice is refused only if the value would exceed its maximum length', () => {
     const h = make();
     run(h, set('a', '12345'));
     const splice = (bytes: string, at: number | undefined, longest: number) =>
@@ -146,7 +146,7 @@ function effectTests(make: MakeHarness): void {
     ]);
   });
 
-  test('deadlines: kept, cleared, by a TTL, a log time, or a TTL for a key that begins', () => {
+  test('a deadline can be kept, cleared, or set from a TTL, a log time, or a TTL for new keys only', () => {
     const h = make();
     const does = { put: 'v' };
     run(h, setFor('a', '1', 100));
@@ -180,7 +180,7 @@ function effectTests(make: MakeHarness): void {
     }
   });
 
-  test('a moment is a deadline by the clocks in the header of its entry, however often the entry is sent', () => {
+  test("an absolute time becomes a deadline by the clocks in the entry's header, however often it is resent", () => {
     const h = make();
     setVersion(h, 2);
     const at = Date.UTC(2030, 0, 1);
@@ -191,7 +191,7 @@ function effectTests(make: MakeHarness): void {
     expect(state(h, 'a')).toEqual(['"1"', '(integer) 60000']);
   });
 
-  test('a step does what the operation of old does, and comes to the same state', () => {
+  test('a step gives the same result and state as the equivalent older operation', () => {
     const pairs: [Uint8Array, Uint8Array][] = [
       [set('a', '5'), step('a', { does: { put: '5' }, deadline: 'clear' })],
       [set('a', '6', 1), step('a', { if: 'absent', does: { put: '6' }, deadline: 'clear' })],
@@ -220,7 +220,7 @@ function stateOf(h: Harness): object {
 }
 
 function listTests(make: MakeHarness): void {
-  test('gives the outcome of each step, which sees the ones before, at one revision', () => {
+  test('applies its steps in order at one revision, and returns each result', () => {
     const h = make();
     run(h, set('a', '1'));
     const { revision } = h.store.stats();
@@ -243,7 +243,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: revision + 1, keys: 1 });
   });
 
-  test('without a change takes no revision, and after a failed check does nothing', () => {
+  test('uses no revision if nothing changes, and does nothing after a failed check', () => {
     const h = make();
     run(h, set('a', '1'));
     const before = h.store.stats();
@@ -257,7 +257,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: before.revision, stateHash: before.stateHash });
   });
 
-  test('deletes all keys, those of earlier steps among them, and goes on without them', () => {
+  test('can delete all keys, including those of earlier steps, before its later steps run', () => {
     const h = make();
     run(h, set('a', 'old'), setFor('b', 'old', 5));
     const before = h.store.stats();
@@ -281,7 +281,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: before.revision + 2, keys: 0, logicalBytes: 0 });
   });
 
-  test('leaves the memory limit all that the keys had, and system records as they are', () => {
+  test('frees all key memory when it deletes all keys, and keeps system records', () => {
     const h = make();
     setVersion(h, 5);
     h.commitPayload(configPayload({ key: 'limit', value: u64(1_000n) }), EntryType.config);
@@ -295,7 +295,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.system('version')).toEqual(u64(5n));
   });
 
-  test('joins steps of several keys: all of them or none', () => {
+  test('applies joined steps on several keys all or nothing', () => {
     const h = make();
     const setAll = (...keys: readonly string[]) =>
       joinAll(
@@ -327,7 +327,7 @@ function listTests(make: MakeHarness): void {
     expect(run(h, list([], parts, step('b', { gives: 'value' })), get('c'))).toEqual([`[${notInteger},"b"]`, '"c"']);
   });
 
-  test('is judged by the memory limit as a whole', () => {
+  test('is checked against the memory limit as a whole', () => {
     const h = make();
     const size = referenceSize(1, 1_000);
     const large = (key: string) => step(key, { does: { put: 'x'.repeat(1_000) }, gives: 'count' });
@@ -380,7 +380,7 @@ function entryTests(make: MakeHarness): void {
     return h.store.stats().revision > revision;
   };
 
-  test('version 1 has none of them', () => {
+  test('data version 1 rejects all steps', () => {
     for (const operation of [
       step('a', { does: { put: '1' } }),
       list([], step('a', { does: { put: '1' } })),
@@ -392,14 +392,14 @@ function entryTests(make: MakeHarness): void {
     }
   });
 
-  test('version 4 has none that deletes all keys', () => {
+  test('data version 4 rejects the step that deletes all keys', () => {
     for (const operation of [wipe(), list([], wipe())]) {
       expect(takesEffect(4, operation)).toBe(false);
       expect(takesEffect(5, operation)).toBe(true);
     }
   });
 
-  test('a snapshot brings along the version by which the next entry is judged', () => {
+  test('a snapshot restores the data version that validates the next entry', () => {
     const h = make();
     setVersion(h, 2);
     const other = make();
@@ -434,7 +434,7 @@ function entryTests(make: MakeHarness): void {
     ['a time of 2^53', step('a', { deadline: { ttl: 2 ** 53 } })],
     ['a time of -2^53', step('a', { deadline: { moment: -(2 ** 53) } })],
     ['a later deadline without a new one', step('a', { ifDeadline: 'later', deadline: 'clear' })],
-    ['an earlier one with a lifetime for the first', step('a', { ifDeadline: 'earlier', deadline: { firstTtl: 1 } })],
+    ['an earlier one with a TTL for new keys', step('a', { ifDeadline: 'earlier', deadline: { firstTtl: 1 } })],
     ['a deletion with a deadline', step('a', { does: 'delete', deadline: 'clear' })],
     ['an integer without an add', step('a', { does: { put: '1' }, gives: 'integer' })],
     ['a value where none is needed', changed(plain, [3, 0])],
@@ -466,7 +466,7 @@ function entryTests(make: MakeHarness): void {
     expect(takesEffect(2, list([], step('a', {})), del('a'))).toBe(true);
   });
 
-  test('what is odd but allowed takes effect', () => {
+  test('unusual but valid steps take effect', () => {
     expect(takesEffect(2, list([], more({}), step('b', { does: { add: 1n } })), step('', { does: { put: '' } }))).toBe(
       true,
     );
@@ -475,7 +475,7 @@ function entryTests(make: MakeHarness): void {
     ).toBe(true);
   });
 
-  test('a SEQ takes one whose outcome is short, and no list', () => {
+  test('SEQ accepts only a step with a short result, and no list of steps', () => {
     const h = make();
     setVersion(h, 2);
     const n = Number(h.send(h.open(), 'SESSION\n').slice('(integer) '.length));
@@ -486,7 +486,7 @@ function entryTests(make: MakeHarness): void {
       return h.store.stats().revision - revision;
     };
     const add = join(seq(n, 1), step('a', { does: { add: 1n }, gives: 'integer' }));
-    // Of the origin, the step and its note; then of the origin alone.
+    // Revisions for the origin, the step and its session record; then for the origin alone.
     expect([apply(1, 1, add), apply(2, 1, add)]).toEqual([3, 1]);
     expect(apply(3, 1, seq(n, 2), step('a', { gives: 'value' }))).toBe(0);
     expect(apply(3, 1, seq(n, 2), list([]))).toBe(0);
@@ -500,7 +500,7 @@ function entryTests(make: MakeHarness): void {
     );
   });
 
-  test('with a SEQ, a full memory refuses what writes, and lets what deletes free some', () => {
+  test('at the memory limit, a sequenced step is refused if it writes, but accepted if it deletes', () => {
     const h = make();
     setVersion(h, 2);
     const c = h.open();
@@ -514,7 +514,7 @@ function entryTests(make: MakeHarness): void {
     expect(h.send(c, 'SEQ 1 DEL b\nSEQ 2 DEL b\n')).toBe('(integer) 0\n(integer) 1\n');
   });
 
-  test('an entry carries 16 MiB of values that it does not contain, and a command beyond that does nothing', () => {
+  test('an entry may copy up to 16 MiB of existing values, and a command beyond that does nothing', () => {
     const h = make();
     setVersion(h, 2);
     const million = 'x'.repeat(1_048_576);
@@ -550,12 +550,12 @@ function entryTests(make: MakeHarness): void {
     ]);
   });
 
-  test('a splice that no entry can carry does not keep the operations behind it from their memory', () => {
+  test('an oversized splice does not use up the memory reserved for later operations', () => {
     const far = step('a', { does: { splice: 'y', at: 4_290_000_000, longest: 2 ** 32 - 1 } });
     expect(takesEffect(2, far, persist('b'))).toBe(true);
   });
 
-  test('a session notes each outcome that a step can have', () => {
+  test('a session stores every kind of step result', () => {
     const h = make();
     setVersion(h, 2);
     const c = h.open();

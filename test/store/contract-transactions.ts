@@ -28,7 +28,7 @@ export function transactionContract(make: MakeHarness): void {
 }
 
 function snapshotTests(make: MakeHarness): void {
-  test('the transcript of two keys set together', () => {
+  test('BEGIN, two SETs and COMMIT write both keys', () => {
     const h = make();
     const c = h.open();
     expect(h.send(c, 'BEGIN\nSET key1 value1\nSET key2 value2\nCOMMIT\nMGET key1 key2\n')).toBe(
@@ -36,7 +36,7 @@ function snapshotTests(make: MakeHarness): void {
     );
   });
 
-  test('reads see the moment of BEGIN, whatever others write, delete and create', () => {
+  test('reads see the state at BEGIN, whatever others write, delete or create', () => {
     const { h, t, o } = pair(make, 'SET a 1\nSET b 1\n');
     h.send(o, 'SET a 2\nDEL b\nSET c 1\nSET a 3\nSET b 2\n');
     expect(h.send(t, 'GET a\nGET b\nGET c\nMGET a b c\nEXISTS a b c\n')).toBe(
@@ -46,7 +46,7 @@ function snapshotTests(make: MakeHarness): void {
     expect(h.send(t, 'ROLLBACK\nMGET a b c\n')).toBe('OK\n["3","2","1"]\n');
   });
 
-  test('transactions of several moments see each their own', () => {
+  test('transactions begun at different times each see their own snapshot', () => {
     const h = make();
     const o = h.open();
     const open: number[] = [];
@@ -69,7 +69,7 @@ function snapshotTests(make: MakeHarness): void {
     expect(h.send(o, 'GET k\n')).toBe('"new14"\n');
   });
 
-  test('own writes are seen, others do not see them before COMMIT', () => {
+  test('a transaction sees its own writes, and others see them only after COMMIT', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     expect(h.send(t, 'SET a 2\nGET a\nSET b 1\nDEL a\nGET a\nMGET a b\nEXISTS a b\nSET a 5\nINCR a\nGET a\n')).toBe(
       'OK\n"2"\nOK\n(integer) 1\n(nil)\n[null,"1"]\n(integer) 1\nOK\n(integer) 6\n"6"\n',
@@ -79,7 +79,7 @@ function snapshotTests(make: MakeHarness): void {
     expect(h.send(o, 'MGET a b\n')).toBe('["6","1"]\n');
   });
 
-  test('in a transaction commands are answered at once, without an entry or a batch', () => {
+  test('commands in a transaction are answered at once, without a log entry or a read batch', () => {
     const { h, t } = pair(make);
     h.feed(t, 'SET a 1\nGET a\nPING\nfoo\nINCR n\nHELP PING\n');
     h.ingest();
@@ -125,7 +125,7 @@ function conflictTests(make: MakeHarness): void {
     ['SET a 2 XX', 'a'],
     ['SET absent 2 NX', 'absent'],
     ['SET absent 2 XX', 'absent'],
-  ])('%s depends on its key', (command, key) => {
+  ])('%s conflicts if its key has changed', (command, key) => {
     const { h, t, o } = pair(make, 'SET a 1\nSET b 1\nSET text x\n');
     h.send(t, `${command}\nSET other 1\n`);
     h.send(o, `SET ${key} 1\n`);
@@ -150,28 +150,28 @@ function conflictTests(make: MakeHarness): void {
     expect(h.send(o, 'GET x\n')).toBe('"1"\n');
   });
 
-  test('a plain SET depends on nothing, nor does anything on a key that was set before', () => {
+  test('a plain SET adds no conflict check, nor does a later read of that key', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     h.send(t, 'SET a 5\nGET a\nINCR a\nSET a 7 XX\nCAS a 7 8\nDEL a\nEXISTS a\nSET a 9 NX\n');
     h.send(o, 'SET a 2\n');
     expect(h.send(t, 'COMMIT\nGET a\n')).toBe('OK\n"9"\n');
   });
 
-  test('a key that was read before it was set still counts', () => {
+  test('a key that was read before it was set is still checked for conflicts', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     h.send(t, 'GET a\nSET a 5\n');
     h.send(o, 'SET a 2\n');
     expect(h.send(t, 'COMMIT\nGET a\n')).toBe(`${conflict('a')}"2"\n`);
   });
 
-  test('the message names the first check that failed, in the order in which the keys were depended on', () => {
+  test('the conflict error names the first changed key, in the order of first use', () => {
     const { h, t, o } = pair(make, 'SET a 1\nSET b 1\nSET c 1\n');
     h.send(t, 'MGET c b\nGET a\nGET c\nSET x 1\n');
     h.send(o, 'SET a 2\nSET b 2\n');
     expect(h.send(t, 'COMMIT\n')).toBe(conflict('b'));
   });
 
-  test('the same value written again is a change, as is a key deleted and made anew', () => {
+  test('rewriting the same value, or deleting and recreating a key, causes a conflict', () => {
     for (const change of ['SET a 1\n', 'DEL a\nSET a 1\n']) {
       const { h, t, o } = pair(make, 'SET a 1\n');
       h.send(t, 'GET a\nSET x 1\n');
@@ -180,14 +180,14 @@ function conflictTests(make: MakeHarness): void {
     }
   });
 
-  test('a key that was absent, made and deleted again is no change', () => {
+  test('an absent key that is created and deleted again causes no conflict', () => {
     const { h, t, o } = pair(make);
     h.send(t, 'GET a\nSET x 1\n');
     h.send(o, 'SET a 1\nDEL a\n');
     expect(h.send(t, 'COMMIT\n')).toBe('OK\n');
   });
 
-  test('what changes in the same entry before the COMMIT is a conflict, what changes behind it is not', () => {
+  test('a change in the same entry conflicts only if it comes before the COMMIT', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     h.send(t, 'GET a\nSET x 1\n');
     h.feed(t, 'COMMIT\n');
@@ -203,7 +203,7 @@ function conflictTests(make: MakeHarness): void {
     expect(h.send(o, 'GET x\n')).toBe('"1"\n');
   });
 
-  test('the key in the message is a string of its first 64 bytes', () => {
+  test('the conflict error quotes the first 64 bytes of the key', () => {
     const key = `\xff${'k'.repeat(70)}`;
     const { h, t, o } = pair(make);
     h.send(t, `GET ${key}\nSET x 1\n`);
@@ -215,7 +215,7 @@ function conflictTests(make: MakeHarness): void {
 }
 
 function commandTests(make: MakeHarness): void {
-  test('SET with NX and XX, INCR and CAS go by the view of the transaction', () => {
+  test("SET NX, SET XX, INCR and CAS use the transaction's view", () => {
     const { h, t } = pair(make, 'SET a 1\n');
     expect(
       h.send(
@@ -238,7 +238,7 @@ function commandTests(make: MakeHarness): void {
     expect(h.send(t, 'INCR n -7\nCOMMIT\nGET n\n')).toBe('(integer) 9223372036854775800\nOK\n"9223372036854775800"\n');
   });
 
-  test('what cannot be used between BEGIN and COMMIT is refused by name', () => {
+  test('a command that is not allowed in a transaction is refused by name', () => {
     const { h, t } = pair(make);
     expect(h.send(t, 'begin\nsession\nSession 1\ncount x y\n')).toBe(
       'ERR in-transaction a transaction is open already; COMMIT or ROLLBACK it first\n' +
@@ -255,7 +255,7 @@ function commandTests(make: MakeHarness): void {
     );
   });
 
-  test('a DEL of a key that was set before is written, one of an absent key is not', () => {
+  test('a DEL is logged for a key that the transaction set, but not for an absent key', () => {
     const { h, t, o } = pair(make);
     h.send(t, 'SET a 1\nDEL a\nDEL b\n');
     h.send(o, 'SET a 2\n');
@@ -280,7 +280,7 @@ function commandTests(make: MakeHarness): void {
 
 function sizeTests(make: MakeHarness): void {
   /** 12 + pad4(key + value) for an operation, 12 + pad4(key) for a check. */
-  test('a transaction has a limit of bytes, exactly', () => {
+  test('the byte limit of a transaction is exact', () => {
     const h = make({ limits: { maxTransaction: 100 } });
     const c = h.open();
     const tooLarge = 'ERR too-large transaction of more than 100 bytes; this command was not added to it\n';
@@ -293,7 +293,7 @@ function sizeTests(make: MakeHarness): void {
     );
   });
 
-  test('a command that is refused for its size leaves no check', () => {
+  test('a command that is refused for its size adds no conflict check', () => {
     const h = make({ limits: { maxTransaction: 64 } });
     const [t, o] = [h.open(), h.open()];
     h.send(t, 'BEGIN\nSET a 1\n');
@@ -302,7 +302,7 @@ function sizeTests(make: MakeHarness): void {
     expect(h.send(t, 'COMMIT\n')).toBe('OK\n');
   });
 
-  test('a COMMIT of as many operations as fit is carried out', () => {
+  test('a COMMIT of as many operations as fit is executed', () => {
     const h = make();
     const c = h.open();
     h.send(c, 'BEGIN\n');
@@ -346,7 +346,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(o, 'GET a\n')).toBe('"1"\n');
   });
 
-  test('a COMMIT that is under way is carried out when its client goes', () => {
+  test('an in-flight COMMIT is executed even if its client disconnects', () => {
     const { h, t, o } = pair(make);
     h.feed(t, 'SET a 1\nCOMMIT\n');
     h.ingest();
@@ -373,7 +373,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(t, 'COMMIT\nGET a\nCOMMIT\n')).toBe(`${expired}"1"\nERR no-transaction "COMMIT" without BEGIN\n`);
   });
 
-  test('ROLLBACK ends an expired transaction with OK', () => {
+  test('ROLLBACK of a timed-out transaction replies OK', () => {
     const { h, t } = pair(make);
     h.store.rollBackIdle(1_000_000);
     expect(h.send(t, 'ROLLBACK\nROLLBACK\nBEGIN\n')).toBe('OK\nERR no-transaction "ROLLBACK" without BEGIN\nOK\n');
@@ -391,7 +391,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(t, 'SET a 1\nCOMMIT\n')).toBe('OK\nOK\n');
   });
 
-  test('old versions are given back when no transaction can see them', () => {
+  test('old versions are freed when no transaction can see them', () => {
     const h = make();
     const c = h.open();
     const input = Array.from({ length: 2_000 }, (_, i) => `SET k${i} ${'x'.repeat(100)}\n`).join('');
@@ -412,7 +412,7 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().usedBytes).toBeLessThan(before + (pinned - before) / 4);
   });
 
-  test('many transactions at once, with conflicts, keep the sum of what they move', () => {
+  test('many concurrent, conflicting transfers preserve the total', () => {
     const h = make();
     const clients = Array.from({ length: 8 }, () => h.open());
     h.send(clients[0]!, Array.from({ length: 8 }, (_, i) => `SET acc${i} 100\n`).join(''));

@@ -37,7 +37,7 @@ class Session {
   private readonly another: () => Pair;
   /** The last snapshot that was written. */
   private taken: readonly Taken[] | undefined;
-  /** Something that stands in no log was done since the snapshot under way was begun. */
+  /** Whether an unlogged operation has run since the current snapshot began. */
   private unlogged = false;
   checked = 0;
   jumps = 0;
@@ -167,7 +167,7 @@ class Session {
       },
       () => this.config(),
       () => {
-        // What follows stands in no log.
+        // The following operations are not in the log.
         this.checkSnapshot();
         this.unlogged = true;
         pair.run(this.input.operations(true).bytes);
@@ -223,7 +223,7 @@ class Session {
     const { applied } = taken[0]!.state;
     const other = this.another();
     other.load(taken, pair.records.slice(0, applied));
-    // What has a deadline falls due.
+    // Lets keys with a deadline expire.
     for (const ms of [0, this.dice.of(1, 50, 400), this.dice.of(1, 1_000, 400_000)]) {
       pair.logTime += ms;
       pair.commitPayload(new Uint8Array(0), EntryType.noop, 'no-op');
@@ -297,13 +297,13 @@ describe('both stores give the same bytes', () => {
     replay.compare();
   });
 
-  test('and snapshots are among them', () => {
+  test('and the random calls include snapshots', () => {
     const min = Math.floor(seeds.length / 2);
     expect(done.checked).toBeGreaterThanOrEqual(min);
     expect(done.jumps).toBeGreaterThanOrEqual(min);
   });
 
-  test('and a difference is found', () => {
+  test('and the comparison detects a planted difference', () => {
     const broken = (options: StoreOptions) => {
       const store = new JsStore(options);
       const stats = store.stats.bind(store);

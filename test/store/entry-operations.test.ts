@@ -32,7 +32,7 @@ it.each([
   ['CAS a 1 2\n', false],
   ['PERSIST a\n', false],
   ['BEGIN\nGET a\nSET a 1\nCOMMIT\n', false],
-])('%j: only deletes: %s', (lines, is) => {
+])('an entry made of %j counts as delete-only: %s', (lines, is) => {
   expect(onlyDeletes(entryOf(lines))).toBe(is);
 });
 

@@ -1,4 +1,6 @@
-/** Clients whose transactions fail again and again on one key wait in a contention queue (assembly/front/txn/gates.ts). */
+/**
+ * Clients whose transactions fail again and again on one key wait in a contention queue (assembly/front/txn/gates.ts).
+ */
 import { describe, expect, test } from 'vitest';
 import { EntryType, type Protocol } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -25,7 +27,7 @@ function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two:
   return { h, one, two };
 }
 
-describe('a client that has lost three transactions in a row', () => {
+describe('a client whose last three transactions conflicted', () => {
   test('waits with its next BEGIN until the one before it has committed, and then wins', () => {
     const { h, one, two } = contested();
     expect(h.send(one, 'BEGIN\nGET hot\nSET hot one\n')).toBe('OK\n"2"\nOK\n');
@@ -35,11 +37,11 @@ describe('a client that has lost three transactions in a row', () => {
     expect(h.take(two)).toBe('OK\n"one"\n');
     expect(h.send(two, 'SET hot two\nCOMMIT\n')).toBe('OK\nOK\n');
     expect(h.store.delaying).toBe(false);
-    // Nobody waits any more, so neither does.
+    // The queue is empty now, so neither client waits.
     expect(h.send(one, 'BEGIN\n') + h.send(two, 'BEGIN\n')).toBe('OK\nOK\n');
   });
 
-  test('keeps its place in the queue after another loss, to a client that has not lost yet', () => {
+  test('keeps its place in the queue after a conflict with a client that is not queued', () => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\nSET hot one\n');
     h.send(two, 'BEGIN\n');
@@ -93,7 +95,7 @@ describe('a client that has lost three transactions in a row', () => {
     expect([h.open(), h.open()]).toContain(two);
   });
 
-  test('waits with WATCH in the same way', () => {
+  test('is queued in the same way if it uses WATCH', () => {
     const { h, one, two } = contested('resp');
     expect(h.send(one, 'WATCH hot\r\nMULTI\r\nSET hot 1\r\n')).toBe('+OK\r\n+OK\r\n+QUEUED\r\n');
     expect(h.send(two, 'WATCH hot\r\n')).toBe('');

@@ -198,7 +198,7 @@ export class Harness {
     return true;
   }
 
-  /** Carries out the gathered reads, and those deferred; false when none were gathered. */
+  /** Executes the gathered reads, and those deferred; false when none were gathered. */
   read(): boolean {
     const gathered = this.store.sealReads();
     evalAll(this.store);
@@ -206,7 +206,7 @@ export class Harness {
     return gathered;
   }
 
-  /** Until nothing moves: everything that can be answered has been. */
+  /** Runs until everything that can be answered has been answered. */
   run(): void {
     do {
       this.moved = false;

@@ -49,13 +49,13 @@ describe.each([
   ['the kernel', kernel],
   ['the twin', () => new JsStore(testOptions())],
 ])('%s', (_, make) => {
-  it('takes no large string below its data version', () => {
+  it('ignores a large string below the data version that supports it', () => {
     const harness = withRounds(new Harness(make()), LARGE_VERSION - 1);
     play(harness, [], effects(harness.store, 'SET', 'big', text));
     expect(harness.store.read('big', 0)).toBeUndefined();
   });
 
-  it('reads one on the line protocol, alone and within an entry', () => {
+  it('reads a large string on the line protocol, alone and between writes', () => {
     const { ask } = start(make());
     const reads = ['GET big', 'MGET none big'];
     expect(ask(...reads)).toEqual([quoted, `[null,${quoted}]`]);
@@ -63,13 +63,13 @@ describe.each([
     expect(ask('SET a 1', ...reads, 'SET big small')).toEqual(['OK', quoted, `[null,${quoted}]`, 'OK']);
   });
 
-  it('compares one, and takes it for no integer', () => {
+  it('compares a large string in CAS, and refuses to INCR it', () => {
     const { ask } = start(make());
     expect(ask('INCR big')[0]).toMatch(/^ERR not-an-integer/);
     expect(ask(`CAS big ${text.slice(0, -1)}! x`, `CAS big ${text} x`, 'GET big')).toEqual(['(nil)', 'OK', '"x"']);
   });
 
-  it('shows a transaction its own revision of the pages', () => {
+  it('shows a transaction the pages of a large string as of its snapshot', () => {
     const { ask, execute } = start(make());
     execute('EXPIRE', 'big', '100');
     ask('BEGIN');
@@ -81,7 +81,7 @@ describe.each([
 });
 
 describe('the kernel', () => {
-  it('lists one, as null if it does not fit the page', () => {
+  it('lists a large string, with a null value if it does not fit the page', () => {
     const { ask, execute } = start(kernel({ maxReply: 2_000 }));
     execute('SET', 'escaped', '\0'.repeat(400));
     execute('SET', 'long', 'x'.repeat(3_000));
@@ -94,14 +94,14 @@ describe('the kernel', () => {
         expect(ask(...before, read, 'ROLLBACK').at(-2)).toMatch(/^ERR too-large reply/);
   });
 
-  it('reports a change of one without its value', () => {
+  it('reports a change to a large string without its value', () => {
     const { ask, execute, store } = start(kernel());
     const { revision } = store.stats();
     execute('SETRANGE', 'big', '0', '!');
     expect(ask(`CHANGES AFTER ${revision} ""`)[0]).toContain('[["modify","big","string",');
   });
 
-  it('hands a read in RESP to the host, which the harness echoes, and keeps the order', () => {
+  it('passes a RESP read of a large string to the host, and keeps the reply order', () => {
     const { feed, replies } = start(kernel());
     feed('STRLEN none', 'GET big', 'STRLEN big', 'TYPE big', 'GETRANGE big 2 -30', 'MGET none big', 'GETEX big EX x');
     feed('DELEX big IF x', 'SET big small', 'STRLEN big');
@@ -110,7 +110,7 @@ describe('the kernel', () => {
     );
   });
 
-  it('lets nothing of the connection pass a read that the host has', () => {
+  it('lets no later command of the connection overtake a read that was passed to the host', () => {
     const { harness, store, feed, replies, resp } = start(kernel());
     feed('GET big', 'EXISTS big', 'SET big small');
     store.ingest(0);
@@ -124,13 +124,13 @@ describe('the kernel', () => {
     expect(replies()).toBe(':1 +OK');
   });
 
-  it('leaves splices to the host, with the writes behind them', () => {
+  it('passes APPEND and SETRANGE to the host, together with the writes after them', () => {
     const { feed, replies } = start(kernel());
     feed('SET a 1', 'APPEND a 2', 'SET a 3', 'SETRANGE a 0 4');
     expect(replies()).toBe('+OK +APPEND a 2 +SET a 3 +SETRANGE a 0 4');
   });
 
-  it('leaves a step to the host that would return a long value', () => {
+  it('passes a command to the host if it would return a large string', () => {
     const { feed, replies } = start(kernel({ maxValue: 50 }));
     feed('EXPIRE big 100', 'GETSET big x');
     expect(replies()).toBe(':1 +GETSET big x');

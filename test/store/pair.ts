@@ -260,7 +260,7 @@ export class Pair {
 
   // ---- snapshots
 
-  /** What has been written of the snapshot under way, of each store. */
+  /** What has been written of the snapshot in progress, of each store. */
   private written: Uint8Array[][] = [];
   private begun: SnapshotState[] = [];
 
@@ -306,7 +306,7 @@ export class Pair {
     this.both('snapshotEnd', (store) => store.snapshotEnd());
   }
 
-  /** Gives the snapshot under way up. */
+  /** Gives the snapshot in progress up. */
   snapshotDrop(): void {
     this.snapshotEnd();
     this.begun = [];
@@ -321,7 +321,7 @@ export class Pair {
     this.drain();
   }
 
-  /** Until nothing is undecided and nothing moves; then everything is compared. */
+  /** Runs until all entries are decided and both stores are idle, then compares everything. */
   settle(): void {
     for (const client of this.clients) if (client.paused) this.pause(client, false);
     for (let quiet = 0; quiet < 2; ) {

@@ -23,7 +23,7 @@ export function join(...parts: readonly Uint8Array[]): Uint8Array {
   return joinAll(parts);
 }
 
-/** The same for more parts than a call can have arguments. */
+/** Joins more parts than a call can take as arguments. */
 export function joinAll(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
@@ -178,7 +178,7 @@ export interface ReferenceRecord {
   readonly value: Uint8Array;
   readonly revision: number;
   readonly system?: boolean;
-  /** Of a head or a page. */
+  /** The kind of a head or a page. */
   readonly kind?: number;
   readonly deadline?: number;
 }

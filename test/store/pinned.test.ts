@@ -10,7 +10,7 @@ import { wipe } from './steps.js';
 
 const newStore = () => new WasmStore(testOptions(), 'debug');
 
-it('shows values, revisions, deadlines and keys as they were, also after a wipe', () => {
+it('a pinned state keeps its values, revisions, deadlines and keys, even after a wipe', () => {
   const store = newStore();
   store.run(join(set('a', '1'), setFor('b\xff', '\x00\xfe', 500), setFor('c', '3', 100), set('d', '4')));
   const pin = store.pin(100);
@@ -32,14 +32,14 @@ it('shows values, revisions, deadlines and keys as they were, also after a wipe'
   expect([pin.release(), pin.release()]).toEqual([true, false]);
 });
 
-it('is lost when a snapshot is loaded', () => {
+it('a pin is lost when a snapshot is loaded', () => {
   const store = newStore();
   const pin = store.pin(0);
   store.loadBegin();
   expect(pin.release()).toBe(false);
 });
 
-it('is the same for another thread, while later versions come and go', async () => {
+it('a pinned state stays the same for another thread while later versions are written and freed', async () => {
   const store = newStore();
   const slot = store.newReaderSlot();
   const worker = new Worker(new URL('../support/pinned-thread.mjs', import.meta.url));

@@ -20,9 +20,9 @@ const addends = [0n, 1n, -1n, 41n, 2n ** 63n - 1n, -(2n ** 63n)];
 const times = [-(2 ** 53) + 1, -1, 0, 1, 2, 2 ** 53 - 1];
 
 export class RandomSteps {
-  /** What moments are near to: the wall clock in the headers of entries. */
+  /** The wall clock in entry headers. Random absolute times are close to it. */
   wallMs = 0;
-  /** What log times are near to. */
+  /** Random log times are close to this value. */
   logTime = 0;
   /** Whether the version in force has steps that delete all keys. */
   wipes = false;

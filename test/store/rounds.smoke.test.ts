@@ -19,7 +19,7 @@ it('reads the base, the batches and the results of a round', () => {
   expect([...readRound(record)!.results]).toEqual([1, 2, 3]);
 });
 
-it('finishes no round that a store would refuse', () => {
+it('RoundWriter throws instead of finishing a round that a store would refuse', () => {
   const writer = new RoundWriter(1);
   const large = [retime('a', MAX_RECORD_BYTES - writer.bytes - 20, 0)];
   expect([writer.fits(large, 0), writer.fits(large, 1)]).toEqual([true, false]);
@@ -30,7 +30,7 @@ it('finishes no round that a store would refuse', () => {
   expect(() => roundOf(1, Array(MAX_ROUND_BATCHES + 1).fill(foreign(1)), [])).toThrow(RangeError);
 });
 
-it('tells the rounds that a full disk accepts', () => {
+it('identifies the delete-only rounds that a full disk accepts', () => {
   const freeing: Effect[] = [{ kind: 'wipe' }, remove('a'), session];
   for (const effects of [[], freeing, [...freeing, put('a', '')], [retime('a', 1, 0)]]) {
     const expected = effects.length === 0 || effects === freeing;

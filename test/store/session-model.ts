@@ -26,8 +26,8 @@ interface Answer extends Kept {
 const defaultTexts = new Texts(defaultLimits);
 
 /**
- * The reply, a line without its end, to a command that must not be carried out: an error, or the reply that it has got
- * before. Undefined: carry it out. `record` is that of its session, if that is live.
+ * The reply, a line without its end, to a command that must not be executed: an error, or the reply that it has got
+ * before. Returns undefined if the command should run. `record` is that of its session, if that is live.
  */
 export function repliedTo(record: string | undefined, command: Sequenced, texts = defaultTexts): string | undefined {
   if (record === undefined) return texts.number('sessionUnknown', command.session);

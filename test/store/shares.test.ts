@@ -1,4 +1,7 @@
-/** Clients that send thousands of commands at once leave space in each entry for others (assembly/front/input/ingest.ts). */
+/**
+ * Clients that send thousands of commands at once leave space in each entry for others
+ * (assembly/front/input/ingest.ts).
+ */
 import { expect, test } from 'vitest';
 import type { Protocol } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
@@ -11,11 +14,11 @@ test.each<[Protocol, string, string]>([
     `*3\r\n$3\r\nSET\r\n$5\r\nflood\r\n$100\r\n${'x'.repeat(100)}\r\n`,
     '*3\r\n$3\r\nSET\r\n$3\r\none\r\n$1\r\n1\r\n',
   ],
-])('one command waits for one entry, however much others have sent before it: %s', (protocol, flood, one) => {
+])('a single command waits for at most one entry, however much other clients have queued: %s', (protocol, flood, one) => {
   const h = new Harness(new WasmStore(testOptions(), 'debug'));
   const ok = h.send(h.open(protocol), one);
   const floods = Array.from({ length: 40 }, () => h.open(protocol));
-  // A new connection may have few commands under way, until its first ones are answered.
+  // A new connection may have few commands in flight, until its first ones are answered.
   for (const slot of floods) h.send(slot, one);
   for (const slot of floods) h.feed(slot, flood.repeat(500));
   h.ingest();

@@ -21,7 +21,7 @@ const seeds = given === undefined ? Array.from({ length: count }, (_, i) => 1 + 
 
 const origin = originKey(new Uint8Array(16).fill(payloads.peer.identity));
 
-/** Few keys and values, so that steps meet the traces of others. */
+/** Uses few keys and values, so that steps often see each other's effects. */
 class Play {
   readonly pair: Pair;
   private readonly dice: Dice;
@@ -102,7 +102,7 @@ class Play {
     if (!this.takesEffect(...commands)) throw new Error('a well-formed entry had no effect');
   }
 
-  /** An entry in which some bytes of a step are others: both stores carry it out, or both refuse it. */
+  /** An entry with some bytes of a step changed. Either both stores apply it, or both refuse it. */
   private damagedEntry(): void {
     const { dice } = this;
     const command = dice.once(2) ? this.steps.step() : this.steps.list();
@@ -126,7 +126,7 @@ class Play {
   }
 }
 
-describe('random steps give the same in both stores', () => {
+describe('random steps give the same results in both stores', () => {
   test.each(seeds)('for seed %i', (seed) => {
     const play = new Play(seed);
     expect(play.pair.stores[0]!.system(`s${String.fromCharCode(3)}${'\0'.repeat(7)}`)).toBeDefined();

@@ -3,7 +3,7 @@ import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { configPayload, u64 } from './payloads.js';
 
-/** A connection to a store in a cluster at this version of the log. */
+/** A connection to a store in a cluster at this data version. */
 export class Talk {
   readonly h: Harness;
   readonly c: number;

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 
-test('clients cannot take all memory: input and commands are refused, and the store goes on', () => {
+test('clients cannot take all memory: input and commands are refused, and the store continues', () => {
   const h = new Harness(new WasmStore(testOptions(), 'release'));
   const clients = Array.from({ length: 20 }, () => h.open());
   const chunk = new Uint8Array(4_000_000).fill(0x78);
   chunk[chunk.length - 1] = 0x0a;
-  // Held back, and fed all the same: what a node never does.
+  // Feeds a connection although it is held back, which a node never does.
   for (const c of clients) h.store.pause(c, true);
   for (let i = 0; i < 16; i++) {
     for (const c of clients) h.store.feed(c, chunk);

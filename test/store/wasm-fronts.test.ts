@@ -204,7 +204,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
     expect(node.send(a, 'GET k\n')).toBe('"2"\n');
   });
 
-  test('give back the snapshots of those transactions that were idle longest, of whichever front, when memory is short', () => {
+  test('release the snapshots of the longest-idle transactions of either front when memory is short', () => {
     const node = new Node(build, HEAP_BEGINS + 420);
     const fronts = [node.front(), node.front()];
     const writer = node.client(fronts[0]!);
@@ -225,7 +225,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
     expect(seen.slice(aborted)).toEqual(values.slice(aborted));
   });
 
-  test('go on with a state that is loaded', () => {
+  test('keep working after a snapshot is loaded', () => {
     const { node, a, b } = pair();
     node.send(a, 'SET a old\n');
     const state = node.state.snapshotBegin();
@@ -240,7 +240,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
       expect(node.send(client, 'GET a\nROLLBACK\nGET a\n')).toMatch(/^ERR aborted .*\n.*\n"old"\n$/);
   });
 
-  test('end one by one, and all memory of the one that ended is free again', () => {
+  test('can be closed one at a time, which frees all memory of the closed front', () => {
     const node = new Node(build);
     const a = node.client(node.front());
     node.send(a, 'SET a 1\n');

@@ -32,7 +32,7 @@ class FullFront extends Harness {
   }
 }
 
-describe.each(['debug', 'release'] as const)('a %s front without memory', (build) => {
+describe.each(['debug', 'release'] as const)('a %s front that is out of memory', (build) => {
   function start(): FullFront {
     const h = new FullFront(new WasmStore(testOptions(), build, 608 + 420));
     withRounds(h);
@@ -42,7 +42,7 @@ describe.each(['debug', 'release'] as const)('a %s front without memory', (build
   test.each([
     ['line', ['GET a', 'TTL a', 'MGET a b', 'COUNT', 'KEYS a', 'RANGE a b', 'BEGIN', 'SET a 1', 'DEL a']],
     ['resp', ['GET a', 'STRLEN a', 'EXISTS a', 'DBSIZE', 'SETNX a 1', 'MSET a 1']],
-  ] as const)('refuses commands on the protocol %s, and goes on when memory is free', (protocol, lines) => {
+  ] as const)('refuses commands on the protocol %s, and continues when memory is free', (protocol, lines) => {
     const h = start();
     const c = h.open(protocol);
     h.fill();

@@ -5,7 +5,7 @@ import { loadKernel } from '../../src/kernel/kernel.js';
 
 const kernel = loadKernel({ seed: new Uint8Array(16), build: 'test-release' });
 
-test('a connection fills its slot, and begins with the flags that the host reads', () => {
+test('a connection record exactly fills its slot, and begins with the flags that the host reads', () => {
   expect(kernel.constant('CONNECTION_BYTES')).toBe(1 << kernel.constant('CONN_SHIFT'));
   expect(kernel.constant('CONNECTION_FLAGS')).toBe(0);
   expect(kernel.constant('RQ_BYTES')).toBe(16);
@@ -29,7 +29,7 @@ test.each([
 /** Offsets in a front's region, by the prefix of their names in assembly/layout.ts. */
 const offset = /(?<!OWN \+ |@at\(|\(\) - )\bF_[A-Z_]+(?<!_SIZE)\b/;
 
-test('a front finds its state from where its region begins, never at a fixed address', () => {
+test('a front addresses its state relative to its region, never at a fixed address', () => {
   const folder = new URL('../../assembly/front/', import.meta.url);
   const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
   expect(files.length).toBeGreaterThan(20);

@@ -69,7 +69,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.send(c, 'COMMIT\nGET a\n')).toBe('OK\n"last"\n');
   });
 
-  test('of the entries that a refused command made in a transaction is used again', () => {
+  test('allocated by a refused command in a transaction is reused', () => {
     const h = harness(build, { limits: { maxTransaction: 4_096 } });
     const c = h.open();
     h.send(c, `BEGIN\n${lines(40, (i) => `SET own${i} 1`)}`);
@@ -89,7 +89,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.send(c, 'COUNT\n')).toBe('(integer) 41\n');
   });
 
-  test('for output may be more than one block holds', () => {
+  test('for output can exceed one block', () => {
     const h = harness(build);
     const c = h.open();
     const value = 'v'.repeat(1_000_000);
@@ -103,7 +103,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.take(c)).toBe(`[${Array(7).fill(`"${value}"`).join(',')}]\n`.repeat(12));
   });
 
-  test('of a slot is not used again while a reply for the one before it waits', () => {
+  test('of a slot is not reused while a reply for its previous connection is pending', () => {
     const h = harness(build);
     const c = h.open();
     h.feed(c, 'PING\n');
@@ -117,7 +117,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
   });
 });
 
-describe.each(builds)('calls of the %s kernel', (build) => {
+describe.each(builds)('calls into the %s kernel', (build) => {
   test('may be made from inside drain, by the sink', () => {
     const store = new WasmStore(testOptions(), build);
     const slots = [store.open(), store.open()];
@@ -147,7 +147,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     expect(text).toMatch(/^a:PONG\n(?:b:(?:ERR syntax unknown command .*\n)+)+a:PONG\n(?:b:(?:ERR .*\n)+)*$/);
   });
 
-  test('do not hand out to a client what the sink has closed meanwhile', () => {
+  test('deliver no output to a client that the sink has closed meanwhile', () => {
     const store = new WasmStore(testOptions(), build);
     const [a, b] = [store.open(), store.open()];
     const heard: number[] = [];
@@ -164,7 +164,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     expect(heard).toEqual([a]);
   });
 
-  test('tell no client of a write before others can read it', () => {
+  test('acknowledge no write before other clients can read it', () => {
     const h = harness(build, { limits: { maxEntry: 8_388_608 } });
     const writers = Array.from({ length: 16 }, () => h.open());
     const reader = h.open();
@@ -195,7 +195,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     h.run();
   });
 
-  test('list the keys in slices, over the state at their beginning', () => {
+  test('list keys in slices, from the state at the start of the listing', () => {
     const h = harness(build);
     const [c, writer] = [h.open(), h.open()];
     const count = 40_000;
@@ -256,7 +256,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     expect(h.send(o, 'COUNT\n')).toBe('(integer) 40000\n');
   });
 
-  test('fail the KEYS under way when the node stops, and take the next one', () => {
+  test('fail a running KEYS when the node stops, and accept the next one', () => {
     const h = harness(build);
     const [c, o] = [h.open(), h.open()];
     for (let from = 0; from < 40_000; from += 10_000)
@@ -277,7 +277,7 @@ describe.each(builds)('calls of the %s kernel', (build) => {
     expect(h.send(c, 'KEYS k3999 LIMIT 2\n')).toBe('["k3999","k39990"]\n');
   });
 
-  test('of a transaction of many writes cost no more a command than of one of few', () => {
+  test('cost no more per command in a large transaction than in a small one', () => {
     const h = harness(build);
     const c = h.open();
     const cost = (writes: number): number => {

@@ -8,14 +8,14 @@ import { dataPayload, peer, set } from './payloads.js';
 
 /** Values of 1 MiB, all written again by each entry. */
 const keys = 25;
-/** So many entries are more than a Wasm memory of 4 GiB holds. */
+/** This many entries are more than a Wasm memory of 4 GiB holds. */
 const entries = 180;
 
-test('transactions that stand idle while everything is written again lose their snapshot, longest idle first; the node goes on', () => {
+test('idle transactions lose their snapshots, longest idle first, when overwrites exhaust the memory', () => {
   const h = new Harness(new WasmStore(testOptions(), 'release'));
   const value = 'v'.repeat(1_048_576);
   const payload = dataPayload(peer, 0, keys, ...Array.from({ length: keys }, (_, i) => set(`k${i}`, value)));
-  // One for all, and not kept by the harness, which keeps all records: they would be gigabytes.
+  // One shared record that the harness does not keep, because all records together would take gigabytes.
   const record = new Uint8Array(HEADER_BYTES + payload.length);
   record.set(payload, HEADER_BYTES);
   const transactions: number[] = [];

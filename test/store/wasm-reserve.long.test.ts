@@ -1,6 +1,7 @@
 /**
- * A store whose memory is so little that records must move out of sparse pages (assembly/memory/compact.ts): its twin, which moves
- * nothing, gives the same bytes, and clients notice nothing. Without moving, each of these runs out of memory.
+ * A store whose memory is so little that records must move out of sparse pages (assembly/memory/compact.ts): its twin,
+ * which moves nothing, gives the same bytes, and clients notice nothing. Without moving, each of these runs out of
+ * memory.
  */
 import { describe, expect, test } from 'vitest';
 import { EntryType } from '../../src/store/store.js';
@@ -19,7 +20,9 @@ import { list } from './steps.js';
 const builds = ['debug', 'release'] as const;
 type Build = (typeof builds)[number];
 
-/** Where the kernel's heap begins, and as many pages as it may have: an entry needs some 140 in a row before it begins. */
+/**
+ * Where the kernel's heap begins, and as many pages as it may have: an entry needs some 140 in a row before it begins.
+ */
 const HEAP_BEGINS = 608;
 const HEAP = 420;
 const PAGE = 65_536;
@@ -45,7 +48,7 @@ function* fillAndThin(prefix: string, size: number, bytes: number): Generator<st
 const sizes = [700, 3_000, 1_500, 9_000, 500, 2_000, 40_000, 5_000, 900, 100_000];
 
 describe.each(builds)('a %s store with little memory', (build) => {
-  test('gives the bytes, contents and hash of the twin, which moves nothing, and its snapshots load', () => {
+  test('gives the same replies, contents and hash as the twin despite compaction, and its snapshots load', () => {
     const dice = new Dice(5);
     const pair = new Pair(new JsStore(testOptions()), small(build));
     pair.commitPayload(configPayload({ key: 'limit', value: u64(6_000_000n) }), EntryType.config, 'limit');
@@ -58,7 +61,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     for (const [round, size] of sizes.entries()) {
       for (const lines of fillAndThin(`r${round}`, size, 4_500_000)) send(lines);
       pair.logTime += 100;
-      // What the rounds before have left goes, but for a third.
+      // Deletes two thirds of what the earlier cycles left.
       const gone = Array.from({ length: 3_000 }, (_, i) => `r${round - 1}/${i}`).filter(() => dice.below(3) !== 0);
       send(`DEL ${gone.join(' ')}\n`);
     }
@@ -70,7 +73,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(loaded.holds()).toBe(pair.holds());
   });
 
-  test('has reserved the memory that steps take, whatever they carry and however they are judged', () => {
+  test('reserves enough memory for steps, whatever values they copy and whether their conditions hold', () => {
     const dice = new Dice(11);
     const pair = new Pair(new JsStore(testOptions()), small(build));
     pair.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config, 'version');
@@ -108,7 +111,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(h.store.session(number, 0)).toHaveLength(8 + 16 * 1_028 + 240 * 67);
   });
 
-  test('keeps what an entry under way needs from clients that send more meanwhile', () => {
+  test('protects the memory of an entry in progress from clients that send more input', () => {
     const store = small(build);
     const h = new Harness(store);
     const operations = Array.from({ length: 9_000 }, (_, i) => set(`key${i}`, 'v'.repeat(900)));
@@ -126,7 +129,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(store.stats().keys).toBe(9_000);
   });
 
-  test('refuses reads of an entry whose replies would take what its writes need', () => {
+  test("refuses an entry's reads if their replies would use the memory that its writes need", () => {
     const h = new Harness(small(build));
     const [c, o] = [h.open(), h.open()];
     h.send(c, 'SET a 1\n');
@@ -153,7 +156,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(h.send(h.open(), read).slice(0, 12)).toBe('{"revision":');
   });
 
-  test('moves what a transaction sees, and it goes on', () => {
+  test('compacts records that an open transaction sees, without disturbing it', () => {
     const h = new Harness(small(build));
     const [writer, reader] = [h.open(), h.open()];
     const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
@@ -168,7 +171,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(h.send(reader, 'INCR other\nCOMMIT\nGET key1\n')).toMatch(/^\(integer\) 1\nERR conflict .*\n"new"\n$/);
   });
 
-  test('takes the snapshot from those transactions that were idle longest when moving is not enough', () => {
+  test('releases the snapshots of the longest-idle transactions when compaction is not enough', () => {
     const h = new Harness(small(build));
     const writer = h.open();
     const transactions: number[] = [];
@@ -189,7 +192,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(seen.slice(aborted)).toEqual(values.slice(aborted));
   });
 
-  test('says that it has no memory for a line, or for a transaction, not that these are too large', () => {
+  test('reports lack of memory, not too-large, for a line or transaction that it cannot hold', () => {
     const h = new Harness(small(build));
     const [clients, key] = [[h.open(), h.open(), h.open()], 'k'.repeat(60_000)];
     for (const c of clients) for (let i = 0; i < 15; i++) h.feed(c, 'x'.repeat(1 << 19));
@@ -209,7 +212,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     [22_200, 0.55, 0.65],
     [100_000, 0.85, 0.9],
   ])(
-    'tells how much data of %i bytes each it can hold, and holds it',
+    'reports its capacity for values of %i bytes, and can hold that much',
     (size, min, max) => {
       const heap = 1_600;
       const store = new WasmStore({ ...testOptions(), heapBytes: heap * PAGE }, build);
@@ -230,7 +233,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     60_000,
   );
 
-  test('takes more than it should rather than stop, for entries and for a state that is loaded', () => {
+  test('exceeds its soft limit rather than stop, both for entries and for a snapshot load', () => {
     const options = { ...testOptions(), heapBytes: 500 * PAGE };
     const store = new WasmStore(options, build);
     const h = new Harness(store);
@@ -249,7 +252,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(other.capacity()).toBeLessThan(70_000_000);
   }, 60_000);
 
-  test('answers a KEYS under way, from before or after records have moved', () => {
+  test('answers a running KEYS correctly while compaction moves records', () => {
     const h = new Harness(small(build));
     const [writer, reader] = [h.open(), h.open()];
     const keys = Array.from({ length: 2_100 }, (_, i) => `k${String(i).padStart(5, '0')}`);

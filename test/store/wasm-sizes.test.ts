@@ -86,7 +86,7 @@ describe('on a heap that clients have filled to its hard limit', () => {
     ['line', `MGET${' plain'.repeat(8)}`, 8_000_026],
     ['resp', `MGET${' plain'.repeat(8)}`, 8_000_100],
     ['line', 'RANGE k l VALUES', 6 * MIB],
-  ] as const)('%s: %s gets its reply, again and again', (protocol, command, minBytes) => {
+  ] as const)('%s: %s gets its reply, repeatedly', (protocol, command, minBytes) => {
     const { h, execute, zeros } = start(40);
     zeros(MIB);
     execute('SET', 'plain', 'v'.repeat(1_000_000));

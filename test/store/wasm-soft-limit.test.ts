@@ -17,7 +17,7 @@ function started(): { h: Harness; client: number; crowd(count: number): void } {
   return { h, client, crowd };
 }
 
-test('clients do not take the memory by which entries raise the limit', () => {
+test('clients cannot use the extra memory when entries raise the soft limit', () => {
   const { h, client, crowd } = started();
   for (let i = 0; i < 12; i++) {
     crowd(15);

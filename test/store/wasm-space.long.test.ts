@@ -165,7 +165,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expect(stateOf(store)).toEqual(stateOf(large));
   });
 
-  test('first ends transactions and the pins of threads, and waits for a snapshot', () => {
+  test('ends transactions and thread pins, and waits for a running snapshot, before applying an oversized entry', () => {
     const store = small(build);
     store.allowReaders();
     const h = fill(new Harness(store), build);
@@ -190,7 +190,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('gives no later BEGIN the revision that a listing has asked for meanwhile', () => {
+  test('does not give a later BEGIN the old revision that a listing has requested meanwhile', () => {
     const store = small(build);
     const h = fill(new Harness(store), build);
     h.send(h.open(), 'BEGIN\n');
@@ -265,14 +265,14 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
   });
 });
 
-test('WasmStore, release: goes on replacing keys when it has no memory for a second table', () => {
+test('WasmStore, release: continues replacing keys when it has no memory for a second table', () => {
   const store = small('release');
   const h = withRounds(new Harness(store));
   const apply = (from: number, make: (n: number) => Uint8Array, each: number) => {
     command(h, 500 * each, joinAll(times(500, (n) => make(from + n))));
     h.applyAll();
   };
-  // So many keys take a table of 32 pages. Tombstones make it due for a successor of 64.
+  // This many keys need a table of 32 pages. Tombstones then call for a new table of 64.
   const live = 150_000;
   for (let from = 0; from < live; from += 500) apply(from, (n) => set(`${n}`, ''), 1);
   let ballast = 0;

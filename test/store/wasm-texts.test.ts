@@ -35,7 +35,7 @@ function constantCase(name: string): string {
 }
 
 describe('the text blob', () => {
-  test('its head names its parts', () => {
+  test('has a header that locates its parts', () => {
     expect(blob.readUInt32LE(BlobOffset.magic)).toBe(BLOB_MAGIC);
     expect(blob.readUInt32LE(BlobOffset.commands)).toBe(commands.length);
     expect(blob.readUInt32LE(BlobOffset.messages)).toBe(messageNames.length);
@@ -43,7 +43,7 @@ describe('the text blob', () => {
     expect(JSON.parse(textAt(BlobOffset.help))).toEqual(helpLines());
   });
 
-  test.each(commands)('the command $name stands at its code with its arguments and texts', (command) => {
+  test.each(commands)('stores the command $name at its code, with its arguments and texts', (command) => {
     const at = BlobOffset.table + (command.code - 1) * COMMAND_BYTES;
     expect(blob.toString('latin1', at, at + 8).replace(/\0+$/, '')).toBe(command.name);
     expect([blob.readUInt32LE(at + 8), blob.readUInt32LE(at + 12)]).toEqual([command.code, command.class]);
@@ -53,7 +53,7 @@ describe('the text blob', () => {
     expect(JSON.parse(textAt(at + 32))).toEqual(helpLines(command));
   });
 
-  test.each(messageNames.map((name, i) => ({ name, i })))('the message $name stands at its number', ({ name, i }) => {
+  test.each(messageNames.map((name, i) => ({ name, i })))('stores the message $name at its number', ({ name, i }) => {
     const text = textAt(BlobOffset.table + commands.length * COMMAND_BYTES + i * MESSAGE_BYTES);
     expect(text).toBe(fillIn(messages[name], defaultLimits));
     expect(text).not.toMatch(/\{\w+\}|\n/);
@@ -66,7 +66,7 @@ describe('the text blob', () => {
 });
 
 describe('constants of the kernel', () => {
-  test('the numbers of messages are the order of the table', () => {
+  test('message numbers follow the order of the message table', () => {
     const expected = messageNames.map((name, i) => [constantCase(name), i]);
     expect(generated('line', 'Msg')).toEqual(expected);
     expect(expected).toEqual(expect.arrayContaining(generated('errors', 'Err')));

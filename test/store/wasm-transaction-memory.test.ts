@@ -122,7 +122,7 @@ describe('a large transaction that waits for its turn', () => {
     return { h, admitted, waiter };
   }
 
-  test('holds up no small one, and goes on when the admitted one stalls', () => {
+  test('delays no small one, and continues when the admitted one stalls', () => {
     const { h, admitted, waiter } = waiting();
     expect(h.send(begin(h), 'SET small 1\nCOMMIT\n')).toBe('OK\nOK\n');
     h.nowMs += 501;

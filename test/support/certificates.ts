@@ -1,4 +1,4 @@
-/** Certificates for tests. All files of a test run share one authority. */
+/** Certificates for tests. All files of a test run share one CA. */
 import { webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,7 +32,7 @@ interface Custom {
   readonly extensions?: readonly Extension[];
 }
 
-/** An authority that may sign others, as the ones of companies do. `signer`: undefined for a root. */
+/** A CA that may sign others, as the ones of companies do. `signer`: undefined for a root. */
 export function caBelow(signer: Issued | undefined, name: string, custom: Custom = {}): Promise<Issued> {
   const extensions = [new BasicConstraintsExtension(true, undefined, true), ...(custom.extensions ?? [])];
   return customCertificate(signer, name, { ...custom, extensions });
@@ -59,7 +59,7 @@ export async function customCertificate(signer: Issued | undefined, name: string
   return { cert: `${certificate.toString('pem')}\n`, key };
 }
 
-/** Writes a certificate, its key and the trusted authorities to files. */
+/** Writes a certificate, its key and the trusted CAs to files. */
 export function filesOf(trusted: Issued, { cert, key }: Issued): CredentialFiles {
   const paths = ['cert', 'key', 'ca'].map((kind) => join(directory, `${++files}.${kind}`)) as [string, string, string];
   [cert, key, trusted.cert].forEach((text, at) => {

@@ -11,13 +11,13 @@ export function ownNetwork(): readonly string[] {
   return [...unshare('--net'), 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];
 }
 
-/** The same without the program `flock`. `bare`: also without /proc, which sockets with long paths need. */
+/** Like `ownNetwork`, but without the program `flock`. `bare` also hides /proc, which sockets with long paths need. */
 export function withoutFlock(bare = false): readonly string[] {
   const script = `ip link set lo up && ${bare ? 'mount -t tmpfs none /proc && ' : ''}PATH=/nowhere && exec "$0" "$@"`;
   return [...unshare('--net', '--mount'), 'sh', '-c', script];
 }
 
-/** The same with process ids of its own, from 1 on. The command is a grandchild, and dies with the first process. */
+/** Like `ownNetwork`, with its own process ids from 1. The command is a grandchild, and dies with the first process. */
 export function ownProcessIds(): readonly string[] {
   return unshare('--net', '--pid', '--fork', '--kill-child', '--mount-proc');
 }

@@ -9,7 +9,7 @@ import { type Cluster, hangMs, type NodePlace, until } from './cluster.js';
 import { Gate, RoamingClient, think } from './roaming-client.js';
 
 interface Expected {
-  /** The value that the key must have; undefined: none. */
+  /** The value that the key must have, or undefined if it must be absent. */
   sure: string | undefined;
   /** Another possible value, from a write with an unknown outcome. The client does not write to this key again. */
   perhaps: string | undefined;

@@ -44,7 +44,7 @@ export class MapSource implements Source {
   }
 }
 
-/** Those of a node and a cluster with little memory. */
+/** The limits of a node and a cluster with little memory. */
 export const smallLimits = { ...maxLimits, commitBytes: 16 * 1024 ** 2, replyBytes: 8 * 1024 ** 2 };
 
 /** Log time is far from the wall clock, as in a cluster that has been stopped. */

@@ -1,6 +1,6 @@
 /**
- * A client of the line protocol for tests: a raw socket with one reply for each line, and any number of lines under
- * way. It shares no code with the product's own client.
+ * A client of the line protocol for tests: a raw socket with one reply for each line, and any number of lines in
+ * flight. It shares no code with the product's own client.
  */
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -150,7 +150,7 @@ export function exchange(
     socket.on('data', (chunk) => chunks.push(chunk));
     socket.on('end', () => finish(true));
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      // A reset after the server's last line counts as its close: the server dropped what was still under way.
+      // A reset after the server's last line counts as its close: the server dropped what was still in flight.
       if (error.code === 'ECONNRESET' || error.code === 'EPIPE') finish(true);
       else reject(error);
     });

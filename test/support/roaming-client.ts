@@ -6,7 +6,7 @@ import type { Cluster, NodePlace } from './cluster.js';
 import { until } from './cluster.js';
 import { ConnectionLost, type LineClient } from './line-client.js';
 
-/** A reply; undefined: the outcome is unknown. */
+/** A reply, or undefined if the outcome is unknown. */
 export type Reply = string | undefined;
 
 /** No reply may take longer: the nodes' request timeout is 5 s, and a stopped node continues within that time. */

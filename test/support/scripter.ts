@@ -1,5 +1,5 @@
 /**
- * A client of Redis that runs scripts on one node while nodes restart. Each script counts itself in a key of its
+ * A Redis client that runs scripts on one node while nodes restart. Each script counts itself in a key of its
  * client, and some also in a key that all clients share, so the sums show a lost, repeated or half-done script.
  */
 import { once } from 'node:events';
@@ -79,7 +79,7 @@ export class Scripter {
     );
   }
 
-  /** Undefined: the connection has ended first. */
+  /** Returns undefined if the connection ends before the reply. */
   #ask(words: readonly string[]): Promise<RespValue | undefined> {
     const socket = this.#socket!;
     return new Promise((resolve) => {

@@ -16,7 +16,7 @@ export async function alone(seed: string, options: Partial<NodeOptions> = {}): P
   return cluster;
 }
 
-/** Nodes 1 to 3 found the cluster; nodes 4 and 5 have not been started. */
+/** Nodes 1 to 3 bootstrap the cluster; nodes 4 and 5 have not been started. */
 export async function three(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, kinds, options);
   for (const id of [1, 2, 3]) cluster.start(cluster.node(id), initialMembers(cluster));
@@ -38,7 +38,7 @@ export async function exchange(cluster: SimCluster, node: SimNode, request: obje
   return JSON.parse(line ?? '{"error":"no answer"}') as Record<string, unknown>;
 }
 
-/** The same to the leader, as the CLI does. */
+/** Sends a request of the cluster exchange to the leader, as the CLI does. */
 export async function change(cluster: SimCluster, request: object): Promise<Record<string, unknown>> {
   return exchange(cluster, await cluster.leader(), request);
 }

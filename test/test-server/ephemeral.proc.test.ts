@@ -22,7 +22,7 @@ async function ephemeral(args: readonly string[] = [], env = {}) {
   return { node, cwd, address, url: `redis://${address}` };
 }
 
-it('serves at once, says that nothing is kept, and writes no file, even with the variables of an image', async () => {
+it("--ephemeral serves at once, warns that nothing is kept, and writes no file, even with the image's variables", async () => {
   const env = { DISTRIBUTED_DATA_DIR: 'data', DISTRIBUTED_PEERS: `1=127.0.0.1:${await freePort()}` };
   const server = await ephemeral(['--id', '2', '--first-node', `127.0.0.1:${await freePort()}`], env);
   expect(await redis(server, 'EVAL', "return redis.call('RPUSH', 'list', 'x')", '0')).toBe('1');
@@ -32,7 +32,7 @@ it('serves at once, says that nothing is kept, and writes no file, even with the
   expect(readdirSync(server.cwd)).toEqual([]);
 });
 
-it('refuses a node that joins, one that dials it, and an invitation', async () => {
+it('an ephemeral node refuses joins, peer connections and invitations', async () => {
   const server = await ephemeral();
   const [reason, port] = ['forms no cluster with other nodes', await freePort()];
   const joining = launch(['--id', '2', '--port', `${port}`, '--join', server.address]).node;

@@ -5,7 +5,7 @@ import { clientOf, redis, started } from './support.js';
 
 const at = (address: string) => ({ url: `redis://${address}` });
 
-it.each(['killLeader', 'freezeLeader'] as const)('loses no write and no jump of time in %s()', async (fail) => {
+it.each(['killLeader', 'freezeLeader'] as const)('%s() loses no write and no advanceTime() offset', async (fail) => {
   const server = await started({ nodes: 3 });
   const db = connect(server.addresses);
   onTestFinished(() => db.close());
@@ -25,7 +25,7 @@ it.each(['killLeader', 'freezeLeader'] as const)('loses no write and no jump of 
   }
 });
 
-it('keeps the connections of a frozen node open and silent, while other servers go on', async () => {
+it("keeps a frozen node's connections open but unresponsive, while other servers keep working", async () => {
   const [server, other] = [await started(), await started()];
   const before = await clientOf(server.address);
   await before.set('a', '1');

@@ -4,7 +4,7 @@ import { TestCluster } from '../../src/test-server/cluster.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 
-it('advanceTime resolves when the fields that it has made due are deleted', async () => {
+it('advanceTime resolves only when the hash fields that it expired are deleted', async () => {
   const cluster = new TestCluster();
   await cluster.start({ nodes: 1, caches: [], rest: false, memoryLimitBytes: undefined });
   onTestFinished(() => cluster.stop());

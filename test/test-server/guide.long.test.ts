@@ -44,11 +44,11 @@ const underFakeTimers = (runner: string, option: string): string => `
     ${runner}.useRealTimers();
   });`;
 
-it('passes under node:test', async () => {
+it("the test-server guide's example passes under node:test", async () => {
   expect(await outputOf('app.test.mjs', guide, '--test', 'app.test.mjs')).toMatch(/ pass 3\n/);
 });
 
-it('passes under Vitest, as an ES module', async () => {
+it("the test-server guide's example passes under Vitest, as an ES module", async () => {
   const code = `import { vi } from 'vitest';\n${guideFor('vitest')}${underFakeTimers('vi', 'toFake')}`;
   const args = ['run', 'vitest.test.mjs', '--testTimeout=120000', '--hookTimeout=120000'];
   const output = await outputOf('vitest.test.mjs', code, 'node_modules/vitest/vitest.mjs', ...args);
@@ -56,7 +56,7 @@ it('passes under Vitest, as an ES module', async () => {
   expect(output).not.toMatch(/close timed out|Timeout terminating/);
 });
 
-it('passes under Jest, as CommonJS', async () => {
+it("the test-server guide's example passes under Jest, as CommonJS", async () => {
   const required = guideFor('@jest/globals').replace(/^import (.*) from (.*);/gm, 'const $1 = require($2);');
   const code = required + underFakeTimers('jest', 'doNotFake');
   const args = ['jest.test.js', '--testTimeout=120000', '--detectOpenHandles', '--cacheDirectory=.cache'];
@@ -81,7 +81,7 @@ it.each([
   expect(await outputOf('timers.test.js', code, program, ...args, 'timers.test.js')).toContain('1 passed');
 });
 
-it('ends the forgotten server of an earlier Jest file, but not that of the global set-up; await using stops one', async () => {
+it("stops a server leaked by an earlier Jest file but not the global setup's server, and supports await using", async () => {
   const typed = `import { startTestServer } from 'distributed/test';
     export async function disposed() { await using server = await startTestServer(); return server; }`;
   // Without the library esnext.disposable.
@@ -106,13 +106,13 @@ it('ends the forgotten server of an earlier Jest file, but not that of the globa
   expect(await outputOf('forgets-2.test.js', code, 'node_modules/jest/bin/jest.js', ...args)).toContain('2 passed');
 });
 
-it("runs the README's lines", async () => {
+it("the README's test-server example runs", async () => {
   const shown = blocksOf('README.md').find((code) => code.includes('startTestServer'));
   const code = shown!.replace('await redis.quit', "console.log(await redis.get('session')); $&");
   expect(await outputOf('readme.mjs', code)).toBe('null\n');
 });
 
-it('has types that the Redis clients accept, and both leave a killed and a frozen leader', async () => {
+it("the server's options type-check with both Redis clients, which fail over from a killed or frozen leader", async () => {
   const code = `import { ioredisOptions, nodeRedisOptions } from 'distributed/client';
     import { startTestServer } from 'distributed/test';
     import { Redis } from 'ioredis';

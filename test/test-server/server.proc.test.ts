@@ -43,7 +43,7 @@ it('ends its thread after the last server, and starts another for the next', asy
   expect(await outputOf(code)).toMatch(/^redis:\/\/127\.0\.0\.1:\d+\n$/);
 });
 
-it('deletes the keys in reset(), whatever clients may do, and keeps scripts, users and connections', async () => {
+it('reset() deletes all keys regardless of permissions, and keeps scripts, users and connections', async () => {
   const server = await started();
   const client = await clientOf(server.address);
   await client.set('a', '1');
@@ -73,7 +73,7 @@ it('finishes earlier calls in stop(), closes connections, and refuses later call
   await expect(server.reset()).rejects.toThrow('the test server has stopped; start another');
 });
 
-it('evicts and refuses at its memoryLimit, also after a restart', async () => {
+it('evicts and refuses at its memoryLimit, even after a restart', async () => {
   const server = await started({ memoryLimit: '2MiB', caches: ['c/'] });
   await server.killLeader();
   await server.restart();

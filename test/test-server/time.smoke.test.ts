@@ -8,7 +8,7 @@ const hourMs = 3_600_000;
 const hoursAhead = (seconds: string): number =>
   Math.round(Math.abs(Number.parseInt(seconds, 10) * 1000 - Date.now()) / hourMs);
 
-it('has expired a key when it resolves', async () => {
+it('a key whose TTL has passed is gone when advanceTime resolves', async () => {
   const server = await started();
   const client = await clientOf(server.address);
   for (let i = 0; i < 50; i++) {
@@ -18,7 +18,7 @@ it('has expired a key when it resolves', async () => {
   }
 });
 
-it('leaves no older copy in a cache when it or reset() resolves', async () => {
+it('no stale local cache copy remains when advanceTime or reset resolves', async () => {
   const server = await started({ caches: ['c/'] });
   const db = connect(server.address);
   onTestFinished(() => db.close());
@@ -29,7 +29,7 @@ it('leaves no older copy in a cache when it or reset() resolves', async () => {
   }
 });
 
-it('moves TTLs, dates and TIME of one server, until reset()', async () => {
+it('advanceTime shifts the TTLs, dates and TIME of only its own server, until reset()', async () => {
   const [server, other] = [await started(), await started()];
   const date = String(Math.floor((Date.now() + 5 * hourMs) / 1000));
   const hoursLeft = async () => Math.round(Number(await ask(server, 'PTTL', 'dated')) / hourMs);
@@ -47,7 +47,7 @@ it('moves TTLs, dates and TIME of one server, until reset()', async () => {
   expect(await hoursLeft()).toBe(5);
 });
 
-it('leaves a blocked client waiting', async () => {
+it('advanceTime leaves a blocked client waiting', async () => {
   const server = await started();
   const popped = ask(server, 'BLPOP', 'list', '600');
   await expect.poll(() => ask(server, 'INFO', 'clients'), { timeout: 60_000 }).toContain('blocked_clients:1');
@@ -56,7 +56,7 @@ it('leaves a blocked client waiting', async () => {
   expect(await popped).toBe('list\nx');
 });
 
-it('lets `connect` write after its session has expired or the keys were deleted, and ends its lock', async () => {
+it('a connect() client can still write after advanceTime or reset has ended its session, but loses its lock', async () => {
   const server = await started();
   const db = connect(server.address);
   onTestFinished(() => db.close());

@@ -15,7 +15,7 @@ const compare = (...args: readonly string[]) =>
     env: { ...process.env, PATH: directory },
   });
 
-it('measures what is there, and says how to get what is missing', async () => {
+it('bench:compare measures the installed servers, and says how to install the missing ones', async () => {
   const { stdout, stderr } = await compare('--rows', '2', '--rounds', '1', '--seconds', '0.2');
   expect(stderr).toContain('etcd is not on the PATH (Debian: apt-get install etcd-server');
   expect(stdout).toMatch(/\n {3}Distributed +[\d,]+\/s/);
@@ -33,7 +33,7 @@ it.each(['--quick', '--rounds=4', '--seconds=1.5'])('puts no figures into the do
   await expect(compare('--docs', flag)).rejects.toMatchObject({ stderr: expect.stringContaining('--docs needs') });
 });
 
-it('names the rows that there are, when one does not exist', async () => {
+it('bench:compare lists the valid rows when given an unknown one', async () => {
   const wrong = compare('--rows', '2,tables');
   await expect(wrong).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('no "tables". The rows are') });
 });

@@ -42,7 +42,7 @@ function report(cells: readonly Cell[], xAxis?: string): Report {
   };
 }
 
-describe('the figures of a server', () => {
+describe('the benchmark results of a server', () => {
   it('are the median speed, its range, and the latencies of all runs together', () => {
     const cell: Cell = { server: 'three', runs: [run(100, 1), run(300, 9), run(200, 5, { errors: 2 })] };
     expect(summaryOf(cell)).toMatchObject({ perSecond: 200, spread: 0.5, errors: 2 });
@@ -125,8 +125,8 @@ describe('a scenario', () => {
   });
 });
 
-describe('the headline', () => {
-  it('has our nodes beside etcd, PostgreSQL and Redis, and needs all of them', () => {
+describe('the headline table', () => {
+  it('compares Distributed with etcd, PostgreSQL and Redis, and needs results for all of them', () => {
     const of = (...cells: readonly Cell[]) => {
       const { sections, ...rest } = report(cells);
       const rows = ['1', '4', 'queues-0', 'queues-2'].map((name) => ({ ...sections[0]!.rows[0]!, name }));
@@ -151,7 +151,7 @@ it('the documentation gets no figures of the baseline', () => {
 });
 
 describe('the page with plots', () => {
-  it('shows texts from outside as text', () => {
+  it('escapes HTML in external text', () => {
     const evil = '"><script>alert(1)</script>';
     const bad: Cell = { server: 'etcd', runs: [run(1, 1, { firstErrors: [evil], errors: 1 })], missing: evil };
     const { machine, versions, ...rest } = report([three, bad]);
@@ -194,7 +194,7 @@ describe('the plan', () => {
     expect(chosen(choices).map(({ name }) => name)).toEqual(choices.filter((name) => !/^\d$/.test(name)));
   });
 
-  it('names a work by what is unusual in it', () => {
+  it('labels a workload by its non-default settings', () => {
     expect(workText({ command: 'SET', clients: 1 })).toBe('SET, 1 client');
     const all = {
       command: 'GET',

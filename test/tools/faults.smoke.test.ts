@@ -19,13 +19,13 @@ function templatesIn(file: string): RegExp[] {
 }
 
 describe('the faults that `npm run faults` plants', () => {
-  it('have names of their own', () => {
+  it('have unique names', () => {
     expect(new Set(faults.map((fault) => fault.name)).size).toBe(faults.length);
   });
 
   it.each(
     faults.map((fault) => [fault.name, fault] as const),
-  )('have their place in the source, and a test that exists: %s', (_name, fault) => {
+  )('match the source exactly once, and name an existing test: %s', (_name, fault) => {
     for (const { file, search, replace } of fault.edits) {
       expect(readFileSync(file, 'utf8').split(search).length - 1, file).toBe(1);
       expect(replace).not.toBe(search);

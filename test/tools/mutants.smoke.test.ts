@@ -16,7 +16,7 @@ describe('the mutants that `npm run mutants` plants', () => {
 
   it.each(
     mutants.map((mutant) => [mutant.name, mutant] as const),
-  )('have their place in the source: %s', (_name, mutant) => {
+  )('match the source exactly once: %s', (_name, mutant) => {
     for (const { file, search, replace } of mutant.edits) {
       expect(readFileSync(file, 'utf8').split(search).length - 1, file).toBe(1);
       expect(replace).not.toBe(search);

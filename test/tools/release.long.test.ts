@@ -24,14 +24,14 @@ function repository(outdated?: string): string {
 const release = (cwd: string, ...args: string[]) =>
   spawnSync(process.execPath, [join(root, 'tools/release.mjs'), ...args], { cwd, encoding: 'utf8' });
 
-it('refuses a tree with changes', () => {
+it('release refuses a working tree with uncommitted changes', () => {
   const cwd = repository();
   writeFileSync(join(cwd, 'new.ts'), '');
   const stderr = 'release: the tree has changes; commit or remove them:\n?? new.ts\n';
   expect(release(cwd)).toMatchObject({ status: 1, stderr });
 });
 
-it.each([...others, 'the tag'])('refuses another version in %s', (where) => {
+it.each([...others, 'the tag'])('release refuses a mismatched version in %s', (where) => {
   const stderr = `release: package.json has ${RELEASE}, but ${where} has 0.0.1; make them equal\n`;
   const tag = where === 'the tag' ? 'v0.0.1' : `v${RELEASE}`;
   expect(release(repository(where), '--tag', tag)).toMatchObject({ status: 1, stderr });

@@ -120,7 +120,7 @@ it('compares the TTLs of fields, also shifted ones', async () => {
   expect(results.map((one) => one?.what)).toEqual([undefined, undefined, ofField, ofField]);
 });
 
-it('reads a difference again: a copy may catch up, and a key that changes on both sides is undecided', async () => {
+it('rereads a differing key, since the copy may catch up, and reports one that keeps changing as undecided', async () => {
   await Promise.all([redis('MSET late 2 hot 100 stale 100'), own('MSET late 1 hot 0 stale 0')]);
   // Between the first reading and the others.
   const onProgress = (side: string): void => {

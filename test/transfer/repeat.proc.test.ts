@@ -35,7 +35,7 @@ describe('--delete-extra', () => {
     expect([await keysIn(0), await keysIn(2), await keysIn(3)]).toEqual([['a', 'h'], ['b'], []]);
   });
 
-  it('deletes nothing for a damaged file, and for a whole one also the keys that have expired in it', async () => {
+  it('deletes nothing for a damaged file, and for an intact file also deletes the keys that have expired in it', async () => {
     await redis('SET a 1', 'SET old 1 PX 500', 'SAVE');
     await own('MSET old 0 extra 0', 'SELECT 1', 'SET other 0');
     await until('the key has expired', hangMs, async () => (await redis('EXISTS old')) === 0);
@@ -184,7 +184,7 @@ describe('--if-absent', () => {
 });
 
 describe('--dry-run', () => {
-  it('names the commands, the eviction and the rules that would not carry over, and what it may not read', async () => {
+  it('reports the commands, eviction policy and ACL rules that would not migrate, and what it may not read', async () => {
     await redis('CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru', 'PFADD p a', 'PFDEBUG TODENSE p');
     await redis('ACL SETUSER app on >pw ~app:* ~*:cart +@read -keys (~x*)', 'ACL SETUSER reader on >pw ~* +@read');
     const { code, stdout } = await run('import', url, '--dry-run', '--strict');

@@ -15,7 +15,7 @@ import {
   watchOver,
 } from '../support/cluster.js';
 
-/** Sends lines of words, and resolves with the last reply. Words are bytes as Latin-1 text. */
+/** Sends command lines, and resolves with the last reply. Arguments are bytes as Latin-1 text. */
 export type Send = (...lines: string[]) => Promise<RespValue>;
 
 export async function send(port: number, lines: readonly string[]): Promise<RespValue> {

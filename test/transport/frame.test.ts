@@ -73,7 +73,7 @@ function seal(bytes: Uint8Array): Uint8Array {
 const receive = (...frames: Uint8Array[]) => new Receiver(greeting()).push(Buffer.concat(frames)).delivered;
 
 describe('a frame', () => {
-  it('has the layout that is drawn in the source', () => {
+  it('has the layout documented in the source', () => {
     const source = readFileSync('src/transport/frame.ts', 'utf8');
     const rows = drawing(source, 'raw bytes of the whole message');
     expect(rows.map((row) => row.offset)).toEqual([...Object.values(FrameOffset), FRAME_HEADER_BYTES]);
@@ -85,7 +85,7 @@ describe('a frame', () => {
     expect([...greeting()]).toEqual([0xd1, ...Buffer.from('DST'), PROTOCOL_VERSION]);
   });
 
-  it('is written byte for byte as drawn', () => {
+  it('is encoded byte for byte as documented', () => {
     const bytes = frame(FrameKind.append, whole, Uint8Array.of(9, 8, 7), 2, Uint8Array.of(5, 6));
     const view = new DataView(bytes.buffer, bytes.byteOffset);
     expect(view.getUint32(0, true)).toBe(plainCrc32c(bytes.subarray(4, 19)));
@@ -106,12 +106,12 @@ describe('messages on a link', () => {
   const order = inOrder(messages);
   const sent = texts(order);
 
-  it('arrive as they were sent, whole', () => {
+  it('arrive unchanged when delivered in one chunk', () => {
     expect(new Receiver(greeting()).push(bytes).delivered).toEqual(order);
     expect(texts(order)).toEqual(texts(new Receiver(greeting()).push(bytes).delivered));
   });
 
-  it('arrive as they were sent, byte by byte', () => {
+  it('arrive unchanged when delivered byte by byte', () => {
     const receiver = new Receiver(greeting());
     for (const byte of bytes) receiver.push(Uint8Array.of(byte));
     expect(receiver.delivered).toEqual(order);
@@ -124,7 +124,7 @@ describe('messages on a link', () => {
     }
   });
 
-  it('arrive as they were sent in pieces, split anywhere', () => {
+  it('arrive unchanged when fragmented, wherever the stream is split', () => {
     const large = [append(10, [40, 200_000, 3]), forward(1, 150_000), chunk(5, 262_144), offer(9, 65_535), ...messages];
     const long = encode(large);
     const expected = texts(inOrder(large));
@@ -278,7 +278,7 @@ describe('a hostile peer', () => {
     }).toThrow(message);
   });
 
-  it('cannot send two messages in pieces at once, nor change one in the middle', () => {
+  it('cannot interleave two fragmented messages, or change one partway through', () => {
     const fields = control([7, 0, 0, 0, 1]);
     const first = frame(18, FrameFlag.first, fields, 1000, new Uint8Array(10));
     expect(() => receive(first, first)).toThrow(/two messages in pieces/);
@@ -329,7 +329,7 @@ describe('a hostile peer', () => {
     expect(open(greeting().with(4, 2))).toBe('version');
   });
 
-  it('cannot send a control part that does more than be refused', () => {
+  it('can cause only a protocol error with a malformed control part', () => {
     const claims: number[][] = [
       [0xdd, 0xff, 0xff, 0xff, 0xff],
       [0xdc, 0xff, 0xff],

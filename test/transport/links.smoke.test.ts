@@ -125,7 +125,7 @@ describe('a link', () => {
     expect(two.messages).toEqual([heartbeat(1, 2, 2)]);
   });
 
-  it('is judged again on request: a peer that is refused now learns why, and its links are closed both ways', () => {
+  it('is revalidated on request, and a peer that is now refused learns why and loses both links', () => {
     const three = new Peer(world, 3);
     connected();
     one.connect(two, three);
@@ -285,7 +285,7 @@ describe('a lost link', () => {
     until(() => two.debug.some((text) => text.includes('nothing was heard')), 3000);
   });
 
-  it('does not include one that is idle, or one of a process that stopped for a while', () => {
+  it('is not reported for an idle link, or for a process that paused briefly', () => {
     connected();
     world.run(60_000);
     one.host.pause();
@@ -295,7 +295,7 @@ describe('a lost link', () => {
     expect([one.links, two.links]).toEqual([['2 up'], ['1 up']]);
   });
 
-  it('does not include one to a peer that takes a large message slowly but steadily', () => {
+  it('is not reported for a peer that reads a large message slowly but steadily', () => {
     // At 50 kB a second, the answer to a ping waits for five seconds behind what the socket had before it.
     world.network.conditions = { ...calm, windowBytes: 2000, delayMs: [20, 20] };
     connected();
@@ -333,7 +333,7 @@ describe('a refused peer', () => {
     expect(one.warnings).toEqual([]);
   });
 
-  it('learns and causes a new line when the reason changes, and is accepted when there is none any more', () => {
+  it('learns of a changed reason, which is logged again, and is accepted once no reason remains', () => {
     two.check = () => refuse('first');
     one.connect(two);
     world.run(1000);
@@ -368,7 +368,7 @@ describe('a refused peer', () => {
     expect([one.links, two.links]).toEqual([[], []]);
   });
 
-  it('has another version of the protocol', () => {
+  it('is told if its protocol version differs', () => {
     one.fields = { protocol: 2 };
     one.connect(two);
     world.run(1000);
@@ -376,7 +376,7 @@ describe('a refused peer', () => {
     expect(two.warnings).toHaveLength(1);
   });
 
-  it('has the id of the node that it dials, or another id than the dialled one', () => {
+  it('is told if it has the same id as the node that it dials, or not the id that was dialled', () => {
     const twin = new Peer(world, 3);
     twin.fields = { id: 2 };
     twin.connect(two);
@@ -499,7 +499,7 @@ describe('invalid input on a link', () => {
     expect(two.warnings).toEqual([expect.stringContaining('speaks version 9')]);
   });
 
-  it('does not make the node wait for ever for a refused peer to close', () => {
+  it('does not make the node wait forever for a refused peer to close', () => {
     two.check = () => refuse('no');
     const hand = new Hand();
     hand.socket.on({ data: () => {}, end: () => {}, drain: () => {}, close: () => (hand.closed = true) });
@@ -532,7 +532,7 @@ describe('a failing handler', () => {
     until(() => one.transport.isUp(2));
   });
 
-  it('keeps the link down if it was judge or hello', () => {
+  it('keeps the link down if it was creating or validating a hello', () => {
     two.check = () => {
       throw new Error('cannot judge');
     };

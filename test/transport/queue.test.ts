@@ -42,7 +42,7 @@ class LargeSocket extends MemorySocket {
 }
 
 describe('the queue of a link', () => {
-  it('lets heartbeats overtake a message of 32 MiB that has begun to leave', () => {
+  it('lets heartbeats overtake a partly sent message of 32 MiB', () => {
     const { socket, queue, receiver } = link();
     const payload = new Uint8Array(33_000_000);
     const big: PeerMessage = {
@@ -83,7 +83,7 @@ describe('the queue of a link', () => {
     expect(texts(receiver.delivered)).toEqual(texts(messages));
   });
 
-  it('continues by itself, a window in each round, if the system takes everything at once, with urgent messages in between', () => {
+  it('sends one window per loop iteration if the socket accepts everything, with urgent messages in between', () => {
     const { socket, queue, receiver, later } = link(new LargeSocket());
     const messages = [append(0, [900_000]), append(1, [300_000, 5])];
     for (const message of messages) queue.push(message);
@@ -101,7 +101,7 @@ describe('the queue of a link', () => {
     expect(texts(receiver.delivered)).toEqual(texts([overtaking(1), ...messages]));
   });
 
-  it('asks for no round of its own while the socket has something to drain, or when no message waits', () => {
+  it('schedules no extra iteration while the socket is draining, or when no message waits', () => {
     const { socket, queue, later } = link();
     queue.push(append(0, [900_000]));
     queue.pump();
@@ -125,7 +125,7 @@ describe('the queue of a link', () => {
     expect(receiver.push(frames).delivered).toEqual([heartbeat(1)]);
   });
 
-  it('does not touch what a socket has not drained', () => {
+  it('does not modify bytes that the socket has not drained', () => {
     const { socket, queue, receiver } = link();
     for (const [number, drains] of [false, false, true, true].entries()) {
       queue.push(heartbeat(number));

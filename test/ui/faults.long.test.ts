@@ -136,7 +136,7 @@ describe('ui', () => {
     expect((await served.post('console', { tab, line: 'SET b 1' })).reply).toMatch(/^ERR aborted/);
   });
 
-  it('waits for its only node while that is silent', async () => {
+  it('waits for its only node while that node is unresponsive', async () => {
     const cluster = await Cluster.start({ size: 1 });
     cleanups.push(() => cluster.stop());
     const node = cluster.node(1);

@@ -165,7 +165,7 @@ describe('a shortage', () => {
 });
 
 describe('Keys', () => {
-  it('keeps the draft of an edit that conflicts, and offers both ways out', async () => {
+  it('keeps the draft of a conflicting edit, and offers both ways to resolve the conflict', async () => {
     await db.set('edit/a', 'first');
     await browse('edit/');
     await button('edit/a').click();
@@ -288,7 +288,7 @@ describe('Keys', () => {
     await shows(region('Key'), /b\s+3\s+10 h/);
   });
 
-  it('takes no pattern, and names a folder in full while the prefix has only a part of it', async () => {
+  it("treats the prefix literally, and shows a folder's full name when the prefix covers only part of it", async () => {
     await db.set('tree/branch/leaf', '1');
     await browse('tree/*');
     await shows(region('Keys'), 'A prefix is no pattern');
@@ -325,7 +325,7 @@ describe('Keys', () => {
   });
 });
 
-it('leads through the memory to a large prefix, and deletes it after a question', async () => {
+it('drills down by memory use to a large prefix, and deletes it after a confirmation', async () => {
   await Promise.all(Array.from({ length: 2_500 }, (_, n) => db.set(`mem/<i>:${n}`, '1')));
   await db.set('mem/small/a', 'x'.repeat(1_000));
   const lock = await db.lock('mem/<i>:job');
@@ -440,7 +440,7 @@ describe('Queues', () => {
     await shows(region('Key'), 'stacktrace');
   });
 
-  it('reads as much for a backlog as for a few jobs, in the chosen database', async () => {
+  it('needs no more reads for a large backlog than for a few jobs, in the chosen database', async () => {
     const link = new Link({ ...parseAddress(node()), database: 5 });
     onTestFinished(() => link.close());
     const read = vi.spyOn(link, 'read');
@@ -649,7 +649,7 @@ it("fits a phone's width in every view, and follows the dark theme", async () =>
   expect(await background()).not.toBe(light);
 });
 
-describe('a problem is a sentence', () => {
+describe('the page explains the problem in a sentence', () => {
   it('for a request without the token', async () => {
     const response = await page.goto(new URL('/', served.url).href);
     expect(response!.status()).toBe(403);
@@ -753,7 +753,7 @@ async function startRelay(target: URL) {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${target.pathname}`, setCut };
 }
 
-it('shows and changes the keys of the chosen database alone', async () => {
+it('shows and changes only the keys of the chosen database', async () => {
   await using third = connect(at, { database: 3 });
   await Promise.all([db.set('chosen/zero', ''), third.set('chosen/three', '')]);
   await browse('chosen/');

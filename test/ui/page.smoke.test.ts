@@ -10,7 +10,7 @@ import { cachedValue } from '../../src/ui/page/cached.js';
 import { duration, fromInput, indented, invisibleInBlock, quoted, size, toInput } from '../../src/ui/page/format.js';
 import { filesUnder, linesWith, root } from '../support/sources.js';
 
-it('is under 100 kB compressed', () => {
+it('the web page is under 100 kB compressed', () => {
   const folder = join(root, 'dist/ui/page');
   const names = readdirSync(folder);
   expect(names).toContain('page.js');
@@ -43,7 +43,7 @@ it('indents deeply nested JSON in linear space', () => {
   expect(indented('['.repeat(2000) + ']'.repeat(2000))!.length).toBeLessThan(4000 * 40);
 });
 
-it('has a visible spelling of every key, which an input reads back', () => {
+it('displays every key in a visible form that an input field parses back', () => {
   for (const key of ['', 'a b', '"a"', '"', 'a\\n', 'a\0\n\x7f\x9b', '\udcff', 'a\u202eb', 'é😀']) {
     expect(fromInput(toInput(key))).toBe(key);
     expect(invisibleInBlock.test(toInput(key))).toBe(false);

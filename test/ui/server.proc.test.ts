@@ -87,7 +87,7 @@ describe('the server', () => {
     ['write', '{"key":"a","revision":0,"edit":{"action":"drop"}}', "'action' should be one of set,"],
     ['demo', '{"run":true}', 'Only the page of `distributed up --ui`'],
     ['console', '{"tab":"gone","line":"PING"}', 'The page has lost its connection.'],
-  ])('refuses %s %s with a sentence', async (name, body, text) => {
+  ])('refuses %s %s with a readable error', async (name, body, text) => {
     const response = await fetch(`${served.url}api/${name}`, { method: 'POST', body });
     expect(response.ok).toBe(false);
     expect(await response.json()).toMatchObject({ error: expect.stringContaining(text) });
@@ -191,7 +191,7 @@ describe('keys', () => {
     expect(await allElements('binary-hash')).toMatchObject([[{ name: '0000' }], [{ name: '0001' }]]);
   });
 
-  it('report their changes, and a gap in place of a flood', async () => {
+  it('report their changes, or a gap if there are too many', async () => {
     await served.post('watch', { tab: events.tab, prefix: 'live/' });
     const from = events.all.length;
     await Promise.all([client.set('elsewhere', '1'), client.set('live/a', '1')]);
@@ -218,7 +218,7 @@ describe('keys', () => {
     expect(changes).toMatchObject([{ key: 'quiet/a' }]);
   });
 
-  it('have prefixes beyond the first page, and the list says when it is cut', async () => {
+  it('are grouped by prefix beyond the first page, and the list says when it is truncated', async () => {
     const long = `${'z'.repeat(40)}:`;
     const keys = [...numbered(1_000).map((n) => `f/big/${n}`), 'f/plain', `f/${long}1`];
     await client.command('MSET', ...[...keys, ...numbered(30).map((n) => `g/${n}/a`)].flatMap((key) => [key, '1']));
@@ -263,7 +263,7 @@ describe('locks', () => {
 });
 
 describe('the console', () => {
-  it('takes the quotes of the terminal, and gives its advice', async () => {
+  it("accepts the CLI's quoting, and gives the CLI's advice", async () => {
     const run = (line: string) => served.post('console', { tab: events.tab, line });
     await run(`MSET typed/a 'b' typed/c {"d": 1}`);
     await expect(run("SET typed/a 'open")).rejects.toMatchObject({ error: expect.stringContaining('not closed') });

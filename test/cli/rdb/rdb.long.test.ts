@@ -221,7 +221,7 @@ it('imports a stream whose last id is below a deleted one, and skips one with to
   expect(await contents(ours)).toEqual(await contents(redis));
 });
 
-it('takes RESTORE-ASKING, short or long, and in MULTI', async () => {
+it('accepts RESTORE-ASKING with short or long payloads, and inside MULTI', async () => {
   const [short, large] = (await ask(redis, lines('DUMP list0; DUMP s25'))) as [string, string];
   const restore = (key: string, payload: string, name = 'RESTORE-ASKING') => [name, key, '0', payload];
   const commands = [
@@ -264,7 +264,7 @@ it('reports in a dry run that the keys cannot fit', async () => {
   expect(await run('import', dumpFile, '--dry-run', '--strict')).toMatchObject(failing(/do not fit: .*memory-limit/));
 });
 
-it('changes nothing for a cut file, and keeps the earlier keys of a pipe', async () => {
+it('imports nothing from a truncated file, but keeps the keys already read from a truncated pipe', async () => {
   const whole = readFileSync(dumpFile);
   for (const bytes of [Buffer.of(), gzipSync(whole), whole]) {
     writeFileSync(dumpFile, bytes.subarray(0, -5));
@@ -275,10 +275,7 @@ it('changes nothing for a cut file, and keeps the earlier keys of a pipe', async
   await expect(shell('distributed import - < dump.rdb')).rejects.toThrow(/cut short.*42 keys were copied/);
 });
 
-it.each([
-  true,
-  false,
-])('exports strings of other databases; as they arrive, if the node promises: %s', async (keeps) => {
+it.each([true, false])('exports the strings of other databases (streamed as they arrive: %s)', async (keeps) => {
   await ask(
     ours,
     many(3_000, (i) => ['SET', `${i}`, 'v'.repeat(1_000)]),

@@ -26,7 +26,7 @@ const hangs = () => new Promise(() => {});
 
 describe('values', () => {
   it(
-    'are JSON or bytes, and no caller can change those of another',
+    "are JSON or bytes, and callers cannot mutate each other's copies",
     withTwo(async (_, { cache }) => {
       for (const value of [null, 0, '', '?', { a: ['😀'] }, Buffer.alloc(0), Buffer.from([0, 255]), 'x'.repeat(2e6)]) {
         await cache.set('k', value);
@@ -83,7 +83,7 @@ describe('values', () => {
       expect(() => packed.cache.set('k', Object.assign(value, { value }))).toThrow(/circular/);
     }));
 
-  it('of unusual kinds are kept, refused or reported, but never changed in silence', () =>
+  it('of unusual types are preserved, refused or reported, but never silently changed', () =>
     inCluster(async (cluster) => {
       const [json, { cache }] = [app(cluster), app(cluster, { encoding: 'msgpack' })];
       const texts = [-0, `\ufeff${'x'.repeat(300)}`, { '\ud800': `\udc00${'x'.repeat(300)}` }];
@@ -100,7 +100,7 @@ describe('values', () => {
       expect(json.warnings[0]).toContain('URLSearchParams');
     }));
 
-  it('that are too large for a listing are iterated by the store for Keyv', () =>
+  it('that are too large for a listing are still iterated by the Keyv store', () =>
     inCluster(
       async (cluster) => {
         const store = new KeyvDistributed(app(cluster).db, 'é/', { ttlMs: 60_000, timeoutMs: 10_000 });
@@ -114,7 +114,7 @@ describe('values', () => {
     ));
 
   it(
-    'of other programs are misses, and undefined is not stored',
+    'written by other programs are misses, and undefined is not stored',
     withTwo(async (cluster, { db, cache }) => {
       expect(await cache.getOrSet('k', () => undefined)).toBeUndefined();
       await cluster.sleep(1_500);
@@ -127,7 +127,7 @@ describe('values', () => {
   );
 
   it(
-    'expire, and are cleared without the locks',
+    'expire, and clear removes them but leaves the locks',
     withTwo(async (cluster, { db, cache }) => {
       await Promise.all([cache.set('short', 1, { ttlMs: 200 }), cache.set('k', 1), db.lock('é/lock')]);
       expect([await cache.get('short'), await cache.get('k')]).toEqual([1, 1]);
@@ -155,7 +155,7 @@ describe('values', () => {
 
 describe('a miss', () => {
   it(
-    'computes once in all processes, also for longer than a lease',
+    'is computed once across all processes, even if that outlasts a lease',
     withTwo(async (cluster, a, b) => {
       const compute = slow(cluster, 8_000, 'v');
       const calls: Promise<unknown>[] = [];
@@ -183,7 +183,7 @@ describe('a miss', () => {
   );
 
   it(
-    'passes to the next process when its function throws',
+    "is computed by the next process when the first one's function throws",
     withTwo(async (cluster, a, b) => {
       const failing = track(a.cache.getOrSet('k', () => cluster.sleep(200).then(() => Promise.reject('broken'))));
       await cluster.sleep(100);
@@ -198,7 +198,7 @@ describe('a miss', () => {
     () => Promise.reject('broken'),
     () => 1n,
     () => 'x'.repeat(9e6),
-  ])('that leaves nothing to store lets its waiters compute in parallel (%#)', (result) =>
+  ])('whose result is not stored lets its waiters compute in parallel (%#)', (result) =>
     inCluster(async (cluster) => {
       const caches = Array.from({ length: 5 }, () => app(cluster).cache);
       const began = cluster.now;
@@ -218,7 +218,7 @@ describe('a miss', () => {
   it.each([
     [undefined, [undefined, 1, 1]],
     [8_000, ['v', 0, 0]],
-  ])('that blocks its thread for 6 s is reported or stored, with leaseMs: %s', (leaseMs, expected) =>
+  ])('whose function blocks the thread for 6 s is stored or causes a warning (leaseMs: %s)', (leaseMs, expected) =>
     inCluster(async (cluster) => {
       const { cache, host, warnings } = app(cluster, { leaseMs });
       await cache.getOrSet('k', async () => {
@@ -252,7 +252,7 @@ describe('a miss', () => {
 
 describe('a local copy', () => {
   it(
-    'answers without a read, keeps its key in use, and goes when the cache is idle',
+    'serves hits without a request, keeps its key recently used, and is dropped when the cache is idle',
     withTwo(async (cluster, a) => {
       await a.cache.set('k', 1);
       for (let call = 0; call < 100; call++, await cluster.sleep(100)) expect(await a.cache.get('k')).toBe(1);
@@ -307,7 +307,7 @@ describe('a local copy', () => {
     }),
   );
 
-  it('stays while it is hit, and all stay within their bytes', () =>
+  it('is kept while it gets hits, and all copies stay within the byte limit', () =>
     inCluster(async (cluster) => {
       const { cache } = app(cluster, { maxLocalBytes: 10_000 });
       for (let n = 0; n < 50; n++) {
@@ -319,7 +319,7 @@ describe('a local copy', () => {
     }));
 
   it(
-    'takes one request for 200 reads, and one for 100 touches',
+    'needs only one request for 200 concurrent reads, and one for 100 touches',
     withTwo(async (cluster, { cache, sent }) => {
       const keys = Array.from({ length: 1_000 }, (_, n) => `${n}`);
       await Promise.all(keys.map((key) => cache.set(key, 1)));
@@ -430,7 +430,7 @@ describe('a write that fails in an outage', () => {
   it.each([
     ['denied', 0],
     ['disk-full', 1],
-  ] as const)('is dropped with a warning, or kept until a later write: %s', (code, kept) =>
+  ] as const)('is dropped with a warning, or stays pending until a later write: %s', (code, kept) =>
     withTwo(async (cluster, a) => {
       await fail(cluster, a, () => a.cache.delete('k'));
       const refusing = vi.spyOn(Engine.prototype, 'write').mockRejectedValue(new DistributedError(code, 'refused'));
@@ -453,7 +453,7 @@ describe('a write that fails in an outage', () => {
     }),
   );
 
-  it.each([true, false])('gets a last attempt from close, or a warning (healed: %s)', (isHealed) =>
+  it.each([true, false])('is retried once more by close, which warns if that fails (outage over: %s)', (isHealed) =>
     withTwo(async (cluster, a, b) => {
       await fail(cluster, a, () => a.cache.delete('k'));
       if (isHealed) cluster.heal();
@@ -463,9 +463,9 @@ describe('a write that fails in an outage', () => {
     })());
 });
 
-describe('in trouble', () => {
+describe('under failures', () => {
   it(
-    'a computation that began in an outage takes no callers after it',
+    'a computation started during an outage is not shared with callers after the outage',
     withTwo(async (cluster, a, b) => {
       await a.cache.get('k');
       isolate(cluster, a.host);
@@ -479,7 +479,7 @@ describe('in trouble', () => {
   );
 
   it(
-    'reads go on after one timeout, writes reject, and the cache recovers',
+    'reads continue after one timeout, writes reject, and the cache recovers',
     withTwo(async (cluster, { cache, host }) => {
       await cache.set('k', 'stored');
       await cache.get('k');
@@ -518,7 +518,7 @@ describe('in trouble', () => {
     }));
 
   it(
-    'a pause of the process is no outage',
+    'a process pause is not treated as an outage',
     withTwo(async (cluster, { cache, host }) => {
       const setting = cache.set('k', 1);
       host.pause();
@@ -549,7 +549,7 @@ describe('in trouble', () => {
     })());
 
   it(
-    'close releases the leases, and their calls still return',
+    'close releases the leases, and pending getOrSet calls still return',
     withTwo(async (cluster, { db, cache }) => {
       const call = cache.getOrSet('k', slow(cluster, 500, 'v'));
       await cluster.sleep(100);
@@ -570,7 +570,7 @@ describe('in trouble', () => {
     }),
   );
 
-  it('a value that is refused is returned, and its lease is released', () =>
+  it('a computed value that the cluster refuses is still returned, and its lease is released', () =>
     inCluster(
       async (cluster) => {
         const { cache } = app(cluster);

@@ -43,7 +43,7 @@ it('another process takes over from one that is killed', async () => {
   await expectOneComputation(all.filter((one) => !computing(all).includes(one)));
 });
 
-it('getOrSet goes on answering while all nodes are frozen', async () => {
+it('getOrSet continues answering while all nodes are frozen', async () => {
   const [one] = (await start(1, 'frozen', 500)) as [Program];
   await expectOneComputation([one]);
   for (const node of cluster.nodes) {

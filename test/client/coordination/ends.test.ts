@@ -40,14 +40,14 @@ it('close keeps the lock of running work, which can still write', () =>
     expect([working.value, next.isSettled, closing.isSettled]).toEqual([true, true, true]);
   }, one));
 
-it('close that is awaited inside the work releases at the deadline', () =>
+it('close awaited inside withLock releases the lock at the deadline', () =>
   inCluster(async (cluster) => {
     const db = cluster.db({ timeoutMs: 1_000 });
     await expect(db.withLock('a', () => db.close())).rejects.toMatchObject({ code: 'closed' });
     expect(await keysOf(cluster)).toEqual([]);
   }, one));
 
-it('work that the signal of a lost lock stops makes withLock reject with lock-lost', () =>
+it('withLock rejects with lock-lost if its work is aborted by losing the lock', () =>
   inCluster(async (cluster) => {
     const { db, host } = tapped(cluster);
     const working = track(db.withLock('a', { ttlMs: 500 }, stoppedBy));
@@ -57,7 +57,7 @@ it('work that the signal of a lost lock stops makes withLock reject with lock-lo
     expect(working.error).toMatchObject({ code: 'lock-lost', definite: false, cause: { name: 'AbortError' } });
   }, one));
 
-it('a mirror tells of a change after a revision, whether that has come or not', () =>
+it('a mirror reports a change after a given revision, whether it has already arrived or arrives later', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     const mirror = await db.mirror('p/');
@@ -71,7 +71,7 @@ it('a mirror tells of a change after a revision, whether that has come or not', 
     expect(await settled()).toEqual([true, true, false]);
   }, one));
 
-it('a watch after a revision that the cluster lacks begins anew, and one after the newest does not', () =>
+it('a watch from a future revision starts with a reset, and a watch from the newest revision does not', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     await db.set('p/a', '1');

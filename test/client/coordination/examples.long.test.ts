@@ -35,7 +35,7 @@ async function prints(run: Program, text: string): Promise<void> {
   expect(run.stdout, run.stderr).toContain(text);
 }
 
-it('there are five of one screen each beside the shop, and all pass the strict compiler', async () => {
+it('the five examples other than the shop fit one screen each, and all compile in strict mode', async () => {
   const small = filesUnder('examples', '.mjs').filter((path) => path !== 'examples/shop.mjs');
   const lengths = small.map((path) => read(path).split('\n').length);
   expect(lengths).toHaveLength(5);

@@ -8,7 +8,7 @@ import { clientPlatform } from '../../../src/sim/client-platform.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { inCluster, isolate, tapped, track } from './support.js';
 
-/** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than so many seconds. */
+/** Starts a script on node 1 that increments `hot`, and keeps it reserved for more than the given number of seconds. */
 async function reserve(cluster: SimCluster, seconds: number) {
   const fill = "for i = 1, 6000 do redis.call('set', 'k' .. i, 1) end for i = 1, 3e6 do end";
   // The second run has the reservation. It takes the time without the steps.
@@ -49,7 +49,7 @@ it('a leader stays elected while its own write waits 30 s for a script, and that
   });
 });
 
-it('later calls go on once a held write is given up, and a node that fails during the wait is left', async () => {
+it('later calls proceed once a blocked write times out, and the client leaves a node that fails during the wait', async () => {
   await inCluster(async (cluster) => {
     const leader = await cluster.leader();
     const node = cluster.nodes.find((one) => one !== leader && one !== cluster.node(1))!;
@@ -67,7 +67,7 @@ it('later calls go on once a held write is given up, and a node that fails durin
   });
 });
 
-it('a pipeline with a fixed limit of silence, as that of import, stays with a node that holds its write', async () => {
+it('a pipeline with a fixed reply timeout stays connected while its write waits for a reservation', async () => {
   await inCluster(async (cluster) => {
     const { host, disk } = cluster.node(2);
     const env = cluster.clients.env(disk);
@@ -83,7 +83,7 @@ it('a pipeline with a fixed limit of silence, as that of import, stays with a no
   });
 });
 
-it('the engine of import waits past its timeout for a reservation, and not for a node that is gone', async () => {
+it('the import engine waits past its timeout for a reservation, but not for a dead node', async () => {
   await inCluster(async (cluster) => {
     const { host, disk } = cluster.node(2);
     const env = cluster.clients.env(disk);
@@ -117,7 +117,7 @@ it('the engine of import does not time out while replies arrive', async () => {
   });
 });
 
-it('CONFIG GET shows the time limit of scripts under both names of Redis', async () => {
+it('CONFIG GET shows the script time limit under both of its Redis names', async () => {
   await inCluster(async (cluster) => {
     const reply = await cluster.client(cluster.node(1), 'resp').ask('CONFIG GET busy-reply-threshold lua-time-limit');
     expect(reply).toMatch(/busy-reply-threshold.*60000.*lua-time-limit.*60000/);

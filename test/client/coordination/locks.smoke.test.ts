@@ -6,7 +6,7 @@ import { collect, inCluster, isolate, keysOf, redis, tapped, track } from './sup
 const one = { nodes: 1 };
 
 describe('a lock', () => {
-  it('takes one round trip, and two log entries with its release', () =>
+  it('is acquired in one round trip, and costs two log entries including its release', () =>
     inCluster(async (cluster) => {
       const { db, packets } = tapped(cluster);
       await db.set('session', 'exists');
@@ -41,7 +41,7 @@ describe('a lock', () => {
       }
     }));
 
-  it('has the documented key, is independent of other names, and is no value of a prefix', () =>
+  it('uses the documented key, is independent of other locks, and is hidden from prefix listings', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       const space = db.space('s/');
@@ -75,7 +75,7 @@ describe('a lock', () => {
       expect(await db.set('x', '1', { fence: second.value! })).toBe(true);
     }, one));
 
-  it('never uses a key twice, so nothing of an earlier attempt touches a later one (etcd 22082)', () =>
+  it('uses a new key for each attempt, so an earlier attempt cannot affect a later one (etcd 22082)', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       const first = await db.lock('a');
@@ -90,7 +90,7 @@ describe('a lock', () => {
       expect(await keysOf(cluster)).toEqual([second.key, 'x']);
     }, one));
 
-  it('deletes the key of an abandoned wait, also if the outcome of its write is unknown', () =>
+  it('deletes the key of an abandoned wait, even if the outcome of its write is unknown', () =>
     inCluster(async (cluster) => {
       const { db, host, sent } = tapped(cluster);
       const holder = await db.lock('a', { ttlMs: 300_000 });
@@ -113,7 +113,7 @@ describe('a lock', () => {
       }
     }, one));
 
-  it('tells taken from unreachable, and waits through an outage', () =>
+  it('distinguishes a taken lock from an unreachable cluster, and waits through an outage', () =>
     inCluster(async (cluster) => {
       const holder = await cluster.db().lock('a');
       const { db, host } = tapped(cluster);
@@ -131,7 +131,7 @@ describe('a lock', () => {
       expect(waiting.value!.held).toBe(true);
     }, one));
 
-  it('is lost for a paused holder: held says so before any timer runs, and fences refuse', () =>
+  it('is lost if its holder pauses: held is false before any timer runs, and fenced writes are refused', () =>
     inCluster(async (cluster) => {
       const { db, host } = tapped(cluster);
       const [lock, other] = [await db.lock('a', { ttlMs: 1_000 }), await db.lock('b', { ttlMs: 1_000 })];
@@ -146,7 +146,7 @@ describe('a lock', () => {
       expect(await lock.release()).toBe(false);
     }, one));
 
-  it('counts its TTL from the sending, not from the reply', () =>
+  it('counts its TTL from when the request was sent, not from the reply', () =>
     inCluster(async (cluster) => {
       const { db, host, sent } = tapped(cluster);
       const getting = db.lock('a', { ttlMs: 1_000 });
@@ -160,7 +160,7 @@ describe('a lock', () => {
       expect(lock.held).toBe(false);
     }, one));
 
-  it('outlives a leader, and its signal of the wait', () =>
+  it('stays held through a failover, and after the signal used to acquire it aborts', () =>
     inCluster(async (cluster) => {
       const controller = new AbortController();
       const lock = await cluster.db().lock('a', { ttlMs: 5_000, signal: controller.signal });
@@ -182,7 +182,7 @@ describe('a lock', () => {
       expect(await keysOf(cluster)).toEqual([waiting.value!.key]);
     }, one));
 
-  it('goes with its client, whether it is held, waited for or being written', () =>
+  it('is removed when its client closes, whether held, queued or still being requested', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       const [lock] = [await db.lock('a'), await db.lease('l', 'v')];
@@ -216,7 +216,7 @@ it('withLock returns the result, releases after an error, and reports a lock tha
     await expect(db.withLock('a', (lock) => db.delete(lock.key))).rejects.toMatchObject({ code: 'lock-lost' });
   }, one));
 
-it.each([2, 65])('a semaphore has %d holders, whichever of them release', (permits) =>
+it.each([2, 65])('a semaphore allows %d holders at a time, whichever of them release', (permits) =>
   inCluster(async (cluster) => {
     const semaphore = cluster.db().semaphore('s', permits);
     const all = Array.from({ length: permits + 3 }, () => track(semaphore.acquire()));
@@ -250,7 +250,7 @@ it('an election has one leader, which observers see, through resigning and a par
     expect(seen.items.map((leader) => leader?.value)).toEqual([undefined, 'ann é', 'bob', undefined]);
   }, one));
 
-it('a lease lasts as long as its process, and leaves alone a key that another has written', () =>
+it('a lease lasts as long as its process, and does not touch a key that another client overwrote', () =>
   inCluster(async (cluster) => {
     const { db, host } = tapped(cluster);
     const other = cluster.db();
@@ -268,7 +268,7 @@ it('a lease lasts as long as its process, and leaves alone a key that another ha
     expect(events.items.map(({ type }) => type)).toEqual(['set', 'expire']);
   }, one));
 
-it('a limit allows its maximum in each window, in one round trip and one log entry', () =>
+it('a rate limit allows its maximum in each window, with one round trip and one log entry per call', () =>
   inCluster(async (cluster) => {
     const { db, packets } = tapped(cluster);
     const options = { max: 3, windowMs: 1_000 };
@@ -288,7 +288,7 @@ it('a limit allows its maximum in each window, in one round trip and one log ent
     for (const key of ['k', 'forever']) expect((await db.limit(key, options)).remaining).toBe(2);
   }, one));
 
-it('a lease whose reply comes after its TTL is not returned', () =>
+it('a lease fails with lock-lost if its reply arrives after its TTL', () =>
   inCluster(async (cluster) => {
     const { db, host, sent } = tapped(cluster);
     const leasing = track(db.lease('k', 'v', { ttlMs: 500 }));
@@ -300,7 +300,7 @@ it('a lease whose reply comes after its TTL is not returned', () =>
     expect(leasing.error).toMatchObject({ code: 'lock-lost' });
   }, one));
 
-it('a name with half a character, as slice leaves it, can be locked and watched', () =>
+it('a name with a lone surrogate can be locked and watched', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     const name = 'a\ud83d';
@@ -310,7 +310,7 @@ it('a name with half a character, as slice leaves it, can be locked and watched'
     expect([...mirror.values()]).toEqual(['1']);
   }, one));
 
-it('nodes without these commands make the calls fail, not wait', () =>
+it('calls fail instead of waiting if the nodes do not support the coordination commands', () =>
   simulate({ nodes: 1, store: 'js' }, async (cluster) => {
     const db = cluster.db();
     for (const call of [() => db.lock('a'), () => db.lease('k', 'v'), () => db.mirror(''), () => db.watch('').next()])

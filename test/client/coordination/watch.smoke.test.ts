@@ -33,7 +33,7 @@ describe('a watch', () => {
       expect(end).toEqual({ isSettled: true, value: undefined });
     }, one));
 
-  it('names the type of a collection that changes, which a mirror leaves out', () =>
+  it('reports the type of a changed collection, while a mirror omits collections', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       const resp = cluster.client(cluster.node(1), 'resp');
@@ -50,7 +50,7 @@ describe('a watch', () => {
       expect(mirror.size).toBe(0);
     }, one));
 
-  it('ends with its signal, and with return while it waits', () =>
+  it('ends when its signal aborts, or when return is called while it waits', () =>
     inCluster(async (cluster) => {
       const { db, sent } = tapped(cluster);
       const controller = new AbortController();
@@ -66,7 +66,7 @@ describe('a watch', () => {
       expect([end.error, sent('CHANGES')]).toMatchObject([{ code: 'cancelled' }, polls]);
     }, one));
 
-  it('shares one connection with all others, whatever their cursors, and in the end one poll', () =>
+  it('shares one connection with other watches, and one poll once their cursors have caught up', () =>
     inCluster(async (cluster) => {
       const { db, polling, packets } = tapped(cluster);
       const ahead = collect(db.watch('p', { after: 1e9 }));
@@ -89,7 +89,7 @@ describe('a watch', () => {
       expect(packets.findLast((packet) => packet.includes('CHANGES'))!.match(/CHANGES/g)).toHaveLength(1);
     }, one));
 
-  it('stops asking for a slow consumer, which holds up no other and misses nothing', () =>
+  it('pauses polling for a slow consumer, which misses nothing and delays no other watch', () =>
     inCluster(async (cluster) => {
       const { db, packets } = tapped(cluster);
       const slow = db.bytes.watch('slow/');
@@ -109,7 +109,7 @@ describe('a watch', () => {
       expect(letters.join('')).toBe('ABCDEFGHIJKLMNOP');
     }, one));
 
-  it('gets a transaction that is larger than a reply as a whole, and so does a mirror', () =>
+  it('receives a transaction larger than one reply as a unit, and so does a mirror', () =>
     inCluster(
       async (cluster) => {
         const db = cluster.db();
@@ -127,7 +127,7 @@ describe('a watch', () => {
       { ...one, options: { changeRingBytes: 8 << 20 } },
     ));
 
-  it('fails alone when its permission is withdrawn', () =>
+  it('fails without affecting other watches when its permission is revoked', () =>
     inCluster(async (cluster) => {
       await redis(cluster, 'ACL SETUSER app on >secret-password ~a/* ~b/* +@all -@admin');
       const db = cluster.db({ user: 'app', password: 'secret-password' });
@@ -142,7 +142,7 @@ describe('a watch', () => {
       expect(brief(a!.items)).toEqual(['set a/k 1', 'set a/k 2']);
     }, one));
 
-  it.each([1, 2, 3])('asks every node for the history, which node %d has, and resets only when none has', (id) =>
+  it.each([1, 2, 3])('finds missed changes on node %d, and resets only if no node has them', (id) =>
     inCluster(async (cluster) => {
       for (const node of cluster.nodes.filter((node) => node.id !== id)) {
         cluster.kill(node);
@@ -167,7 +167,7 @@ describe('a watch', () => {
 });
 
 describe('a mirror', () => {
-  it('begins with a state of one moment, although that takes several pages and keys change meanwhile', () =>
+  it('starts from a consistent snapshot, even if keys change while it loads several pages', () =>
     inCluster(async (cluster) => {
       const writer = cluster.db();
       const filling = writer.atomic();
@@ -192,7 +192,7 @@ describe('a mirror', () => {
       ]);
     }, one));
 
-  it('does not wait for a change of its prefix to finish a state of several pages', () =>
+  it('finishes loading several pages without waiting for a change under its prefix', () =>
     inCluster(async (cluster) => {
       const writer = cluster.db();
       const filling = writer.atomic();
@@ -226,7 +226,7 @@ describe('a mirror', () => {
       { ...one, options: tinyRing },
     ));
 
-  it('is read-only, survives a value that is not JSON and the signal of its call, and can be closed', () =>
+  it('is read-only, survives invalid JSON and a later abort of its signal, and can be closed', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       const controller = new AbortController();

@@ -56,7 +56,7 @@ it.each<[string, (db: Db, bytes: Buffer) => Promise<unknown>]>([
     expect(packets.join().match(/earlier|message|later/g)).toEqual(['earlier', 'later', 'earlier', 'later', 'message']);
   }));
 
-it('never sends a message whose deadline or signal has ended its wait, and sends the next one', () =>
+it('never sends a message that timed out or was aborted while queued, and sends the next one', () =>
   inCluster(async (cluster) => {
     const { db, sent } = await publisher(cluster);
     cutOffFirstNode(cluster);
@@ -98,7 +98,10 @@ it('waits for a write that has timed out while it is still in flight', () =>
     expect([sent('PUBLISH'), await message]).toEqual([0, 0]);
   }));
 
-it.each(['the client', 'the cluster'])('follows the other calls away from a node that is cut off from %s', (side) =>
+it.each([
+  'the client',
+  'the cluster',
+])('publishing switches nodes with the other calls when a node is cut off from %s', (side) =>
   inCluster(async (cluster) => {
     const { db, host } = await publisher(cluster);
     const { items } = collect(await tapped(cluster, {}, [cluster.node(2)]).db.subscribe(['c']));

@@ -110,7 +110,7 @@ it('replaces more than 16 MiB of unread messages by a reset', () =>
     expect(items.map((item) => (item.type === 'reset' ? 'reset' : Number(item.value)))).toEqual(['reset', 16, 17]);
   }));
 
-it('honours its signal and its deadline', () =>
+it('a subscription honours its abort signal and its timeout', () =>
   inCluster(async (cluster) => {
     const { db, host } = tapped(cluster);
     const controller = new AbortController();

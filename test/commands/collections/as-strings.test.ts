@@ -57,27 +57,30 @@ describe.each([
     expect(lines('SET h 1', 'SEQ 1 INCR h', 'INCR h')).toEqual(['OK', wrong, '(integer) 2']);
   });
 
-  it.each([[['PERSIST h']], [['BEGIN', 'PERSIST h', 'GET h', 'COMMIT']]])('keeps type and pages in %j', (sent) => {
+  it.each([
+    [['PERSIST h']],
+    [['BEGIN', 'PERSIST h', 'GET h', 'COMMIT']],
+  ])("preserves a collection's type and pages through %j", (sent) => {
     const { store, lines, held } = start();
     expect(lines(...sent).join()).not.toContain('secret');
     expect([held(), store.page(page)]).toMatchObject([{ type: ValueType.hash, value: head, deadline: 0 }, 'page']);
   });
 
-  it('writes no head back after its collection has changed', () => {
+  it('fails a commit instead of writing back a stale collection head', () => {
     const { h, lines, held } = start();
     lines('BEGIN', 'PERSIST h');
     play(h, [], [headOf('h', `${id}newer`)]);
     expect([lines('COMMIT')[0], held()?.value]).toEqual([expect.stringMatching(/^ERR conflict/), `${id}newer`]);
   });
 
-  it('makes a string of a key that a transaction sets after it has changed the deadline', () => {
+  it("stores a string if a transaction sets a collection's key after changing its TTL", () => {
     const { lines, held } = start();
     expect(lines('BEGIN', 'PERSIST h', 'SET h x', 'GET h', 'COMMIT').slice(3)).toEqual(['"x"', 'OK']);
     expect(held()).toMatchObject({ type: ValueType.string, value: 'x' });
   });
 });
 
-it('has the same outcomes of steps, and the same trash, in kernel and twin', () => {
+it('gives the same step results and the same trash in the kernel and its twin', () => {
   const later = { deadline: { ttl: 5_000 } } as const;
   const operations = [
     step('h', { gives: 'value', does: 'delete' }),
@@ -109,7 +112,7 @@ it('has the same outcomes of steps, and the same trash, in kernel and twin', () 
 });
 
 describe('the kernel', () => {
-  it('refuses conditions on the value, and ENTRY', () => {
+  it('refuses value conditions and ENTRY on a collection', () => {
     const { h, slot, lines } = kernel();
     const sent = ['ENTRY s h', `SET h x IFEQ ${head}`, `DELEX h IFEQ ${head}`, 'INCR h PX 5'];
     expect(lines(...sent, `ATOMIC IFVALUE h ${head} DEL s`)).toEqual(Array(5).fill(wrong));
@@ -122,7 +125,7 @@ describe('the kernel', () => {
     expect(h.send(slot, 'SET a 1\nENTRY h\nGET s\n')).toBe(`OK\n${wrong}\n"text"\n`);
   });
 
-  it('leaves a collection out of listings with values, also one whose deadline a transaction has changed', () => {
+  it('omits a collection from listings with values, even after a transaction has changed its TTL', () => {
     const { lines, held } = kernel();
     const range = 'RANGE "" "" VALUES LIMIT 1';
     const replies = lines(range, 'BEGIN', 'EXPIRE h 5', range, 'KEYS', 'PTTL h', 'COMMIT', 'COUNT');
@@ -162,7 +165,7 @@ describe('the kernel', () => {
     );
   });
 
-  it('shows heads and pages to a pinned reader as they were', () => {
+  it('shows a pinned reader the heads and pages as of its revision', () => {
     const { h, store } = kernel();
     const pin = store.pin(store.logTime);
     play(h, [], [put('h', 'string'), put(page, 'a key of a user'), { kind: 'page', key: page, value: null }]);

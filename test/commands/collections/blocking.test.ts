@@ -12,7 +12,7 @@ async function stop(cluster: Queues, withinMs: number): Promise<void> {
 }
 
 describe('a blocked client', () => {
-  it('gets what is added on another node, by each command', async () => {
+  it('receives an element added on another node, for each blocking command', async () => {
     const cluster = await Queues.start('commands');
     for (const [line, adding, reply] of [
       ['BLPOP none a 0', 'RPUSH a 1 2', array('a', '1')],
@@ -32,7 +32,7 @@ describe('a blocked client', () => {
     expect(await cluster.blockedAt(2)).toBe(0);
   });
 
-  it('is served in order: one attempt for one element, and one round for a hundred', async () => {
+  it('is served in order, with one attempt for one element and one round for a hundred elements', async () => {
     const cluster = await Queues.start('order');
     const before = await cluster.entries();
     const all: Blocked[] = [];
@@ -62,7 +62,7 @@ describe('a blocked client', () => {
     for (let i = 3; i < got.length; i++) expect(got[i]! > got[i - 3]!).toBe(true);
   });
 
-  it('misses no element that comes while it begins to wait', async () => {
+  it('misses no element that arrives while it is starting to wait', async () => {
     const cluster = await Queues.start('window');
     const [popper, pusher] = [cluster.client(cluster.node(2), 'resp'), cluster.client(cluster.node(1), 'resp')];
     for (let i = 0; i < 100; i++) {
@@ -102,7 +102,7 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(blocked)).toEqual(replies);
   });
 
-  it('does not exist in MULTI or a script', async () => {
+  it('gets nil at once instead of blocking in MULTI or a script', async () => {
     const cluster = await Queues.start('atomic');
     const lines = [
       'MULTI',
@@ -114,7 +114,7 @@ describe('a blocked client', () => {
     expect((await cluster.block(2, lines)).replies.slice(3)).toEqual(['["(nil)","(nil)"]', '(nil)']);
   });
 
-  it.each([0, 300])('takes nothing after it has left, also behind %i kB of requests', async (count) => {
+  it.each([0, 300])('pops nothing after it has disconnected, even with %i kB of requests queued', async (count) => {
     const cluster = await Queues.start('left');
     const later = Array.from({ length: count }, () => `SET later ${'x'.repeat(1_000)}`);
     const gone = await cluster.block(2, ['BLPOP jobs 0', ...later]);
@@ -156,7 +156,7 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(blocked)).toEqual([expect.stringMatching(/CLUSTERDOWN .*nothing was done$/)]);
   });
 
-  it('loses its RESP connection without a reply when its node stops, and does not delay that', async () => {
+  it('is disconnected without a RESP reply when its node stops, and does not delay the shutdown', async () => {
     const cluster = await Queues.start('stop');
     await cluster.run('XGROUP CREATE s g $ MKSTREAM');
     const lines = [
@@ -174,7 +174,7 @@ describe('a blocked client', () => {
     expect(await cluster.run('GET behind')).toBe('(nil)');
   });
 
-  it('is closed likewise if the node stops before the wait begins, unlike a command that cannot block', async () => {
+  it('is also disconnected if the node stops before the wait begins, while a non-blocking command gets an error', async () => {
     const cluster = await Queues.start('stop early', { requestTimeoutMs: 60_000 });
     cluster.partition(cluster.node(2));
     const [pop, read] = [await cluster.block(2, 'BRPOP jobs 0'), await cluster.block(2, 'XREAD STREAMS block 0')];
@@ -220,7 +220,7 @@ describe('a blocked client', () => {
 });
 
 describe('readers of a stream', () => {
-  it('all get an entry after the $ of their first attempt, and a group gets it once', async () => {
+  it('all receive an entry added after their first attempt with $, and a group receives it once', async () => {
     const cluster = await Queues.start('streams');
     await cluster.run('XADD s 1-0 old 1');
     await cluster.run('XGROUP CREATE s g $');
@@ -239,7 +239,7 @@ describe('readers of a stream', () => {
 });
 
 describe('on the line protocol', () => {
-  it('a sequence is used by the element or the timeout, not by an attempt that finds nothing', async () => {
+  it('a sequence number is consumed by an element or a timeout, but not by an empty attempt', async () => {
     const cluster = await Queues.start('sessions');
     const other = cluster.client(cluster.node(3));
     const session = `SESSION ${(await other.ask('SESSION'))!.split(' ')[1]}`;
@@ -259,12 +259,12 @@ describe('on the line protocol', () => {
     ['XREAD STREAMS s 0', 0],
     ['BLPOP a soon', 0],
     ['SET BLPOP 0', 0],
-  ])('clients expect silence after %j for %d ms', (line, ms) => {
+  ])('clients expect %j to block for %d ms', (line, ms) => {
     expect(blockMsOf(Buffer.from(line))).toBe(ms);
   });
 });
 
-it('CLIENT LIST has the named clients of the other nodes that answer', async () => {
+it('CLIENT LIST includes the named clients of other reachable nodes', async () => {
   const cluster = await Queues.start('list');
   for (const id of [1, 2, 3]) await cluster.block(id, [`CLIENT SETNAME worker${id}`, 'BLPOP jobs 0']);
   await cluster.block(2, 'PING');

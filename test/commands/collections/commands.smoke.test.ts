@@ -13,7 +13,7 @@ const numbers = (count: number): string[] => Array.from({ length: count }, (_, i
 /** Runs each command as a request of its own. */
 class Database {
   readonly keyspace: Keyspace;
-  /** That the last command has read. */
+  /** The pages that the last command read. */
   pages = 0;
 
   constructor(cursors = new Cursors()) {
@@ -43,7 +43,7 @@ class Database {
   }
 }
 
-it('stores scores as bytes that sort like them, and prints them so that they read back', () => {
+it('encodes scores as order-preserving bytes, and prints them without loss', () => {
   const positive = [5e-324, 1e-5, 0.1, 1, 2 ** 53 + 2, 1e17, 1.5e300, Number.POSITIVE_INFINITY];
   const scores = [...positive.map((score) => -score).reverse(), 0, ...positive];
   expect(scores.map(scoreBytes).sort().map(scoreIn)).toEqual(scores);
@@ -67,7 +67,7 @@ it('reads a few pages of a large collection where Redis takes constant or logari
   expect(database.pages).toBeGreaterThan(200);
 });
 
-it('refuses a long reply with the command that pages, and pops nothing then', () => {
+it('refuses an oversized reply, suggests a paging command, and pops nothing', () => {
   const database = new Database();
   for (const n of numbers(9)) database.fill([n.padEnd(1_000_000, '.')]);
   const remedies = {
@@ -104,7 +104,7 @@ it.each([
   ['hscan h', 'hset h NEW 1', 'hdel h'],
   ['sscan s', 'sadd s NEW', 'srem s'],
   ['zscan z', 'zadd z -1 NEW', 'zrem z'],
-])('%s misses nothing that stays, and ends, while elements come and go and a cursor is lost', (scan, add, remove) => {
+])('%s terminates and returns every lasting element, despite concurrent changes and a lost cursor', (scan, add, remove) => {
   const members = numbers(600).map((n) => `m${n}`);
   const database = new Database().fill(members);
   const seen = new Set<string>();
@@ -135,7 +135,7 @@ it.each([
   expect(sizes).toEqual([72, 50]);
 });
 
-it('asks its node for a cursor that another node gave', () => {
+it('continues a scan from a cursor that another node issued', () => {
   const cursors = new Cursors();
   const [first, second] = [new Database(cursors), new Database()].map((database) => database.fill(numbers(200)));
   const [cursor] = first!.call('hscan h 0') as [string];

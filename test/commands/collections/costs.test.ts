@@ -55,7 +55,9 @@ describe('the cost of collections', () => {
     ['ZADD key NX', (member, i) => [`${i}`, member]],
   ];
 
-  it.each(additions)('is few edits of pages for %s of many, with the result of single ones', (line, wordsOf) => {
+  it.each(
+    additions,
+  )('is a few page edits for %s of many elements, with the same result as one at a time', (line, wordsOf) => {
     // Some members are large, and the last ones come twice.
     const numbers = Array.from({ length: 4_100 }, (_, i) => (i * 7_919) % (i < 4_050 ? 4_000 : 20));
     const elements = numbers.map((n, i) => wordsOf(`member${n}`.padEnd(n % 101 === 0 ? 300 : 0), i));
@@ -77,7 +79,7 @@ describe('the cost of collections', () => {
     expect(bulk!.writes).toBeLessThan(single!.writes / 5);
   });
 
-  it('sends a large command to a thread by its steps, before the clock does', () => {
+  it('is counted in steps, so a large command moves to a thread regardless of the clock', () => {
     expect([add(3_000, shortBudget(stillClock)), add(50_000, shortBudget(stillClock))]).toEqual(['done', 'overrun']);
   });
 });

@@ -93,7 +93,7 @@ const kinds: readonly Kind[] = [
 ];
 
 const samples = 300;
-/** Commands add at most so many elements, the last ones. Adding a million would take minutes. */
+/** Commands add at most this many elements, the last ones. Adding a million would take minutes. */
 const maxAdded = 30_000;
 
 function filled({ fill, loaded }: Kind, size: number): RoundsOnStore {

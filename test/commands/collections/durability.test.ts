@@ -36,7 +36,7 @@ async function ask(cluster: SimCluster, node: SimNode, lines: readonly string[])
 const contentsAt = (cluster: SimCluster, node: SimNode) =>
   ask(cluster, node, [...reads, 'XPENDING stream group', 'EXISTS junk']);
 
-/** `node` has the kernel, without which it would take no commands of Redis. The node `cutOff` gets nothing. */
+/** `node` has the kernel, without which it would take no Redis commands. The node `cutOff` gets nothing. */
 async function filled(seed: string, cutOff?: number) {
   const cluster = await running(seed, 3, (made) => {
     made.optionsOf = () => ({ snapshotLogBytes: 65_536 });
@@ -63,7 +63,7 @@ async function expectWhole(cluster: SimCluster, node: SimNode, contents: unknown
 }
 
 describe('collections with pages', () => {
-  it('outlast a loss of power on all nodes while trash is freed', async () => {
+  it('survive a power loss on all nodes while trash is being freed', async () => {
     const { cluster, node, contents } = await filled('power');
     await cluster.until(() => cluster.nodes.every((one) => files(one, '.snap').length > 0));
     await ask(cluster, node, ['DEL junk']);
@@ -89,7 +89,7 @@ describe('collections with pages', () => {
     cluster.assertHealthy();
   });
 
-  it('are restored from a backup, without one that has expired since', async () => {
+  it('are restored from a backup, except one that has since expired', async () => {
     const { cluster, node, contents } = await filled('backup');
     await ask(cluster, node, ['PEXPIRE junk 20000']);
     const client = new BackupClient(cluster, node);
@@ -114,7 +114,7 @@ describe('collections with pages', () => {
     await expectWhole(cluster, node, contents);
   });
 
-  it('show in the change feed only by their keys, also while trash is freed', async () => {
+  it('show in the change feed only by their keys, even while trash is freed', async () => {
     const { cluster, node } = await filled('feed');
     await agreed(cluster);
     const { revision } = JSON.parse((await cluster.ask(node, 'STATUS'))!);

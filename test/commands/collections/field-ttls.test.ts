@@ -1,4 +1,4 @@
-/** Random commands on a hash whose fields expire, against a model, with no leader that deletes due fields. */
+/** Random commands on a hash whose fields expire, against a model, with no leader that deletes expired fields. */
 import { expect, it } from 'vitest';
 import { expireEarliest, openHash } from '../../../src/commands/fields/hash.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
@@ -67,7 +67,7 @@ it.each([6, 450])('shows each of %d fields until its deadline, and leaks no page
   expect(db.bytes).toBe(0);
 });
 
-it('ends the key and its deadline with the last field, and hides due fields from SORT', () => {
+it('removes the key and its TTL when the last field expires, and hides expired fields from SORT', () => {
   const db = new RoundsOnStore(new WasmStore(testOptions()));
   for (const key of ['a', 'b']) db.call('HSETEX', key, 'PX', 50, 'FIELDS', 1, 'f', 'v');
   db.call('EXPIRE', 'a', 100);

@@ -87,7 +87,7 @@ describe('the pages of collections', () => {
     }
   });
 
-  it('are left behind with a report if one is missing', () => {
+  it('are left unfreed, with a report, if one of them is missing', () => {
     const rounds = withList();
     rounds.call('DEL', 'list');
     const reports: string[] = [];
@@ -109,7 +109,7 @@ function withList(): RoundsOnStore {
 describe('a collection', () => {
   const replyTo = (line: string) => withList().call(...line.split(' ')).reply;
 
-  it('is no string', () => {
+  it('gives WRONGTYPE for string commands', () => {
     const reads = ['GET', 'GETDEL', 'GETEX', 'STRLEN', 'INCR'].map((name) => `${name} list`);
     const writes = ['GETSET', 'APPEND', 'INCRBYFLOAT', 'DELEX list IFEQ', 'SETRANGE list 2000000'];
     for (const line of [...reads, ...writes.map((start) => `${start}${start.includes(' ') ? '' : ' list'} 1`)])
@@ -118,7 +118,7 @@ describe('a collection', () => {
     expect(others.map(replyTo)).toEqual([[null], null, ok, 0, 1]);
   });
 
-  it('says how it is stored', () => {
+  it('reports its memory usage and encoding', () => {
     const rounds = withList();
     expect(rounds.call('MEMORY', 'USAGE', 'list', 'SAMPLES', 0).reply).toBe(rounds.bytes);
     rounds.call('HSET', 'small', 'field', 'value');
@@ -128,7 +128,7 @@ describe('a collection', () => {
     expect(encodings.map(({ reply }) => reply)).toEqual(['quicklist', 'listpack', 'hashtable', 'int', null]);
   });
 
-  it('may shrink on a full disk, but not grow or stay as it is', () => {
+  it('accepts only writes that shrink it when the disk is full', () => {
     const rounds = withList();
     const frees = (line: string) => rounds.call(...line.split(' ')).changes.onlyDeletes;
     for (let i = 1; i <= 3; i++) {

@@ -59,7 +59,9 @@ function contentsOf(name: string, item: ReturnType<Keyspace['get']>, pages: Pick
   return { name, type: item?.type, value: item?.value, deadline: item?.deadline, main, side, size };
 }
 
-it.each(Object.entries(families))('%s: stores hold what a round has seen, and leak no page', (name, family) => {
+it.each(
+  Object.entries(families),
+)('%s: the stores match the state that the round computed, and leak no page', (name, family) => {
   const hashes = [new WasmStore(testOptions(), 'debug'), new JsStore(testOptions())].map((store) => {
     const dice = new Dice(name.length);
     const host = new RoundsOnStore(store);

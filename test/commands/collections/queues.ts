@@ -3,12 +3,12 @@ import type { Protocol, SimClient } from '../../../src/sim/client.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { versions } from '../../../src/store/store.js';
 
-/** An array of strings as a simulated client of RESP shows it. */
+/** An array of strings as a simulated RESP client shows it. */
 export const array = (...texts: readonly string[]) => JSON.stringify(texts.map((text) => JSON.stringify(text)));
 
 export interface Blocked {
   readonly client: SimClient;
-  /** To its lines so far. Undefined: the connection has ended. */
+  /** The replies to its lines so far. An undefined reply means that the connection has ended. */
   readonly replies: (string | undefined)[];
 }
 

@@ -11,7 +11,7 @@ export interface Checked {
   readonly main: readonly TreeItem[];
   readonly side: readonly TreeItem[];
   readonly meta: string;
-  /** Of the main tree. */
+  /** The height of the main tree. */
   readonly height: number;
   /** The keys of all its pages. */
   readonly pages: ReadonlySet<string>;

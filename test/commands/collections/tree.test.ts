@@ -113,7 +113,7 @@ describe('the tree', () => {
   it.each([
     ['key', byKey],
     ['rank', byRank],
-  ])('is an array by %s, and leaks no page', (_, edit) => {
+  ])('behaves like an array when edited by %s, and leaks no page', (_, edit) => {
     let height = 0;
     const property = fc.property(steps, (all) => {
       const subject = new Subject();
@@ -153,7 +153,7 @@ describe('the tree', () => {
     expect(bytes / count).toBeLessThan(bytesEach);
   });
 
-  it('merges pages as it shrinks, and moves back into the head', () => {
+  it('merges pages as it shrinks, until it fits in the head record again', () => {
     const subject = new Subject();
     const keep = (every: number) =>
       subject.change(({ main }) => {
@@ -185,7 +185,7 @@ describe('the tree', () => {
     expect([...main.ranksOf(textOf(1, 700), 0, 3, false)]).toEqual([0, 2]);
   });
 
-  it('passes over the pages in use when its numbers wrap around', () => {
+  it('skips page numbers in use when the numbering wraps around', () => {
     const subject = new Subject();
     const values = Array.from({ length: 20 }, (_, i) => textOf(i, 300));
     const push = (some: string[]) =>

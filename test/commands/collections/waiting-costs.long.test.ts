@@ -32,7 +32,7 @@ describe('readers of a stream', () => {
   it.each([
     ['one group', (i: number) => `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS s >`, 1],
     ['later ids', (i: number) => `XREAD BLOCK 0 STREAMS s ${i + 2}-0`, 0],
-  ])('of %s cost only the calls that an entry answers', async (name, lineOf, served) => {
+  ])('using %s are retried only if the new entry can serve them', async (name, lineOf, served) => {
     const cluster = await Queues.start(name);
     await cluster.run('XGROUP CREATE s g $ MKSTREAM');
     const all = await blockAll(
@@ -48,7 +48,7 @@ describe('readers of a stream', () => {
     expect(calls.mock.calls.length).toBeLessThan(10);
   });
 
-  it('get an entry each, beyond one wave, and in each group', async () => {
+  it('get one entry each in every group, even if they exceed one wake-up batch', async () => {
     const cluster = await Queues.start('waves');
     for (const group of 'gh') await cluster.run(`XGROUP CREATE s ${group} $ MKSTREAM`);
     const lineOf = (i: number) => `XREADGROUP GROUP ${i < 300 ? 'g' : 'h'} c${i} COUNT 1 BLOCK 0 STREAMS s >`;
@@ -67,7 +67,7 @@ describe('readers of a stream', () => {
   it.each([
     ['XREAD', '$', 40_000],
     ['XREADGROUP GROUP g c', '>', wide],
-  ])('cost nothing while %s waits on very many', async (command, id, count) => {
+  ])('cause no reads while %s waits on very many streams', async (command, id, count) => {
     const cluster = await Queues.start(command);
     await cluster.run(forEach(count, "'xgroup','create',k,'g','$','mkstream'"));
     const [blocked] = await blockAll(cluster, [`${command} BLOCK 0 STREAMS ${keys(count)} ${times(count, id)}`]);
@@ -96,7 +96,7 @@ describe('readers of a stream', () => {
 });
 
 describe('a client that waits for very many keys', () => {
-  it('is served by each command, from the first of its keys', async () => {
+  it('is served from the first ready key, for each blocking command', async () => {
     const cluster = await Queues.start('wide');
     const both = (args: string) => `EVAL for\t_,k\tin\tipairs({'k9','k7'})\tdo\tredis.call(${args})\tend 0`;
     for (const [line, adding, reply] of [

@@ -37,7 +37,7 @@ function restores(payload: string): boolean {
     assert.equal(call('GET', 'a'), 'old');
     return false;
   }
-  // A hash may have nothing but due fields.
+  // A hash may have nothing but expired fields.
   const dump = call('DUMP', 'a') as string | null;
   if (dump !== null) call('RESTORE', 'b', '0', dump);
   assert.equal(call('DUMP', 'b'), dump);
@@ -57,7 +57,7 @@ async function runSeed(seed: number): Promise<boolean> {
   return restores(payloadOf(body, version));
 }
 
-it('takes or refuses any input in an orderly way', { timeout: extraMs + 120_000 }, async () => {
+it('accepts or cleanly rejects every mutated RDB input', { timeout: extraMs + 120_000 }, async () => {
   const until = performance.now() + extraMs;
   let [seed, accepted] = [0, 0];
   for (; seed < 5_000 || performance.now() < until; seed++) {

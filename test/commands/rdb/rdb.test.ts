@@ -14,7 +14,9 @@ const rowsIn = async (...args: Parameters<typeof readFile>) =>
 const record = recordOf('\0\x01v');
 
 describe('a file', () => {
-  it.each([...samples.keys()])('with sample %i is read whole and byte by byte, and refused at each cut', async (i) => {
+  it.each([
+    ...samples.keys(),
+  ])('with sample %i is read whole or byte by byte, and is refused if truncated anywhere', async (i) => {
     const [body, rows, version] = samples[i]!;
     const file = fileOf(recordOf(body), version);
     for (const bytes of [1, file.length]) expect(await rowsIn(file, bytes)).toBe(rows);
@@ -22,14 +24,14 @@ describe('a file', () => {
       await expect(readFile(file.slice(0, end))).rejects.toThrow(/offset \d+.*cut short/);
   });
 
-  it('gives a TTL to one key, and a database to all that follow', async () => {
+  it('applies a TTL opcode to the next key only, and a database opcode to all following keys', async () => {
     expect(await readFile(fileOf(`\xfe\x03\xf4\0\0\0\xfd\x02\0\0\0\xf8\x01\xf9\xff${record}${record}`))).toEqual([
       { database: 3, key: 'k', value: 'v', expiresMs: 2_000 },
       { database: 3, key: 'k', value: 'v' },
     ]);
   });
 
-  it('may lack a checksum, or end with the mark of a transfer', async () => {
+  it('may lack a checksum, or end with a replication EOF marker', async () => {
     for (const file of [
       `REDIS0004${record}\xff`,
       `REDIS0009${record}\xff${'\0'.repeat(8)}`,
@@ -50,7 +52,7 @@ describe('a file', () => {
     [2, -1],
     [3, 1],
     [4, -1],
-  ])('of Redis 6 gives a group at 1-%i the entries-read %i', async (sequence, read) => {
+  ])('from Redis 6 with a consumer group at 1-%i gets entries-read %i', async (sequence, read) => {
     const [body] = samples.find(([one]) => one[0] === '\x0f')!;
     const moved = body.replace('\x01\x01\x01g\x01\x01', `\x03\x01\x01g\x01${String.fromCharCode(sequence)}`);
     expect(await rowsIn(fileOf(recordOf(moved), 9))).toContain(` g,1-${sequence},${read} `);
@@ -61,7 +63,7 @@ describe('a file', () => {
     expect(await rowsIn(fileOf(recordOf(body.replace('\xff\x01', '\xff\x03'))))).toBe(rows);
   });
 
-  it('goes on after values that are too long or empty', async () => {
+  it('is read past values that are too long or empty', async () => {
     const long = compressed(300_000);
     const records = [`\0${long}`, `\x12\x01\x02${long}`, '\x02\0'].map(recordOf).join('');
     expect(await rowsIn(fileOf(records + record), 9_999)).toBe(
@@ -78,7 +80,7 @@ describe('a file', () => {
     ["a module's value from a release candidate", fileOf('\x06')],
     ['keys in database 16', fileOf(`\xfe\x10${record}`)],
     ['append-only file', `${fileOf(record)}*1\r\n`],
-  ])('gets "%s"', (message, file) => expect(readFile(file)).rejects.toThrow(message));
+  ])('that is invalid fails with "%s"', (message, file) => expect(readFile(file)).rejects.toThrow(message));
 
   it('goes to a target database only if it has one database', async () => {
     expect(await rowsIn(fileOf(`\xfe\x10${record}`), 9, true)).toBe('v');
@@ -104,7 +106,7 @@ describe('RESTORE', () => {
     });
   });
 
-  it("leaves the node's thread before it unpacks much", () => {
+  it('moves off the main thread before decompressing a large payload', () => {
     const program = ['RESTORE', 'new', '0', payloadOf(`\0${compressed(100_000)}`)];
     const keyspace = new RoundsOnStore(new WasmStore(testOptions())).keyspace();
     const budget = shortBudget({ monotonic: () => 0, cpu: () => 0 });

@@ -49,7 +49,7 @@ function withCache(limitMiB: number, program: (scene: Scene) => Promise<void>, n
   );
 }
 
-/** Sends commands, so many at a time. Returns the errors. */
+/** Sends commands, in batches. Returns the errors. */
 async function send(client: SimClient, count: number, line: (n: number) => string, together = 50): Promise<string[]> {
   const replies: (string | undefined)[] = [];
   for (let n = 0; n < count; n++) {
@@ -69,7 +69,7 @@ describe('a full cache', () => {
     ['small hashes', 12_000, 500, (n: number) => `HSET c/${n} f ${value}`],
     ['lists with pages', 600, 20, (n: number) => `RPUSH c/${n}${` ${value}`.repeat(20)}`],
     ['lists that grow while they are evicted', 12_000, 200, (n: number) => `RPUSH c/${n % 50} ${value}`],
-  ])('takes %s without an error, and uses the memory', (_, writes, together, line) =>
+  ])('accepts %s without an error, and stays close to the memory limit', (_, writes, together, line) =>
     withCache(4, async ({ client, count, stores }) => {
       expect(await send(client, 1_000, sets('durable/'))).toEqual([]);
       expect(await send(client, writes, line, together)).toEqual([]);
@@ -77,7 +77,7 @@ describe('a full cache', () => {
       expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
     }));
 
-  it('evicts for a write beside the claim of a larger one that does not come again', () =>
+  it('evicts for a write even while space is claimed for a larger write that is never retried', () =>
     withCache(4, async ({ cluster, client }) => {
       const leader = await cluster.leader();
       await send(client, 4_500, sets('c/'));
@@ -93,7 +93,7 @@ describe('a full cache', () => {
       await cluster.sleep(5_000);
     }));
 
-  it('names the full disk that keeps it from evicting', () =>
+  it('reports disk-full when that prevents eviction', () =>
     withCache(
       2,
       async ({ cluster, client }) => {
@@ -129,7 +129,7 @@ describe('a full cache', () => {
       { nodes: 1, options: { memoryLimitBytes: 2 * MIB, snapshotLogBytes: 64 * MIB } },
     ));
 
-  it('computes no evictions while its leader hands over, and can append none', () =>
+  it('computes no evictions during a leadership transfer, when none can be appended', () =>
     withCache(2, async ({ cluster, client }) => {
       const successor = ((await cluster.leader()).id % 3) + 1;
       const { propose } = Raft.prototype;
@@ -144,14 +144,14 @@ describe('a full cache', () => {
       expect(refused).toBe(1);
     }));
 
-  it('takes a pipeline that is larger than the space which other data leaves', () =>
+  it('accepts a pipeline larger than the space left by other data', () =>
     withCache(4, async ({ cluster, client }) => {
       await send(client, 3_650, sets('d/'));
       await cluster.sleep(1_100);
       expect(await send(client, 200, (n) => `SET c/${n} ${'v'.repeat(16_000)}`, 200)).toEqual([]);
     }));
 
-  it('takes large values beside a flood of small ones', () =>
+  it('accepts large values during a flood of small ones', () =>
     withCache(32, async ({ cluster, client }) => {
       await send(client, 32_000, sets('c/old'), 1_000);
       const flood = send(cluster.client(await cluster.leader(), 'resp'), 30_000, sets('c/new'), 1_000);
@@ -159,7 +159,7 @@ describe('a full cache', () => {
       expect(await flood).toEqual([]);
     }));
 
-  it('makes space for a long script that has reserved all of it', () =>
+  it('evicts for a long script that has reserved all its keys', () =>
     withCache(8, async ({ client, count }) => {
       await send(client, 9_000, sets('c/'));
       const script = `redis.call('keys','*')for\ti=1,3000\tdo\tredis.call('set','d/'..i,ARGV[1])end\tfor\ti=1,3e6\tdo\tend`;
@@ -170,7 +170,7 @@ describe('a full cache', () => {
   it.each([
     ['SET', sets('d/')],
     ['HSET', (n: number) => `HSET d/${n} f ${value}`],
-  ])('gives way to other data, whose %s fails only when the cache is empty', (_, line) =>
+  ])('is evicted for other data, whose %s fails only when the cache is empty', (_, line) =>
     withCache(2, async ({ client, count }) => {
       await send(client, 3_000, sets('c/'));
       let written = 0;
@@ -190,7 +190,7 @@ describe('a full cache', () => {
       expect(await client.ask(`${command} ${'v'.repeat(7e5)}`)).not.toMatch(/^ERR/);
     }));
 
-  it('keeps the locks of connect, even if all keys are a cache', () =>
+  it("never evicts the client library's locks, even if all keys are declared a cache", () =>
     withCache(1, async ({ cluster, client, count }) => {
       await declare(cluster, '');
       const { db } = tapped(cluster);
@@ -225,7 +225,7 @@ describe('a full cache', () => {
       expect(replies.filter((reply) => reply !== 'OK' && reply !== '(integer) 1')).toEqual([]);
     }));
 
-  it('is ordinary data once it is removed', () =>
+  it('is no longer evicted once its declaration is removed', () =>
     withCache(1, async ({ cluster, client, count }) => {
       await send(client, 2_000, sets('c/'));
       await declare(cluster, 'c/', false);
@@ -235,11 +235,11 @@ describe('a full cache', () => {
     }));
 });
 
-describe('a lower limit', () => {
+describe('a lowered memory limit', () => {
   const pairs = (n: number) => Array.from({ length: 3_000 }, (_, i) => ` c/${n}.${i} 1`).join('');
   const limits = (stores: readonly WasmStore[]) => stores.map((store) => store.stats().limitBytes / MIB);
 
-  it('neither refuses nor holds up writes while the cache shrinks', () =>
+  it('neither refuses nor delays writes while the cache shrinks', () =>
     withCache(
       64,
       async ({ cluster, client, stores }) => {
@@ -255,7 +255,7 @@ describe('a lower limit', () => {
       1,
     ));
 
-  it('is reached by the next leader, beside further writes', () =>
+  it('is reached by the next leader while writes continue', () =>
     withCache(4, async ({ cluster, client, stores }) => {
       await send(client, 12, (n) => `MSET${pairs(n)}`, 1);
       const leader = await cluster.leader();
@@ -277,7 +277,7 @@ describe('a lower limit', () => {
     }));
 });
 
-describe('the victims', () => {
+describe('the evicted keys', () => {
   it('are the oldest writes of all caches', () =>
     withCache(4, async ({ cluster, client, count }) => {
       await declare(cluster, 'old/');
@@ -320,7 +320,7 @@ describe('the victims', () => {
       expect(await count('c/hot')).toBe(200);
     }));
 
-  it('cost the same among a million other keys as among none', async () => {
+  it('cost the same to find with or without a million non-cache keys', async () => {
     const keysExamined: number[] = [];
     for (const others of [0, 1_000_000]) {
       const program = async ({ cluster, client, stores }: Scene) => {
@@ -341,7 +341,7 @@ describe('the victims', () => {
   });
 });
 
-it('every node has the figures of each cache', () =>
+it('every node reports the statistics of each cache', () =>
   withCache(2, async ({ cluster, client, count, stores }) => {
     await declare(cluster, 'c/5/');
     await send(client, 20_000, (n) => `SET c/${(n * 7_919) % 50_021} ${'v'.repeat(n % 150)}`, 1_000);
@@ -377,7 +377,7 @@ it('a cluster with an older member refuses a cache, and says why', () => {
   return inCluster(program, { options: { makeStore } });
 });
 
-it('a change of the caches keeps the settings that this program does not know', () => {
+it('changing the caches preserves settings that this version does not know', () => {
   const verdict = cacheGoal(fake({ system: () => Buffer.from('{"caches":["b"],"later":1}') }), 'a', true)([]);
   expect(verdict.kind === 'step' && String(verdict.settings?.settings)).toBe('{"caches":["a","b"],"later":1}');
 });
@@ -386,7 +386,7 @@ it.each([
   [200, 'big'],
   [200, 'large'],
   [600, 'hot0000300:'],
-])('a large write evicts an unread large value, and none of %i hot keys, beside keys named %s', (hotKeys, name) =>
+])('a large write evicts an unread large value instead of %i hot keys (other keys named %s)', (hotKeys, name) =>
   withCache(32, async ({ client, count }) => {
     expect(await send(client, 15, (n) => `SET kept${n} ${'v'.repeat(MIB)}`, 1)).toEqual([]);
     expect(await send(client, hotKeys, (n) => `SET c/hot${numbered(n)} ${value}${value}`)).toEqual([]);

@@ -70,7 +70,7 @@ it('asks before existing keys become a cache, and explains wrong commands', asyn
   expect((await cli(node, 'cache', 'list')).stdout).toMatch(/\(all keys\) +1 +\d+ ?B +- +0\n/);
 });
 
-it('--cache counts at the first start only, and a backup holds the caches', async () => {
+it('--cache applies only at the first start, and a backup includes the cache declarations', async () => {
   const cluster = await started(3, '--cache', 'a/,é/');
   const node = cluster.node(1);
   await cluster.leader();

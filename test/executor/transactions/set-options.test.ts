@@ -49,7 +49,7 @@ it('in a transaction, SET … GET sees own writes, and conflicts like a read', a
   expect(await a('COMMIT', 'GET k')).toEqual([expect.stringMatching(/^ERR conflict /), '"other"']);
 });
 
-it('a user who may only write cannot read with SET … GET', async () => {
+it('a write-only user cannot read with SET … GET', async () => {
   const { a, b } = await start('set permissions');
   expect(await a('SET k secret', 'ACL SETUSER writer on >password %W~* +@all')).toEqual(['OK', 'OK']);
   expect(await b('AUTH writer password', 'SET k v GET', `SET k v EXAT ${date}`)).toEqual([

@@ -19,7 +19,7 @@ const nodes = addresses.map((address) => {
 
 /**
  * The scripts of one connection run one after the other. If a slow disk takes fewer than a client sends, all of them
- * time out in the end, and redlock sends one more for each that does. So a client has a bounded number under way.
+ * time out in the end, and redlock sends one more for each that does. So a client has a bounded number in flight.
  */
 const maxOpen = 20;
 const timeoutMs = 5_000;
@@ -29,7 +29,7 @@ class Load {
   lastError = 'none';
   kept = [];
   begun = 0;
-  /** Of the additions to the counter. */
+  /** Counts the increments of the counter. */
   counted = 0;
   acknowledged = 0;
   /** The newest write that was acknowledged. */

@@ -15,7 +15,7 @@ const connection = await documented('connection');
 /** BullMQ and Bull count an error of the command that completes a job, such as TRYAGAIN, as a failed attempt. */
 const defaultJobOptions = { attempts: 100 };
 const lockMs = 4_000;
-/** For each step. */
+/** The timeout for each step. */
 const timeoutMs = 60_000;
 const maxBacklog = 100;
 

@@ -37,6 +37,6 @@ export const blocking: Generator = {
     blmpop: multiPop('a', 'LEFT', 'right'),
     bzmpop: multiPop('b', 'MIN', 'max'),
   },
-  // A word too many or too few must not make a long timeout.
+  // An extra or missing argument must not produce a long timeout.
   admits: (words) => !/^b/i.test(words[0]!) || timeouts.includes(words.at(/mpop$/i.test(words[0]!) ? 1 : -1)!),
 };

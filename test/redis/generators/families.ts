@@ -13,7 +13,7 @@ import { sets } from './sets.js';
 import { newerScores, sortedSets } from './sorted-sets.js';
 import { newerConsumers, streams } from './streams.js';
 
-/** By their names for `--family`. */
+/** The command families, by their names for `--family`. */
 export const families: Readonly<Record<string, Generator>> = {
   bits,
   hyperloglog: hyperLogLogs,

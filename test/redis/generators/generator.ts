@@ -1,4 +1,4 @@
-/** What a family of commands gives to `npm run test:redis-diff`, and the words that families share. */
+/** What a family of commands gives to `npm run test:redis-diff`, and the arguments that families share. */
 import type { Dice } from '../../store/dice.js';
 import { elementsOf } from '../replies.js';
 
@@ -11,7 +11,7 @@ export type Comparison = (expected: string, got: string, words: Words) => boolea
 export interface Generator {
   /** The commands with which a case begins, on an empty database. */
   fill(dice: Dice): readonly Words[];
-  /** By name. A case also sends them in MULTI and scripts, and with a word too many or too few. */
+  /** The commands by name. A case also sends them in MULTI and scripts, and with an extra or missing argument. */
   readonly commands: Readonly<Record<string, Make>>;
   /** Whole commands that are sent as they are, such as scripts that check a random reply. */
   readonly checks?: readonly Make[];
@@ -42,7 +42,10 @@ export const nth = (n: number): string =>
 export const element = (dice: Dice): string =>
   dice.once(12) ? dice.of('', '\x00', '\xff\xff', 'a\r\nb', '007') : nth(dice.below(dice.of(6, 6, 30, 1_200)));
 
-/** One command for each key that gets elements, from none to many pages of them. `make` gives the words of one. */
+/**
+ * One command for each key that gets elements, from none to many pages of them. `make` gives the arguments for one
+ * element.
+ */
 export function filled(dice: Dice, name: string, make: (n: number) => Words, names: Words = keys): readonly Words[] {
   return names.flatMap((one) => {
     const [size, step] = [dice.of(0, 1, 4, 4, 20, 127, 300, 1_200), dice.of(1, 1, 2, 7)];
@@ -51,7 +54,7 @@ export function filled(dice: Dice, name: string, make: (n: number) => Words, nam
   });
 }
 
-/** numkeys and so many keys. */
+/** A numkeys argument followed by that many keys. */
 export function countedKeys(dice: Dice): Words {
   const names = some(dice, () => [key(dice)]);
   return [dice.once(12) ? dice.of('0', '-1', '9', 'x') : String(names.length), ...names];

@@ -78,7 +78,7 @@ const strings: LargeGenerator = {
   contents: eachKey((name) => ['get', name]),
 };
 
-/** Few enough to meet again. Some differ only in their last byte, or in their length. */
+/** Drawn from a set small enough for repeats. Some differ only in their last byte or their length. */
 const element = (dice: Dice): string =>
   dice.once(6) ? 'short' : bytes(dice.of(MIB - 1, MIB, MIB, 2.5 * MIB)) + dice.of('x', 'x', 'y');
 const withElement =
@@ -262,7 +262,7 @@ const streams: LargeGenerator = {
   contents: [...eachKey((name) => ['xrange', name, '-', '+']), ['xpending', 'a', 'g']],
 };
 
-/** By their names for `--family`. */
+/** The large command families, by their names for `--family`. */
 export const largeFamilies: Readonly<Record<string, LargeGenerator>> = {
   'large-strings': strings,
   'large-elements': elements,

@@ -89,7 +89,7 @@ function plain(reply: string): string {
   return reply[0] + pairs.sort().join('');
 }
 
-/** Keeps of each inactive time whether it is -1. */
+/** Reduces each inactive time to whether it is -1. */
 const withoutInactive = (reply: string): string => reply.replace(/(?<=inactive\r\n:)\d+/g, '0');
 
 /** Redis 7.0 has no active times, and creates no consumer for a read or claim that finds nothing. */
@@ -107,7 +107,7 @@ function asInRedis70(reply: string): string {
 const withoutConsumerEvents = (events: string): string =>
   events.replace(/ __keyspace\S* xgroup-(create|del)consumer __keyevent\S* [^ "]*/g, '');
 
-/** Keeps of each idle time whether it is long. */
+/** Reduces each idle time to whether it is long. */
 const withoutIdle = (reply: string): string =>
   reply.replace(/\n:(\d+)(?=\r\n:-?\d+\r\n)/g, (_, ms: string) => String(Number(ms) > 1e6));
 
@@ -180,7 +180,7 @@ export const streams: Generator = {
     },
     () => ['eval', automaticScript, '0'],
   ],
-  // A word that came or went can move a small number to where an idle time stands.
+  // An extra or missing argument can shift a small number into the position of an idle time.
   admits: (words) => {
     const times = words.filter((_, i) => words[i - 1] === 'IDLE' || (i === 4 && /claim$/i.test(words[0]!)));
     return !times.some((time) => /^[1-9]\d{0,4}$/.test(time));

@@ -26,11 +26,11 @@ import { Redis } from 'ioredis';
 import { addOldJobs } from './old-jobs.mjs';
 
 const MIB = 1024 ** 2;
-/** Of each job's data or result, in the cases whose size is a sum of bytes. */
+/** The size of each job's data or result, in the cases whose size is a sum of bytes. */
 const partBytes = 100_000;
 /** A worker cannot renew its locks during a large request, which takes long on a busy machine, on Redis too. */
 const lockDuration = 300_000;
-/** Of the producer's jobs that await their reply. Without a bound, a busy machine never catches up. */
+/** The most producer jobs that may await a reply. Without a bound, a busy machine never catches up. */
 const maxAdding = 100;
 
 const nodes = process.argv[2].split(',').map((address) => {

@@ -86,7 +86,7 @@ const steps = {
     return { isLong };
   },
 
-  /** At the first call. It also removes the recent jobs. */
+  /** Must succeed on the first call. It also removes the recent jobs. */
   async drain(client, count) {
     await addOldJobs(client.redis, prefix, 'wait', count);
     await client.queue.drain();
@@ -94,7 +94,7 @@ const steps = {
     return { left: await oldJobsLeft(client, count) };
   },
 
-  /** Adds a job with so many bytes of data, and reads it back. */
+  /** Adds a job with this many bytes of data, and reads it back. */
   async add({ queue }, bytes) {
     const data = 'x'.repeat(bytes);
     const { id } = await queue.add('large', data, { delay: 3_600_000 });

@@ -1,4 +1,4 @@
-/** Writes jobs as BullMQ stores them. Adding and processing so many would take minutes. */
+/** Writes jobs as BullMQ stores them. Adding and processing them all would take minutes. */
 
 const fillScript = `
 local prefix, state, ids, scored = ARGV[1], ARGV[2], {}, {}

@@ -30,7 +30,7 @@ async function open(cluster: SimCluster, node: SimNode, options?: FeedClientOpti
 const replicaOf = (node: SimNode) => (node.running as NodeRuntime).node.replica;
 
 describe('the log feed', () => {
-  it('resumes on every member, and leads to the state hash of each mark', async () => {
+  it('can be resumed on any member, and replaying it gives the state hash of each mark', async () => {
     const cluster = await start('resume');
     const id = (await open(cluster, cluster.node(1))).answer!.cluster!;
     const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
@@ -50,7 +50,7 @@ describe('the log feed', () => {
     }
   });
 
-  it('has marks while the cluster is idle, and none while the node is cut off', async () => {
+  it('sends marks while the cluster is idle, but not while the node is partitioned', async () => {
     const cluster = await start('cut off', { read: 'stale' });
     const node = await cluster.leader();
     const client = await open(cluster, node);

@@ -34,7 +34,7 @@ it('reads a file of format 1, in any pieces, and writes the same bytes', async (
   expect(await encode(backup)).toEqual(golden);
 });
 
-it('finds every changed byte, every cut, and bytes after the end', async () => {
+it('detects every changed byte, every truncation, and trailing bytes', async () => {
   for (let at = 0; at < golden.length; at++) {
     const changed = Buffer.from(golden);
     changed[at]! ^= 1 << (at % 8);
@@ -44,7 +44,7 @@ it('finds every changed byte, every cut, and bytes after the end', async () => {
   await expect(decode(golden, golden)).rejects.toThrow(/more bytes follow/);
 });
 
-it('finds a frame that is missing, and records that are not those of the header', async () => {
+it('detects a missing frame, and records that do not match the header', async () => {
   const { header, chunks } = await decode(golden);
   const frames = await all(encodeBackup({ header, chunks }));
   await expect(decode(frames[0]!, frames.at(-1)!)).rejects.toThrow(/checksum/);
@@ -53,7 +53,7 @@ it('finds a frame that is missing, and records that are not those of the header'
   await expect(decode(await encode({ header: { ...header, state }, chunks }))).rejects.toThrow(/state hash/);
 });
 
-it('names a newer format, and a newer data version', async () => {
+it('rejects a newer backup format or data version with a clear error', async () => {
   const newer = Buffer.from(golden);
   newer[12] = 2;
   await expect(decode(newer)).rejects.toThrow(/backup format 2.*newer release/);

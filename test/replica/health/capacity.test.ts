@@ -22,7 +22,7 @@ async function limitAt(cluster: SimCluster, node: SimNode): Promise<number> {
   return (JSON.parse((await cluster.ask(node, 'STATUS'))!) as { memory: { limit: number } }).memory.limit;
 }
 
-describe('a member that has too little memory for the limit', () => {
+describe("a member with too little memory for the cluster's limit", () => {
   it.each([
     ['another member leads', 1],
     ['it leads itself', 3],
@@ -80,7 +80,7 @@ describe('the memory limit of a new cluster', () => {
     return bootstrapLimit(memoryBytes === undefined ? options : { ...options, memoryBytes }, 3_072 * MiB);
   };
 
-  it('is the one in the options if the process has enough memory', () => {
+  it('is the configured one if the process has enough memory', () => {
     expect(bootstrapped(undefined)).toBe(2 * GiB);
     expect(bootstrapped(16 * GiB)).toBe(2 * GiB);
     expect(bootstrapped(16 * GiB, 3 * GiB)).toBe(3 * GiB);
@@ -88,7 +88,7 @@ describe('the memory limit of a new cluster', () => {
     expect(lines).toEqual([]);
   });
 
-  it('is otherwise what safely fits into that memory, and the log says so', () => {
+  it('is lowered to fit a process with less memory, and the node logs that', () => {
     const limit = bootstrapped(GiB);
     expect(limit).toBeGreaterThan(350 * MiB);
     expect(limit).toBeLessThan(heapBytes(GiB)! / 1.9);

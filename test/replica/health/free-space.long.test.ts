@@ -55,7 +55,7 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
 describe('a small disk', () => {
   it.each([
     100_000, 1_000_000,
-  ])('of a lone node is reported once, while values of %i bytes come and go', async (bytes) => {
+  ])('on a single node is reported as full only once, while values of %i bytes are set and deleted', async (bytes) => {
     const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
     cluster.node(1).disk.capacity = 12 * 1024 ** 2;
     cluster.startAll();
@@ -79,7 +79,7 @@ describe('a small disk', () => {
     expect(told('free space again')).toBe(1);
   });
 
-  it('does not fill up with the log of a little data: no write is refused', async () => {
+  it('refuses no write while a small data set is overwritten repeatedly', async () => {
     for (const stores of [['wasm'], ['wasm', 'js', 'wasm']] as const) {
       const cluster = new SimCluster(`small ${stores.length}`, stores, { segmentBytes: 16 * 1024 ** 2 });
       for (const node of cluster.nodes) node.disk.capacity = 8.5 * 1024 ** 2;
@@ -192,7 +192,7 @@ describe('disks with space for small entries only', () => {
   });
 });
 
-describe('a quota that the system does not report', () => {
+describe('a disk quota that the system does not report', () => {
   it('is noticed and respected: the node refuses more data, and deletions free space', async () => {
     const cluster = new SimCluster('quota', ['js'], { segmentBytes: 1_048_576 });
     const [node] = cluster.nodes as [SimNode];
@@ -232,14 +232,14 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('that another program filled for a moment: writes go on afterwards', async () => {
+  it('that another program filled for a moment: writes continue afterwards', async () => {
     const cluster = new SimCluster('a moment', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     cluster.startAll();
     const client = cluster.client(await cluster.leader());
     for (let i = 0; i < 200; i++) expect(await client.ask(`SET key${i} ${value}`)).toBe('OK');
     await cluster.sleep(3_000);
-    // The write that was under way ends with an error when there is plenty of free space again.
+    // The write that was in flight ends with an error when there is plenty of free space again.
     node.diskDelayMs = [20, 20];
     Object.assign(node.disk, { capacity: 0, copies: true });
     const reply = client.ask('SET a 1', 20_000);
@@ -251,7 +251,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of a majority: every node refuses writes, reads go on, and writes are accepted again when there is free space', async () => {
+  it('on a majority: every node refuses writes, reads continue, and writes are accepted again when there is free space', async () => {
     const { cluster, nodes } = three('all full');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     const leader = await cluster.leader();
@@ -272,7 +272,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of a majority that can write nothing at all: reads go on, also beside reads that show the time', async () => {
+  it('on a majority that cannot write at all: reads continue, including those that report the time', async () => {
     const { cluster, nodes } = three('not even in place');
     expect(await cluster.ask(nodes[0], 'SET a 1 PX 3600000')).toBe('OK');
     for (const { disk } of nodes) Object.assign(disk, { capacity: 0, copies: true });
@@ -298,7 +298,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of one follower delays no client, and the follower catches up when it has free space', async () => {
+  it('on one follower delays no client, and the follower catches up when it has free space', async () => {
     const { cluster, nodes } = three('one full');
     const leader = await cluster.leader();
     const full = nodes.find((node) => node !== leader)!;
@@ -312,7 +312,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of one follower for a long time: the follower refuses writes at once, serves the reads that it can, and catches up later', async () => {
+  it('on one follower for a long time: the follower refuses writes at once, serves the reads that it can, and catches up later', async () => {
     const { cluster, nodes } = three('cut off', { snapshotLogBytes: 1_000_000 });
     const leader = await cluster.leader();
     const full = nodes.find((node) => node !== leader)!;
@@ -324,7 +324,7 @@ describe('a full disk', () => {
       replies.push(await client.ask(`SET key${replies.length % 300} ${value}`, 20_000));
       expect(replies.length).toBeLessThan(5_000);
     }
-    // Writes that were under way may take effect. Later ones get an error at once, and take no effect.
+    // Writes that were in flight may take effect. Later ones get an error at once, and take no effect.
     expect(replies.filter((reply) => reply !== 'OK').length).toBeLessThanOrEqual(3);
     expect(await cluster.ask(leader, 'SET news 1')).toBe('OK');
     for (const line of ['SET a 1', 'GET news', 'BEGIN', 'INCR a']) {
@@ -345,7 +345,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of one follower that keeps up refuses nothing, even after other members have delayed it', async () => {
+  it('on a follower that keeps up causes no refusals, even after other members have delayed it', async () => {
     const { cluster, nodes } = three('held up');
     const leader = await cluster.leader();
     const [full, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -364,7 +364,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of the leader makes it hand over to a member that has free space', async () => {
+  it('on the leader makes it hand over to a member that has free space', async () => {
     const { cluster, nodes } = three('leader full');
     const leader = await cluster.leader();
     fill(leader);
@@ -381,7 +381,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('of two members, with the third down, is reported as such, and nothing acknowledged is lost', async () => {
+  it('on two members, with the third down, is reported as such, and nothing acknowledged is lost', async () => {
     const { cluster, nodes } = three('two full');
     const leader = await cluster.leader();
     const [follower, down] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -425,7 +425,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('keeps no log for a member that receives a snapshot: the leader drops it, and goes on', async () => {
+  it('makes the leader drop the log that it retained for a member receiving a snapshot', async () => {
     const { cluster, nodes } = three('kept log', { snapshotLogBytes: 65_536 });
     const leader = await cluster.leader();
     const [away, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];

@@ -32,7 +32,7 @@ describe('a node without a leader', () => {
     expect(await cluster.ask(cutOff, 'GET begun')).toBe('"1"');
   });
 
-  it('says once which voters are missing, or why the voters that are here elect no leader', () => {
+  it('logs once which voters are missing, or why the reachable voters elect no leader', () => {
     expect(says([1, 2, 3], [])).toEqual(['no leader: 1 of 3 voters are here, and 2 are needed; not here: node 2, 3']);
     expect(says([1, 2, 3], [2, 3])).toEqual([
       'no leader: all 3 voters are here, but none has won an election; one that repairs its log does not vote',

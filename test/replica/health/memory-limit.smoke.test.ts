@@ -57,7 +57,7 @@ describe('the memory limit of a running cluster', () => {
     expect(await client.ask('SET more 1')).toBe('OK');
   });
 
-  it('changes after the change of members that is under way', async () => {
+  it('changes only after a membership change in progress has finished', async () => {
     const cluster = await three('under way');
     cluster.start(cluster.node(4), joining(1));
     const leader = await cluster.leader();
@@ -78,7 +78,7 @@ describe('the memory limit of a running cluster', () => {
   });
 });
 
-describe('the log of a lone node', () => {
+describe('the memory warnings of a single node', () => {
   async function lone() {
     const cluster = new SimCluster('lone', ['wasm'], { memoryLimitBytes: MiB });
     cluster.startAll();
@@ -88,7 +88,7 @@ describe('the log of a lone node', () => {
     return { cluster, client: cluster.client(node), told, level };
   }
 
-  it('has one line for each level, however often the data crosses the limit', async () => {
+  it('are logged once per level, however often the data crosses the limit', async () => {
     const { cluster, client, told, level } = await lone();
     expect(await client.ask(`SET large ${'v'.repeat(900_000)}`)).toBe('OK');
     await cluster.sleep(2_000);
@@ -107,7 +107,7 @@ describe('the log of a lone node', () => {
     expect([await level(), told()]).toEqual(['ok', ['limit is near', 'limit is reached', 'below the memory limit']]);
   });
 
-  it.each(['SET', 'RPUSH'])('tells of a %s that is refused well below the limit', async (command) => {
+  it.each(['SET', 'RPUSH'])('report a %s that is refused well below the limit', async (command) => {
     const { cluster, client, told } = await lone();
     expect(await client.ask(`SET a ${'v'.repeat(600_000)}`)).toBe('OK');
     expect(await client.ask(`${command} b ${'v'.repeat(600_000)}`)).toMatch(/^ERR out-of-memory /);

@@ -19,7 +19,7 @@ async function ready(seed: string, options: Partial<NodeOptions> = {}) {
 }
 
 describe('readiness', () => {
-  it('lasts in an idle cluster, which writes nothing for it', async () => {
+  it('holds in an idle cluster without any log writes', async () => {
     const { cluster, nodes, leader } = await ready('idle');
     await cluster.sleep(5_000);
     const { commit } = await cluster.status(leader);
@@ -35,7 +35,7 @@ describe('readiness', () => {
     ['follower', 'quorum'],
     ['leader', 'lease'],
     ['follower', 'stale'],
-  ] as const)('ends within 5 s on a %s that is cut off, with --read %s, and returns', async (role, read) => {
+  ] as const)('is lost within 5 s on a partitioned %s with --read %s, and returns afterwards', async (role, read) => {
     const { cluster, nodes, ...roles } = await ready(`cut-${role}-${read}`, { read });
     const cut = roles[role];
     cluster.partition(cut);
@@ -54,7 +54,7 @@ describe('readiness', () => {
     expect(obstacleOf(leader)).toBe('no majority was confirmed within 5 s');
   });
 
-  it('needs a vote, a sound state, and all that a majority has confirmed', () => {
+  it('requires being a voter, having a healthy state, and having applied all confirmed entries', () => {
     const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
     const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
     const parts = {

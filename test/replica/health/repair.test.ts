@@ -54,7 +54,7 @@ describe('a damaged log', () => {
     made.assertHealthy();
   });
 
-  it('cannot make a cluster forget: with another member down too, there is no leader until that one is back', async () => {
+  it('loses no data: if another member is down too, there is no leader until that member returns', async () => {
     const made = cluster('rot of two', 3);
     const leader = await made.leader();
     await write(made, leader, 50);

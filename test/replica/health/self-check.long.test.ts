@@ -65,10 +65,10 @@ async function agreed(cluster: SimCluster): Promise<boolean> {
   return new Set(hashes.map(({ stateHash, applied }) => `${applied} ${stateHash}`)).size === 1;
 }
 
-describe('a replica with a wrong state', () => {
+describe('a replica whose state has diverged', () => {
   it.each([
     1, 2,
-  ])('that follows stops serving, keeps the evidence, and loads the state of the others (node %i)', async (id) => {
+  ])("as a follower stops serving, saves its state as evidence, and loads the majority's state (node %i)", async (id) => {
     const { cluster, stores } = await three(`follower ${id}`);
     const leader = await cluster.leader();
     const bad = cluster.nodes.filter((node) => node !== leader)[id - 1]!;
@@ -108,7 +108,7 @@ describe('a replica with a wrong state', () => {
     cluster.assertHealthy();
   });
 
-  it('that leads hands over, because only another leader can send it a good state', async () => {
+  it('as the leader hands over, because only another leader can send it a correct state', async () => {
     const { cluster, stores } = await three('leader');
     const bad = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== bad)!;
@@ -137,7 +137,7 @@ describe('a replica with a wrong state', () => {
     cluster.assertHealthy();
   });
 
-  it('goes on acknowledging: a majority of two with it commits', async () => {
+  it('keeps acknowledging entries, so it still counts towards a majority', async () => {
     const { cluster, stores } = await three('goes on');
     const leader = await cluster.leader();
     const [bad, third] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -174,7 +174,7 @@ describe('a replica with a wrong state', () => {
     cluster.assertHealthy();
   });
 
-  it('that leads hands over to another node of the majority when one of them is gone', async () => {
+  it('as the leader hands over to another correct node if one of them is down', async () => {
     const { cluster, stores } = await five('dead successor');
     const bad = await cluster.leader();
     stores.get(bad)!.run(set('a', 'wrong'));
@@ -188,7 +188,7 @@ describe('a replica with a wrong state', () => {
     cluster.assertHealthy();
   });
 
-  it('asks which members are right by now, when none of the majority that it knew leads', async () => {
+  it('asks again which members are correct if none of those it knew is the leader', async () => {
     const { cluster, stores } = await five('new leader');
     const leader = await cluster.leader();
     const [bad, far] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -267,7 +267,7 @@ describe('a replica with a wrong state', () => {
 });
 
 describe('loading a new state', () => {
-  it('is given up when it was necessary too often within an hour; the next start continues it', () => {
+  it('is given up after too many attempts within an hour, and resumes at the next start', () => {
     const disk = new SimDisk({ schedule: () => {}, random: () => 0 });
     disk.mkdir('/data');
     const made = (): Rebuild => new Rebuild(fake({ env: { disk }, options: { dataDir: '/data', log: () => {} } }));
@@ -285,7 +285,7 @@ describe('loading a new state', () => {
 });
 
 describe('the comparison of states', () => {
-  it('goes by a majority of the voters, not by learners or by the first answer', () => {
+  it('is decided by a majority of voters, not by learners or by the first answer', () => {
     const diverged: (readonly number[])[] = [];
     let wrong = false;
     const check = new SelfCheck(

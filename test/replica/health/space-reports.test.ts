@@ -54,7 +54,7 @@ function deliver(...members: Member[]): number {
 const entry = new Uint8Array(100_000);
 
 describe('reports of free space', () => {
-  it('that are lost are repeated every second, also when there is space for small entries', () => {
+  it('that are lost are repeated every second, even when there is space for small entries', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     for (const member of [one, two]) member.follow(1, 1);
     sent = [];
@@ -64,7 +64,7 @@ describe('reports of free space', () => {
     expect(two.freeSpace.accepts(entry)).toBe(false);
   });
 
-  it('come to an end between two nodes that both consider themselves the leader', () => {
+  it('do not loop forever between two nodes that both believe they are the leader', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     one.follow(1, 1);
     two.follow(2, 2);

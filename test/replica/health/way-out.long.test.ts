@@ -1,4 +1,4 @@
-/** What lets a system drain goes on at the memory limit: deletions, locks and the workers of queues. */
+/** Work that frees memory continues at the memory limit: deletions, locks and queue workers. */
 import { describe, expect, it } from 'vitest';
 import type { SimClient } from '../../../src/sim/client.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
@@ -26,7 +26,7 @@ async function untilFull(client: SimClient, line: (n: number) => string): Promis
   return done;
 }
 
-/** A backlog in a stream and a list, and then so many keys that not even the smallest one fits. */
+/** A backlog in a stream and a list, and then keys until not even the smallest one fits. */
 async function fill(cluster: Simulated, bytes: number): Promise<SimClient> {
   const client = cluster.client(cluster.node(2), 'resp');
   await setLimit(cluster, bytes);
@@ -71,7 +71,7 @@ describe('at the memory limit', () => {
   it('a new client deletes, locks and leads, and workers take jobs', () =>
     inCluster(async (cluster) => expectWayOut(cluster, await fill(cluster, MiB))));
 
-  it('the same holds after the limit was set far below the data, until the data is within it', () =>
+  it('deletions, locks and workers still work after the limit is set far below the data size', () =>
     inCluster(async (cluster) => {
       const client = await fill(cluster, 2 * MiB);
       await setLimit(cluster, MiB);
@@ -80,7 +80,7 @@ describe('at the memory limit', () => {
       await cluster.until(() => leader.lines.some((line) => line.includes('the data is within the memory limit')));
     }));
 
-  it('workers that acknowledge nothing use up their share, and leave that of claims, locks and sessions', () =>
+  it('workers that never acknowledge use up only their share of the reserve, not that of claims, locks and sessions', () =>
     inCluster(async (cluster) => {
       const client = await fill(cluster, MiB);
       const taken = await untilFull(client, () => 'XREADGROUP GROUP workers ada COUNT 1 STREAMS jobs >');
@@ -90,7 +90,7 @@ describe('at the memory limit', () => {
       expect(await db.withLock('clean-up', () => db.delete('jobs'))).toBe(true);
     }));
 
-  it('a script gets no credit for trash beyond the share of consumers', () =>
+  it("a script cannot count unfreed trash as free space beyond the consumers' share of the reserve", () =>
     inCluster(async (cluster) => {
       const client = cluster.client(cluster.node(1), 'resp');
       await client.ask(`HSET h a ${'v'.repeat(500_000)}`);
@@ -118,7 +118,7 @@ describe('at the memory limit', () => {
     ['in a round', ''],
     ['on a thread', 'for i = 1, 3e6 do end'],
     ['as a chain', "for i = 1, 3e3 do redis.call('set', i, 1) redis.call('del', i) end for i = 1, 3e6 do end"],
-  ])('a script with allow-oom uses the share of consumers and no more, %s', (_, work) =>
+  ])("a script with allow-oom may use only the consumers' share of the reserve, %s", (_, work) =>
     inCluster(async (cluster) => {
       await overfilled(cluster);
       const store = (flags: string, key: string) => {

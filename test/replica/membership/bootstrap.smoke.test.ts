@@ -96,14 +96,14 @@ describe('the first start', () => {
     expect(one.log.bootstrap?.members).toEqual(peers.map((p) => ({ ...p, identity: identityOf(p.id) })));
   });
 
-  it('bootstraps no cluster on any other node', () => {
+  it('does not bootstrap on a node without the lowest id', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     two.membership.validateHello(one.hello());
     two.membership.validateHello(three.hello());
     expect(two.log.bootstrap).toBeUndefined();
   });
 
-  it('adopts the record at any time from any node that has it, if the record lists this directory', () => {
+  it('adopts the bootstrap record from any node at any time, if it lists this data directory', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -113,7 +113,7 @@ describe('the first start', () => {
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
-  it('adopts it even while the node asks to join, unless it lists another directory, or this directory has lost its record', () => {
+  it('adopts the bootstrap record even while asking to join, unless it lists another directory or this one lost its record', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -168,7 +168,7 @@ describe('the first start', () => {
   });
 });
 
-describe('the judgement of a hello', () => {
+describe("validating a peer's hello", () => {
   const bootstrapped = () => {
     const nodes = [member(1), member(2), member(3)] as const;
     nodes[0].membership.validateHello(nodes[1].hello());
@@ -240,7 +240,7 @@ describe('the judgement of a hello', () => {
     expect(warnings.join()).toContain('is damaged, and starts again empty');
   });
 
-  it('lets a single node found a cluster, unless a member knows its address with another directory', () => {
+  it('lets a single node bootstrap a cluster, unless a member knows its address with another data directory', () => {
     const alone = member(1, { peers: undefined });
     alone.membership.foundAlone();
     expect(alone.log.bootstrap?.members).toHaveLength(1);

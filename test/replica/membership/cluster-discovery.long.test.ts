@@ -29,7 +29,7 @@ async function elsewhere(seed: string): Promise<{ cluster: SimCluster; node: Sim
   return { cluster, node };
 }
 
-/** Nodes 2, 3 and 4 found a cluster, and node 1 joins it. */
+/** Nodes 2, 3 and 4 bootstrap a cluster, and node 1 joins it. */
 async function joined(seed: string): Promise<{ cluster: SimCluster; one: SimNode }> {
   const cluster = new SimCluster(seed, kinds);
   for (const id of [2, 3, 4]) cluster.start(cluster.node(id), { peers: cluster.peers.slice(1, 4) });
@@ -69,7 +69,7 @@ function goOnAlone(cluster: SimCluster, one: SimNode): void {
 }
 
 describe('an empty node that members of a cluster dial', () => {
-  it('bootstraps no cluster while it asks them whether they know it, however slow the network is', async () => {
+  it('does not bootstrap while asking them whether it is a member, however slow the network is', async () => {
     const { cluster, one } = await joined('slow claim');
     cluster.kill(one);
     wipe(one);
@@ -104,7 +104,7 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it('bootstraps no cluster after a restart either, once a cluster has claimed it, and joins when that has a majority', async () => {
+  it('does not bootstrap after a restart once a cluster has claimed it, and joins when that cluster has a majority', async () => {
     const { cluster, one } = await joined('claimed before');
     const others = [2, 3, 4].map((id) => cluster.node(id));
     cluster.kill(one);
@@ -121,7 +121,7 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it.each([false, true])('retries a claim that a full disk has refused, unless it has joined: %s', async (joins) => {
+  it.each([false, true])('retries saving a claim after a disk-full error, unless it has joined: %s', async (joins) => {
     const { cluster, one } = await joined('claimed on a full disk');
     for (const id of joins ? [1] : [1, 3, 4]) cluster.kill(cluster.node(id));
     wipe(one);
@@ -182,7 +182,7 @@ describe('an empty node that members of a cluster dial', () => {
     expect(await cluster.ask(one, 'GET a')).toBe('"1"');
   });
 
-  it('bootstraps a cluster at an address where the others know another id', async () => {
+  it('bootstraps a cluster if the others know its address under another node id', async () => {
     const { cluster, node } = await elsewhere('strangers');
     cluster.start(node, { ...aloneOptions, id: 1 });
     expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
@@ -323,7 +323,7 @@ describe('a node without a leader', () => {
     expect(told()).toHaveLength(1);
   });
 
-  it('also counts a voter that is about to be replaced: one of two that lost its directory', async () => {
+  it('lists a voter that is being replaced as missing, when one of two has lost its data directory', async () => {
     const cluster = new SimCluster('leaderless of two', ['wasm', 'js']);
     cluster.startAll();
     const left = await cluster.leader();
@@ -375,7 +375,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('also does so after another restart, or if its disk fails in the middle', async () => {
+  it('returns to the old cluster even after another restart, or a disk failure midway', async () => {
     for (const fails of [false, true]) {
       const { cluster, one } = await strayed(`stray again ${fails}`, async (its, node) => {
         if (fails) node.disk.fail('rename', 1, 'io', (path) => path.endsWith('/meta'));
@@ -395,7 +395,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('also does so with --peers for all members, or stops if something was written', async () => {
+  it('returns to the old cluster with --peers for all members too, or stops if it has accepted writes', async () => {
     for (const written of [false, true]) {
       const { cluster, one } = await strayed(`stray with --peers ${written}`, async (its, node) => {
         if (written) expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -408,7 +408,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('keeps what a member wrote that was removed since, and stops until an operator decides', async () => {
+  it('keeps the writes of a since-removed member, and stops until an operator decides', async () => {
     const { cluster, one } = await strayed('stray with a guest', async (its, node) => {
       const guest = await joinedByFour(its);
       expect(await its.ask(guest, 'SET precious 1')).toBe('OK');
@@ -425,7 +425,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.lines.filter((line) => line.includes('Find out which of the two is meant'))).toHaveLength(1);
   });
 
-  it('does not believe a member that was away when this node was removed', async () => {
+  it('ignores the claim of a member that was down when this node was removed', async () => {
     const { cluster, one } = await joined('stale claim');
     const leader = await cluster.leader();
     const stale = cluster.nodes.find((node) => node !== one && node !== leader && node.id < 5)!;
@@ -443,7 +443,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(await cluster.ask(one, 'GET new')).toBe('"1"');
   });
 
-  it('stops with a reason if something was written there, and does so at every start until an operator decides', async () => {
+  it('stops with a reason at every start if its own cluster has accepted writes, until an operator decides', async () => {
     const { cluster, one } = await strayed('stray with data', async (its, node) => {
       expect(await its.ask(node, 'SET b new')).toBe('OK');
       // A restart does not make the cluster older.
@@ -457,7 +457,7 @@ describe('a node that lost its directory and started long before the others', ()
       await cluster.until(() => one.failure !== undefined);
       expect(one.failure).toMatch(reason);
       cluster.kill(one);
-      // A flag that every start has is no decision.
+      // A flag that is passed at every start does not count as an operator's decision.
       one.host.restart();
       cluster.start(one, { peers: [{ id: 1, address: 'node1:8080' }] });
     }
@@ -481,7 +481,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(await cluster.ask(cluster.node(4), 'SET b newer')).toMatch(/^(ERR|UNKNOWN) /);
   });
 
-  it('warns against a restart if a full disk refuses the reason, and names no missing file', async () => {
+  it('warns against a restart if a full disk prevents saving the stop reason, and mentions no missing file', async () => {
     const { cluster, one } = await strayed('stray on a full disk', async (its, node) => {
       expect(await its.ask(node, 'SET b new')).toBe('OK');
       refuseNotes([node], 'stray');
@@ -516,7 +516,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.disk.exists('/data/began')).toBe(false);
   });
 
-  it('keeps its own cluster if that has data and has served for long, at whatever moment of a start the others dial', async () => {
+  it('keeps its own cluster if that has data and has served for long, whenever the old members dial', async () => {
     for (let seed = 0; seed < 12; seed++) {
       const { cluster, one } = await strayed(`stray at a start ${seed}`, async (its, node) => {
         expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -631,7 +631,7 @@ describe('a copy of a directory from before other nodes joined', () => {
 });
 
 describe('the only voter of a cluster', () => {
-  it('continues after a loss of power at any moment while another node joins', async () => {
+  it('continues after a power loss at any moment while another node joins', async () => {
     for (let afterMs = 4; afterMs <= 80; afterMs += 2) {
       const cluster = await alone(`only voter ${afterMs}`);
       const [one, two] = [cluster.node(1), cluster.node(2)];

@@ -36,7 +36,7 @@ async function fill(cluster: SimCluster): Promise<void> {
 const listedIds = async (cluster: SimCluster, id: number) =>
   (await statusOf(cluster, cluster.node(id))).members.map((member) => member.id);
 
-it('admits new ids, and forgets only as many of the oldest removed members as it must', async () => {
+it('a full member record admits new ids by dropping as few of the oldest removed members as possible', async () => {
   const cluster = await alone('full record');
   cluster.start(cluster.node(2), joining(1));
   await voters(cluster, [1, 2]);
@@ -53,7 +53,7 @@ it('admits new ids, and forgets only as many of the oldest removed members as it
 it.each([
   [false, 'is an old copy'],
   [true, undefined],
-])('takes an unknown voter in an uncommitted record as proof only if none was dropped (full: %s)', async (isFull, text) => {
+])('an unknown voter in an uncommitted record proves an old copy only if no member was ever dropped (full: %s)', async (isFull, text) => {
   const cluster = await alone('forgotten voter');
   if (isFull) await fill(cluster);
   const node = cluster.node(1);

@@ -76,7 +76,7 @@ describe('joining', () => {
     cluster.assertHealthy();
   });
 
-  it('the log has no warning when a member dials the new node before that has its answer', async () => {
+  it('no warning is logged when a member dials the new node before its join is answered', async () => {
     const cluster = await alone('early dial');
     cluster.node(1).diskDelayMs = [20, 30];
     cluster.start(cluster.node(2), joining(1));
@@ -131,7 +131,7 @@ describe('joining', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it('later members repair the damaged log of the node that bootstrapped the cluster alone, although the rest of that log names none', async () => {
+  it("later members repair the bootstrap node's damaged log, even if what remains of it lists no other member", async () => {
     const cluster = await alone('rot of the founder');
     cluster.start(cluster.node(2), joining(1));
     cluster.start(cluster.node(3), joining(1));
@@ -153,7 +153,7 @@ describe('joining', () => {
     cluster.assertHealthy();
   });
 
-  it('a node that dies while it joins continues after its restart, and so do all nodes after a loss of power', async () => {
+  it('a node that dies while it joins continues after its restart, and so do all nodes after a power loss', async () => {
     for (const afterMs of [5, 20, 50, 90, 150, 400]) {
       const cluster = await alone(`joiner dies ${afterMs}`);
       const two = cluster.node(2);

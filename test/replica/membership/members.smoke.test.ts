@@ -49,7 +49,7 @@ describe('a voter', () => {
 });
 
 describe('the record of the members', () => {
-  it('has the layout that is drawn in the source', () => {
+  it('has the layout documented in the source', () => {
     const rows = drawing(readFileSync('src/replica/membership/members.ts', 'utf8'), 'directory identity; zeros');
     const at = (text: string) => rows.filter((row) => row.text.startsWith(text)).map(({ offset }) => offset);
     expect(at('format: 1')).toEqual([MembersOffset.format]);
@@ -63,7 +63,7 @@ describe('the record of the members', () => {
     expect(at('address, UTF-8')).toEqual([MemberOffset.address]);
   });
 
-  it('is written byte for byte as drawn', () => {
+  it('is encoded byte for byte as documented', () => {
     const bytes = formatMembers([{ id: 0x0102, kind: Kind.learner, identity: identityOf(7), address: 'ä:1' }]);
     expect([...bytes]).toEqual([1, 0, 1, 0, 2, 1, 4, 0, 4, 0, ...identityOf(7), 0xc3, 0xa4, 0x3a, 0x31]);
   });
@@ -99,7 +99,7 @@ describe('the record of the members', () => {
   });
 });
 
-describe('a step between two records', () => {
+describe('a membership change', () => {
   /** Checks that Raft accepts each step, and also the end of a joint membership that it begins. */
   function settle(from: Members, to: Members): Members {
     expect(isSingleStep(membershipOf(from), membershipOf(to))).toBe(true);
@@ -135,7 +135,7 @@ describe('a step between two records', () => {
     );
   });
 
-  it('removes a lost directory before the new one joins, so that never two count under one id', () => {
+  it('removes a lost data directory before its replacement joins, so that one id never counts twice', () => {
     const joint = without(three, 2, 'invited');
     expect(membershipOf(joint)).toEqual({ voters: [1, 3], outgoing: [1, 2, 3], learners: [] });
     expect(findMember(joint, 2)!.identity).toEqual(identityOf(2));
@@ -148,7 +148,7 @@ describe('a step between two records', () => {
 });
 
 describe('the membership that a node uses', () => {
-  it('is the record, without another directory under its own id', () => {
+  it('is the recorded one, excluding its own id if that is listed with another data directory', () => {
     const of = (id: number, identity: number) => membershipFor(three, id, identityOf(identity));
     expect(of(2, 2)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
     expect(of(2, 9)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });

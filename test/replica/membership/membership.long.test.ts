@@ -89,7 +89,7 @@ describe('removal', () => {
   });
 });
 
-describe('a new directory in place of a lost one', () => {
+describe('a new data directory that replaces a lost one', () => {
   it('is admitted under load, and nothing acknowledged is lost', async () => {
     const cluster = await three('lost');
     const leader = await cluster.leader();
@@ -247,7 +247,7 @@ describe('a member that was away', () => {
   });
 });
 
-describe('after the log was shortened', () => {
+describe('after log compaction', () => {
   const options = { snapshotLogBytes: 65_536, segmentBytes: 65_536 };
   /** Writes so much that nodes take snapshots and drop the beginning of the log. */
   async function fill(cluster: SimCluster, node: SimNode): Promise<void> {
@@ -307,7 +307,7 @@ describe('after the log was shortened', () => {
 });
 
 describe('leadership is handed over', () => {
-  it('to a given voter, or to the best one, and not to a node that is no voter', async () => {
+  it('to a given voter or to the best one, but never to a non-voter', async () => {
     const cluster = await three('transfer');
     const first = await cluster.leader();
     const to = first.id === 2 ? 3 : 2;

@@ -46,7 +46,7 @@ async function failureOf(cluster: SimCluster, node: SimNode): Promise<string> {
 const allAway = { 1: 'new1', 2: 'new2', 3: 'new3' };
 
 describe('--moved', () => {
-  it('writes the notes that a full disk has refused, and is not complete before', async () => {
+  it('retries writing its notes after a disk-full error, and completes only then', async () => {
     const cluster = await begun('full disk');
     const node = relocate(cluster, { 2: 'new2' })[0]!;
     node.disk.unlink('/data/others');
@@ -96,7 +96,7 @@ describe('--moved', () => {
     await expectServing(cluster);
   });
 
-  it('links all members from one hint each, so that any of them may fail', async () => {
+  it('links all members given one hint address each, so that any member may then fail', async () => {
     const cluster = await begun('one hint');
     const [one, ...others] = relocate(cluster, allAway);
     startAgain(cluster, one!, { moved: true, peers: undefined, join: ['new2:8080'] });
@@ -107,7 +107,7 @@ describe('--moved', () => {
     await expectServing(cluster, others);
   });
 
-  it('needs no more than a leader among the others, and a member that was down learns of it', async () => {
+  it('needs only a leader among the other members, and a member that was down learns of the move', async () => {
     const cluster = await begun('one down', 5);
     cluster.kill(cluster.node(1));
     await recorded(cluster, move(cluster, { 5: 'new5' }));
@@ -116,7 +116,7 @@ describe('--moved', () => {
     await expectServing(cluster);
   });
 
-  it('lets a member move back, past a peer that saw only the beginning of its first move', async () => {
+  it('lets a member move back, even if a peer saw only the start of its first move', async () => {
     const cluster = await begun('and back', 5);
     const [away] = move(cluster, { 5: 'new5' });
     const witness = cluster.node(1);
@@ -162,7 +162,7 @@ describe('a moved node', () => {
     expect(await cluster.ask(copies[0]!, 'SET drill 1')).toMatch(/^ERR no-leader/);
   });
 
-  it('asks no recorded address either when it finds that it is an old copy', async () => {
+  it('contacts no recorded address, even when it finds that it is an old copy', async () => {
     const cluster = await begun('old copy', 2);
     const copy = copyOf(cluster, cluster.node(2), 'drill2');
     const packets: string[] = [];
@@ -203,7 +203,7 @@ describe('a moved node', () => {
     expect(await failureOf(cluster, three!)).toMatch(error);
   });
 
-  it('changes no recorded address without the flag, and names it', async () => {
+  it('changes no recorded address without --moved, and suggests the flag', async () => {
     const cluster = await begun('no flag');
     const [three] = move(cluster, { 3: 'new3' }, { moved: false });
     await cluster.sleep(5_000);
@@ -249,7 +249,7 @@ describe('a copy of a directory', () => {
     await expectUndisturbed(cluster);
   });
 
-  it('makes no second majority beside its partitioned original', async () => {
+  it('cannot form a second majority while its original is partitioned', async () => {
     const cluster = await begun('two majorities');
     const [one, two, three] = cluster.nodes as [SimNode, SimNode, SimNode];
     const copy = copyOf(cluster, three, 'copy');
@@ -280,7 +280,7 @@ describe('a copy of a directory', () => {
     return { cluster, helper, other, original, copy };
   }
 
-  it('elects no leader that lacks what the original acknowledged', async () => {
+  it('cannot help elect a leader that lacks entries which the original acknowledged', async () => {
     const { cluster, helper, other, copy } = await behindOriginal('acknowledged');
     await cluster.until(() => copy.disk.exists('/data/moved'));
     cluster.world.network.partition([helper.host], [copy.host]);
@@ -316,7 +316,7 @@ describe('a copy of a directory', () => {
     expect(hasLogged(original, 'node 3 has moved away from node3:8080')).toBe(true);
   });
 
-  it('makes the original stop when it returns, with its data', async () => {
+  it('makes the original stop when it returns, without deleting its data', async () => {
     const cluster = await begun('returns');
     const original = cluster.node(3);
     cluster.partition(original);

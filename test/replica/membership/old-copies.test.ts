@@ -32,8 +32,8 @@ describe('an old copy of a data directory', () => {
   });
 });
 
-describe('a copy of a data directory that was made while its node ran, and is put back under the same leader', () => {
-  it('is repaired from the others once the leader counts on an entry that it lacks, even if it is put back twice', async () => {
+describe("a copy of a running node's data directory that is put back under the same leader", () => {
+  it('is repaired once the leader relies on an entry that it lacks, even if it is put back twice', async () => {
     const cluster = await three('a copy under the leader');
     const leader = await cluster.leader();
     const third = cluster.nodes.find((node) => node !== leader && node.id < 4)!;
@@ -62,7 +62,7 @@ describe('a copy of a data directory that was made while its node ran, and is pu
     expect(third.failure).toBeUndefined();
   });
 
-  it('does not vote any more, however soon the leader dies', async () => {
+  it('no longer votes, however soon the leader dies', async () => {
     for (const afterMs of [0, 1, 300]) {
       const cluster = await three(`dies ${afterMs} ms after`);
       const leader = await cluster.leader();

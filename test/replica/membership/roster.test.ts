@@ -128,7 +128,7 @@ class Fixture {
 
 const without2 = leftJoint(without(three, 2, 'removed'));
 
-describe('the record in force', () => {
+describe('the active member record', () => {
   it('is the one in the snapshot before the log, even while the store is empty because it loads that snapshot', async () => {
     const fixture = new Fixture(4);
     fixture.first = 101;
@@ -145,7 +145,7 @@ describe('the record in force', () => {
     expect([roster.own?.id, roster.isOut]).toEqual([4, false]);
   });
 
-  it('is the newest in the log at the start, and Raft gets all of them except entry 1', async () => {
+  it('is the newest one in the log at startup, and Raft gets every record except entry 1', async () => {
     const four = withLearner(three, 4, addressOf(4), identityOf(4));
     const { roster } = await new Fixture(1)
       .append(three)
@@ -176,7 +176,7 @@ describe('the record in force', () => {
     expect(roster.members).toEqual(three);
   });
 
-  it('counts as known up to the end of the snapshot, whichever entry set it; a node without the snapshot knows less', async () => {
+  it("counts as current up to the snapshot's last index, whichever entry set it", async () => {
     const fixture = new Fixture(1);
     fixture.applied = without2;
     fixture.first = 100;
@@ -211,7 +211,7 @@ describe('the record in force', () => {
     expect(roster.note(plain)).toBe(plain);
   });
 
-  it('tells a removed node so, at once or at its next start', async () => {
+  it('tells a node that it was removed, at once or at its next start', async () => {
     const fixture = await new Fixture(2).append(three).start();
     expect([fixture.roster.own?.id, fixture.roster.isOut]).toEqual([2, false]);
     fixture.change(without(three, 2, 'removed'));
@@ -279,7 +279,7 @@ describe('the node accepts', () => {
     expect(fixture.check(2, { folder: 1, members: 8 })).toBeUndefined();
   });
 
-  it('requests from members with an earlier record, while a leader may take back the record in force', async () => {
+  it('requests from members with an earlier record, while the active record is still uncommitted', async () => {
     const fixture = new Fixture(1).append(three).append().append(without2).append().append().append(without2);
     await fixture.start();
     expect(fixture.check(4, { members: 4 })).toBeUndefined();

@@ -1,6 +1,6 @@
 /**
  * Restores and recoveries in the simulation, under load, with crashes, lost power, torn writes and partitions, with old
- * members that come back, and with an operator who restores more than one directory. DISASTERS sets the number of
+ * members that come back, and with an operator that restores more than one directory. DISASTERS sets the number of
  * seeds.
  */
 import { describe, expect, it } from 'vitest';

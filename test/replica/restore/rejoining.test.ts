@@ -40,7 +40,7 @@ async function serves(cluster: SimCluster, node: SimNode): Promise<boolean> {
   return replies.some((reply) => reply !== undefined && !/^(ERR|UNKNOWN)/.test(reply));
 }
 
-describe('the other nodes join', () => {
+describe('after a restore, the other nodes join', () => {
   it.each([
     ['--peers', [1, 2, 3], 1],
     ['--peers', [2, 3, 1], 1],
@@ -106,7 +106,7 @@ describe('the other nodes join', () => {
     expect((await statusOf(cluster, cluster.node(1))).members).toMatchObject(peers);
   });
 
-  it('that a member of the old cluster had claimed, although the recovered node knows nothing of them', async () => {
+  it('even if an old member had claimed them and the recovered node does not know them', async () => {
     const cluster = await running('claimed', 3, (made) => {
       made.optionsOf = usualFlags['--join']!;
     });
@@ -125,8 +125,8 @@ describe('the other nodes join', () => {
   });
 });
 
-describe('never two clusters that both serve', () => {
-  it('a restored node serves no client until a majority of --peers has joined, also after a restart', async () => {
+describe('two clusters never both serve', () => {
+  it('a restored node serves no client until a majority of --peers has joined, even after a restart', async () => {
     const { cluster, backup } = await savedAndLost('majority', 5);
     const [first, second, third] = cluster.nodes as [SimNode, SimNode, SimNode];
     await restore(cluster, first, backup);
@@ -173,7 +173,7 @@ describe('never two clusters that both serve', () => {
     expect(readNote(node.disk, dataDir, 'restored')[0]).toBe('alone');
   });
 
-  it('one file that is restored on all three members acknowledges no write', async () => {
+  it('restoring the same file on all three members acknowledges no write', async () => {
     const { cluster, backup } = await savedAndLost('all three');
     for (const node of cluster.nodes) await restore(cluster, node, backup);
     const replies: (string | undefined)[] = [];
@@ -188,7 +188,7 @@ describe('never two clusters that both serve', () => {
     expect(stopped.length).toBeGreaterThanOrEqual(2);
   });
 
-  it('a restored node stops if a member of the old cluster runs, which goes on', async () => {
+  it('a restored node stops if a member of the old cluster runs, which continues', async () => {
     for (const flags of [{}, aloneOptions]) {
       const cluster = await running('production');
       const node = cluster.node(3);

@@ -29,7 +29,7 @@ async function survivor(seed: string): Promise<{ cluster: SimCluster; node: SimN
 describe('a restore', () => {
   it.each([
     1, 2,
-  ])('has a new cluster id, higher revisions, and the time since the backup behind it (node %i)', async (id) => {
+  ])('gives a new cluster id and higher revisions, and counts the time since the backup against TTLs (node %i)', async (id) => {
     const { cluster, backup, old } = await savedAndLost('restore', 'SET lock 1 EX 60', 'SET lease 1 EX 1000');
     await cluster.sleep(100_000);
     const node = cluster.node(id);
@@ -45,7 +45,7 @@ describe('a restore', () => {
     expect(status.members).toMatchObject([{ id, address: `node${id}:8080` }]);
   });
 
-  it('dials no address from the backup, and the cluster that was saved goes on', async () => {
+  it('dials no address from the backup, and does not disturb the original cluster', async () => {
     const cluster = await running('drill', 4, (made) => {
       made.optionsOf = ({ id }) => ({
         peers: id < 4 ? made.peers.slice(0, 3) : undefined,
@@ -79,7 +79,7 @@ describe('a restore', () => {
     expect(filesIn(node.disk)).toEqual(files);
   });
 
-  it('refuses a backup that does not fit the memory, and lowers a limit that does not', async () => {
+  it('refuses a backup that does not fit in memory, and lowers a memory limit that is too high', async () => {
     const { cluster, backup } = await savedAndLost('memory');
     const node = cluster.node(1);
     const memoryBytes = 200 * 1024 ** 2;
@@ -116,7 +116,7 @@ describe('a recovery', () => {
     expect(await cluster.ask(node, 'MGET begun unknown lock')).toBe('["1","1",null]');
   });
 
-  it('continues a snapshot with the log behind it', async () => {
+  it('loads the snapshot and applies the log after it', async () => {
     const cluster = await running('snapshot', 3, (made) => {
       made.optionsOf = () => ({ snapshotLogBytes: 65_536 });
     });
@@ -150,7 +150,7 @@ describe('a recovery', () => {
     expect(await recover(cluster, cluster.node(3))).toMatchObject({ id: 3 });
   });
 
-  it('refuses if a newer log answers, or a cluster that was recovered already', async () => {
+  it('refuses if a member with a newer log answers, or the cluster was already recovered', async () => {
     const cluster = await running('newer', 5);
     const [behind, ahead] = [cluster.node(5), cluster.node(4)];
     stop(cluster, behind);

@@ -18,7 +18,7 @@ async function killed(stores: readonly StoreKind[]) {
   return { cluster, node };
 }
 
-it('reads each block of the snapshot once, and of the log no entry again that the snapshot has', async () => {
+it('startup reads each snapshot block once, and rereads no log entry that the snapshot covers', async () => {
   const { cluster, node } = await killed(['wasm']);
   const reads: string[] = [];
   cluster.restart(node);
@@ -73,7 +73,7 @@ it('shows the progress of a long load, and keeps few connections waiting for it'
   expect(told(node, 'loading')).toEqual(Array(2).fill(expect.stringMatching(/loading the snapshot: \d\d %/)));
 });
 
-it('hands over the leadership that it wins during a long replay', async () => {
+it('a node hands over leadership that it wins during a long log replay', async () => {
   const { cluster, node } = await killed(['wasm', 'js', 'js']);
   node.disk.unlink(`${directory}/${files(node, '.snap')[0]}`);
   const other = await cluster.leader();

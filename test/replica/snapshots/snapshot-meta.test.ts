@@ -52,7 +52,7 @@ describe('the metadata of a snapshot', () => {
     expect(meta.subarray(88)).toEqual(record);
   });
 
-  it('has the layout that is drawn in the source', () => {
+  it('has the layout documented in the source', () => {
     const names = Object.entries(MetaOffset).filter(([name]) => name !== 'members');
     const text = readFileSync(new URL('../../../src/replica/snapshots/snapshot-meta.ts', import.meta.url), 'utf8');
     const from = text.indexOf('folder identity of the member that made it');

@@ -1,4 +1,4 @@
-/** The leader's patience with a snapshot of 32 GiB, whose every step takes minutes. */
+/** The leader's timeouts while it sends a snapshot of 32 GiB, whose every step takes minutes. */
 import { expect, it } from 'vitest';
 import { SnapshotSending } from '../../../src/replica/snapshots/snapshot-sending.js';
 import { fake } from '../../support/fake.js';
@@ -32,13 +32,13 @@ function ordered(least = 1) {
   return { sending, peer, answers, pass };
 }
 
-it('waits while it takes the snapshot', () => {
+it('the leader does not time out a transfer while it is still taking the snapshot', () => {
   const { answers, pass } = ordered(info.index + 1);
   pass(900);
   expect(answers).toEqual([]);
 });
 
-it('waits while the member verifies its part, and not for a silent member', () => {
+it('the leader waits while a member verifies its partial snapshot, but not for an unresponsive member', () => {
   const { sending, answers, pass } = ordered();
   pass(900, () => sending.want(fake({ ...about, offset: info.size })));
   expect(answers).toEqual([]);
@@ -49,7 +49,7 @@ it('waits while the member verifies its part, and not for a silent member', () =
 it.each([
   ['stalls', 10, 0],
   ['never catches up', 7_000, 1],
-])('keeps the log for a member that catches up afterwards, unless it %s', (_, seconds, step) => {
+])('the leader retains the log for a member that catches up after a snapshot, unless it %s', (_, seconds, step) => {
   const { sending, peer, pass } = ordered();
   sending.done(fake({ ...about, ok: true }));
   peer.match = info.index;

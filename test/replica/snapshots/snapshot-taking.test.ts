@@ -63,7 +63,7 @@ function started(lastIndex: number) {
   const guard = (work: () => void) => work();
   const host = { env, options: { snapshotLogBytes: 10_000 }, store, log, roster: { applied: [] }, guard };
   const taking = new SnapshotTaking(fake(host), () => 0);
-  /** The bytes that the snapshot writes after so many bytes of entries. */
+  /** The bytes that the snapshot writes after this many bytes of entries. */
   const step = (entryBytes: number): number => {
     taking.stages(entryBytes);
     deferred.shift()!();
@@ -78,7 +78,7 @@ it.each([
   [500_000, 1_000_000],
   [300_000, 300_000],
   [500_000, Number.POSITIVE_INFINITY],
-])('after a snapshot of 1 MB the log grows to %i bytes, if the disk allows %d', (logBytes, diskBytes) => {
+])('after a 1 MB snapshot, the next one starts when the log reaches %i bytes, if the disk allows %d', (logBytes, diskBytes) => {
   const { taking, log } = started(5);
   [log.logBytes, log.freeSpace.logBytes] = [logBytes, diskBytes];
   taking.tick();
@@ -108,7 +108,7 @@ it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins durin
 });
 
 describe('On a disk with little free space', () => {
-  it('a snapshot has less than the logical bytes, and more than the least share of them', () => {
+  it('a snapshot is smaller than the logical size, but larger than the assumed minimum share of it', () => {
     for (let data = 1; data < 300_000; data++) {
       const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
       const share = entry / logicalSize(data, 0);
@@ -116,7 +116,9 @@ describe('On a disk with little free space', () => {
     }
   });
 
-  /** Of a node on whose disk every snapshot fails; `tries` is how many it has begun within so many seconds. */
+  /**
+   * A node on whose disk every snapshot fails. `tries` counts the snapshots that it starts within the given seconds.
+   */
   function nearlyFull() {
     let now = 0;
     let begun = 0;
@@ -153,7 +155,7 @@ describe('On a disk with little free space', () => {
     return { disk, tries };
   }
 
-  it('no snapshot begins that cannot fit', () => {
+  it('no snapshot is started if it cannot fit', () => {
     const { disk, tries } = nearlyFull();
     disk.free = 1_000 * minShare - 1;
     expect(tries(600)).toBe(0);
@@ -161,7 +163,7 @@ describe('On a disk with little free space', () => {
     expect(tries(1)).toBe(1);
   });
 
-  it('one that found none is tried again once, then when there is more, and otherwise once a minute', () => {
+  it('a snapshot that ran out of space is retried once, then when space is freed, and otherwise once a minute', () => {
     const { disk, tries } = nearlyFull();
     expect([tries(1), tries(1), tries(30)]).toEqual([1, 1, 0]);
     disk.free = 1_050;

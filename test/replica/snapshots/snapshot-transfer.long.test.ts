@@ -4,7 +4,7 @@ import { change } from '../../support/sim-clusters.js';
 import { agreed, all, directory, files, overwrite, started, told } from '../../support/snapshots.js';
 
 const stores = ['wasm', 'js', 'wasm'] as const;
-/** Slow enough for much to happen while a snapshot is under way. */
+/** Slow enough for much to happen while a snapshot is in progress. */
 const bytesPerMs = 3_000;
 
 interface Scene {
@@ -110,7 +110,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it('reads nothing while it loads, not even for GET STALE', async () => {
+  it('serves no read while it loads the snapshot, not even GET STALE', async () => {
     const { cluster, leader, far } = await scene('stale', { large: true });
     const keys = Array.from({ length: 40 }, (_, n) => `small${n}`);
     await all(
@@ -156,7 +156,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     expect(told(leader, `node ${far.id} gets the snapshot`).length).toBeGreaterThan(1);
   });
 
-  it('continues with the chunks that it has after a loss of power', async () => {
+  it('continues with the chunks that it has after a power loss', async () => {
     const { cluster, far } = await scene('power', { large: true });
     cluster.world.network.conditions = { ...cluster.world.network.conditions, bytesPerMs };
     cluster.heal();
@@ -180,7 +180,10 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it.each([false, true])('removes what it got if the next leader sends entries (restart: %s)', async (restarts) => {
+  it.each([
+    false,
+    true,
+  ])('deletes its partial snapshot if the next leader sends entries instead (restart: %s)', async (restarts) => {
     const cluster = await started('entries', stores, { snapshotLogBytes: 64 * 1024 ** 2, segmentBytes: 262_144 });
     const [leader, far] = [cluster.node(1), cluster.node(2)];
     cluster.kill(leader);
@@ -238,7 +241,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it('catches up by snapshots however often it is cut off, and by entries after a short time', async () => {
+  it('catches up from a snapshot after each long partition, and from entries after a short one', async () => {
     const { cluster, leader, far } = await scene('often');
     const back = async (): Promise<number> => {
       cluster.heal();

@@ -77,7 +77,7 @@ describe('a single node', () => {
     cluster.assertHealthy();
   });
 
-  it('does not start, and says why in one line, when a snapshot does not have the state hash that it names', async () => {
+  it('refuses to start, with a one-line reason, if a snapshot does not match its recorded state hash', async () => {
     const cluster = await started('wrong', ['js']);
     const [node] = cluster.nodes as [SimNode];
     await overwrite(cluster, node, 200);
@@ -102,7 +102,7 @@ describe('a single node', () => {
 });
 
 describe('a cluster of three', () => {
-  it('shortens the log of every member by that member’s own snapshots, and agrees on the state', async () => {
+  it("compacts each member's log with that member's own snapshots, and agrees on the state", async () => {
     const cluster = await started('three', ['wasm', 'js', 'wasm']);
     await overwrite(cluster, cluster.nodes[1]!, 600);
     await cluster.sleep(3_000);

@@ -55,7 +55,7 @@ describe('keys with a deadline', () => {
     cluster.assertHealthy();
   });
 
-  it('all expire when thousands are due at once, by one entry after another', async () => {
+  it('all expire, over several entries, when thousands share one deadline', async () => {
     const cluster = await start('many');
     const client = cluster.client(cluster.nodes[2]!);
     let replies = 0;

@@ -27,7 +27,7 @@ function setUp() {
   return { state, time, hears };
 }
 
-it("the wall clock of entries keeps one distance to log time, and is never behind the leader's", () => {
+it("the wall time of entries keeps a constant offset from log time, and is never behind the leader's clock", () => {
   for (let phase = 0; phase < 1; phase += 0.1) {
     let now = 1_000;
     const wall = () => Math.floor(1e12 + now + phase);
@@ -43,7 +43,7 @@ it("the wall clock of entries keeps one distance to log time, and is never behin
 });
 
 describe('the log time of a new leader', () => {
-  it('continues the time of the previous leader, up to the last contact with it', () => {
+  it("continues the previous leader's log time, as of the last contact with it", () => {
     const { state, time, hears } = setUp();
     Object.assign(state, { index: 5, term: 2, logTime: 70_000 });
     hears(9_000);

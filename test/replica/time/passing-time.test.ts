@@ -23,7 +23,7 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
   return { state, time };
 }
 
-describe('an empty entry that lets log time pass', () => {
+describe('an empty entry that advances log time', () => {
   it('is appended by the leader when its last entry is old, however many requests come', () => {
     const { state, time } = setUp('leader');
     for (state.age of [0, 50, 100]) time.wanted();

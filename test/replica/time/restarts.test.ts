@@ -33,7 +33,7 @@ async function addedMs(size: number, restart: (cluster: SimCluster) => Promise<v
   return longest;
 }
 
-it.each([1, 3])('a crash of all %i nodes adds at most 5 s', async (size) => {
+it.each([1, 3])('a crash of all %i nodes extends a TTL by at most 5 s', async (size) => {
   const added = await addedMs(size, async (cluster) => {
     for (const node of cluster.nodes) cluster.kill(node);
     for (const node of cluster.nodes) cluster.restart(node);
@@ -41,7 +41,7 @@ it.each([1, 3])('a crash of all %i nodes adds at most 5 s', async (size) => {
   expect(added).toBeLessThan(5_000);
 });
 
-it.each([1, 3])('a clean restart of %i nodes in turn adds at most 1 s', async (size) => {
+it.each([1, 3])('a clean rolling restart of %i nodes extends a TTL by at most 1 s', async (size) => {
   const added = await addedMs(size, async (cluster) => {
     const leader = await cluster.leader();
     for (const node of [...cluster.nodes.filter((one) => one !== leader), leader]) {
@@ -53,7 +53,7 @@ it.each([1, 3])('a clean restart of %i nodes in turn adds at most 1 s', async (s
   expect(added).toBeLessThan(1_000);
 });
 
-it('an idle cluster records no time for retry sessions, nor on full disks', async () => {
+it('an idle cluster writes no time entries just for retry sessions, or on full disks', async () => {
   const cluster = await started(1);
   const node = cluster.node(1);
   async function entriesWhileIdle(): Promise<number> {

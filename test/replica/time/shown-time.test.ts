@@ -58,7 +58,7 @@ describe('the time to live that a client sees', () => {
     expect(least).toBeLessThan(598_000);
   });
 
-  it('stays that of BEGIN throughout a transaction', async () => {
+  it('stays at its value from BEGIN throughout a transaction', async () => {
     const cluster = await start('transaction');
     expect(await cluster.ask(cluster.node(3), 'SET lock a PX 20000')).toBe('OK');
     await cluster.sleep(10_000);
@@ -71,7 +71,7 @@ describe('the time to live that a client sees', () => {
   });
 });
 
-describe('empty entries that let log time pass', () => {
+describe('empty entries that advance log time', () => {
   it('are written when a client asks for the time, and otherwise only every 4 s', async () => {
     const cluster = await start('idle');
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 3600000')).toBe('OK');
@@ -83,7 +83,7 @@ describe('empty entries that let log time pass', () => {
     expect(await appliedBy(cluster)).toBe(before + 16);
   });
 
-  it('are about ten a second when many clients ask all nodes again and again', async () => {
+  it('are about ten a second when many clients ask all nodes repeatedly', async () => {
     const cluster = await start('loop');
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 3600000')).toBe('OK');
     let replies = 0;
@@ -106,7 +106,7 @@ describe('empty entries that let log time pass', () => {
     expect(entries).toBeLessThanOrEqual(52);
   });
 
-  it('hold up no answer with --read stale when there is no leader: then time stands still', async () => {
+  it('do not delay stale reads when there is no leader, and TTLs then stop falling', async () => {
     const cluster = await start('stale alone', { read: 'stale' });
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 20000')).toBe('OK');
     await cluster.sleep(1_000);
@@ -119,8 +119,8 @@ describe('empty entries that let log time pass', () => {
   });
 });
 
-describe('a deadline that is given as a date', () => {
-  it('never shows a longer time to live than the client has computed, and stays the same date', async () => {
+describe('an absolute expiry time', () => {
+  it('never reports a longer TTL than the client computed, and does not drift', async () => {
     const cluster = new SimCluster('dates', ['wasm']);
     const node = cluster.node(1);
     cluster.startAll();

@@ -53,7 +53,7 @@ it.each([
   await cluster.until(() => leasedBytes() === 0);
 });
 
-it('lets writes with long replies take turns beyond the request timeout', async () => {
+it('queues writes with long replies beyond the request timeout without failing them', async () => {
   const { cluster, node, send } = await start();
   node.slowDisk(100, 100);
   const clients = Array.from({ length: 40 }, () =>

@@ -33,7 +33,7 @@ async function started(options: Partial<NodeOptions> = {}) {
 }
 
 describe('CHANGES', () => {
-  it('waits for its time, beyond the request timeout, and for no longer', async () => {
+  it('waits exactly as long as asked, even beyond the request timeout', async () => {
     const { follower, now, poll } = await started();
     const polls = [3_030, 130].map((ms) => ({ ms, sent: poll(follower, `NOW WAIT ${ms} k`) }));
     for (const { ms, sent } of polls) {
@@ -44,7 +44,7 @@ describe('CHANGES', () => {
     expect(JSON.parse(polls[0]!.sent.reply!).revision).toBe(await now());
   });
 
-  it('goes on waiting while the leader changes, and reports an expiry without any write', async () => {
+  it('continues waiting while the leader changes, and reports an expiry without any write', async () => {
     const { cluster, leader, follower, writer, now, poll } = await started();
     await writer.ask('SET k v PX 2000');
     const sent = poll(follower, `${await now()} WAIT 6000 k`);
@@ -105,7 +105,7 @@ describe('CHANGES', () => {
     expect(JSON.parse(await poll(follower, '0 k').answered()).changes).toEqual(changes);
   });
 
-  it('ends when its node installs a snapshot, whose records are no changes; another node has the history', async () => {
+  it('ends when its node installs a snapshot, and another node still has the history', async () => {
     const { cluster, leader, follower, writer, now, poll } = await started({
       snapshotLogBytes: 4096,
       segmentBytes: 65_536,
@@ -125,13 +125,13 @@ describe('CHANGES', () => {
     expect(await poll(leader, `${cursor} k`).answered()).toContain('["set","k","1",');
   });
 
-  it('takes the size of the ring from its option', async () => {
+  it('keeps only as much history as the configured ring size', async () => {
     const { leader, writer, poll } = await started({ changeRingBytes: 256 });
     await writer.ask(`SET k ${'v'.repeat(256)}`);
     expect(await poll(leader, '0 k').answered()).toMatch(/^ERR compacted /);
   });
 
-  it('is judged again when permissions change during its wait', async () => {
+  it('is authorized again when permissions change during its wait', async () => {
     const { cluster, leader, follower, writer, now, poll } = await started();
     const admin = cluster.client(leader, 'resp');
     expect(await admin.ask('ACL SETUSER ann on nopass ~a:* ~b:* +@all -@admin')).toBe('OK');
@@ -150,7 +150,7 @@ describe('CHANGES', () => {
     expect(await polls[0]!.answered()).toContain('["set","a:k","v",');
   });
 
-  it('shows the writes of a script at one revision, and is refused in one', async () => {
+  it("shows a script's writes at one revision, and is refused inside a script", async () => {
     const { cluster, leader, now, poll } = await started();
     const redis = cluster.client(leader, 'resp');
     const cursor = await now();

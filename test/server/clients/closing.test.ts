@@ -36,7 +36,7 @@ describe('a connection that has to log in', () => {
     await expectClosedIn(5_000, cluster, client);
   });
 
-  it('may stay silent for as long as no login is needed', async () => {
+  it('may stay idle as long as no login is required', async () => {
     const cluster = new SimCluster('open', ['wasm']);
     const admin = await started(cluster);
     const client = cluster.client(cluster.node(1));
@@ -49,7 +49,7 @@ describe('a connection that has to log in', () => {
     await expectClosedIn(10_000, cluster, client);
   });
 
-  it('is closed if it is silent before or after the TLS handshake, unless its certificate names a user', async () => {
+  it('is closed if it sends nothing before or after the TLS handshake, unless its certificate names a user', async () => {
     const cluster = new SimCluster('encrypted', ['wasm']);
     const node = cluster.node(1);
     const tls = {

@@ -17,7 +17,7 @@ it('one line reports thousands of clients that were turned away, and the next co
   expect(lines).toEqual([5, 3_000, 3_000].map((n) => `clients turned away: ${n}; ${bound}, ${advice}`));
 });
 
-it('the report counts clients that were closed without a word, that got ERR busy, and that sent nothing', async () => {
+it('the report counts clients that were closed without a reply, that got ERR busy, and that sent nothing', async () => {
   const cluster = await three('crowd', { maxConnections: 2 });
   const node = cluster.node(1);
   await cluster.until(() => node.running?.connections === 0);
@@ -31,7 +31,7 @@ it('the report counts clients that were closed without a word, that got ERR busy
   expect(told[0]).toContain('this node serves 2 at once; use the other nodes too');
 });
 
-it('a client that is served has all commands while there is no space for another one', async () => {
+it('a connected client can use all commands while the node is at its connection limit', async () => {
   const cluster = await three('full', { maxConnections: 2 });
   const node = cluster.node(1);
   await cluster.until(() => node.running?.connections === 0);

@@ -148,7 +148,7 @@ describe('unread replies', () => {
     expect(slow.got).toBeGreaterThan(before + mebibyte);
   });
 
-  it('stay near the pool for 400 clients together when each reply is short', () => {
+  it('of 400 clients together stay near the pool size when each reply is short', () => {
     const { connect, say } = setUp();
     const clients = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
     for (const socket of clients) {
@@ -161,7 +161,7 @@ describe('unread replies', () => {
     expect(clients.some((socket) => socket.destroyed)).toBe(false);
   });
 
-  it('close no connection of a client that reads late, however many ask for a long value at the same moment', () => {
+  it('do not disconnect slow readers, however many request a long value at once', () => {
     const { store, connections, connect } = setUp();
     const writer = new Harness(store);
     expect(writer.send(writer.open(), `SET big ${'v'.repeat(mebibyte)}\n`)).toBe('OK\n');

@@ -111,7 +111,7 @@ async function fault(cluster: SimCluster): Promise<void> {
   await cluster.sleep(300 + random.integer(0, 999));
 }
 
-describe('a write with a sequence', () => {
+describe('a write with a sequence number', () => {
   it.each([
     'once',
     'twice',
@@ -146,7 +146,7 @@ describe('a write with a sequence', () => {
   });
 });
 
-describe('a COMMIT with a sequence', () => {
+describe('a COMMIT with a sequence number', () => {
   it('takes effect or is fenced when its node dies, and every retry gets the same answer', async () => {
     const cluster = three('fence');
     await cluster.leader();

@@ -29,7 +29,7 @@ async function compare(client: RawClient, reads: readonly Command[]): Promise<vo
 
 const seeds = times(process.env.FULL_SIZE ? 40 : 2, (seed) => seed);
 
-it.each(seeds)('replies as the executor does, at the borders of the page format: seed %i', async (seed) => {
+it.each(seeds)("kernel reads match the executor's replies at page format boundaries: seed %i", async (seed) => {
   const arenas = seed % 2 === 1 ? spillAll : undefined;
   const makeStore = (options: StoreOptions) => new WasmStore({ ...options, arenas });
   const cluster = await Queues.start(`borders ${seed}`, { makeStore, thresholds: { inlineBytes: 20_000 } });
@@ -71,7 +71,7 @@ it.each(seeds)('replies as the executor does, at the borders of the page format:
     await compare(client, [...ofKey(key), ...ofFields(key, ['f']), ['HGETALL', key], ['SMEMBERS', key]]);
 });
 
-it('lists a hash that grows beyond its order of insertion, and beyond its head', async () => {
+it('lists a hash correctly as it outgrows insertion order, and then its head record', async () => {
   const client = new RawClient(await Queues.start('growth'), 1);
   await client.ask(['HSET', 'h', ...times(126, (n) => [`${999 - n}`, 'v']).flat()]);
   for (const field of ['a', 'b', 'c', ...[252, 253].map((length) => `d ${'v'.repeat(length)}`), 'a vv', 'e']) {

@@ -58,7 +58,7 @@ async function sentMiB(cluster: Queues): Promise<number> {
 
 afterEach(() => void vi.restoreAllMocks());
 
-it('chunks have the bytes of `encode` for every kind of reply', () => {
+it('chunked encoding gives the same bytes as `encode` for every kind of reply', () => {
   const { Elements, Fields, NestedFields, Pairs, Push, double, encode, nullArray, ok } = replies;
   const entries = [['a', double('1.5')] as const, ['b', [null, nullArray, 'x'.repeat(2.5 * MIB)]] as const];
   const reply = [
@@ -78,7 +78,7 @@ it('chunks have the bytes of `encode` for every kind of reply', () => {
 });
 
 describe('a long reply', () => {
-  it('comes from a command, a script and an EXEC, in its place and in the version of its client', async () => {
+  it("from a command, script or EXEC arrives in order, in the client's RESP version", async () => {
     const cluster = await Queues.start('kinds');
     await fill(cluster, 'RPUSH l', 18);
     const list = `*18\r\n${bulk(element).repeat(18)}`;
@@ -103,7 +103,7 @@ describe('a long reply', () => {
     await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(2)}*2\r\n${payload}:1\r\n`);
   });
 
-  it('changes nothing past the limit, which is lower for a line', async () => {
+  it('above the limit is refused without any change, and the line protocol has a lower limit', async () => {
     const cluster = await Queues.start('limit', small);
     await fill(cluster, 'RPUSH l', 33);
     expect(await cluster.run('LPOP l 33', 2)).toMatch(/^ERR reply of more than 16777216 bytes; .*more memory for/);
@@ -112,7 +112,7 @@ describe('a long reply', () => {
     expect(await cluster.run('CONFIG GET max-reply-bytes proto-max-bulk-len')).toMatch(/16777216.*4194304/);
   });
 
-  it('of XREAD and XREADGROUP has the entries that fit, also after blocking', async () => {
+  it('of XREAD and XREADGROUP has the entries that fit, even after blocking', async () => {
     const cluster = await Queues.start('streams', { ...small, memoryLimitBytes: 64 * MIB });
     await cluster.run('XGROUP CREATE s g 0 MKSTREAM');
     await fill(cluster, 'XADD s * f', 40);
@@ -124,7 +124,7 @@ describe('a long reply', () => {
     expect(await count('XREADGROUP GROUP g c STREAMS s 0')).toBe(31);
   });
 
-  it('waits for clients that read, and not for one that never does', async () => {
+  it('waits for the memory of clients that are reading, but not of one that never reads', async () => {
     const cluster = await Queues.start('budget', small);
     const clients = Array.from({ length: 5 }, () => connect(cluster));
     for (const client of clients) {
@@ -230,7 +230,7 @@ describe('a slow subscriber', () => {
     await slow.gets(message('v'.repeat(3 * MIB)));
   });
 
-  it('of short messages holds up deferred reads for a second', async () => {
+  it('of short messages delays deferred reads for a second', async () => {
     const cluster = await Queues.start('short', small);
     await cluster.run(`SET k ${element}`);
     (await subscribe(cluster)).socket.pause();

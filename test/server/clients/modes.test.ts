@@ -28,7 +28,7 @@ it.each([
   expect(invalidated(await client.ask())).toBe(tracked);
 });
 
-it.each(['', ' BCAST'])('NOLOOP%s leaves out exactly the own writes', async (mode) => {
+it.each(['', ' BCAST'])("NOLOOP%s omits exactly the client's own writes", async (mode) => {
   const { random } = cluster;
   const remote = new RawClient(cluster, 3);
   await client.ask('HELLO 3', `CLIENT TRACKING ON NOLOOP${mode}`);
@@ -52,7 +52,7 @@ it.each(['', ' BCAST'])('NOLOOP%s leaves out exactly the own writes', async (mod
 it.each([
   [['HGET', 'h', 'f']],
   [['EVAL', "for i = 1, 3e6 do end return redis.call('hget', 'h', 'f')", '0']],
-])('NOLOOP reports a due field that an own command deletes: %j', async (command) => {
+])("NOLOOP reports an expired field that the client's own command deletes: %j", async (command) => {
   const spy = vi.spyOn(FieldExpiry.prototype, 'isDue', 'get').mockReturnValue(false);
   const removals = vi.spyOn(FieldExpiry.prototype, 'removals').mockImplementation(function* () {});
   onTestFinished(() => void [spy.mockRestore(), removals.mockRestore()]);
@@ -63,7 +63,7 @@ it.each([
   expect([replies.includes('_\r\n'), invalidated(replies)[0]]).toEqual([true, 'h']);
 });
 
-it('redirects only to a client of the same user, and says when that has changed', async () => {
+it("REDIRECT requires a target of the same user, and reports when the target's user changes", async () => {
   const [, id] = await other.ask('ACL SETUSER app on nopass ~a* &* +@all', 'CLIENT ID');
   const redirect = `CLIENT TRACKING ON BCAST REDIRECT ${id!.slice(1, -2)}`;
   expect((await client.ask('HELLO 3', 'AUTH app x', redirect))[2]).toContain('as the same user');
@@ -77,7 +77,7 @@ it('redirects only to a client of the same user, and says when that has changed'
   expect(await other.ask()).toEqual([]);
 });
 
-it('skips one reply, whichever way its command takes', async () => {
+it('CLIENT REPLY SKIP skips one reply, on every execution path', async () => {
   const large = `SET large ${'v'.repeat(1_100_000)}`;
   const skipped = commands(`PING; NOSUCH; SET a 1; GET a; HSET h f v; HGETALL h; INFO; ${large}; GET large
     CLIENT NOSUCH; BLPOP l 0.01; DBSIZE`);

@@ -1,4 +1,4 @@
-/** The commands of Redis on the line protocol, on the nodes of a simulated cluster. */
+/** The Redis commands on the line protocol, on the nodes of a simulated cluster. */
 import { beforeAll, expect, it } from 'vitest';
 import { redisOnLine } from '../../../src/protocol/line-commands.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
@@ -16,7 +16,7 @@ beforeAll(async () => {
       await cluster.sleep(50);
 });
 
-it('answers them in order among the commands of the line protocol, which keep their meaning', async () => {
+it('answers Redis commands in order among line-protocol commands, which keep their meaning', async () => {
   const script = `EVAL "return {redis.call('DECR', KEYS[1]), ARGV}" 1 a x y`;
   expect(
     await send(
@@ -33,7 +33,7 @@ it('answers them in order among the commands of the line protocol, which keep th
   ).toEqual(['OK', '[0,["x","y"]]', '(integer) 5', 'OK', '"string"', '["c"]', '["0",["c"]]', 'ERR failed no such key']);
 });
 
-it('answers those about the node and messages', async () => {
+it('answers Redis server and pub/sub commands on the line protocol', async () => {
   const subscriber = cluster.client(cluster.node(2), 'resp');
   await subscriber.ask('SUBSCRIBE news');
   expect(await send(1, 'PUBLISH news 1', 'PUBLISH other 2', 'INFO server', 'TIME', 'ECHO "a b"', 'SELECT 0')).toEqual([
@@ -47,7 +47,7 @@ it('answers those about the node and messages', async () => {
   subscriber.close();
 });
 
-it('has a reply of one line to every one, and none with --store js', async () => {
+it('gives every Redis command a one-line reply, and refuses them all with --store js', async () => {
   const lines = [...redisOnLine.values()].map(({ name, min }) => name + ' 1'.repeat(min));
   for (const [i, reply] of (await send(2, ...lines)).entries())
     expect(reply, lines[i]).toMatch(
@@ -89,19 +89,19 @@ it.each([
   ]);
 });
 
-it('does not double a line with each map that a script nests in the name of another', async () => {
+it('nested maps used as map keys do not grow the reply exponentially', async () => {
   const nested = (depth: number) => `EVAL "local m = 1 for _ = 1, ${depth} do m = {map={[m]=1}} end return m" 0`;
   const [shallow, deep] = await send(1, nested(2), nested(20));
   expect(JSON.parse(shallow!)).toEqual({ '{"1":1}': 1 });
   expect(deep!.length).toBeLessThan(1_000);
 });
 
-it('follows REPLIES', async () => {
+it('Redis commands obey the REPLIES mode', async () => {
   const replies = await send(1, 'ECHO "\\t"', 'REPLIES RAW', 'EVAL "return {{ARGV[1]}}" 0 "\\t\\n"');
   expect(replies).toEqual(['"\\t"', 'OK', '[["\t\\n"]]']);
 });
 
-it('checks the permissions of the user', async () => {
+it("Redis commands on the line protocol are checked against the user's permissions", async () => {
   expect(await send(1, 'ACL SETUSER app on >secret ~app:* &app:* +@all -@admin')).toEqual(['OK']);
   const denied = ['MSET app:a 1 b 2', 'PUBLISH news 1', 'CONFIG GET *', 'ACL LIST'];
   expect(await send(1, 'AUTH app secret', 'MSET app:a 1', 'SCAN 0', ...denied)).toEqual([
@@ -115,7 +115,7 @@ it('checks the permissions of the user', async () => {
   ]);
 });
 
-it('runs one with SEQ once, on whichever node it is repeated', async () => {
+it('runs a Redis command with SEQ once, on whichever node it is repeated', async () => {
   const long = `EVAL "redis.call('INCR', 'n') return string.rep('x', 1023)" 0`;
   const failing = `EVAL "redis.call('INCR', 'n') return redis.error_reply('MINE no')" 0`;
   const numbered = ['DECRBY n -10', 'APPEND s a', failing, 'STRLEN s', long].map((line, i) => `SEQ ${i + 1} ${line}`);
@@ -132,7 +132,7 @@ it('runs one with SEQ once, on whichever node it is repeated', async () => {
   ]);
 });
 
-it('shares the sequences of a session with the commands of the line protocol', async () => {
+it("Redis commands and line-protocol commands share a session's sequence numbers", async () => {
   const lines = ['SEQ 1 SET m 5', 'SEQ 1 DECR m', 'SEQ 3 ORDERED DECR m', 'SEQ 2 ORDERED DECR m', 'SEQ 2 INCR m'];
   expect((await send(1, 'SESSION', ...lines, 'SEQ 3 FROM 3 DECR m', 'SEQ 2 DECR m', 'GET m')).slice(1)).toEqual([
     'OK',

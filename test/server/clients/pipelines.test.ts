@@ -81,7 +81,7 @@ describe.each(['line', 'resp'] as const)('a pipeline that is written before it i
     await expectAll(cluster, client, format.value(value).repeat(150_000));
   });
 
-  it('waits as long as its client likes, and its FIN counts after its last command', async () => {
+  it('waits indefinitely for its client to read, and handles FIN only after the last command', async () => {
     const cluster = await started('fin');
     const { input, output } = pairs(60, 'k', format);
     const client = new BlockingClient(cluster, input, false);

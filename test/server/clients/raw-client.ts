@@ -2,7 +2,7 @@
 import type { SimCluster } from '../../../src/sim/cluster.js';
 import { ReplyReader } from '../../redis/replies.js';
 
-/** Latin-1 words, or a line of them. */
+/** Latin-1 arguments, as an array or as one line. */
 export type Command = string | readonly string[];
 
 export function encode(command: Command): string {

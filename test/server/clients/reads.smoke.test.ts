@@ -43,7 +43,7 @@ describe('--read', () => {
     expect(asked).toBeGreaterThan(leased + 2);
   });
 
-  it('lease lets a leader that is cut off answer no read once others may have written', async () => {
+  it('lease stops a partitioned leader from serving reads once others may have written', async () => {
     const { cluster, leader, others } = await three('cut off', 'lease');
     cluster.partition(leader);
     const client = cluster.client(leader);
@@ -69,7 +69,7 @@ describe('--read', () => {
     cluster.assertHealthy();
   });
 
-  it('lease lets a leader whose machine was suspended answer no read with its old lease', async () => {
+  it('lease stops a leader from using its old lease after its machine was suspended', async () => {
     const { cluster, leader, others } = await three('suspended', 'lease');
     const client = cluster.client(leader);
     expect(await client.ask('GET a')).toBe('"1"');
@@ -116,7 +116,7 @@ it('with --read stale and a session, a client that moves to another node reads n
 });
 
 describe('an event loop that stalls', () => {
-  it('for 100 ms, again and again, causes no election', async () => {
+  it('for 100 ms, repeatedly, causes no election', async () => {
     const { cluster, leader, others } = await three('stalls', 'quorum');
     const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!) as { term: number };
     for (let i = 0; i < 100; i++) {

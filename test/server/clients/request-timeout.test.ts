@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { NodeOptions } from '../../../src/config/options.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 
-/** How much later than the limit a reply may come: a tick of the node, and the way back. */
+/** How long after the limit a reply may arrive: one tick of the node, plus the network delay. */
 const late = 120;
 
 interface Answer {
@@ -130,7 +130,7 @@ it('a long pipeline that makes progress is never refused, however long it takes'
   expect(replies.filter((reply) => reply?.startsWith('ERR') || reply?.startsWith('UNKNOWN'))).toEqual([]);
 });
 
-it('an overload refuses commands that have not been placed in an entry, not those that take effect', async () => {
+it('under overload, only commands not yet placed in an entry are refused, and none gets UNKNOWN', async () => {
   const { cluster, leader } = await start('overload', { requestTimeoutMs: 2_000 });
   for (const node of cluster.nodes) node.diskDelayMs = [30, 50];
   const value = 'v'.repeat(100_000);

@@ -1,4 +1,4 @@
-/** A client that reads slowly, or has died, does not hold up or rob the others. */
+/** A client that reads slowly, or has died, neither delays other clients nor takes their elements. */
 import { expect, it, vi } from 'vitest';
 import { scriptTask } from '../../../src/executor/long/task.js';
 import { respRequest } from '../../../src/protocol/resp-client.js';
@@ -108,7 +108,7 @@ it.each([
 it.each([
   ['read', `MGET${' k'.repeat(14)}\n`, 4],
   ['transaction', resp('MULTI', `MGET${' k'.repeat(14)}`, 'EXEC'), 6],
-])('a %s that the kernel holds back is not overdue because an earlier one was', async (name, requests, count) => {
+])('a %s that the kernel holds back gets its own deadline, even if an earlier one was overdue', async (name, requests, count) => {
   const { cluster, send, timeOf } = await start(name);
   await cluster.run(`SET k ${element}`);
   for (const round of ['first', 'second']) {

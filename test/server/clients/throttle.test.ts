@@ -18,7 +18,7 @@ it.each([
   ['RESP with a chunk for its head', ['*3\r\n$3\r\nset\r\n$1\r\nk\r\n$900000\r\n', value]],
   ['the line protocol', [`SET k ${value}`]],
   ['a session', [`SEQ 7 FROM 5 ORDERED SET k ${value}`]],
-])('plain commands in %s pass slow scripts, one at a time', (_, chunks) => {
+])('plain commands in %s overtake slow script uploads, one at a time', (_, chunks) => {
   const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   function sender(...texts: string[]): Connection {
@@ -39,7 +39,7 @@ it.each([
   expect(held()).toEqual([true, false, false]);
 });
 
-it.each([0, 20_000])('senders of %i bytes every 100 ms soon let another one pass', (bytes) => {
+it.each([0, 20_000])('clients that send %i bytes every 100 ms soon yield their turn to another', (bytes) => {
   let now = 0;
   const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});

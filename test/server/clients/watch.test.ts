@@ -8,7 +8,7 @@ const [conflict, committed] = ['*-1\r\n', '*1\r\n:0\r\n'];
 const bodies = ['DEL k', 'ZREM k item'];
 const exec = async (client: RawClient, body = bodies[0]!) => (await client.ask('MULTI', body, 'EXEC')).at(-1);
 
-it.each(bodies)('EXEC of %s fails after any creation of the key, and only then', async (body) => {
+it.each(bodies)('EXEC of %s fails if and only if the watched absent key was created meanwhile', async (body) => {
   const cluster = await Queues.start('created');
   const [client, other] = [new RawClient(cluster, 2), new RawClient(cluster, 3)];
   const many = Array.from({ length: 3_000 }, (_, i) => `absent:${i}`);
@@ -30,7 +30,7 @@ it.each(bodies)('EXEC of %s fails after any creation of the key, and only then',
     }
 });
 
-it('a creation concerns only the clients that watched before it', async () => {
+it('creating a key conflicts only with clients that watched it earlier', async () => {
   const cluster = await Queues.start('shared');
   const [early, gone, late] = [new RawClient(cluster, 2), new RawClient(cluster, 2), new RawClient(cluster, 2)];
   await early.ask('WATCH k');
@@ -40,7 +40,9 @@ it('a creation concerns only the clients that watched before it', async () => {
   expect((await early.ask('WATCH k', 'SET k v', 'DEL k', 'MULTI', 'DEL k', 'EXEC')).at(-1)).toBe(conflict);
 });
 
-it.each([0, 40])('EXEC fails on a node that lags by the creation and %i large writes', async (writes) => {
+it.each([
+  0, 40,
+])("EXEC conflicts on a node that has yet to apply the key's creation and %i large writes", async (writes) => {
   const cluster = await Queues.start('behind', { snapshotLogBytes: 65_536, requestTimeoutMs: 60_000 });
   const [client, other] = [new RawClient(cluster, 2), new RawClient(cluster, 1)];
   await client.ask('WATCH k');

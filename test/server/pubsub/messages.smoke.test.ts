@@ -17,7 +17,7 @@ it.each([
   ['a pipeline', (channel: string) => numbers.map((n) => `PUBLISH ${channel} ${n}`)],
   ['EXEC', (channel: string) => ['MULTI', ...numbers.map((n) => `PUBLISH ${channel} ${n}`), 'EXEC']],
   ['a script', (channel: string) => [`EVAL for\ti=1,600\tdo\tredis.call('publish','${channel}',i)end 0`]],
-])('the messages of %s share their round trips, and keep their order', async (name, commands) => {
+])('the messages of %s are batched into few round trips, and keep their order', async (name, commands) => {
   const channel = name.replace(' ', '-');
   const [publisher, subscriber] = [connect(1), connect(2)];
   await subscriber.ask(`SUBSCRIBE ${channel}`);

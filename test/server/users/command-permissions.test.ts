@@ -316,8 +316,8 @@ async function matrix(
   return found;
 }
 
-describe('the tables', () => {
-  it('name every command', () => {
+describe('the permission tables of this test', () => {
+  it('cover every command', () => {
     const names = (table: string) => new Set(rowsOf(table).map(({ command }) => command.split(' ')[0]!));
     const ofResp = new Set([...names(resp), ...familyRows.map(({ command }) => command.split(' ')[0]!)]);
     expect(redisCommands.filter(({ name }) => !ofResp.has(name.toUpperCase()))).toEqual([]);
@@ -325,7 +325,7 @@ describe('the tables', () => {
   });
 });
 
-describe('a user may run what it has the right to', () => {
+describe('a user may run exactly the permitted commands', () => {
   const redis = rowsOf(resp);
 
   it('with RESP', async () => {
@@ -333,12 +333,13 @@ describe('a user may run what it has the right to', () => {
   });
 
   it('between MULTI and EXEC', async () => {
-    // The node judges subcommands when it answers them, which it does not do there. No user has CHANGES there.
+    // The node authorizes subcommands when it answers them, which it does not do inside MULTI. No user may run CHANGES
+    // there.
     const rows = redis.filter(({ command }) => !/^(ACL|CLIENT|CHANGES) /.test(command));
     expect(await matrix('resp', rows, ['MULTI'])).toEqual(rows.map(wanted));
   });
 
-  it('in scripts, for which it needs a right of its own', async () => {
+  it('in scripts, which need a permission of their own', async () => {
     const rows = redis.filter(({ command }) => !/^(HELLO|AUTH|RESET|QUIT|ACL|CLIENT|CHANGES) /.test(`${command} `));
     const script = (command: string) => {
       const words = command.split(' ').map((word) => `'${word}'`);
@@ -360,7 +361,7 @@ describe('a user may run what it has the right to', () => {
 });
 
 describe('the commands of collections', () => {
-  it('run for the users that have the right to', async () => {
+  it('run only for users with the permission', async () => {
     expect(await matrix('resp', familyRows, [])).toEqual(familyRows.map(wanted));
   });
 
@@ -376,7 +377,7 @@ describe('the commands of collections', () => {
     client.close();
   });
 
-  it('need of each key only the access that they use', async () => {
+  it('require only the read or write access that they use on each key', async () => {
     const admin = cluster.client(node, 'resp');
     await admin.ask(`AUTH A ${token('A')}`);
     expect(await admin.ask(`ACL SETUSER M on >${token('M')} %R~r: %W~w: ~o: +@all`.replaceAll(': ', ':* '))).toBe('OK');

@@ -14,7 +14,7 @@ const entries = async (count = ''): Promise<Record<string, string>[]> =>
   JSON.parse((await users.cluster.ask(users.node, `ACL LOG ${count}`))!);
 const summaries = async () => (await entries()).map((one) => `${one.count} ${one.context} ${one.reason} ${one.object}`);
 
-it('names user, command and key as text, and never the value', async () => {
+it('ACL LOG shows the user, command and key as text, but never the value', async () => {
   const key = 'b:"\n\x1b[2J ü';
   await users.pipeline('line', `SET ${JSON.stringify(key)} secret`);
   expect(await entries()).toMatchObject([
@@ -35,7 +35,7 @@ it.each([
   ["HSET a:h f v,EVAL redis.pcall('set','b','v') 0", '1 lua key b'],
   ["EVAL_RO redis.call('keys','*') 0", '1 lua command keys'],
   ["EVAL for\ti=1,5e6\tdo\tend;redis.call('get','long') 0", '1 lua key long'],
-])('counts %s on the node that was asked', async (commands, summary) => {
+])("ACL LOG counts %s on the client's node", async (commands, summary) => {
   await users.pipeline('resp', ...commands.split(/,(?=[A-Z])/));
   expect(await summaries()).toEqual([summary]);
 });
@@ -65,7 +65,7 @@ it('keeps the newest entries and the beginning of each key, and does not flood t
   expect(users.node.lines.length - lines).toBeLessThan(3);
 });
 
-it("omits a local administrator's proof that was made with the file of a killed node", async () => {
+it("does not log a failed local administrator login that used a killed node's file", async () => {
   const { cluster, node } = await clusterWithUsers();
   cluster.kill(node);
   const outdated = localLogin(node);

@@ -24,7 +24,7 @@ class OlderStore extends WasmStore {
   override readonly versions = { oldest: 1, newest: 5 };
 }
 
-/** Three nodes with these users, by name and rules. With `isOld`, node 3 runs the older program until `upgrade`. */
+/** Three nodes with these users, by name and rules. With `isOld`, node 3 runs the older version until `upgrade`. */
 async function started(users: Readonly<Record<string, string>>, isOld = false) {
   const cluster = new SimCluster('permissions', ['wasm', 'wasm', 'wasm']);
   const makeStore = (options: StoreOptions) => new OlderStore(options);
@@ -75,7 +75,7 @@ describe('FLUSHALL and FLUSHDB', () => {
     expect(await (await as('user')).ask('FLUSHALL')).toBe('OK');
   });
 
-  it('are refused to a read-only user as an older program has stored it', () => {
+  it('are refused to a read-only user as an older version has stored it', () => {
     const bits = EVERY_CATEGORY & ~categories.write & ~categories.admin;
     const permissions = permissionsOf({ ...newUser('old'), categories: bits, rules: [[3, '']] }) as Permissions;
     const place = redisCommands.findIndex(({ name }) => name === 'flushall');
@@ -100,7 +100,7 @@ describe('a session', () => {
     expect(await (await as('bob', 'line')).ask(`SESSION ${n}`)).toBe(unknown(n));
   });
 
-  it('has an owner although its node has just started, and has applied nothing', async () => {
+  it('has an owner even if its node has just started and applied nothing', async () => {
     const { cluster, as } = await started(users);
     for (const node of cluster.nodes) cluster.kill(node);
     cluster.restart(cluster.node(2));
@@ -116,7 +116,7 @@ describe('a session', () => {
     expect(await (await as('bob', 'line')).ask(`SESSION ${n}`)).toBe(unknown(n));
   });
 
-  it('has no owner while a member runs an older program, and stays usable after the upgrade', async () => {
+  it('has no owner while a member runs an older version, and stays usable after the upgrade', async () => {
     const { cluster, as, upgrade } = await started(users, true);
     const ann = await as('ann', 'line');
     const n = await register(ann);
@@ -128,7 +128,7 @@ describe('a session', () => {
   });
 });
 
-it('a node that starts lets commands of later versions wait, instead of blaming an older program', async () => {
+it('a starting node holds commands that need a newer data version, instead of refusing them', async () => {
   const { cluster } = await started({});
   for (const node of cluster.nodes) cluster.kill(node);
   cluster.restart(cluster.node(2));
@@ -162,7 +162,7 @@ describe('a script', () => {
     expect(await app.ask('EVAL return(1) 2 other')).toContain('Number of keys');
   });
 
-  it('reads a declared key that its user only reads, and writes nothing if it tries to write that key', async () => {
+  it('can read a declared key that is read-only for its user, and writes nothing if it tries to write that key', async () => {
     const { admin, as } = await started(users);
     await admin.ask('SET shared:k 1');
     const app = await as('app');
@@ -198,7 +198,7 @@ describe('a password', () => {
     expect(await cluster.client(cluster.node(3), 'resp').ask('AUTH app secret')).toBe('OK');
   });
 
-  it('has no hash whose check would take any amount of memory or time', async () => {
+  it('hash is refused if its check would take excessive memory or time', async () => {
     const { admin } = await started({});
     for (const cost of ['1048576:8:1', '16384:64:1', '16384:8:100', '16383:8:1'])
       expect(await admin.ask(`ACL SETUSER a #scrypt:${cost}:${'a'.repeat(22)}:${'a'.repeat(43)}`)).toMatch(/^ERR /);
@@ -214,7 +214,7 @@ describe("the local administrator's proof", () => {
     expect(await cluster.localClient(node).ask(login)).toBe('OK');
   });
 
-  it('counts loopback as this machine, and no address of documentation', () => {
+  it('treats loopback addresses as local, but not documentation-range addresses', () => {
     const hosts = ['127.0.0.1', '127.0.0.2', '[::1]', '203.0.113.7', '[2001:db8::1]', '[fe80::dead%eth0]', 'closed'];
     expect(hosts.filter(realNetwork().isOwnAddress)).toEqual(hosts.slice(0, 3));
   });

@@ -1,4 +1,4 @@
-/** HTTP clients with tokens: a permanent user who may use one prefix, and guests whose tokens are revoked. */
+/** HTTP clients with tokens: a permanent user that may use one prefix, and guests whose tokens are revoked. */
 import { until } from '../../support/cluster.js';
 import { ioredis, ioredisAt, neverReconnect } from '../packages.js';
 import { pick, timeoutMs, type Workload } from '../task.js';

@@ -17,7 +17,7 @@ function recordOf(index: number, payload: Uint8Array): Uint8Array {
   return record;
 }
 
-test('an entry that the heap cannot hold is not begun, and what came before it is published', () => {
+test('an entry that does not fit the heap is not started, and earlier entries are published', () => {
   const table = new Table();
   const own = { begin: () => ignoreReplies, end() {}, gap() {}, round() {} };
   const applier = new Applier(table, new Texts(defaultLimits), testOptions(), own, 100_000);

@@ -72,7 +72,7 @@ const step = fc.oneof(
 );
 
 describe('the table', () => {
-  test('every pin sees the state it was taken on, and nothing is left when the last one goes', () => {
+  test('every pin sees the state it was taken on, and no old version remains after the last release', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const model = new Model();
@@ -110,7 +110,7 @@ describe('the table', () => {
     expect(record.older?.older).toBeUndefined();
   });
 
-  test('without a pin, nothing is kept', () => {
+  test('without a pin, no old version is kept', () => {
     const model = new Model();
     model.begin(false);
     model.set('a', '1');

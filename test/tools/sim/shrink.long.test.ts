@@ -37,7 +37,7 @@ it('a failure is reduced to the faults that it needs, and the printed command re
   expect(again.filter((line) => !line.includes(' fault '))).toEqual([told[0], ...told.slice(2)]);
 });
 
-it('faults that had not begun before the failure go first', async () => {
+it('shrinking first drops the faults that had not begun before the failure', async () => {
   const plan = planOf(7, { kinds: ['kill'] });
   const run = harmedBy(5);
   const tried: number[] = [];

@@ -34,7 +34,7 @@ const mixedPerSeed = {
 };
 
 describe('a cluster under faults', () => {
-  it('keeps all promises, and a seed always goes the same way', { timeout: timeoutMs }, async () => {
+  it('passes every checker, and each seed is deterministic', { timeout: timeoutMs }, async () => {
     const middle = first + Math.floor(count / 2);
     const half = Math.ceil(shared / 2);
     const both = await Promise.all([

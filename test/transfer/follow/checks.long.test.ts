@@ -38,7 +38,7 @@ it('logs in with a REDISCLI_AUTH that holds a whole file, whether or not Redis h
   }
 });
 
-it('--finish names the key of a health check', async () => {
+it('--finish refuses while a health check still writes to Redis, and names its key', async () => {
   const { redis, migration } = await start();
   const importer = await migration.follow();
   const check = setInterval(() => void redis.call('INCR', 'ping'), 100);

@@ -24,7 +24,7 @@ async function unacknowledged(redis: Client): Promise<number> {
   return Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1]) - Number(/^slave0:.*offset=(\d+)/m.exec(info)?.[1]);
 }
 
-it('FAILOVER promotes the real replica, and the import follows on', async () => {
+it('FAILOVER promotes the real replica, and the import keeps following', async () => {
   const { redis, migration, importer } = await start();
   const replica = await startRedis('--replicaof', '127.0.0.1', `${redis.port}`);
   await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');

@@ -150,7 +150,7 @@ it.each([
   expect(await redis.call('CONFIG', 'GET', '*')).toEqual(settings);
 });
 
-it('an idle importer by scan ends soon after --finish, also after Redis has stalled', async () => {
+it('an idle importer by scan ends soon after --finish, even after Redis has stalled', async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.call('XADD', 'events', '*', 'kind', 'signup');
   const importer = await migration.follow('--scan');
@@ -161,7 +161,7 @@ it('an idle importer by scan ends soon after --finish, also after Redis has stal
   expect([(await importer.finish(40_000)).code, importer.stderr]).toEqual([1, expect.stringContaining('taken over')]);
 });
 
-it('many random commands have the same effects here', async () => {
+it('many random commands on Redis leave the same data in the cluster', async () => {
   const [cluster, redis] = await Promise.all([startCluster(1), startRedis()]);
   const [migration, dice] = [new Migration(cluster, redis), new Dice(seed)];
   const importer = await migration.follow();

@@ -76,7 +76,7 @@ it('follows a replica in the database that its primary has selected, and through
   expect(await replica.info('sync_full')).toBe('1');
 });
 
-it('stops for good at a command that the cluster refuses, until --replace', async () => {
+it('stops permanently at a command that the cluster refuses, until --replace', async () => {
   const { redis, migration, target } = await start();
   const importer = await migration.follow();
   await target.call('SET', 'list', 'of another client');
@@ -132,7 +132,7 @@ it('finishes although an entry was read again, a consumer is idle, a TTL has gro
   expect(await migration.finish()).toContain('finished');
 });
 
-it('compare does not call a key extra whose expiry Redis has yet to replicate', async () => {
+it('compare does not report a key as extra while Redis has yet to replicate its expiry', async () => {
   const { cluster, redis, migration, target } = await start();
   await migration.follow();
   await target.call('SET', 'expired', 1, 'PX', SHIFT_MS - 1_000);
@@ -140,7 +140,7 @@ it('compare does not call a key extra whose expiry Redis has yet to replicate', 
   expect(await runProgram(args)).toMatchObject({ code: 0 });
 });
 
-it('stops at the memory limit, and resumes below it', async () => {
+it('the import stops at the memory limit, and resumes once there is space', async () => {
   const { cluster, redis, migration, target } = await start();
   const limit = (size: string) => runProgram(['cluster', 'memory-limit', size, '--at', cluster.nodes[0]!.address]);
   expect(await limit('16MiB')).toMatchObject({ code: 0 });
@@ -167,7 +167,7 @@ const deletedPending = ['XADD s 1 f v', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP
   (line) => line.split(' '),
 );
 
-it('loses the pending ids of deleted entries only with a flag', async () => {
+it('drops the pending ids of deleted stream entries only with --drop-deleted-pending', async () => {
   const { redis, migration } = await start();
   await redis.all(deletedPending);
   expect(await migration.run('--follow')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
@@ -176,7 +176,7 @@ it('loses the pending ids of deleted entries only with a flag', async () => {
   expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: expect.stringContaining('1 pending id') });
 });
 
-it('does not lose them by scan either', async () => {
+it('an import by scan also needs --drop-deleted-pending to drop those ids', async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.all(deletedPending);
   await migration.follow('--scan');
@@ -185,7 +185,7 @@ it('does not lose them by scan either', async () => {
   await migration.finish('--drop-deleted-pending');
 });
 
-it('names --scan where PSYNC is blocked, and repairs at --finish what had no event', async () => {
+it('suggests --scan if PSYNC is blocked, and --finish repairs changes that had no event', async () => {
   const { cluster, redis, migration, target } = await start('--rename-command', 'PSYNC', '');
   await redis.call('MSET', 'flushed', 1, 'kept', 1);
   expect(await migration.run('--follow')).toMatchObject(refusal('with --scan'));

@@ -6,7 +6,7 @@ import { addGuideUser } from '../../support/guide-user.js';
 import { read } from '../../support/sources.js';
 import { Client, startCluster, startRedis } from './servers.js';
 
-it('the guide follows Redis, compares, switches and goes back', async () => {
+it("the migration guide's steps to follow Redis, compare, switch and roll back all work", async () => {
   const [cluster, redis, newPort] = await Promise.all([startCluster(1), startRedis(), freePort()]);
   const [node, cwd] = [await cluster.leader(), temporaryDirectory()];
   const env = { ...process.env, ...(await addGuideUser('beside-redis', node.address)) };

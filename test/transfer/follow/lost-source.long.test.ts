@@ -70,7 +70,7 @@ it('refuses --without-source while writes still arrive', async () => {
   await migration.caughtUp(importer);
 });
 
-it('refuses a first copy that is incomplete, and warns if the position does not tell', async () => {
+it('refuses to finish an incomplete first copy, and warns if its completeness is unknown', async () => {
   const { redis, migration, target } = await start();
   await redis.all([...sessions(1), ['SET', 'k'.repeat(70_000), 1]]);
   const incomplete = refusal('export saves.*--replace deletes');
@@ -169,7 +169,7 @@ it.each(modes)('keeps a copy by %s of a replica whose primary has restarted empt
   expect(await target.call('DBSIZE')).toBe(101);
 });
 
-it('tells an expired backlog from a restart', async () => {
+it('distinguishes an expired backlog from a Redis restart', async () => {
   const { redis, migration } = await start('--repl-backlog-ttl', '1');
   (await migration.follow()).signal('SIGKILL');
   await until('the backlog expires', hangMs, async () => (await redis.info('repl_backlog_active')) === '0');
@@ -193,7 +193,7 @@ it('counts the keys of programs that have switched without --finish, and asks on
 it.each([
   ['this version', [2 ** 31 - 1, 100 * 31_536_000, 9_999_999_999]],
   ['0.7', [2 ** 31 - 1, 2 ** 32 - 1, 9_999_999_999]],
-])('leaves the long TTLs of programs alone, in an import that %s has begun', async (version, ttls) => {
+])('does not shift the long TTLs that applications set, in an import that %s began', async (version, ttls) => {
   const { redis, migration, target } = await start();
   await redis.all([...sessions(1), ['SET', 'never', 1, 'EX', 100 * 31_536_000]]);
   await migration.follow();

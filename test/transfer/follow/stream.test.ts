@@ -120,7 +120,7 @@ describe('rewriting', () => {
     expect(rewriter.notes).toEqual({ hasFieldDates: true });
   });
 
-  it('makes the earliest and the latest date look shifted, and counts the one that it cuts', async () => {
+  it('keeps the earliest and latest expiry times in the shifted range, and counts the one that it clamps', async () => {
     const rewriter = new Rewriter(false);
     for (const time of ['1', '9223372036854775807']) {
       const [line] = await rewritten(`PEXPIREAT k ${time}`, rewriter);
@@ -136,7 +136,7 @@ describe('rewriting', () => {
   });
 });
 
-it('a spool keeps the order around its end, holds the writer while it is full, and fails last', async () => {
+it('a spool keeps its order when it wraps, blocks the writer when full, and reports a failure after its data', async () => {
   const spool = new Spool(10);
   const text = 'abcdefghijklmnopqrstuvwxyz'.repeat(3);
   const write = async () => {
@@ -158,7 +158,7 @@ it('an import resumes only within the backlog, and within the history of its rep
   expect(['new', 'old', 'other'].map(resumable)).toEqual([[100, 150, 151, 200], [100, 150], []]);
 });
 
-it('reads are no writes, nor are deletions on a replica', () => {
+it('the write detector ignores reads, and deletions on a replica', () => {
   const calls = (count: number) =>
     Object.fromEntries(['get', 'del', 'xgroup|create'].map((name) => [`cmdstat_${name}`, `calls=${count},usec=1`]));
   expect(writesBetween(calls(1), calls(1))).toEqual([]);

@@ -11,7 +11,7 @@ it('accepts every state from the last acknowledged write up to the last one sent
   expect(check([6, 7, 5], 7, 9)).not.toThrow();
 });
 
-it('refuses two moments, a lost key, a write that was not sent, and a stale state', () => {
+it('rejects a backup that mixes two points in time, loses a key, has an unsent write, or is stale', () => {
   expect(check([3, 7, 5], 0, 9)).toThrow(/no moment/);
   expect(check([6, 7, 0], 0, 9)).toThrow(/no moment/);
   expect(check([6, 7, 5], 0, 6)).toThrow(/no moment/);

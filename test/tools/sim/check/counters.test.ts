@@ -22,7 +22,7 @@ describe('a counter that one client increments', () => {
     expect(found(() => counters.final('a', 4))).toBe('nothing');
   });
 
-  it('must not count one twice, nor forget one', () => {
+  it('must not count an increment twice or lose one', () => {
     const counters = new CounterChecker();
     counters.answered('a', 1);
     expect(found(() => counters.answered('a', 3))).toBe('exactly once');
@@ -35,7 +35,7 @@ describe('a counter that one client increments', () => {
 });
 
 describe('a key that is written once', () => {
-  it('holds an acknowledged value, never a refused one, and an unknown one or not', () => {
+  it('must hold an acknowledged value, never a refused one, and may hold one with an unknown outcome', () => {
     const once = new WriteOnceChecker();
     once.written('a', '1', 'acknowledged');
     once.written('b', '2', 'refused');

@@ -48,7 +48,7 @@ describe('the checker finds', () => {
     expect(verdict([set(1, 'a', 1, 2), set(1, 'b', 3, 4), get(2, 'a', 5, 6)])).toBe(false);
   });
 
-  it('a value that goes back after a client saw it, even while its write is under way', () => {
+  it('a value that goes back after a client saw it, even while its write is in flight', () => {
     expect(verdict([set(1, 'a', 1, 2), set(2, 'b', 3, 20), get(3, 'b', 4, 5), get(4, 'a', 6, 7)])).toBe(false);
   });
 

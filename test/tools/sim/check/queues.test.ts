@@ -51,7 +51,7 @@ describe('the checker of lists and sorted sets', () => {
     ['a wrong order', [three, at(1, pop, [2]), at(2, pop, [1])]],
     ['a pipeline in reverse', [three, first, { ...at(1, pop, [1], 3), follows: first }]],
     ['a wrong count', [three, at(1, count, 2)]],
-    ['a time-out beside an element', [three, at(1, pop, [])]],
+    ['a timeout beside an element', [three, at(1, pop, [])]],
     ['an early expiry', [three, at(1, expire, 1), at(2, count, 0), at(3, { ...expire, kind: 'pass' })]],
   ])('rejects %s', (_, history) => {
     expect(() => checkQueues(history)).toThrow('no order of the operations explains');

@@ -51,7 +51,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.granted(3, 1, 2, checker.lastOf(3)))).toBe('Election Safety');
   });
 
-  it('counts by the memberships in force, both while they are joint, and by members, not by directories', () => {
+  it('counts majorities by the active membership, by both halves if joint, and by member id rather than directory', () => {
     checker = new RaftChecker(3, (node) => node % 100);
     begin([], [], [], []);
     const joint = [
@@ -79,7 +79,7 @@ describe('the Raft checker', () => {
     expect(checker.committed).toBe(1);
   });
 
-  it('accepts that a leader counts before it changes the members in the same step, but not later', () => {
+  it('lets a leader commit by the old membership only in the step in which it changes the members', () => {
     begin([], [], []);
     for (const voter of [1, 2]) checker.granted(voter, 1, 1, undefined);
     const leadBy = (voters: number[], commit: number) =>
@@ -138,7 +138,7 @@ describe('the Raft checker', () => {
     expect(found(() => lead(1, 1, 1))).toBe('nothing');
   });
 
-  it('finds a commit of an older term by counting', () => {
+  it('finds an entry of an older term that was committed by counting replicas', () => {
     begin(log(1, 2), log(1, 2), log(1, 3));
     lead(1, 4);
     expect(found(() => lead(1, 4, 2))).toBe('Leader Completeness');
@@ -220,7 +220,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(3, [entry(5, 2)], 2, 0, 4))).toBe('nothing');
   });
 
-  it('accepts a snapshot that replaces a log without its last entry, but not the entries after it in a log that has that one', () => {
+  it('lets a snapshot discard a log that lacks its last entry, but not the later entries of a log that has it', () => {
     begin(log(1, 2), log(1, 2), log(1, 1, 1));
     lead(1, 3);
     checker.appended(1, [entry(3, 3)], 3, true);
@@ -247,7 +247,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(1, [], 3, 2))).toBe('nothing');
   });
 
-  it('does not count a term as promised that a node could not save', () => {
+  it('does not require a node to remember a term that it could not save', () => {
     begin(log(1), [], []);
     follow(1, 3);
     expect(found(() => checker.began(1, log(1), 1, 0))).toBe('nothing');

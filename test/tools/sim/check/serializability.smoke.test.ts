@@ -59,7 +59,7 @@ describe('a reply that tells only the length of a list', () => {
 });
 
 describe('a history of transactions', () => {
-  it('that some order explains is accepted', () => {
+  it('is accepted if some serial order explains it', () => {
     const history = [
       txn([read('x'), append('x', 1)], at(0, 1)),
       txn([read('x', 1), append('x', 2), read('x', 1, 2), append('y', 3)], at(2, 3)),
@@ -68,7 +68,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1, 2], y: [3] }))).toBe('none');
   });
 
-  it('with a circle of writes is G0', () => {
+  it('with a cycle of writes is G0', () => {
     const history = [txn([append('x', 1), append('y', 1)]), txn([append('x', 2), append('y', 2)])];
     expect(anomaly(history, lists({ x: [1, 2], y: [2, 1] }))).toBe('G0');
   });
@@ -92,7 +92,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1, 2] }))).toBe('G1b');
   });
 
-  it('with a circle of information is G1c', () => {
+  it('with circular information flow is G1c', () => {
     const history = [txn([append('x', 1), read('y', 2)]), txn([append('y', 2), read('x', 1)])];
     expect(anomaly(history)).toBe('G1c');
   });
@@ -204,7 +204,7 @@ describe('random histories of a real serial map', () => {
     let found = 0;
     for (let seed = 1; seed <= 40; seed++) {
       const { history, final } = serial(seed, 60);
-      // A transaction that only reads is judged by its own interval.
+      // A transaction that only reads is checked against its own interval.
       const checked = history.map((one) => ({ ...one, began: one.returned! }));
       expect(anomaly(checked, final), `seed ${seed}`).toBe('none');
       const victim = checked.findLastIndex((one) => one.steps.some((s) => s.kind === 'read' && s.list.length > 12));
