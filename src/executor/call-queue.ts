@@ -34,14 +34,14 @@ type State =
   | { readonly name: 'reserved' }
   /** The call needs a thread. */
   | { readonly name: 'long' }
-  /** Its reply is written as the client reads. */
+  /** The call's reply is written as fast as the client reads it. */
   | { readonly name: 'streaming' }
-  /** It has found nothing, and waits for an element. */
+  /** A blocking call found nothing, and waits for an element. */
   | { readonly name: 'blocked'; readonly wait: Wait };
 
 const sending: State = { name: 'sending' };
 
-/** A FIN would be unseen behind the input that the node has no memory for, and a dead client must take no element. */
+/** The node has stopped reading, so it would miss a FIN, and a disconnected client must not pop an element. */
 const mayHaveLeft = new Failure(
   'TRYAGAIN too many requests are pipelined behind this blocking command, so it took nothing; ' +
     'give blocking commands a connection of their own',
@@ -161,7 +161,7 @@ export class CallQueue {
 
   async #awaitReservation(call: Call): Promise<Decided> {
     await this.#executor.reservations.ended();
-    // As for any blocked client that has left: it takes nothing.
+    // A client that has disconnected must not pop an element.
     const keys = this.#client.hasLeft && blockingKeysOf(call);
     return keys ? this.#block(waitOf(call.program as Args, { keys, timeoutMs: 0 }, call.database)) : noneDecided;
   }
@@ -215,7 +215,7 @@ export class CallQueue {
       dispatcher.closeAfter(client, client.protocol === 'line' ? encodeReply(client, last) : '');
       return undefined;
     }
-    // A refusal by this node leaves the number free for another node.
+    // A refusal by this node leaves the sequence number free for another node.
     const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
     return this.#decide(await withoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
   }

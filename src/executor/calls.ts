@@ -18,7 +18,7 @@ export const noScript = new Failure('NOSCRIPT No matching script. Please use EVA
 /** The node's thread sees this many bytes of a bulk request's argument, which is enough for most keys. */
 const firstBytes = 1_024;
 
-/** A command as the executor runs it, or why it cannot. It has `length` words, of which `args` are the first. */
+/** Converts a command to its executable form, or a failure. `args` are the first of its `length` arguments. */
 export function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
   const { name, needs } = commandNamed(args[0]!)!;
   // The leader may run release 0.5, which knows this command only as RESTORE.
@@ -51,7 +51,7 @@ export function noteSource(sources: Map<string, string>, args: Args, part: Part)
   if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
-/** The first arguments of a packed command of `length` words. A script needs all of its source. */
+/** The first of a packed command's `length` arguments. A script's source is never truncated. */
 export function beginningOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
   return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, firstBytes)];

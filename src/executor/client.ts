@@ -13,7 +13,6 @@ export interface Client {
   readonly remote: string;
   /** When it connected, ms of the monotonic clock. */
   readonly since: number;
-  /** What it speaks. */
   readonly protocol: Protocol;
   identity: Identity;
   database: number;
@@ -21,27 +20,27 @@ export interface Client {
   /** Set by CLIENT SETINFO. */
   libraryName: string;
   libraryVersion: string;
-  /** The version of RESP that it has chosen. */
+  /** The client's RESP version. */
   version: 2 | 3;
-  /** On the line protocol: it had sent REPLIES RAW before its last request. */
+  /** Line protocol only: the client sent REPLIES RAW before its last request. */
   isRaw: boolean;
-  /** A command that was to be queued since MULTI is refused, so its EXEC will carry out nothing. */
+  /** A command was refused after MULTI, so EXEC will execute nothing. */
   abortsExec: boolean;
-  /** READONLY was its last word on that: it treats this node as a replica. */
+  /** Set by READONLY: the client treats this node as a replica. */
   isReadOnly: boolean;
-  /** It waits for an element (src/executor/waiters.ts). */
+  /** The client waits for an element (src/executor/waiters.ts). */
   isBlocked: boolean;
-  /** It has sent MONITOR. */
+  /** Set by MONITOR. */
   isMonitor: boolean;
-  /** It has sent CLIENT TRACKING ON. */
+  /** Set by CLIENT TRACKING ON. */
   isTracking: boolean;
-  /** CLIENT CACHING holds for its current command. */
+  /** CLIENT CACHING applies to the current command. */
   hasSentCaching: boolean;
   /** A tracking client has named it with REDIRECT. */
   isRedirectTarget: boolean;
-  /** Its reply leaves in pieces (long/streamed-read.ts), between which no push may come. */
+  /** A reply is being sent in pieces (long/streamed-read.ts), which no push may interrupt. */
   isStreaming: boolean;
-  /** Its last calls of the executor could not write, so it loses nothing with their replies. */
+  /** The client's last executor calls were read-only, so dropping their replies is harmless. */
   hasOnlyRead: boolean;
   /** Set by CLIENT REPLY. */
   replies: 'on' | 'off' | 'skip';
@@ -49,30 +48,30 @@ export interface Client {
   newOneShots: number;
   /** The last subcommand that the node has answered for it, like `client|list`. */
   subcommand: string;
-  /** It has sent FIN, or its connection has ended. */
+  /** The client has sent FIN, or its connection has closed. */
   hasLeft: boolean;
-  /** Its pattern `*` stands only for the channels that its user may hear. */
+  /** The client's pattern `*` matches only the channels that its user may access. */
   hasFilteredWildcard: boolean;
-  /** The name by which it has last asked for the master with SENTINEL. */
+  /** The master name in the client's last SENTINEL query. */
   masterName: string | undefined;
   /** The names of what it has subscribed to (pubsub.ts), by their kind. */
   readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
 }
 
 /**
- * A request of a client. The kernel has checked its name, the number of its words, their length against the limit of
+ * A request of a client. The kernel has checked its name, the number of arguments, their length against the limit of
  * a value, and the user's permissions. EXEC is one request, with its queued commands (assembly/front/redis/hosted.ts).
  */
 export interface Submitted {
-  /** Bytes as Latin-1 text. With `packed`, only the first word. */
+  /** Bytes as Latin-1 text. With `packed`, only the first argument. */
   readonly args: readonly string[];
   readonly sequenced?: Sequenced | undefined;
   readonly packed?: Packed | undefined;
-  /** It came between BEGIN and COMMIT, or is that COMMIT (transactions/). It is alone in its run. */
+  /** The request follows BEGIN, up to and including COMMIT (transactions/). It is alone in its run. */
   readonly inTransaction?: boolean | undefined;
 }
 
-/** The node's thread sees so many words of a packed command: enough for its keys. */
+/** The node's thread sees this many arguments of a packed command: enough for its keys. */
 export const firstArgs = 100;
 
 const newSubscriptions = () => ({
@@ -80,7 +79,7 @@ const newSubscriptions = () => ({
   pattern: new Set<string>(),
   shard: new Set<string>(),
 });
-/** Clients of the line protocol have none, and share these. */
+/** Line protocol clients cannot subscribe, so they share these empty sets. */
 const none = newSubscriptions();
 
 export function newClient(id: number, remote: string, since: number, protocol: Protocol, identity: Identity): Client {
@@ -121,7 +120,7 @@ export function endOneShots(client: Client, modes: number): void {
   if (modes & OneShot.caching) client.hasSentCaching = false;
 }
 
-/** Whether a client may still hear what it has subscribed to, or monitors. */
+/** Whether `permissions` still allow the client's subscriptions and its MONITOR. */
 export function keepsSubscriptions(client: Client, permissions: Permissions | 'all' | 'none'): boolean {
   if (permissions === 'all') return true;
   if (permissions === 'none') return !client.isMonitor && typeOf(client) === 'normal';
@@ -133,7 +132,7 @@ export function keepsSubscriptions(client: Client, permissions: Permissions | 'a
   return [...channel, ...shard, ...patterns].every((name) => mayHear(permissions, name));
 }
 
-/** Whether only some commands are allowed. RESP3 tells messages from replies, so it allows all. */
+/** Whether the client is in RESP2 subscriber mode, which allows only some commands. RESP3 allows all. */
 export function isSubscriber(client: Client): boolean {
   return client.version === 2 && typeOf(client) === 'pubsub';
 }

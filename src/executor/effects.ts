@@ -30,7 +30,7 @@ export class RoundPages {
   bytes = 0;
   readonly #writes = new Map<string, PageWrite>();
 
-  /** Keeps the effects on pages, and returns the others. */
+  /** Buffers the page effects, and returns the other effects. */
   keep(effects: readonly Effect[]): Effect[] {
     const others: Effect[] = [];
     for (const effect of effects) {
@@ -51,7 +51,7 @@ export class RoundPages {
     this.#writes.set(key, merged);
   }
 
-  /** The effect on each page, from before the first write to after the last. It may delete a page that is absent. */
+  /** Removes and returns the net effect on each page. An effect may delete a page that does not exist. */
   take(): Effect[] {
     const effects = [...this.#writes.values()];
     this.#writes.clear();

@@ -1,4 +1,4 @@
-/** The errors with which the executor refuses or gives up a request: those that the kernel has for a plain command. */
+/** Errors for requests that the executor refuses or abandons. They match the kernel's errors for plain commands. */
 
 import { Failure } from '../commands/replies/reply.js';
 import type { MessageName } from '../protocol/commands.js';
@@ -23,7 +23,7 @@ const refusals: Readonly<Record<GiveUp, MessageName>> = {
 /** The error of a request that has had no effect, and never will. */
 export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
 
-/** The same for a request that needs a thread of a stopping node. */
+/** The error for a request that needs a thread while the node is stopping. */
 export const threadsStopped = new Failure('TRYAGAIN this node is stopping; nothing was done');
 
 const shutdownRefusals = [refusedFor('stopping'), threadsStopped].map(({ text }) => `-${text}\r\n`);
@@ -37,7 +37,7 @@ export class Undecided extends Failure {}
 export const unknownFor = (why: GiveUp): Failure =>
   new Undecided(textOf(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout'));
 
-/** The outcome is part of a snapshot that this node has loaded. */
+/** The outcome is unknown, because this node received the write as part of a snapshot. */
 export const writeLost = new Undecided(textOf('writeLost'));
 
 export const malformed = new Failure('ERR the leader could not read the request; nothing was done');

@@ -36,17 +36,17 @@ type Pause = () => Promise<void>;
 
 /** An EXEC as the kernel hands it over (assembly/front/redis/hosted.ts). */
 export interface Exec {
-  /** Undefined: it has no part, and watches no key. */
+  /** Undefined if the EXEC has no key commands and watches no key. */
   readonly call: Call | undefined;
-  /** For each command: its words if the node answers it, its reply, or undefined if it is the next part. */
+  /** Per command: its arguments if the node answers it, a ready reply, or undefined for the call's next part. */
   readonly places: readonly Place[];
-  /** The database that is selected after it. */
+  /** The selected database after the EXEC. */
   readonly database: number;
 }
 
 export type Place = Args | Status | Failure | number | undefined;
 
-/** Whether a request with this command is a transaction. MULTI stands for a whole one that has joined a run. */
+/** Whether a request with this command is a transaction. MULTI stands for a whole pipelined transaction. */
 export const isTransaction = (name: string): boolean => name === 'exec' || name === 'multi';
 
 function queueOf({ args }: Submitted): Args[] {
@@ -148,7 +148,7 @@ export async function execOf(
   return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
 }
 
-/** The node runs these after the other commands of their EXEC, so a later FCALL would run the old code. */
+/** Library changes run after the other commands of their EXEC, so a later FCALL would run the old code. */
 const changesLibraries = (command: Args): boolean =>
   /^function$/i.test(command[0]!) && subcommandNamed(command)?.needs === 'write';
 const staleFunction = new Failure(
@@ -175,7 +175,7 @@ function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part
   return part instanceof Failure ? { place: part } : { part };
 }
 
-/** Each check is as in a COMMIT (docs/internals/formats.md). */
+/** Parses the watched keys, which are encoded like the checks of a COMMIT (docs/internals/formats.md). */
 async function watchedIn(arg: string, pause: Pause): Promise<Watched> {
   const bytes = Buffer.from(arg, 'latin1');
   let [count, checks] = [0, ''];
@@ -188,7 +188,7 @@ async function watchedIn(arg: string, pause: Pause): Promise<Watched> {
       writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);
       at += 12 + pad4(length);
     }
-    // The copy joins the pieces now, and not those of all slices at once.
+    // Copying flattens the string slice by slice, instead of all at once later.
     checks += Buffer.from(writer.content, 'latin1').toString('latin1');
   }
   return { count, checks };

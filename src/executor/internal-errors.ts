@@ -41,13 +41,13 @@ export class InternalErrors {
     this.#replica.options.log('error', `internal error in a request: ${message}`, { event: 'request.bug', stack });
   };
 
-  /** The reply for a rejection: a Failure as it is. After any other error the request may have taken effect. */
+  /** Converts a rejection to a reply. A Failure is kept; after any other error, the outcome is unknown. */
   readonly toReply = (error: unknown): Failure => {
     if (error instanceof Failure) return error;
     this.report(error);
     return new Undecided(`UNKNOWN internal error (${messageOf(error)}); the request may have taken effect`);
   };
 
-  /** For background work that is tried again after a Failure. */
+  /** Error handler for background work that is retried: ignores a Failure, and reports other errors. */
   readonly ignoreFailure = (error: unknown): undefined => void this.toReply(error);
 }

@@ -26,7 +26,7 @@ const readErrors: readonly (readonly [prefix: string, error: string])[] = [
   ['UNKNOWN too-large ', replyTooLong],
 ];
 
-/** Rewrites the errors that the executor words differently from the kernel. */
+/** Rewrites the executor's errors whose wording differs from the kernel's. */
 export function asKernelReply({ args, sequenced }: Submitted, line: string): string {
   if (!line.startsWith('ERR ') && !line.startsWith('UNKNOWN ')) return line;
   const { name, flags, needs } = commandNamed(args[0]!)!;

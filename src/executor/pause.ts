@@ -1,8 +1,8 @@
-/** Work on the arguments of a command. There may be a million, so it pauses for other clients. */
+/** Processes a command's arguments in slices, yielding to other clients, because there may be a million. */
 
 import type { Env } from '../env/env.js';
 
-/** Some milliseconds. */
+/** A slice of this size takes a few milliseconds. */
 export const itemsInRow = 4_096;
 
 /** Lets the node's loop, and other clients, run. */

@@ -12,9 +12,9 @@ import type { Store } from '../store/store.js';
 import type { Run, Task } from './request.js';
 import type { Slice } from './slice.js';
 
-/** Checks of fewer bytes take some milliseconds. */
+/** Smaller checks take only a few milliseconds, and need no precheck. */
 export const minPrecheckBytes = 256 * 1024;
-/** Of log time. */
+/** How long a precheck stays valid, in log time. */
 const validMs = 10_000;
 
 interface State extends Pick<Store, 'logTime' | 'revisionOf'> {
@@ -23,7 +23,7 @@ interface State extends Pick<Store, 'logTime' | 'revisionOf'> {
 
 const checksOf = (task: Task): string => ('checks' in task ? task.checks : (task.watched?.checks ?? ''));
 
-/** Of the longest checks in one batch, on one state. */
+/** Verifies the longest list of checks in one batch, against one state. */
 export class Precheck {
   readonly record: Uint8Array;
   readonly runs: readonly Run[];
@@ -49,9 +49,9 @@ export class Precheck {
     return this.#store.stats().revision === this.#revision;
   }
 
-  /** Looks up the next checks. False: there was nothing left to do. */
+  /** Verifies the next slice of checks. Returns false if there was nothing left to do. */
   advance(slice: Slice): boolean {
-    // It does not begin again after a write, so nothing can keep the round waiting.
+    // The precheck does not restart after a write, so it cannot delay the round indefinitely.
     if (this.#isOver || !this.#isUnchanged) return false;
     const { logTime } = this.#store;
     const reader = new Reader(this.#checks, this.#length);

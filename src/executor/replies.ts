@@ -27,7 +27,7 @@ interface Dependencies {
   readonly server: Server;
 }
 
-/** After so many bytes of the reply to an EXEC, the node serves other clients. A command counts beside its reply. */
+/** The node yields after this many bytes of an EXEC reply. Each command counts as `commandBytes` extra. */
 const bytesInRow = 256 * 1024;
 const commandBytes = 64;
 
@@ -39,7 +39,7 @@ export function encodeReply(encoding: Encoding, reply: Reply): Bytes {
   return reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
 }
 
-/** The bytes of a reply that this node has decided. A session keeps it, so that a late copy gets it too. */
+/** Encodes a reply that this node has decided. A retry session stores it, so that a late duplicate gets it too. */
 export async function withoutEffects(
   executor: Dependencies,
   client: Client,
@@ -66,7 +66,7 @@ export async function execReply(
   places: readonly Place[],
   reply: Reply,
 ): Promise<Bytes> {
-  // From a thread.
+  // A worker thread returns the replies already encoded.
   if (typeof reply === 'string' || reply instanceof LongReply)
     return withOwnAnswers(executor, client, places, splitReplies(reply));
   if (Array.isArray(reply)) return withOwnAnswers(executor, client, places, listed(reply));
@@ -95,7 +95,7 @@ async function withOwnAnswers(
     const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
     const ownBytes = isOwn ? sizeOf(reply) : 0;
     bytes += ownBytes;
-    // HELLO among them changes the version.
+    // A queued HELLO may have changed the RESP version.
     if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
     inRow += commandBytes + ownBytes;
     if (inRow < bytesInRow) continue;
@@ -109,7 +109,7 @@ const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies)
 
 export const isArgs = (place: Place): place is Args => Array.isArray(place);
 
-/** The command at `first`; after a PUBLISH also those that follow it directly. */
+/** The command at `first` and, if it is a PUBLISH, the PUBLISH commands directly after it. */
 function together(places: readonly Place[], first: number): readonly Args[] {
   const isPublish = (place: Place): boolean => isArgs(place) && isMessage(place);
   let end = first + 1;

@@ -28,7 +28,7 @@ export class EventWriter {
     this.#first = firstRevision;
   }
 
-  /** `revisions`: how many the round has taken, with this request. */
+  /** Adds a request's events. `revisions` counts the round's revisions so far, including this request's. */
   add(events: string, revisions: number): void {
     if (events === '') return;
     this.#requests.number(this.#first + revisions - 1);

@@ -1,6 +1,6 @@
 /**
- * What a blocked command waits for, as plain data: its *sources*, and the words around them. So the command can be put
- * together again from all of its sources, or from some.
+ * What a blocked command waits for, as plain data: its *sources*, and the arguments around them. So the command can be
+ * put together again from all of its sources, or from some.
  *
  * A *wide* wait has too many sources for an object each. They stay in one string, which a `SourceTable` indexes.
  */
@@ -15,22 +15,22 @@ import { ValueType } from '../store/collections.js';
 type Args = readonly string[];
 
 export interface Source {
-  /** Mapped as a stored key, even while the cluster has no databases: a wait may outlast that. */
+  /** The key in stored form, even without databases, because they may be enabled during the wait. */
   readonly key: string;
   /** For XREAD, the id after which it reads. Otherwise empty. */
   readonly after: Id;
-  /** Ascends in the order of the command. */
+  /** Increases with the source's position in the command. */
   readonly order: number;
 }
 
 export interface Wait {
-  /** 0: for ever. */
+  /** 0 means no timeout. */
   readonly timeoutMs: number;
-  /** A key of another type does not wake it. */
+  /** A key of another type does not wake the client. */
   readonly type: ValueType;
-  /** Of XREADGROUP. */
+  /** The consumer group of an XREADGROUP. */
   readonly group: string | undefined;
-  /** The words before the keys and their number, and those after the keys and their ids. */
+  /** The arguments before the key count and keys, and those after the keys and ids. */
   readonly head: Args;
   readonly tail: Args;
   readonly hasCount: boolean;
@@ -38,7 +38,7 @@ export interface Wait {
 }
 
 interface WideSources {
-  /** Key and id of each, as the texts of a batch. */
+  /** The key and id of each source, encoded like the texts of a batch. */
   readonly encoded: string;
   readonly count: number;
 }
@@ -47,7 +47,7 @@ interface WideSources {
 export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
-/** `sent`: the command that has found nothing. */
+/** Builds the wait for `sent`, a blocking command that has found nothing. */
 export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, database = 0): Wait {
   const name = args[0]!.toLowerCase();
   const stored = keys.map((key) => storedKey(database, key));
@@ -77,7 +77,7 @@ function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
   return { encoded: Buffer.concat(pieces).toString('latin1'), count: keys.length };
 }
 
-/** The command on these of its sources. */
+/** Rebuilds the command for the given subset of its sources. */
 export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: readonly Source[]): Args {
   const keys = sources.map(({ key }) => clientKey(key));
   const ids = type === ValueType.stream ? sources.map(({ after }) => (group === undefined ? idText(after) : '>')) : [];
@@ -105,7 +105,7 @@ export class SourceTable {
   readonly #seed: number;
   /** Open addressing. The offset of a source, plus 1; 0: free. */
   readonly #slots: Int32Array;
-  /** The scan goes round, so one that is often prolonged still reaches every source. */
+  /** The scan wraps around, so it reaches every source even if it is often extended. */
   #scan: Reader;
   #unscanned: number;
 
@@ -133,13 +133,13 @@ export class SourceTable {
     const source = sourceFrom(this.#scan);
     const slot = this.#slotOf(source.key, hashOf(source.key, this.#seed));
     const known = this.#sourceIn(slot);
-    // Of two sources with one key, that with the lower id finds whatever the other one would.
+    // If two sources have the same key, the lower id finds everything that the higher one would.
     if (known && known.after <= source.after) return known;
     this.#slots[slot] = source.order + 1;
     return source;
   }
 
-  /** `hash`: of the key, with the seed of this table. */
+  /** `hash` is the key's hash with this table's seed. */
   find(key: string, hash: number): Source | undefined {
     return this.#sourceIn(this.#slotOf(key, hash));
   }

@@ -1,7 +1,7 @@
 /**
- * The data directory when a node starts: opens it, and compares what it says with the flags.
+ * Opens the data directory at startup, and checks it against the flags.
  *
- * A directory that belongs to a cluster says which nodes are members and where this node is one of them; flags that say
+ * A directory that belongs to a cluster records the members and this node's address; flags that say
  * something else are ignored with a warning, or refused if the others could not reach the node. An empty directory
  * needs flags that lead to a cluster.
  */
@@ -140,7 +140,7 @@ export function withJoin(options: NodeOptions, log: Log): NodeOptions {
   return { ...options, peers: undefined, join: peers.map((peer) => peer.address) };
 }
 
-/** Throws if an empty node can neither join nor found a cluster. */
+/** Throws if an empty node can neither join nor bootstrap a cluster. */
 function checkFirstStart(options: NodeOptions): void {
   const { id, host, port, publicHost, advertise, dataDir, peers, join } = options;
   if (options.moved)
@@ -157,7 +157,7 @@ function checkFirstStart(options: NodeOptions): void {
 }
 
 /**
- * The address that other members have for this node, which may listen on more than that, at this port. A cluster of one
+ * The address by which other members know this node, which may also listen on other interfaces. A cluster of one
  * uses the address at which it was started, and so does a node with `--moved`.
  */
 export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): string {
@@ -218,7 +218,7 @@ function checkPlace(options: NodeOptions, known: string, port: number, requiresT
       `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${ifMoved}`,
     );
   // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
-  // mapping. The program warns of it.
+  // mapping. The CLI warns about that.
   const isMeant = peers?.some((peer) => peer.id === id && peer.address === known);
   const there = parseAddress(known);
   if (!isMeant && isLoopback(host) && isHostName(there.host)) {

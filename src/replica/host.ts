@@ -22,7 +22,7 @@ export interface BaseHost {
   readonly address: string;
 }
 
-/** The directory, and the parts that connect it with its cluster. */
+/** The data directory, and the parts that connect it with its cluster. */
 export interface ReplicaHost extends BaseHost {
   /** The random part of this node's incarnation. */
   readonly nonce: number;

@@ -14,11 +14,11 @@ export interface ClusterSettings {
   /** `notify-keyspace-events`, as `eventClassesIn` returns it. */
   readonly events?: string;
   readonly databases?: DatabaseMode;
-  /** The memory limit becomes `to` when the caches have shrunk. Void if an older program has changed it since. */
+  /** The memory limit becomes `to` when the caches have shrunk. Ignored if an older version changed the limit. */
   readonly lowering?: { readonly from: number; readonly to: number } | undefined;
 }
 
-/** As of the last applied entry. */
+/** The settings as of the last applied entry. */
 export function settingsIn(store: Pick<Store, 'system'>): ClusterSettings {
   return parseSettings(store.system(SETTINGS_KEY));
 }

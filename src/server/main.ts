@@ -2,7 +2,7 @@
  * Starts and stops a node: opens the port and the data directory, fills the store from the disk, and connects the node
  * with its links and its cluster.
  *
- *     folder.ts                      opens the data directory, and compares it with the flags
+ *     data-directory.ts              opens the data directory, and compares it with the flags
  *     membership/cluster-choice.ts   which cluster the node belongs to
  *     links.ts                       the links to the other members
  *     node.ts                        the replica, and the server above it
@@ -59,7 +59,7 @@ export type RunningNode = Pick<
  */
 export const startNode: (env: Env, options: NodeOptions) => Promise<RunningNode> = startRuntime;
 
-/** Like `startNode`, for a caller that reaches into the parts of the node. */
+/** Starts a node, and returns the full runtime, for callers that need its internal parts. */
 export async function startRuntime(env: Env, options: NodeOptions): Promise<NodeRuntime> {
   checkPeers(options);
   const waiting: { readonly socket: Socket; readonly since: number }[] = [];
@@ -90,8 +90,8 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
 }
 
 /**
- * Beyond this many, connections wait only so long for the start. Clients that give up and dial again for minutes would
- * otherwise take all file descriptors.
+ * If more connections than this wait for startup, those older than `keptSocketMs` are closed. Clients that give up and
+ * dial again for minutes would otherwise take all file descriptors.
  */
 const keptSockets = 128;
 const keptSocketMs = 10_000;
@@ -178,9 +178,9 @@ export class NodeRuntime implements ReplicaHost {
   readonly store: Store;
   /** The random part of this node's incarnation. */
   readonly nonce: number;
-  /** host:port by which the members know it. */
+  /** host:port by which the members know this node. */
   readonly address: string;
-  /** host:port on which it listens. */
+  /** host:port on which this node listens. */
   readonly listens: string;
   /** Resolves with the reason when the node has stopped by itself. */
   readonly failed: Promise<Error>;
@@ -269,12 +269,12 @@ export class NodeRuntime implements ReplicaHost {
     return this.#stopping !== undefined;
   }
 
-  /** Serves a client on this connection; `isEmbedded`: the client is in the program around this node. */
+  /** Serves a client on this connection; `isEmbedded`: the client is in the process that embeds this node. */
   accept(socket: Socket, isEmbedded = false): void {
     this.node.connections.accept(socket, isEmbedded);
   }
 
-  /** The node has stopped because of this error. */
+  /** Called when an error has stopped the node. */
   #fail(error: Error): void {
     if (!(error instanceof ForgottenError)) {
       this.#end(error);
@@ -320,7 +320,7 @@ export class NodeRuntime implements ReplicaHost {
     await this.log.close();
   }
 
-  /** Finishes what is under way, then closes everything. */
+  /** Finishes the requests in progress, then closes everything. */
   stop(): Promise<void> {
     this.#stopping ??= (async () => {
       this.#listener.close();

@@ -1,4 +1,4 @@
-/** The TLS of a node, from the files of its certificate and from how far its cluster has come on the way to TLS. */
+/** Builds a node's TLS from its certificate files and its TLS migration mode. */
 
 import type { TlsMode } from '../config/option-table.js';
 import { NodeError, type NodeLog } from '../config/options.js';
@@ -13,7 +13,7 @@ export interface NodeTls {
   readonly policy: TlsPolicy;
 }
 
-/** `isOpen`: other machines reach the node, and it is not to serve every client that does. */
+/** `isOpen`: the node is reachable from other machines, and must authenticate its clients. */
 export function policyOf(mode: TlsMode, isOpen: boolean): TlsPolicy {
   return { dials: mode !== 'accept', isRequired: mode === 'require', asksClients: isOpen };
 }

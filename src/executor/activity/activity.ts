@@ -3,7 +3,8 @@
  * the leader's round, whose results bring the cost back. So the figures belong to the node that the client has asked,
  * and include neither the commit nor the wait of a blocked client.
  *
- * Caveat: a run on the node's thread that was taken back, because it was too long or met a reservation, does not count.
+ * Caveat: a run on the node's thread that was rolled back, because it was too long or met a reservation, does not
+ * count.
  */
 
 import type { Denial } from '../../protocol/permissions.js';
@@ -32,7 +33,7 @@ export class Activity {
   readonly slowLog = new SlowLog();
   /** The timed calls of each command. */
   readonly times = new Map<string, { calls: number; micros: number }>();
-  /** The long requests under way, the oldest first. */
+  /** The long requests in progress, oldest first. */
   readonly long = new Set<Trace>();
   readonly #replica: ReplicaApi;
   readonly #denials: Denials;
@@ -42,7 +43,7 @@ export class Activity {
     this.#replica = replica;
   }
 
-  /** A call has its reply. */
+  /** Records the cost of a call that has been answered. */
   ran(client: Client, call: Call, cost: Cost | undefined): void {
     if (!cost) return;
     if (cost.denial) this.#denials.add(client, cost.denial, contextOf(call));
@@ -69,7 +70,7 @@ export class Activity {
     this.long.add(trace);
   }
 
-  /** Also for a request that has failed or was killed. */
+  /** Records the end of a long request, even if it failed or was killed. */
   endLong(trace: Trace): void {
     if (!this.long.delete(trace)) return;
     const { meters } = this.#replica;

@@ -77,7 +77,7 @@ export class Audit {
     }
   }
 
-  /** Logs the flush commands that no commit has reported: they have failed, or an older leader has run them. */
+  /** Logs the flush commands that no commit has reported, because they failed or ran on an older leader. */
   answered(client: Client, call: Call, reply: Reply, index?: number): void {
     const { program, sequenced } = call;
     if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;

@@ -11,7 +11,7 @@ import type { Client } from '../client.js';
 import type { Call } from '../request.js';
 import type { Part } from '../run-request.js';
 
-/** As in Redis. */
+/** The same limits as in Redis. */
 const size: ExcerptSize = { args: 32, bytes: 128 };
 
 export type SlowEntry = readonly [
@@ -43,7 +43,7 @@ function argsOf({ program, sent, bulk }: Call): readonly string[] {
 }
 
 export class SlowLog {
-  /** Negative: nothing is slow. */
+  /** A negative value disables the slow log. */
   thresholdMicros = 10_000;
   #maxLength = 128;
   #nextId = 0;

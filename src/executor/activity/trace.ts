@@ -16,7 +16,7 @@ export interface LongReport {
   readonly user: string;
   readonly remote: string;
   readonly command: string;
-  /** Of its first script; empty without one. */
+  /** The digest of the request's first script, or empty if it has none. */
   readonly digest: string;
   readonly keys: number;
   readonly runningMs: number;
@@ -86,7 +86,7 @@ export class Trace {
     });
   }
 
-  /** The leader has reserved a footprint of so many keys. */
+  /** Called when the leader has reserved a footprint of `keys` keys. */
   reserved(keys: number): void {
     this.#reservedKeys = Math.max(this.#reservedKeys, keys);
     this.reservation.start();

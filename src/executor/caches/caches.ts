@@ -24,9 +24,9 @@ const sampledKeys = 8_192;
 export class Caches {
   /** Sorted by prefix, as of the last applied entry. */
   list: readonly Cache[] = [];
-  /** Their keys, as disjoint ranges in order. */
+  /** The key ranges of all caches, disjoint and sorted. */
   ranges: readonly KeyRange[] = [];
-  /** Of all caches, also of removed ones. */
+  /** Total evictions, including those from removed caches. */
   evictions = 0;
   /** A lower memory limit that waits for evictions. */
   nextLimit: number | undefined;
@@ -46,7 +46,7 @@ export class Caches {
     return this.#declaredAt > 0 && this.#store.applied < this.#declaredAt;
   }
 
-  /** The settings may have changed. */
+  /** Reloads the cache declarations from the settings. */
   refresh(): void {
     this.nextLimit = nextLimitIn(this.#store);
     const prefixes = settingsIn(this.#store).caches ?? [];
@@ -57,7 +57,7 @@ export class Caches {
     this.ranges = outermost.map((prefix) => [prefix, endOf(prefix)]);
   }
 
-  /** The list, with present sizes. */
+  /** Returns the caches with up-to-date sizes. */
   measured(): readonly Cache[] {
     const store = this.#store;
     if (store.loading || !store.measureKeys || this.#measuredAt === store.applied) return this.list;
@@ -79,7 +79,7 @@ export class Caches {
     return this.list.findLast(({ prefix }) => key.startsWith(prefix));
   }
 
-  /** The same for the key in `bytes`. */
+  /** The innermost cache that contains the key `bytes[start..end)`. */
   find(bytes: Uint8Array, start: number, end: number): Cache | undefined {
     for (let i = this.list.length - 1; i >= 0; i--) {
       const { prefix } = this.list[i]!;
@@ -90,7 +90,7 @@ export class Caches {
     return undefined;
   }
 
-  /** The store has applied this entry. */
+  /** Called for each applied entry, to reload the settings and count evictions. */
   applied(record: Uint8Array): void {
     if (isConfig(record)) this.refresh();
     const round = this.list.length > 0 && isRound(record) && readRound(record);

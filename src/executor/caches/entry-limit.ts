@@ -13,13 +13,13 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** A command takes up to this multiple of its bytes of the memory limit. */
+/** Upper bound for the memory that a command uses, as a multiple of its encoded size. */
 const maxExpansion = 4;
-/** With so much space, entries of the usual size fit. */
+/** With this much space, entries of the default size fit. */
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
 const checkMs = 250;
-/** Every node pays for them at each look. */
+/** Kept small, because every node scans this many keys at each check. */
 const maxScannedKeys = 1_024;
 
 export class EntryLimit {
@@ -41,7 +41,7 @@ export class EntryLimit {
     store.limitEntries?.(Math.max(this.#space() / maxExpansion, minEntryBytes));
   }
 
-  /** A lower bound for the bytes that are free or evictable under both limits, unless they are ample. */
+  /** A lower bound for the free or evictable bytes under both limits. Counting stops at `ampleBytes`. */
   #space(): number {
     const { caches, replica } = this.#executor;
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();

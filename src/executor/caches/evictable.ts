@@ -7,15 +7,15 @@ import { residentSize } from '../../store/resident.js';
 import { type Found, type KeyRange, logicalSize, type Store } from '../../store/store.js';
 
 const keysPerPage = 64;
-/** A few milliseconds. */
+/** Limits a round's scan to a few milliseconds. */
 const maxKeysPerRound = 8_192;
 const maxTrashHeads = 4_096;
-/** In place of the pages of a trimmed collection, which are not counted: about what one round frees. */
+/** The assumed size of a trimmed collection's pages, which are not counted: about what one round frees. */
 const uncountedBytes = 1024 ** 2;
 
 export const hasPages = ({ type, value }: Found): boolean => type !== ValueType.string && !value.startsWith(noPages);
 
-/** The logical bytes that a head frees by way of the trash. */
+/** The logical bytes that are freed once the trash has reclaimed the collection with this head. */
 export function trashBytesOf(head: string): number {
   const bytes = pageBytesOf(head);
   return logicalSize(PAGE_KEY_BYTES, head.length) + (Number.isFinite(bytes) ? bytes : uncountedBytes);
@@ -31,7 +31,7 @@ export function trashBytesIn(store: Store): number {
   return bytes;
 }
 
-/** The keys of caches in order, without those of locks. The state may change between two of them. */
+/** Yields the cache keys in order, except lock keys. The store may change between two yields. */
 export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Generator<string, undefined> {
   for (const [from, to] of ranges) {
     for (let start = from; ; ) {
@@ -47,9 +47,9 @@ export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Gener
 export class EvictableScan {
   readonly #store: Store;
   readonly #keys: Iterator<string, undefined>;
-  /** Found so far. */
+  /** Evictable logical bytes found so far. */
   bytes = 0;
-  /** Pages count whole, because a head does not tell their number. */
+  /** Evictable resident bytes. Pages count in full, because a head does not record their number. */
   residentBytes = 0;
   #keysLeft: number;
 
@@ -59,21 +59,21 @@ export class EvictableScan {
     this.#keys = evictableKeys(store, ranges);
   }
 
-  /** A round begins. True if the scan goes on in it, because the last one has cut it short. */
+  /** Renews the key budget for a new round. Returns true if the last round cut the scan short. */
   resume(): boolean {
     const wasCutShort = this.#keysLeft <= 0;
     this.#keysLeft = maxKeysPerRound;
     return wasCutShort;
   }
 
-  /** Whether the caches hold so many logical and resident bytes. Undefined: ask again in the next round. */
+  /** Whether the caches hold this many logical and resident bytes. Undefined if the scan needs another round. */
   hasAtLeast(bytes: number, residentBytes = 0): boolean | undefined {
     for (; this.bytes < bytes || this.residentBytes < residentBytes; this.#keysLeft--) {
       if (this.#keysLeft <= 0) return undefined;
       const key = this.#keys.next().value;
       if (key === undefined) return false;
       const found = this.#store.read(key, this.#store.logTime);
-      // Its value is copied.
+      // A large value uses more of the budget, because reading copies it.
       this.#keysLeft -= (found?.value.length ?? 0) >> 11;
       if (!found) continue;
       const pageBytes = hasPages(found) ? pageBytesOf(found.value) : 0;

@@ -4,7 +4,7 @@
  *     0                                    target       mark            ceiling   limit
  *     |                    data               |  batch   |    headroom     | margin |
  *
- * Above the mark, a round evicts down to the target, so most writes never wait. A plain write is judged when it is
+ * Above the mark, a round evicts down to the target, so most writes never wait. A plain write is checked when it is
  * applied, so the leader keeps an upper bound for the data after its last entry, and holds an entry back that could
  * pass the ceiling. A round returns a task that would pass the limit.
  *
@@ -18,14 +18,14 @@
  *
  * Invariants:
  *
- * - A write waits only while evicting or the trash can make space for it. Otherwise it is judged as without caches,
+ * - A write waits only while evicting or the trash can make space for it. Otherwise it is checked as without caches,
  *   and nothing is evicted for it.
  * - Victims are chosen before the tasks of their round, and on the state after the last entry of the log.
  * - A victim exists in that state, lies in a cache that it declares, and is no key of a lock.
  * - Each plain entry is expected before it is admitted, and is admitted once.
  * - No more is set aside than the claim needs.
  *
- * Where the resident limit is the nearer one, the data counts as large as leaves the same space.
+ * Where the resident limit is the nearer one, the data counts as the logical size that would leave the same free space.
  * A victim then frees less than its size, so it takes more rounds to reach the target.
  *
  * While a lower limit is announced (lowering.ts), target and mark are already those of that limit.
@@ -54,14 +54,14 @@ interface Dependencies {
   readonly reservations: Reservations;
 }
 
-/** About ten milliseconds. */
+/** Evicting this many keys takes about ten milliseconds. */
 const maxRoundKeys = 4_096;
 const maxRoundBytes = 32 * MIB;
 /** Writes do not wait while the data is further above the limit. It is the size of the largest reserve. */
 const maxExcessBytes = 32 * MIB;
-/** A claim ends if its write has not come again for so long. */
+/** A claim expires if its write is not retried within this time. */
 const claimMs = 1_000;
-/** After the caches were empty, only a write that waits triggers a round for so long. */
+/** Once the caches are empty, only a waiting write triggers a round during this pause. */
 const pauseMs = 100;
 
 /** The levels of the drawing. The margin is for the records of sessions, origins and settings. */
@@ -74,7 +74,7 @@ function levelsOf(limit: number, residentLimit = 0) {
 interface Claim {
   readonly bytes: number;
   setAside: number;
-  /** The largest other write that has had to wait. Rounds evict for it too, because the claimant may be gone. */
+  /** The size of the largest other waiting write. Rounds evict for it too, because the claimant may be gone. */
   otherBytes: number;
   askedAt: number;
 }
@@ -93,11 +93,11 @@ interface RoundState {
 export class Evictor {
   readonly #executor: Dependencies;
   readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
-  /** The applied index of the next four fields. */
+  /** The applied index at which the next four fields were measured. */
   #measuredAt = -1;
   #usedBytes = 0;
   #levels = levelsOf(0);
-  /** What turns resident bytes into effective ones. */
+  /** Added to resident bytes to make them comparable with the logical limit. */
   #residentOffset = 0;
   #isResidentNearer = false;
   /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
@@ -120,7 +120,7 @@ export class Evictor {
     const { caches, replica } = this.#executor;
     const canEvict = caches.list.length > 0 && replica.raft?.acceptsProposals && !replica.snapshots.loading;
     if (canEvict && this.#measure() && !replica.freeSpace.refuses) return true;
-    // Entries pass uncounted meanwhile.
+    // Entries are not counted while inactive, so invalidate the bound.
     this.#term = 0;
     return false;
   }
@@ -131,7 +131,7 @@ export class Evictor {
     return caches.list.length > 0 && replica.freeSpace.refuses !== undefined;
   }
 
-  /** False: there is no memory limit. */
+  /** Updates the memory usage and the levels. Returns false if there is no memory limit. */
   #measure(): boolean {
     const { replica, caches } = this.#executor;
     if (this.#measuredAt !== replica.store.applied || this.#lowering?.to !== caches.nextLimit) {
@@ -177,13 +177,13 @@ export class Evictor {
     return this.#usedBytes > mark && this.#executor.replica.now() >= this.#pausedUntil;
   }
 
-  /** These plain entries wait. `isApplied`: the store has applied the whole log. */
+  /** Registers the waiting plain entries. `isApplied`: the store has applied the whole log. */
   expect(entries: readonly Proposal[], isApplied: boolean): void {
     const { replica } = this.#executor;
     if (this.#term !== replica.raft!.term) [this.#bound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
     this.#term = replica.raft!.term;
     if (isApplied) this.#bound = this.#usedBytes;
-    // A config entry that is not applied yet may lower the limit by which the entries after it are judged.
+    // A config entry that is not applied yet may lower the limit by which the entries after it are checked.
     else if (replica.raft!.membership.index > replica.store.applied) this.#bound = Number.POSITIVE_INFINITY;
     if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
     this.#round = undefined;
@@ -241,15 +241,15 @@ export class Evictor {
     return this.#executor.caches.list.some(({ prefix }) => key.startsWith(prefix)) && !isLockKey(key);
   }
 
-  /** The round is appended, and leaves at most so many logical and resident bytes. */
+  /** Called after the round is appended, with upper bounds for the resulting logical and resident bytes. */
   endRound(usedBytes: number, residentBytes: number): void {
     this.#bound = this.#effective(usedBytes, residentBytes);
   }
 
-  /** Whether a task that would leave so many bytes, by adding `growth`, has to come again in a later round. */
+  /** Whether a task must wait for a later round. The sizes include its `growth`. */
   defers(usedBytes: number, residentBytes: number, growth: number): boolean {
     if (!this.isActive) return false;
-    assert(this.#round !== undefined, 'evictor: a task is judged before the victims are chosen');
+    assert(this.#round !== undefined, 'evictor: a task is checked before the victims are chosen');
     const lack = this.#effective(usedBytes, residentBytes) + this.#setAsideFor(growth) - this.#levels.limit;
     const waits = this.#decide(growth, lack > 0 && this.#canFree(lack));
     if (lack <= 0) this.#round.addedBytes += growth;
@@ -271,7 +271,7 @@ export class Evictor {
     return true;
   }
 
-  /** True if an entry that may need more than `space` must wait for eviction. Its commands are judged one by one. */
+  /** True if an entry that may need more than `space` must wait for eviction. Its commands are checked one by one. */
   #holds(total: number, largest: number, space: number): boolean {
     // Only a round knows the caches and the trash.
     if (!this.#round) return true;
@@ -285,21 +285,21 @@ export class Evictor {
     return this.#decide(growth, helps);
   }
 
-  /** Whether evicting and the trash can free so many bytes after this round. Undefined: that is not known yet. */
+  /** Whether eviction and the trash can free `bytes` after this round. Undefined if that is not known yet. */
   #canFree(bytes: number): boolean | undefined {
     const { replica, caches } = this.#executor;
     const { trashBytes, evictedBytes, addedBytes, isExhausted } = this.#round!;
     if (this.#usedBytes > this.#levels.limit + maxExcessBytes) return false;
-    // A claim that has found nothing to evict does not wait for the additions of one round after the other.
+    // If a claim found nothing to evict, ignore new writes, or it could wait for them round after round.
     const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
     if (rest <= 0) return true;
-    // A claim has had its scan. Without one, reserved keys may be left.
+    // A claim was already checked by a scan. Without a claim, reserved keys may still be evictable.
     if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
     this.#scan ??= new EvictableScan(replica.store, caches.ranges);
     return this.#scan.hasAtLeast(rest + evictedBytes, this.#isResidentNearer ? rest : 0);
   }
 
-  /** Makes or ends the claim of a write. `needsEviction` undefined: it waits for a scan. Returns whether it waits. */
+  /** Creates or ends a write's claim, and returns whether the write waits. Undefined `needsEviction` awaits a scan. */
   #decide(growth: number, needsEviction: boolean | undefined): boolean {
     if (needsEviction === undefined) return true;
     if (this.#claim && growth < this.#claim.bytes) {

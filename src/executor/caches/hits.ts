@@ -49,12 +49,12 @@ export class Hits {
     });
   }
 
-  /** The store, for the requests of the executor. */
+  /** The data source for executor requests: the store, wrapped to record hits if there are caches. */
   get source(): Source {
     return this.#caches.list.length === 0 ? this.#replica.store : this.#notingSource;
   }
 
-  /** To be called at the end of each loop iteration. */
+  /** Sends the recent hits to the other nodes. Called at the end of each loop iteration. */
   report(): void {
     const replica = this.#replica;
     if (this.#caches.list.length === 0 || replica.now() - this.#reportedAt < reportMs) return;

@@ -1,6 +1,6 @@
 /**
  * A lower memory limit would refuse writes until the caches have shrunk. So it is first announced in the settings. The
- * leader evicts for it, while the old limit still judges the writes, and then sets it. A new leader goes on with that.
+ * leader evicts for it, while the old limit still applies to writes, and then sets it. A new leader goes on with that.
  *
  * Invariant: the evictor holds writes to the new limit before its entry is appended.
  */
@@ -12,7 +12,7 @@ import { nextLimitIn } from '../../replica/settings.js';
 
 export class Lowering {
   readonly to: number;
-  /** Writes wait above this. It falls more slowly than rounds evict, so it holds back only a flood. */
+  /** Writes wait while the data exceeds this size. It falls more slowly than rounds evict, so only a flood waits. */
   allowedBytes: number;
   #isFinishing = false;
 
@@ -21,7 +21,7 @@ export class Lowering {
     this.allowedBytes = Math.max(to, usedBytes + 16 * MIB);
   }
 
-  /** A round has evicted so much. A large collection frees its bytes only later. */
+  /** Lowers the threshold after a round has evicted `bytes`. A large collection frees its bytes only later. */
   evicted(bytes: number): void {
     this.allowedBytes = Math.max(this.to, this.allowedBytes - Math.min(bytes, MIB) / 2);
   }

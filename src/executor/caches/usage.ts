@@ -12,7 +12,7 @@
 const bucketWords = 8;
 const maxReads = 7;
 const weightPerRead = 3;
-/** A slot for about so many bytes of the memory limit, and at most 16 MiB of slots. */
+/** One slot per this many bytes of the memory limit, and at most 16 MiB of slots. */
 const dataBytesPerSlot = 256;
 const maxBuckets = 2 ** 19;
 
@@ -36,14 +36,14 @@ export function hashOfText(key: string): number {
 export class Usage {
   #slots = new Int32Array(0);
 
-  /** Never shrinks: the evictions for a lower limit need all that is known. */
+  /** Grows the table. It never shrinks, because evicting for a lower limit needs all the usage data. */
   #grow(limitBytes: number): void {
     const old = this.#slots;
     const buckets = 2 ** Math.round(Math.log2(1 + limitBytes / dataBytesPerSlot / 4));
     const words = bucketWords * Math.min(buckets, maxBuckets);
     if (words <= old.length) return;
     this.#slots = new Int32Array(words);
-    // A hash finds its slot in one of the copies. The others age out.
+    // Repeat the old table, so that each hash finds its slot in one copy. The other copies age out.
     for (let at = 0; old.length > 0 && at < words; at += old.length) this.#slots.set(old, at);
   }
 
@@ -58,7 +58,7 @@ export class Usage {
     }
   }
 
-  /** Of a key that was written at `revision`. */
+  /** The idleness of a key that was last written at `revision`. */
   idleness(key: string, revision: number, now: number): number {
     const at = this.#slots.length === 0 ? -1 : this.#find(hashOfText(key));
     return at < 0 ? now - revision : this.#idlenessAt(at, now, now - revision);

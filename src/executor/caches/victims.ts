@@ -23,7 +23,7 @@ interface Dependencies {
 }
 
 const sampleSize = 256;
-/** One in so many keys of a sample is evicted. */
+/** One in this many sampled keys is evicted. */
 const selectivity = 5;
 
 export interface Victim {
@@ -31,7 +31,7 @@ export interface Victim {
   readonly idleness: number;
   /** Its logical size. */
   readonly bytes: number;
-  /** Undefined: it has pages, so it frees its bytes by way of the trash. */
+  /** Undefined for a collection with pages, whose bytes the trash frees later. */
   readonly residentBytes: number | undefined;
 }
 
@@ -39,8 +39,8 @@ export interface Demand {
   readonly bytes: number;
   readonly maxKeys: number;
   /**
-   * A write waits. Only then are reserved keys evicted, and only when a sample has no other, because their long request
-   * has to run again.
+   * True if a write is waiting. Only then are reserved keys evicted, and only when a sample has no other, because their
+   * long request has to run again.
    */
   readonly isUrgent: boolean;
 }
@@ -93,7 +93,7 @@ function highest(numbers: readonly number[], count: number): number[] {
   return positions;
 }
 
-/** Empty only if no evictable key is left. */
+/** Samples evictable keys. The result is empty only if none is left. */
 function sampleOf(
   { replica, caches }: Dependencies,
   logTime: number,

@@ -1,15 +1,15 @@
-/** Keys in the order of a time, within a bound on memory. It drops the latest ones. */
+/** Keys ordered by time, within a memory limit. When full, it drops the keys with the latest times. */
 import { TIME_BYTES, timeAt, timeText } from '../../commands/fields/deadlines.js';
 import { SortedKeys } from '../../commands/listing/sorted-keys.js';
 
-/** What a key takes on the heap beside its bytes. */
+/** Heap overhead per key. */
 const entryBytes = 140;
 
 export class Schedule {
   /** No key that was dropped has an earlier time. */
   horizon = Number.POSITIVE_INFINITY;
   readonly #maxBytes: number;
-  /** By key: its time, followed by the key. */
+  /** Maps each key to its sort entry: the encoded time, followed by the key. */
   readonly #entries = new Map<string, string>();
   readonly #order = new SortedKeys([]);
   #bytes = 0;
@@ -26,7 +26,7 @@ export class Schedule {
     return this.#order.first?.slice(TIME_BYTES);
   }
 
-  /** Infinite: there is no key. */
+  /** The earliest time, or infinity if the schedule is empty. */
   get firstTime(): number {
     const { first } = this.#order;
     return first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0);

@@ -34,12 +34,12 @@ export interface Page {
 
 interface Tools {
   readonly executor: Dependencies;
-  /** Those of the client. */
+  /** The client's permissions. */
   readonly permissions: Allowed;
   readonly database: number;
 }
 
-/** Undefined: the reply is long, so a thread has to make it. Rejects with a Failure if the node cannot read. */
+/** Resolves with undefined if the reply is long and needs a thread. Rejects with a Failure if the read fails. */
 type Listing = (
   args: readonly string[],
   executor: Dependencies,
@@ -67,10 +67,10 @@ export const listings: Readonly<Record<string, Listing>> = {
 
 /** Keys that one listing examines. */
 const pageKeys = 1_000;
-/** A page of SCAN that has more bytes of keys does not go on into the client's next prefix. */
+/** A SCAN page with more key bytes than this does not continue into the client's next permitted prefix. */
 const maxPageBytes = 1024 ** 2;
 
-/** A page ends at this many bytes of keys. So many keys are read at once, which long ones make a few MiB. */
+/** A page ends at this many key bytes. Keys are read `keysAtOnce` at a time, which is a few MiB at most. */
 const enoughBytes = 4 * 1024 ** 2;
 const keysAtOnce = 100;
 
@@ -83,7 +83,7 @@ async function nextKeys({ executor, database }: Tools, [first, to]: KeyRange, li
   const keys: string[] = [];
   let from = first;
   let bytes = 0;
-  /** Undefined: the page is not complete yet. */
+  /** Returns undefined while the page is incomplete. */
   const readSome = (): Page | undefined => {
     const isMapped = executor.limits.databases !== 'off';
     while (keys.length < limit && bytes < enoughBytes) {
@@ -146,7 +146,7 @@ async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
   return count;
 }
 
-/** Undefined: the draw has found none. */
+/** Picks a random key of the database. Returns undefined if sampling finds none. */
 function drawKey({ executor, database }: Tools): string | undefined {
   const { store, env } = executor.replica;
   const key = store.randomKey(env.random.float());

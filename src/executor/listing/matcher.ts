@@ -9,7 +9,7 @@ import { type Glob, globOf, type Meter } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Timers } from '../../env/env.js';
 
-/** Some milliseconds. */
+/** Takes a few milliseconds. */
 const workPerIteration = 2_000_000;
 /** The work of queueing a message for one subscriber, and of encoding it for one pattern. */
 const workPerSubscriber = 50;
@@ -74,7 +74,7 @@ export class Matcher implements Meter {
   }
 }
 
-/** A number of subscribers: at once, or when all patterns are matched. */
+/** A subscriber count, or a promise of it if pattern matching is still in progress. */
 export type Count = number | Promise<number>;
 
 /** Why one command may not subscribe to these patterns. */
@@ -82,7 +82,7 @@ export function refusalOfPatterns(patterns: readonly string[]): Failure | undefi
   const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
   if (setBytes > maxSetPatternBytes) return tooManySets;
   for (const pattern of patterns) {
-    // One that is kept compiled is too short to be too complex.
+    // A pattern that is short enough to stay compiled cannot be too complex.
     const glob = pattern.length > maxCompiledBytes ? globOf(pattern) : undefined;
     if (glob instanceof Failure) return glob;
   }
@@ -100,7 +100,7 @@ export class Patterns {
     this.#matcher = matcher;
   }
 
-  /** The patterns have passed `refusalOfPatterns`. */
+  /** Adds patterns, which must have passed `refusalOfPatterns`. */
   add(patterns: readonly string[]): void {
     for (const pattern of patterns)
       this.#globs.set(pattern, pattern.length > maxCompiledBytes ? pattern : (globOf(pattern) as Glob));

@@ -1,7 +1,7 @@
 /**
- * A *bulk* request has too many words or bytes for the node's own thread (src/store/packed-args.ts), which therefore
- * sees only the beginning of its program. It runs on another thread, and crosses in both directions as blocks of bytes:
- * an object for each word or reply would cost the node's thread as much as the run.
+ * A *bulk* request has too many arguments or bytes for the node's own thread (src/store/packed-args.ts), which
+ * therefore sees only the beginning of its program. It runs on another thread, and crosses in both directions as blocks
+ * of bytes: an object for each argument or reply would cost the node's thread as much as the run.
  */
 
 import { ChunkWriter } from '../../commands/replies/chunks.js';
@@ -16,20 +16,20 @@ export interface Bulk {
   readonly packed: readonly Uint8Array[];
   /** The number of its arguments. */
   readonly count: number;
-  /** Of an EXEC: for each queued command, 1 if it is a part of the program. */
+  /** EXEC only: for each queued command, 1 if it is a part of the program. */
   readonly isPart?: Uint8Array;
-  /** Of the scripts that it names by their digests. */
+  /** The sources of the scripts that the request names by digest. */
   readonly sources: ReadonlyMap<string, string>;
 }
 
-/** The script of an EVAL or its like, whose number of keys has been checked. */
+/** Builds the script of an EVAL-like command whose key count is already validated. */
 export function scriptIn(name: string, args: readonly string[], source: string, digest?: string): Script {
   const argsAt = 3 + Number(args[2]);
   const [isReadOnly, isFunction] = [name.endsWith('_ro'), name.startsWith('fcall')];
   return { source, keys: args.slice(3, argsAt), args: args.slice(argsAt), isReadOnly, isFunction, digest };
 }
 
-/** The number of words of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
+/** The number of arguments of the next queued command of an EXEC (assembly/front/redis/hosted.ts). */
 export function queuedLength(stream: ArgStream): number {
   const arg = stream.take(1)[0]!;
   return arg.charCodeAt(0) | (arg.charCodeAt(1) << 8) | (arg.charCodeAt(2) << 16) | (arg.charCodeAt(3) << 24);
@@ -98,7 +98,7 @@ function* splitLong({ chunks, lengths }: LongReply): Generator<Reply, undefined>
 }
 
 export function splitReplies(joined: string | LongReply): Replies {
-  // Its thread has checked the size.
+  // The worker thread has already checked the size.
   if (joined instanceof LongReply) return { bytes: 0, each: splitLong(joined) };
   const reader = new Reader(joined);
   function* each(): Generator<Reply, undefined> {

@@ -21,17 +21,17 @@ export const anyKey = '*';
 export const anyButLocks = '';
 
 export interface Footprint {
-  /** Of the hashes, so that no client can prepare keys with the same one. A u32. */
+  /** The hash seed (u32), so that clients cannot craft colliding keys. */
   readonly seed: number;
-  /** Ascending. Of keys, and of page 0 of each id that a new collection has taken. */
+  /** Sorted hashes of the keys, and of page 0 of each new collection's id. */
   readonly hashes: Float64Array;
-  /** Those of one pattern are ascending and disjoint. */
+  /** Ranges with the same pattern are sorted and disjoint. */
   readonly ranges: readonly Range[];
 }
 
 export const allKeys: Range = ['', '', anyKey];
 
-/** Beyond these limits the patterns are dropped, and then the ranges give way to one around all. */
+/** Beyond these limits, the patterns are dropped. If that is not enough, one range covers all the ranges. */
 const maxPatterns = 64;
 const maxRanges = 256;
 const maxBoundBytes = 256 * 1024;
@@ -95,14 +95,14 @@ function includes(sorted: Float64Array, hash: number): boolean {
   return sorted[low] === hash;
 }
 
-/** For keys that come as text. It has space for the longest one. */
+/** Buffer for converting a key from text to bytes. The longest key fits. */
 const scratch = latin1View(new Uint8Array(MAX_STORED_KEY_BYTES));
 const passes = (test: KeyTest, key: string): boolean => test(scratch, 0, scratch.latin1Write(key, 0, scratch.length));
 
 /** The keys of some footprints, and whether writes touch them. A wipe touches any. */
 export class KeySet {
   readonly footprints: Footprint[] = [];
-  /** Each once, since the runs of a request mostly list the same. */
+  /** The distinct ranges. The attempts of a request mostly list the same ones. */
   readonly #ranges = new Map<string, readonly [from: string, to: string, matches: (key: string) => boolean]>();
 
   add(footprint: Footprint): void {
@@ -126,7 +126,7 @@ export class KeySet {
     return this.#hasHash(bytes, start, end);
   };
 
-  /** The head of a collection stands for its other pages. */
+  /** Only page 0 is tested, because a collection's head covers its other pages. */
   readonly #hasPage: KeyTest = (bytes, start, end) => {
     for (let at = start + ID_BYTES; at < end; at++) if (bytes[at] !== 0) return false;
     return this.#hasHash(bytes, start, end);
@@ -141,7 +141,7 @@ export class KeySet {
     return pages.some(({ key, value }) => value !== null && passes(this.#hasPage, key));
   }
 
-  /** `effects`: as a round has them. */
+  /** `effects` is in round format. */
   isTouchedByEffects(effects: Uint8Array): boolean {
     for (const effect = new EffectReader(effects); effect.next(); ) {
       const { code } = effect;
@@ -152,7 +152,7 @@ export class KeySet {
     return false;
   }
 
-  /** Expiry does not count. */
+  /** Whether a log entry may write one of the keys. Expiry does not count as a write. */
   isTouchedByEntry(record: Uint8Array): boolean {
     if (!isRound(record)) return !isConfig(record) && mayWrite(record, this.has);
     const round = readRound(record);

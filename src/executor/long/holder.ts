@@ -1,6 +1,6 @@
 /**
- * A reservation (reservations.ts) as its request sees it. Each step tells whether the leader has accepted it. After one
- * that it has not, the reservation is lost, and the request has to take another.
+ * The requesting side of a reservation (reservations.ts). Each step reports whether the leader accepted it. After a
+ * refusal, the reservation is lost, and the request has to take another.
  */
 
 import { assert } from '../../base/assert.js';
@@ -20,9 +20,9 @@ interface Dependencies {
   readonly reservations: Reservations;
 }
 
-/** Of one message: a megabyte. */
+/** Hashes per message: one megabyte. */
 const hashesInPart = 131_072;
-/** So many pieces are on their way, and so before other clients' writes on the link. */
+/** Limited, because pieces in flight delay other clients' writes on the link. */
 const piecesInFlight = 4;
 /** A follower may take twice as long as the leader to get a footprint, and this much more. */
 const followerTimeoutMs = 300;
@@ -33,9 +33,9 @@ const textOf = (view: ArrayBufferView): string =>
 
 export class Holder {
   readonly id: number;
-  /** Those that the leader has. */
+  /** The footprints that the leader has accepted. */
   readonly footprints = new Set<Footprint>();
-  /** The log time that the leader does not pass, and when it has reached that by this node's clock; 0: none. */
+  /** The log time at which the leader will pause (0 if none), and when it gets there by this node's clock. */
   heldTime = 0;
   #heldFrom = 0;
   readonly #replica: ReplicaApi;
@@ -57,7 +57,7 @@ export class Holder {
     return this.#isRefused || this.#term !== this.#replica.raft?.term;
   }
 
-  /** Waits for its turn, for as long as there is a leader. Rejects with a Failure. */
+  /** Waits for the reservation to be granted, as long as there is a leader. Rejects with a Failure. */
   async take(): Promise<void> {
     const replica = this.#replica;
     assert(this.#term === 0, 'reservation: a holder takes a second one');
@@ -72,7 +72,7 @@ export class Holder {
     this.#renewing = replica.env.timers.every(renewMs, () => this.#tellAll('keep'));
   }
 
-  /** Reserves the keys of a footprint. Then this node has applied the writes that were under way. */
+  /** Reserves the keys of a footprint, and waits until this node has applied the writes that were in flight. */
   async add(footprint: Footprint): Promise<boolean> {
     if (this.footprints.has(footprint)) return !this.isLost;
     const replica = this.#replica;
@@ -97,7 +97,7 @@ export class Holder {
   }
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
-    // An older member ignores the odd word after the pairs of bounds, and so reserves the whole ranges.
+    // An older member ignores the extra argument after the pairs of bounds, and so reserves the whole ranges.
     const args = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
@@ -108,7 +108,7 @@ export class Holder {
     }
   }
 
-  /** Has the leader hold the log time that is so many ms away. */
+  /** Asks the leader to pause the log time `leadMs` from now. */
   async holdTime(leadMs: number): Promise<void> {
     const logTime = await this.#ask(this.#leader, 'time', `${leadMs}`);
     if (this.#accepts(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];

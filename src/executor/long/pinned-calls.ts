@@ -18,10 +18,10 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** The store gave up the state during the call, so the output means nothing. */
+/** The store dropped the pinned state during the call, so the output is invalid. */
 const lost = { kind: 'lost' } as const;
 
-/** Without an order, the thread checks the reads of its last attempt. */
+/** Calls the thread on a pinned state. Without `order`, the thread rechecks the reads of its last attempt. */
 export async function callPinned(
   { replica }: Dependencies,
   worker: Worker,

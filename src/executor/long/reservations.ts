@@ -12,8 +12,8 @@
  *
  * - Safety rests on the watch alone. A member that misses a footprint only causes a conflict.
  * - A commit is valid only for the reservation, the term and all the footprints for which its holder has checked.
- * - A reservation ends with the term, and when its holder is silent. A pause follows, in which the writes that have
- *   waited go on.
+ * - A reservation ends with the term, and when its holder is unresponsive. A pause follows, in which the writes that
+ *   have waited go on.
  * - A request that waits has had no effect.
  *
  * No reservation keeps a key from expiring. For that the holder reads at a later log time, at which the leader holds
@@ -36,7 +36,7 @@ export const refused = -1;
 /** A holder repeats `take` and `keep` at this interval. */
 export const renewMs = 500;
 const renewalTimeoutMs = 6 * renewMs;
-/** The pause after a reservation is half as long as that has lasted, within these bounds. */
+/** The pause after a reservation is half its duration, within these bounds. */
 const minPauseMs = 5;
 const maxPauseMs = 250;
 /** How long a member waits until its earlier writes are decided. */
@@ -49,7 +49,7 @@ const verbArgs = <Args extends string[]>([, , , ...args]: [string, string, strin
 interface Claim {
   readonly id: number;
   heardAt: number;
-  /** Answers a `take` that waits. */
+  /** Resolves the pending `take` request. */
   granted?: () => void;
 }
 
@@ -68,7 +68,7 @@ export class Reservations {
   readonly #replica: ReplicaApi;
   #current: Reservation | undefined;
   #waiting: (() => void)[] = [];
-  /** On the leader. */
+  /** On the leader: the requests that wait for a reservation. */
   #queue: Claim[] = [];
   #pause: Timer | undefined;
   #isStopped = false;
@@ -99,9 +99,9 @@ export class Reservations {
     else await sleep(this.#replica, retryMs);
   }
 
-  /** The pieces of a valid commit at `logTime`. `early`: it has read at a later time, or they are not ready. */
+  /** Returns the pieces of a valid commit, or `early` if it read at a later log time or they are not ready. */
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
-    assert(!this.#replica.applier.isBusy, 'reservation: a commit is judged before the watch has seen every entry');
+    assert(!this.#replica.applier.isBusy, 'reservation: a commit is checked before the watch has seen every entry');
     const current = this.#current;
     if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
     // A run that has only read sends no pieces, so those of an earlier run may be left.
@@ -112,18 +112,18 @@ export class Reservations {
     return upload ? (upload.entriesAt(logTime) ?? 'early') : [];
   }
 
-  /** The log has the pieces now. */
+  /** Frees the uploaded pieces once they are in the log. */
   forgetPieces(): void {
     this.#current!.upload = undefined;
   }
 
-  /** The store has applied this entry. */
+  /** Called for each applied entry. The leader records whether it wrote a reserved key. */
   applied(record: Uint8Array): void {
     const current = this.#current;
     if (current && this.#leads && current.keys.isTouchedByEntry(record)) current.touchedAt = indexOf(record);
   }
 
-  /** Ends what belongs to an earlier term or to a silent holder. */
+  /** Ends reservations and claims from an earlier term or an unresponsive holder. */
   tick(): void {
     const renewalCutoff = this.#replica.now() - renewalTimeoutMs;
     this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > renewalCutoff) : [];
@@ -188,7 +188,7 @@ export class Reservations {
     this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0 };
   }
 
-  /** 1: granted. 0: not yet; the holder asks again, and keeps its place. */
+  /** Resolves with 1 if granted. After 0, the holder asks again and keeps its place in the queue. */
   async #take(id: number): Promise<number> {
     if (this.#current?.id === id) return 1;
     const { env, options } = this.#replica;
@@ -213,7 +213,7 @@ export class Reservations {
     next.granted?.();
   }
 
-  /** A part of a footprint. The answer to the last one is an applied index that covers this node's earlier writes. */
+  /** Adds part of a footprint. The last part is answered with an applied index that covers earlier local writes. */
   #addKeys(
     current: Reservation,
     [seed, count, first, text, ...bounds]: ReserveVerbs['keys'],
@@ -238,7 +238,7 @@ export class Reservations {
     return this.#settled();
   }
 
-  /** Writes that were under way when the keys arrived would only be conflicts. */
+  /** Waits for the writes that were in flight when the keys arrived, because they would cause conflicts. */
   async #settled(): Promise<number> {
     const replica = this.#replica;
     const since = replica.now();
@@ -246,7 +246,7 @@ export class Reservations {
     return replica.store.applied;
   }
 
-  /** Returns the log time that will not pass before the reservation ends. */
+  /** Pauses the log time `leadMs` from now until the reservation ends, and returns that log time. */
   #holdTime(leadMs: number): number {
     const { consensus } = this.#replica;
     const leading = consensus.leading();

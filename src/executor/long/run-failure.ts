@@ -21,7 +21,7 @@ export class RunFailure extends Failure {
   }
 }
 
-/** The run was ended from outside. */
+/** The error for a run that was terminated from outside. */
 export const ended = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);
 
 export const contended = new RunFailure(

@@ -37,14 +37,14 @@ interface Dependencies {
   readonly server: Server;
 }
 
-/** A turn ends after the first size if the socket is full, and after the second in any case. */
+/** A turn ends after `minTurnBytes` if the socket is full, and always after `maxTurnBytes`. */
 const minTurnBytes = 256 * 1024;
 const maxTurnBytes = 2 * 1024 ** 2;
 /** Readers are served oldest first, a few at a time. If all progressed together, all would finish last. */
 const readersTogether = 4;
-/** A reader that has kept the node waiting for this long goes on, and lets the next one begin. */
+/** After a reader has kept the node waiting this long, the next reader may start alongside it. */
 const maxLagMs = 100;
-/** A read looks at a clogged connection at intervals that double up to this one. */
+/** A read polls a full socket at intervals that double up to this limit. */
 const maxCloggedMs = 64;
 
 export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =>
@@ -60,19 +60,19 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
 /** A keyspace without writes returns the records of its source. */
 const revisionOf = (item: Item | undefined): number => (item as Stored | undefined)?.revision ?? 0;
 
-/** One reply. */
+/** Streams one reply. */
 class Stream {
   readonly cost = { micros: 0, hits: 0, misses: 0 };
   readonly #executor: Dependencies;
   readonly #client: Client;
   readonly #keys: readonly string[];
   readonly #isMany: boolean;
-  /** Taken at the first turn. */
+  /** The pinned state, acquired in the first turn. */
   #pin: Pin | undefined;
   /** The revision of each key that is measured (0: absent), and the bytes of their values. */
   readonly #revisions: number[] = [];
   #bytes = 0;
-  /** The next turn begins with this key. Of a large string, so many parts are written and so many bytes are left. */
+  /** The number of keys written. Within a large string: the parts written and the bytes left. */
   #written = 0;
   #parts = 0;
   #leftBytes = 0;
@@ -96,7 +96,7 @@ class Stream {
     return this.#bytes <= shortReplyBytes ? this.#bytes : maxTurnBytes;
   }
 
-  /** False: the state of the reply is gone. Throws a Failure only before the first byte. */
+  /** Writes the next part. Returns false if the pinned state is lost. Throws a Failure only before the first byte. */
   turn(now: ExecutionContext): boolean {
     const isMeasured = (): boolean => this.#revisions.length === this.#keys.length;
     if (!this.#pin?.isHeld()) {

@@ -10,7 +10,7 @@ import { readRound } from '../../store/rounds.js';
 import type { Store } from '../../store/store.js';
 import { delayTtls, type Piece } from './commit.js';
 
-/** A round sets the deadlines and checksums of so many pieces: tens of milliseconds. */
+/** A round sets the deadlines and checksums of at most this many pieces, which takes tens of milliseconds. */
 const piecesInRound = 32;
 
 export class Upload {
@@ -18,7 +18,7 @@ export class Upload {
   /** The log time from which the deadlines in the pieces were computed. */
   readonly #runTime: number;
   readonly #entries: { readonly record: Uint8Array; payloadCrc: number }[] = [];
-  /** The entries whose times to live have yet to begin. They have no checksum. */
+  /** The entries whose TTLs have not started yet. They have no checksum. */
   readonly #pending: { readonly number: number; readonly ttls: string }[] = [];
   #startTime: number | undefined;
 

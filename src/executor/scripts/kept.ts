@@ -27,7 +27,7 @@ const none: Scripts = { number: 0, first: 0, scripts: [] };
 interface Found {
   readonly value: Uint8Array;
   readonly content: Scripts;
-  /** By their digests. */
+  /** The script sources by digest. */
   readonly sources: ReadonlyMap<string, string>;
 }
 
@@ -36,7 +36,7 @@ export class KeptScripts {
   /** The scripts since the last SCRIPT FLUSH, by their digests. */
   #sources = new Map<string, string>();
 
-  /** Takes over what the replicated records say now. */
+  /** Reloads the scripts from the replicated records. */
   read(system: (key: string) => Uint8Array | undefined): void {
     for (let place = 0; place < places; place++) {
       const value = system(scriptKey(place));

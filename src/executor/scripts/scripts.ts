@@ -30,7 +30,7 @@ const maxShared = 10_000;
 export class Scripts {
   readonly #executor: Dependencies;
   readonly #sent = new Recent(10_000, 64 * 1024 ** 2);
-  /** The newest of those. A client that sends one script again and again then costs no digests. */
+  /** The source that was added last, so that a repeated script is not hashed again. */
   #last: string | undefined;
   readonly #kept = new KeptScripts();
   /** The index of the config entry as of which `#kept` was read. */
@@ -55,13 +55,13 @@ export class Scripts {
     const { first } = this.#kept;
     this.#kept.read((key) => store.system(key));
     if (store.applied >= index) this.#asOf = index;
-    // After SCRIPT FLUSH on any node.
+    // A SCRIPT FLUSH has run on some node.
     if (this.#kept.first !== first) this.#forgetSent();
   }
 
   /** Remembers a source on this node alone. */
   add(source: string): void {
-    // A flush that this node has applied must not take a later source with it.
+    // Handle a pending SCRIPT FLUSH first, or it would discard this newer source.
     this.#refresh();
     if (source === this.#last) return;
     this.#last = source;
@@ -88,7 +88,7 @@ export class Scripts {
     this.#last = undefined;
   }
 
-  /** A client runs by its digest a script that is not kept, and will do so on other nodes. */
+  /** Replicates a script that a client runs by digest, because the client will do so on other nodes too. */
   share(digest: string, source: string): void {
     if (this.#shared.has(digest)) return;
     if (this.#shared.size >= maxShared) this.#shared.clear();
@@ -107,7 +107,7 @@ export class Scripts {
     const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
     if (again) throw notKept;
     if (index > 0) await this.#executor.replica.users.until(index);
-    // The leader refuses what has no room in a record, and all of it while an older program is a member.
+    // The leader refuses a script that fits no record, and every change while a member runs an older version.
     else if (source === undefined) this.#forgetSent();
     else this.add(source);
   }

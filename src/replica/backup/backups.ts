@@ -30,13 +30,13 @@ import { type Barrier, type Receiver, Sending, type Steps } from './sending.js';
 import { SAVED } from './transfer.js';
 
 /**
- * Each takes two file descriptors and a few blocks of memory. One more ends the one that has stalled longest. Log feeds
- * are counted separately, with the same limit.
+ * Each transfer takes two file descriptors and a few blocks of memory. At the limit, a new transfer closes the one that
+ * has stalled longest. Log feeds are counted separately, with the same limit.
  */
 export const maxTransfers = 8;
-/** While a snapshot is being written, the saving side gets a sign of life this often. */
+/** While a snapshot is being written, the client gets a keep-alive frame at this interval. */
 const aliveMs = 1_000;
-/** A snapshot may take any time, but not this long for one step. */
+/** The timeout for one step of a snapshot. The whole snapshot has none. */
 const snapshotTimeoutMs = 120_000;
 
 export class Backups {
@@ -76,7 +76,7 @@ export class Backups {
     return Math.min(...[...this.#feeds].map((feed) => feed.needed));
   }
 
-  /** Raft's answer to a request for a read index; -1: no node could answer. `logTime`: the leader's, if known. */
+  /** Receives Raft's read index, or -1 if no node could answer. `logTime` is the leader's, if known. */
   answer(id: number, index: number, logTime: number | undefined): void {
     if (this.#transfers.size + this.#feeds.size === 0) return;
     for (const transfer of this.#transfers) transfer.answer(id, index, logTime);

@@ -42,7 +42,7 @@ export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: Snaps
   isUserKind(kind) && (deadline === 0 || deadline > logTimeMs);
 
 /**
- * The same backup, whose chunks end with a NodeError unless they have the keys and the state hash of its header.
+ * Wraps a backup so that its chunks end with a NodeError unless they have the keys and the state hash of its header.
  * Checksums show that the bytes are as they were written; this shows that they were right then.
  */
 export function checked({ header, chunks }: Backup, name: string): Backup {

@@ -13,13 +13,13 @@ import { LogError } from '../../log/types.js';
 import type { Replica } from '../replica.js';
 import { FrameEncoder, FrameKind } from './file.js';
 
-/** How often a step that waits looks whether its index is applied, or its snapshot finished. */
+/** How often a waiting step checks whether its index is applied or its snapshot is finished. */
 const pollMs = 20;
 
 /** The other end of the connection. */
 export interface Receiver {
   readonly socket: Socket;
-  /** What the node's log calls the client. */
+  /** The client's name in log messages. */
   readonly client: string;
   /** Why the client may not have the data; undefined if it may. */
   refusal(): string | undefined;
@@ -39,7 +39,7 @@ export type Steps<Result = void> = Generator<Uint8Array | number | undefined, Re
 
 /** Another attempt on this node would fail too. */
 export class Unavailable extends NodeError {
-  /** For programs, in the field `code` of the answer. */
+  /** A machine-readable code, sent in the answer's `code` field. */
   readonly kind: string;
 
   constructor(kind: string, message: string) {
@@ -57,7 +57,7 @@ export abstract class Sending {
   protected readonly receiver: Receiver;
   protected readonly encoder: FrameEncoder;
   protected phase: 'barrier' | 'frames' | 'sent' | 'failed' | 'closed' = 'barrier';
-  /** What the node's log calls the data. */
+  /** The name of the transferred data in log messages. */
   protected abstract readonly subject: string;
   readonly #closed: () => void;
   readonly #steps = this.run();
@@ -76,13 +76,13 @@ export abstract class Sending {
     this.movedAt = replica.now();
   }
 
-  /** May throw NodeError or LogError, which the client is told. */
+  /** Generates the steps of the transfer. A NodeError or LogError is reported to the client. */
   protected abstract run(): Steps;
 
   /** Receives what the client sends after its request. */
   protected abstract hear(bytes: Uint8Array): void;
 
-  /** No step follows. May be called more than once. */
+  /** Frees resources after the last step. May be called more than once. */
   protected abstract release(): void;
 
   start(): void {
@@ -182,7 +182,7 @@ export abstract class Sending {
     if (!this.#awaitsDrain) this.replica.env.timers.defer(this.#next);
   }
 
-  /** `again`: another attempt, or another node, may succeed. */
+  /** Reports an error to the client. `again` means that a retry, or another node, may succeed. */
   #fail(error: string, again: boolean, code?: string): void {
     const { socket, client } = this.receiver;
     this.replica.options.log('warn', `no ${this.subject} for ${client}: ${error}`, { event: 'backup.failed', client });

@@ -19,13 +19,12 @@
  * ## Invariants
  *
  * - Nothing here decides what an entry does. Only the limit in the log does, whatever memory a member has.
- * - The leader only lowers the limit, and only when it must. An operator who gives a member more memory raises it
- *   again.
+ * - The leader only lowers the limit, and only when it must. An operator raises it again after adding memory.
  *
  * ## Caveats
  *
  * Members check every second, and after every few megabytes of entries. In a very small memory, writes can be faster
- * than that. A member with an older program does not report its memory.
+ * than that. A member of an older version does not report its memory.
  */
 
 import { MIB } from '../../base/sizes.js';
@@ -52,22 +51,22 @@ const closeShare = 0.9;
  * The leader leaves a limit that is above the capacity by less than this factor, because the estimate varies a little.
  */
 const tolerance = 1.05;
-/** Less, because new values need the heap's spare memory too. */
+/** A smaller tolerance for the resident limit, because new values need the heap's spare memory too. */
 const residentTolerance = 1.01;
-/** How long a member's report counts. */
+/** How long a member's report stays valid. */
 const reportValidMs = 5_000;
 
 export class Capacity {
   readonly #replica: Replica;
   readonly #reports = new Map<NodeId, { readonly bytes: number; readonly at: number }>();
-  /** Of the members that have reported; 0: it has no arenas. */
+  /** The arena limit that each member has reported; 0 if it has no arenas. */
   readonly #arenaLimits = new Map<NodeId, number>();
   #now = 0;
-  /** Logical bytes that this node can hold; 0: unknown, or far more than there are. */
+  /** Logical bytes that this node can hold. 0 if unknown, or if the data uses at most half of that. */
   own = 0;
   /** The limit that this node has already reported as too high for its memory. */
   #warnedOf = 0;
-  /** A change of the settings is under way. */
+  /** Whether a settings change is in progress. */
   #isChanging = false;
 
   constructor(replica: Replica) {
@@ -83,7 +82,7 @@ export class Capacity {
     return id === this.#replica.id ? this.arenaLimit : this.#arenaLimits.get(id);
   }
 
-  /** Logical bytes of data like the present that this node can hold; 0: unknown. */
+  /** Estimates how many logical bytes of the current kind of data this node can hold; 0 if unknown. */
   measure(): number {
     const { store } = this.#replica;
     return (store.stats().residentLimitBytes > 0 && this.arenaLimit) || Math.floor(store.capacity());
@@ -164,7 +163,7 @@ export class Capacity {
     this.#change(limitGoal(store, Math.min(limit, nextLimitIn(store) ?? limit)));
   }
 
-  /** 0: unknown. A report may be from before the resident limit, so the arenas come first. */
+  /** A member's capacity, or 0 if unknown. Arenas take precedence, as a report may predate the resident limit. */
   #capacityOf(id: NodeId): number {
     const report = this.#reports.get(id);
     const reported = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
@@ -174,7 +173,7 @@ export class Capacity {
     return withArenas || holds || HEAP_LIMIT_BYTES;
   }
 
-  /** Never goes below the resident bytes, so the reserve stays usable. Returns whether it has begun a change. */
+  /** Adapts the resident limit, never below current usage, so the reserve stays usable. Returns true on a change. */
   #adjustResidentLimit(): boolean {
     const { store } = this.#replica;
     const { limitBytes, residentBytes, residentLimitBytes } = store.stats();
@@ -197,7 +196,7 @@ export class Capacity {
   }
 }
 
-/** 0: no limit. */
+/** Whether the limit clearly exceeds the capacity. A limit of 0 means unlimited. */
 function isAbove(limitBytes: number, capacity: number): boolean {
   return limitBytes === 0 || limitBytes > tolerance * capacity;
 }

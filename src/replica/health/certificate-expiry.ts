@@ -1,4 +1,6 @@
-/** Warns before the node's certificate, or one above it, expires: once a day in the last four weeks. */
+/**
+ * Warns before the node's certificate, or a CA certificate in its chain, expires: once a day in the last four weeks.
+ */
 
 import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';

@@ -54,11 +54,11 @@ export class ClusterSpace {
   #leader: NodeId = 0;
   /** What a majority has space for, according to the leader. */
   #fromLeader = unlimited;
-  /** What a majority has space for, as this node applies it. */
+  /** The entry sizes that this node currently accepts: those that a majority has space for. */
   #accepted = unlimited;
   /** This node will not apply anything new until its disk has free space. */
   cutOff = false;
-  /** The last applied entry that `#checkCutOff` saw, and when it saw a new one last. */
+  /** The last applied index that `#checkCutOff` saw, and when it last advanced. */
   #applied = 0;
   #movedAt = 0;
   #ownFullSince: number | undefined;
@@ -97,14 +97,14 @@ export class ClusterSpace {
     return this.#replica.log.freeSpace.entryBytes > 0;
   }
 
-  /** The free space on this node's disk has changed. */
+  /** Called when the free space on this node's disk changes. */
   ownChanged(): void {
     this.tellLeader();
     this.#update();
     if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
   }
 
-  /** The leader, the term or the membership may have changed. */
+  /** Called when the leader, the term or the membership may have changed. */
   roleChanged(): void {
     const { leader } = this.#replica.consensus;
     if (leader !== this.#leader) {
@@ -125,8 +125,8 @@ export class ClusterSpace {
   }
 
   /**
-   * Another member's report. The leader answers with its own, because the member may not have known the leader when
-   * that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
+   * Handles another member's report. The leader answers with its own, because the member may not have known the leader
+   * when that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
    * other without end.
    */
   heard({ from, term, own, majority, freeSpace }: SpaceNotice): void {
@@ -157,7 +157,7 @@ export class ClusterSpace {
   #handOver(now: number): void {
     const { consensus, log } = this.#replica;
     if (now - this.#handedOverAt < handOverAgainMs && log.reclaim()) return;
-    // While leadership is handed over, no client can write: so only to a member that can take it at once.
+    // No client can write during a handover, so choose only a member that can take over at once.
     const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#down.has(peer);
     const successor = consensus.raft?.chooseSuccessor(hasSpace) ?? 0;
     if (successor === 0) return;
@@ -196,7 +196,7 @@ export class ClusterSpace {
     this.#replica.options.log(level, text, event);
   }
 
-  /** What this node accepts, or `cutOff`, has changed. */
+  /** Called when the accepted sizes or `cutOff` change. */
   #changed(): void {
     this.#replica.store.acceptOnlyDeletions(this.refuses === 'data');
     this.#replica.wake();

@@ -9,9 +9,9 @@ import type { NodeLog } from '../../config/options.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 
-/** Longer than an election takes. */
+/** The delay before the first warning, longer than an election takes. */
 const tellAfterMs = 3_000;
-/** Longer than a restart of the other members takes. */
+/** The delay before advising recovery, longer than a restart of the other members takes. */
 const adviseAfterMs = 60_000;
 
 /** The part of Raft that this class needs. */

@@ -26,10 +26,10 @@ import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
  */
 const ownBytes = 192 * MIB;
 const ownShare = 1 / 16;
-/** What a burst of large requests takes beyond that part. */
+/** The extra memory that a burst of large requests needs. */
 const burstBytes = 80 * MIB;
 const minHeapBytes = 64 * MIB;
-/** About the largest store, and a memory limit that fits into it whatever the data is. */
+/** The approximate maximum heap size, and a memory limit that fits into it for any data. */
 const largestHeapBytes = 3_998 * MIB;
 const safeLimitBytes = 2_048 * MIB;
 
@@ -58,7 +58,7 @@ export function arenaLimit(bytes = 0): number {
   return limit > HEAP_LIMIT_BYTES ? Math.min(limit, MAX_LIMIT_BYTES) : 0;
 }
 
-/** What the largest heap leaves. Neither gives memory back, so they cannot share any. */
+/** The memory left for arenas beside the largest heap. Neither returns memory, so they cannot share any. */
 export function arenaBytes(memoryBytes = 0): number {
   const bytes = Math.floor(memoryBytes * (1 - ownShare) - ownBytes - largestHeapBytes);
   return arenaLimit(bytes) > 0 ? bytes : 0;
@@ -87,7 +87,7 @@ export function clientPoolBytes(options: Sized) {
     large_http_bodies: shareOf(options, 1 / 64, 8, 256),
     backlogs: Math.min(48 * MIB + shareOf(options, ownShare, 16, 208), Math.floor(memoryBytes / 8)),
     requests: shareOf(options, 1 / 64, 4, 64),
-    // Each is copied several times on its way into the log.
+    // A large request is copied several times on its way into the log.
     large_requests: Math.floor(Math.max(longBytes / 4, longBytes / 2 - 4 * MIB)),
     messages: 4 * MIB,
     long_messages: longBytes,

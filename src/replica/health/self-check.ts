@@ -60,7 +60,7 @@ export class SelfCheck {
     this.#compareHashes(index, hashes);
   }
 
-  /** This node has loaded another state, so its earlier hashes say nothing about it. */
+  /** Forgets this node's earlier hashes, after it has loaded another state. */
   reset(index: number): void {
     this.#own = index;
     for (const hashes of this.#hashes.values()) hashes.delete(this.#replica.id);

@@ -12,10 +12,10 @@ import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../p
 import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
 
-/** A refusal counts for this long, unless space is freed first: of memory, this share of the limit. */
+/** A refusal counts for this long, unless space is freed first (for memory, `freedShare` of the limit). */
 const refusalMs = 60_000;
 const freedShare = 0.01;
-/** Any entry fits into this. With so much free, an error has another cause, such as the node's buffers. */
+/** With this much free space any entry fits, so an error has another cause, such as the node's buffers. */
 const ampleBytes = 32 * MIB;
 const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
 

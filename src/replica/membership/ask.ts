@@ -73,7 +73,7 @@ export function askNode(
   };
 }
 
-/** Like `askNode`, for the status of the node. `failure` says why there is none. */
+/** Asks a node for its status. If there is none, `failure` says why. */
 export function askStatus(
   env: Pick<Env, 'network' | 'timers'>,
   address: string,

@@ -1,5 +1,5 @@
 /**
- * How a node with an empty data directory becomes part of a cluster, and how it judges each peer's hello until then.
+ * How a node with an empty data directory becomes part of a cluster, and how it validates each peer's hello until then.
  * Once the directory belongs to a cluster, roster.ts decides which peers to accept.
  *
  * A node makes the identity of its directory durable before it sends its first hello. When all members of `--peers`
@@ -22,7 +22,7 @@ import type { ReplicaHost } from '../host.js';
 import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
 
-/** What the node does with what it learns. */
+/** The callbacks through which `FirstStart` acts on what peers report. */
 interface BootstrapActions {
   readonly joining: boolean;
   readonly clusterDiscovery: Pick<ClusterDiscovery, 'foreign' | 'claimed'>;
@@ -93,8 +93,8 @@ export class FirstStart {
   }
 
   /**
-   * The record lists this directory, which never had the record. A directory that had it and lost it may have been
-   * removed since.
+   * Whether the record lists this data directory, and the directory never had the record. A directory that had it and
+   * lost it may have been removed since.
    */
   #isInitialMember({ members }: BootstrapRecord): boolean {
     const { options, log } = this.#host;
@@ -103,7 +103,7 @@ export class FirstStart {
     );
   }
 
-  /** This node is empty, and a member of a cluster has sent it the bootstrap record. */
+  /** Handles a bootstrap record that a member has sent to this empty node, and adopts it if it lists this node. */
   #adopt(bootstrap: BootstrapRecord, hello: Hello): Refusal | undefined {
     const { options, address, log } = this.#host;
     const { id } = options;
@@ -147,7 +147,7 @@ export class FirstStart {
     );
   }
 
-  /** The link to a member broke. Forgets that it was empty, because it may come back with another directory. */
+  /** Forgets that a disconnected member was empty, because it may come back with another data directory. */
   forget(id: number): void {
     this.#empty.delete(id);
   }
@@ -169,7 +169,7 @@ export class FirstStart {
     this.#makeDurable(bootstrap);
   }
 
-  /** The cluster has admitted this node. */
+  /** Persists the bootstrap record of the cluster that has admitted this node. */
   joined(bootstrap: BootstrapRecord): void {
     if (!this.#host.log.bootstrap) this.#makeDurable(bootstrap);
   }

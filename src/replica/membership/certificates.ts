@@ -30,7 +30,7 @@ export function validateCertificate(
 export const faultOfNode = (encryption: Encryption | undefined, address: string): string | undefined =>
   encryption && faultOf(encryption, NODE_PREFIX, address);
 
-/** Both nodes log this, so it names the one that is meant. */
+/** Describes what is wrong with a certificate. Both nodes log the text, so it names the node concerned. */
 function faultOf({ certificate, fault }: Encryption, uri: string, address: string): string | undefined {
   const node = uri === NODE_PREFIX ? 'that node' : uri.replace(NODE_PREFIX, 'node ');
   if (certificate === undefined) return fault ? `the certificate of ${node} ${fault}` : `${node} shows no certificate`;

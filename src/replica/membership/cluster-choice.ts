@@ -5,7 +5,7 @@
  *     a server for tests                it bootstraps a cluster of one without waiting, and stays alone
  *     a cluster has claimed it before   it asks that cluster to admit it (the note `claim`)
  *     --join                            it asks the nodes at these addresses
- *     --peers with other nodes          it waits for all of them, and they found a cluster together
+ *     --peers with other nodes          it waits for all of them, and they bootstrap a cluster together
  *     node 1                            it bootstraps a cluster of one
  *     any other id                      it asks the default first node, as with --join
  *
@@ -58,7 +58,7 @@ export class ClusterChoice {
   /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */
   readonly settled: Promise<void>;
   readonly firstStart: FirstStart;
-  /** What other nodes know of this one. */
+  /** Finds out whether other clusters list this node. */
   readonly clusterDiscovery: ClusterDiscovery;
   /** Gets the other members back after a restore or a recovery. */
   readonly rejoining: Rejoining;
@@ -185,7 +185,7 @@ export class ClusterChoice {
     this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
   }
 
-  /** The bootstrap record is durable: the directory belongs to a cluster now. */
+  /** Called once the bootstrap record is durable, so that the data directory belongs to a cluster. */
   bootstrapped({ clusterId, members }: BootstrapRecord): void {
     this.#settle();
     // A node that asks to join may turn out to be an initial member.
@@ -208,7 +208,7 @@ export class ClusterChoice {
     });
   }
 
-  /** Judges a peer's hello. Returns undefined to accept the peer, or the refusal to send it. */
+  /** Validates a peer's hello. Returns undefined to accept the peer, or the refusal to send it. */
   validateHello(hello: Hello): Refusal | undefined {
     if (this.#host.options.staysAlone) return refuse(aloneReason);
     const refusal = this.firstStart.validateHello(hello);
@@ -219,7 +219,7 @@ export class ClusterChoice {
     return refusal;
   }
 
-  /** This node has exchanged hellos with a member of a cluster, which did not say whether it knows this node. */
+  /** Called after a hello from a cluster member that did not say whether it knows this node. */
   heardOf(address: string): void {
     if (!this.#joining) this.clusterDiscovery.heardOf(address);
     else if (this.#host.options.join) this.#joining.called(address);
@@ -227,8 +227,9 @@ export class ClusterChoice {
   }
 
   /**
-   * The cluster whose leader is at `address` lists this node, which belongs to another cluster. Most likely it was
-   * started before the others, with another directory than the one they know, and bootstrapped a cluster of its own.
+   * Called when the cluster whose leader is at `address` lists this node, which belongs to another cluster. Most likely
+   * it was started before the others, with another directory than the one they know, and bootstrapped a cluster of its
+   * own.
    */
   stray(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
@@ -274,15 +275,12 @@ export class ClusterChoice {
     this.fail(new StrayError(`${known}, and nothing was written to this one: ${then}`));
   }
 
-  /**
-   * The cluster has removed this node, or given its place to another directory (`taken`). `source`: the node that
-   * reports it, as text.
-   */
+  /** Stops this node, which was removed or replaced by another data directory (`taken`). `source` reported that. */
   out(taken: boolean, source: string): void {
     this.fail(outError(this.#host.options, taken, source));
   }
 
-  /** This node must stop because of this error. */
+  /** Stops the node with this error. */
   fail(error: Error): void {
     this.#host.replica.fail(error);
   }

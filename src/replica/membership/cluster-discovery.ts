@@ -44,7 +44,7 @@ const askMs = 5_000;
 /** Pause before the next question to the same node. */
 const askAgainMs = 1_000;
 
-/** What the node does with the answers. */
+/** The callbacks through which discovery acts on the answers. */
 interface DiscoveryActions {
   readonly joining: boolean;
   readonly claim: RetriedNote;
@@ -91,7 +91,9 @@ export class ClusterDiscovery {
     else this.#goOn = goOn;
   }
 
-  /** A member of a cluster has dialled or refused this node, which has no cluster yet. */
+  /**
+   * Called when a cluster member has dialled or refused this node. If it has no cluster yet, it queries that member.
+   */
   heardOf(address: string): void {
     if (!this.#hasNoCluster || this.#strangers.has(address)) return;
     this.#strangers.set(address, false);
@@ -128,9 +130,8 @@ export class ClusterDiscovery {
   }
 
   /**
-   * The cluster knows this node's id at another address. That may be a second name of this node's own address
-   * (localhost for 127.0.0.1): then this node itself answers there, and has lost its directory. Or another node answers
-   * there.
+   * Checks whether the address that the cluster has for this id is an alias of this node's own address (localhost for
+   * 127.0.0.1). If this node itself answers there, it has lost its data directory.
    */
   #askWhetherHere(address: string, known: string, goOn: () => void): void {
     this.#ask(known, (there) => {
@@ -159,19 +160,19 @@ export class ClusterDiscovery {
   }
 
   /**
-   * `founder`: the other members are about to send this node the bootstrap record, and may need its vote to admit
-   * anyone.
+   * How the cluster lists this node. An `initial` member is about to receive the bootstrap record from the others,
+   * which may need its vote to admit any node.
    */
-  #claimOf({ cluster, members }: ClusterStatus): 'none' | 'founder' | 'member' {
+  #claimOf({ cluster, members }: ClusterStatus): 'none' | 'initial' | 'member' {
     const { options, address, log } = this.#host;
     const listed = members.find((member) => member.id === options.id && member.address === address);
     if (!cluster || !listed || listed.kind === 'removed') return 'none';
     // A voter with a damaged directory had the bootstrap record and lost it. That record may be older than the voter
     // and not list it, so the voter must ask to join.
-    return listed.identity === this.#identity && listed.kind === 'voter' && !log.damaged ? 'founder' : 'member';
+    return listed.identity === this.#identity && listed.kind === 'voter' && !log.damaged ? 'initial' : 'member';
   }
 
-  /** The cluster of the node at `address` lists this node, but has not admitted it yet. */
+  /** Asks to join the cluster of the node at `address`, which lists this node but has not admitted it yet. */
   claimed(address: string, members: readonly string[], cluster: string): void {
     if (!this.#hasNoCluster) return;
     const { options } = this.#host;
@@ -185,7 +186,7 @@ export class ClusterDiscovery {
     this.#choice.join(members, cluster);
   }
 
-  /** This node belongs to a cluster, and has exchanged hellos with a member of another one. */
+  /** Called after a hello from a member of another cluster. Checks whether that cluster lists this node. */
   foreign(address: string): void {
     if (this.#foreigners.has(address)) return;
     this.#foreigners.add(address);
@@ -199,13 +200,13 @@ export class ClusterDiscovery {
     });
   }
 
-  /** A member has refused this node. */
+  /** Called when a member has refused this node. Finds out why. */
   refused(address: string): void {
     this.heardOf(address);
     if (this.#host.log.bootstrap) this.#askWhyOnce(address);
   }
 
-  /** A peer's hello may show a newer record of the members, which only this node could have written. */
+  /** Investigates a peer whose hello shows a newer members record, which only this node could have written. */
   greeted({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
     const { log, roster } = this.#host;
     const isOurs = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);
@@ -231,7 +232,7 @@ export class ClusterDiscovery {
       }
       // A record that is not committed, or is older than this node's own, proves nothing yet.
       const isOpen = !isOther && (!status?.committed || status.asOf < roster.asOf);
-      // Another cluster at the address of a member may yet turn out to succeed this one, with the same refusal.
+      // Keep asking: another cluster at a member's address may yet turn out to be this cluster's successor.
       if (isOpen || (isOther && roster.peers.some((peer) => peer.address === address))) {
         env.timers.after(askAgainMs, () => this.#askWhy(address));
         return;

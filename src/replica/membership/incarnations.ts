@@ -1,7 +1,8 @@
 /**
  * Remembers the newest incarnation of each data directory that this node has accepted: how often the directory had been
  * started, and the random number (nonce) of that start. An old copy of a disk has forgotten the votes and
- * acknowledgements that its node gave since. It shows: the copy has fewer starts, or as many with another nonce.
+ * acknowledgements that its node gave since. Such a copy can be detected, because it has fewer starts, or as many with
+ * another nonce.
  *
  * A file keeps the list, because every other node may have restarted by the time an old disk comes back. The list is
  * only a hint: the node starts a new one if the file is unreadable, and goes on without it if the disk is full. An old
@@ -39,7 +40,7 @@ export class Incarnations {
     this.#try(() => this.#read());
   }
 
-  /** `identity`: hexadecimal. */
+  /** `identity` is the data directory's identity in hexadecimal. */
   get(identity: string): Incarnation | undefined {
     return this.#seen.get(identity);
   }

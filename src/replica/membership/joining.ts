@@ -35,9 +35,9 @@ interface JoinOrder {
   readonly cluster: string | undefined;
   /** The node gives up when no node has answered for this long; undefined: never. */
   readonly giveUpMs: number | undefined;
-  /** The cluster has admitted this node. `members`: its present members. */
+  /** Called when the cluster has admitted this node, with its current members. */
   joined(bootstrap: BootstrapRecord, members: readonly PeerAddress[]): void;
-  /** The cluster refuses this node for good (`no-place`), or no node answers (`other`). */
+  /** Called when the cluster refuses this node permanently (`no-place`), or no node answers (`other`). */
   refused(reason: string, code: NodeErrorCode): void;
 }
 
@@ -79,10 +79,7 @@ export class Joining {
     this.#round.push(address);
   }
 
-  /**
-   * A member of a cluster that lists this node has dialled it from `address`. But this node was told to ask elsewhere,
-   * and if no node answers there, the operator needs a hint.
-   */
+  /** Logs a hint if a cluster that lists this node dials it from `address`, while no `--join` address answers. */
   called(address: string): void {
     if (this.#lastReason === '' || this.#answered) return;
     const hint = 'to take its place there, start it with that address in --join';
@@ -136,8 +133,8 @@ export class Joining {
   }
 
   /**
-   * Also accepts another cluster that lists this node. The note of its claim may name a cluster that is long gone,
-   * written when one of its members still ran.
+   * Whether the cluster lists this node. It may then be joined even if the `claim` note names another cluster, which
+   * may be long gone.
    */
   #isListed({ members }: ClusterStatus): boolean {
     const { options, address } = this.#host;

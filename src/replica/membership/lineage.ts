@@ -28,7 +28,7 @@ export function succeeds(cluster: string, earlier: string): boolean {
   return [parentOf(cluster), grandparentOf(cluster)].includes(nameOf(earlier));
 }
 
-/** Whether both were made of the data of one cluster. */
+/** Whether both clusters were restored or recovered from the same cluster. */
 export function areSiblings(one: string, other: string): boolean {
   return parentOf(one) === parentOf(other);
 }

@@ -20,8 +20,8 @@
  *
  * Kinds:
  * -  1 `voter`: a voter. During a joint change, one that was no voter before it.
- * -  2 `outgoing`: a voter before the joint change under way, which removes it.
- * -  3 `stayingVoter`: a voter before and after the joint change under way.
+ * -  2 `outgoing`: a voter before the current joint change, which removes it.
+ * -  3 `stayingVoter`: a voter before and after the current joint change.
  * -  4 `learner`: receives the log, has no vote.
  * -  8 `invited`: may join.
  * - 10 `replaced`: like 2, but invited to come back with a new directory.
@@ -72,7 +72,7 @@ export const pendingAddress = 'address-pending.invalid:1';
 export function isVoter({ kind }: Member): boolean {
   return kind === Kind.voter || kind === Kind.stayingVoter;
 }
-/** The member was a voter before the joint change under way. */
+/** Whether the member was a voter before the current joint change. */
 export function isOutgoing({ kind }: Member): boolean {
   return kind === Kind.outgoing || kind === Kind.stayingVoter || kind === Kind.replaced;
 }
@@ -221,7 +221,7 @@ export function without(members: Members, id: number, then: 'removed' | 'invited
   });
 }
 
-/** The membership after a joint one. */
+/** The membership after a joint change has ended. */
 export function leftJoint(members: Members): Members {
   return members.map((member) => {
     switch (member.kind) {

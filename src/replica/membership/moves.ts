@@ -1,11 +1,11 @@
 /**
- * Members at new addresses, as every node sees them. arrival.ts is the side of a node that was started with `--moved`.
+ * Tracks members that have moved to new addresses. arrival.ts is the side of a node that was started with `--moved`.
  *
  * ## Concept
  *
  * A member is its directory, not its address. The hello of a moved node says so. A peer that accepts it dials the new
  * address from then on, and the leader records the addresses of all moved nodes that it has reached, in one entry
- * (changes.ts). Neither the record nor the entry has a new format, so older programs follow the record.
+ * (changes.ts). Neither the record nor the entry has a new format, so older versions follow the record.
  *
  * A copy of a directory has the identity of its original, and the original may still run. So accepting a moved node
  * *fences* the process at the old address.
@@ -27,7 +27,7 @@ import type { ReplicaHost } from '../host.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
 import { RetriedNote, readNote } from './notes.js';
 
-/** Where a member was found. That counts until the record has another address for it than `recorded`. */
+/** The address at which a member was found. Valid as long as the members record still has `recorded`. */
 interface Sighting {
   readonly address: string;
   readonly recorded: string | undefined;
@@ -42,7 +42,7 @@ export class Moves {
   /** For the identity of each directory that has moved, the address that it left, and at which of its starts. */
   readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
   readonly #leftNote: RetriedNote;
-  /** For this node's hello; 0: it has never moved. */
+  /** The start count at this node's last move, for its hello; 0 if it has never moved. */
   readonly movedAt: number;
 
   constructor(host: ReplicaHost) {
@@ -80,7 +80,7 @@ export class Moves {
     return refuseForNow(`node ${id} still answers at ${present.address}; a copy of its folder cannot take its place`);
   }
 
-  /** This node has accepted the hello of a peer. */
+  /** Updates a peer's known address after its hello was accepted. */
   accepted(hello: Hello): void {
     const { id, address } = hello;
     if (isMoved(hello)) {
@@ -100,7 +100,7 @@ export class Moves {
     this.#leftNote.write(lines);
   }
 
-  /** A member answers at this address. */
+  /** Records that a member answers at this address. */
   found({ id, address }: PeerAddress): void {
     const recorded = findMember(this.#host.roster.members, id)?.address;
     const before = this.#sightings.get(id);

@@ -3,8 +3,8 @@
  * newest record of the members in the log is in force, committed or not (dissertation §4.1).
  *
  * Raft identifies a node by its id alone. The roster makes sure that only the data directory in the record can speak
- * for an id: it judges each link, and refuses a pair of id and directory identity that the record does not list. There
- * are two exceptions:
+ * for an id: it validates each link, and refuses a pair of id and directory identity that the record does not list.
+ * There are two exceptions:
  *
  * - *Strangers* are members of this cluster whose log may have a newer membership than this node's. If a node that was
  *   away while the members changed accepted only those it knows, no leader could ever send it the log. It takes only
@@ -85,13 +85,13 @@ function lists(members: Members, { id, identity }: { readonly id: number; readon
   return member !== undefined && takesPart(member) && equalBytes(member.identity, identity);
 }
 
-/** What the log sets. */
+/** The configuration entries found in the log. */
 export interface Scan {
   /** All entries that set the members, in order. */
   readonly settings: readonly Setting[];
-  /** The newest one that sets the users. */
+  /** The newest entry that sets the users. */
   readonly users: { readonly index: number; readonly term: number; readonly value: Uint8Array } | undefined;
-  /** Index of the newest one that declares caches; 0: none. */
+  /** The index of the newest entry that declares caches, or 0. */
   readonly cachesIndex: number;
 }
 
@@ -125,7 +125,7 @@ export class Roster {
   members: Members;
   /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
   index = 0;
-  /** Index of the entry that set the newest record which no leader can take back. */
+  /** Index of the entry that set the newest record which no leader can overwrite. */
   #settledIndex: number;
   hasLearners = false;
   /** The ids of the members that have left since this node started, the latest last. */
@@ -210,7 +210,7 @@ export class Roster {
     return membershipFor(members, this.#host.options.id, this.#host.log.dataDir.identity);
   }
 
-  /** Adds the membership for Raft to those entries of a peer that set the members. */
+  /** Attaches the Raft membership to each received entry that changes the members. */
   note(entries: readonly Entry[]): readonly Entry[] {
     let last = entries.length - 1;
     while (last >= 0 && entries[last]!.bytes[RecordOffset.type] !== EntryType.config) last--;
@@ -222,15 +222,15 @@ export class Roster {
   }
 
   /**
-   * Raft now uses the membership of entry `index`, which is in the log, or was before a snapshot replaced it. That of
-   * entry `settledIndex` is committed.
+   * Switches to the members of entry `index`, which a snapshot may have replaced. The membership of entry
+   * `settledIndex` is committed.
    */
   refresh(index: number, settledIndex = index): void {
     this.#settledIndex = settledIndex;
     this.#take(index, this.#read(index));
   }
 
-  /** Like `refresh`, after the newest record in the log has changed. Returns messages for the operator. */
+  /** Refreshes the roster after a membership change, and returns log messages that describe it. */
   renew(index: number, settledIndex: number): string[] {
     const before = { own: this.own, list: describeMembers(this.members) };
     this.refresh(index, settledIndex);

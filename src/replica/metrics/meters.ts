@@ -10,15 +10,15 @@ import { errorCode, errorKind } from '../../store/command-stats.js';
 export interface Distribution {
   readonly count: number;
   readonly sum: number;
-  /** How many took at most that long. The rest, up to `count`, took longer than the last bound. */
+  /** Cumulative counts for each upper bound. The rest, up to `count`, exceeded the last bound. */
   readonly buckets: readonly (readonly [seconds: number, count: number])[];
 }
 
 const boundsMs = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
-/** LATENCY LATEST reports durations from this one on. */
+/** The shortest duration that LATENCY LATEST reports. */
 export const spikeMs = 100;
-/** Scripts choose the codes of their errors. Further ones count as ERR. */
+/** Scripts can invent error codes, so codes beyond this limit count as ERR. */
 const maxErrorCodes = 128;
 
 export interface Spike {
@@ -62,13 +62,13 @@ export class Meters {
   readonly reservations = new Histogram((ms) => this.spike('reservation', ms));
   readonly longRuns = new Histogram();
   readonly longWaits = new Histogram();
-  /** By the name of the event. */
+  /** Latency spikes by event name. */
   readonly spikes = new Map<string, Spike>();
   /** The errors that the node has answered itself, without the kernel, by kind. */
   readonly errors = new Map<string, number>();
-  /** The same by their first word in RESP. */
+  /** The counts of `errors` by RESP error code. */
   readonly errorCodes = new Map<string, number>();
-  /** Keys that the executor's reads have found, and have not. */
+  /** Key hits and misses of the executor's reads. */
   hits = 0;
   misses = 0;
   slowRequests = 0;
@@ -85,23 +85,23 @@ export class Meters {
     this.#clock = clock;
   }
 
-  /** An entry is applied whose first command arrived at `since`. */
+  /** Records the latency of an applied entry whose first command arrived at `since`. */
   committed(since: number): void {
     this.commits.add(this.#clock.monotonic() - since);
   }
 
-  /** A batch of reads is answered whose first arrived at `since`. */
+  /** Records the latency of a read batch whose first read arrived at `since`. */
   read(since: number): void {
     this.reads.add(this.#clock.monotonic() - since);
   }
 
-  /** Something has taken at least `spikeMs`. */
+  /** Records an event that took at least `spikeMs`. */
   spike(event: string, ms: number): void {
     const maxMs = Math.max(ms, this.spikes.get(event)?.maxMs ?? 0);
     this.spikes.set(event, { wallMs: this.#clock.wall(), latestMs: ms, maxMs });
   }
 
-  /** A term has one leader, so losing sight of it and finding it again is no change. */
+  /** Counts a leader change once per term, so that losing and regaining the same leader does not count. */
   follows(leader: NodeId, term: number): void {
     if (leader === 0 || term === this.#ledTerm) return;
     this.#ledTerm = term;

@@ -82,7 +82,7 @@ function errors({ meters }: Replica, { commandStats }: Sample): Record<string, n
   return sums;
 }
 
-/** A directory that has vanished must not take the other figures with it. */
+/** Free disk space. Ignores errors, so that a missing data directory does not break the other metrics. */
 function freeBytes({ env, options }: Replica): number | undefined {
   try {
     return finite(env.disk.free(options.dataDir));

@@ -26,7 +26,7 @@ import {
 } from './successor.js';
 
 export interface RestoreOptions extends SuccessorOptions {
-  /** Called once the directory has proved usable. */
+  /** Opens the backup. Called only after the data directory has been checked. */
   readonly open: () => Promise<OpenedBackup>;
   readonly id: number;
 }
@@ -35,7 +35,7 @@ export interface Restored {
   readonly header: BackupHeader;
   /** The memory limit of the new cluster, which is lower than that of the backup if this machine needs that. */
   readonly limitBytes: number;
-  /** Undefined: an interrupted restore of the same backup had got so far that it was only finished. */
+  /** Undefined if this call only completed an interrupted restore of the same backup. */
   readonly successor: Successor | undefined;
 }
 

@@ -21,7 +21,7 @@ import {
 import type { Store } from '../../store/store.js';
 import { logicalSize } from '../../store/store.js';
 
-/** `kind`: by default that of system records. */
+/** `kind` defaults to a system record. */
 export type AddedRecord = readonly [key: string, value: Uint8Array, kind?: number];
 
 interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {

@@ -4,8 +4,8 @@
  * The new directory has a new identity and cluster id (lineage.ts), and one snapshot, with these changes:
  *
  * - *Members.* The only one is this directory, at no address yet. No address of the old cluster is left to dial.
- * - *Origins.* Those of the old directories go. The new directory gets one, because a cluster of one without an origin
- *   counts as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
+ * - *Origins.* Those of the old directories are removed. The new directory gets one, because a cluster of one without
+ *   an origin counts as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
  * - *Revision.* The highest one that the old cluster gave is unknown, and two restores of one file must not give the
  *   same ones. So they go on from the microseconds since 2025, which no cluster catches up with.
  * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
@@ -64,12 +64,12 @@ export interface Source {
   readonly start?: Start;
 }
 
-/** The values from which the counters of the new cluster go on. */
+/** The initial values of the new cluster's counters. */
 interface Start {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
-  /** Of the new directory's origin, for start 0. */
+  /** The sequence number in the new data directory's origin record, for start 0. */
   readonly sequence: number;
   readonly records: readonly AddedRecord[];
   /** The data version that `records` set. */
@@ -124,7 +124,7 @@ export function tooLarge(path: string, dataBytes: number, memoryBytes: number | 
   return new NodeError(`${fact}; ${verb} it on a machine with more`);
 }
 
-/** The error for the user. */
+/** Converts log and disk errors to a NodeError for the user. */
 export function asNodeError(error: unknown): unknown {
   return error instanceof LogError || error instanceof DiskError ? new NodeError(error.message) : error;
 }

@@ -23,7 +23,7 @@ export class Backlog {
     this.#to = replica.log.lastIndex();
   }
 
-  /** `restore`: the load under way. */
+  /** `restore` is the snapshot load in progress, if any. */
   tick(now: number, restore: Restore | undefined): void {
     const { env, options, store, raft, consensus } = this.#replica;
     if (!restore && !this.#isReplaying) {

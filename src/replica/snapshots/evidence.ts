@@ -1,5 +1,5 @@
 /**
- * Saves a store's wrong state in a file, for an engineer who looks for the cause.
+ * Saves a store's wrong state in a file, so that an engineer can look for the cause.
  *
  * `diverged-<index>.state` in the data directory: a line of JSON with the snapshot's state, then the entries of a
  * snapshot one after another (docs/internals/formats.md, "Snapshot"). The node keeps the newest two files. Nothing

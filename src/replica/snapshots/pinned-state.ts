@@ -8,7 +8,7 @@ import { NodeError } from '../../config/options.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import type { Replica } from '../replica.js';
 
-/** A client that has read nothing for so long gives way to any other use of the snapshot. */
+/** A backup whose client has read nothing for this long is closed if the snapshot is needed elsewhere. */
 const stalledMs = 30_000;
 
 export class PinnedState {
@@ -28,7 +28,7 @@ export class PinnedState {
     return this.#whyClosed === undefined;
   }
 
-  /** Like `Store.snapshotNext`. Throws NodeError after `close`. */
+  /** Returns the next chunk, or undefined at the end. Throws NodeError after `close`. */
   next(maxBytes: number): Uint8Array | undefined {
     if (this.#whyClosed !== undefined) throw new NodeError(this.#whyClosed);
     this.#readAt = this.#replica.now();

@@ -1,4 +1,4 @@
-/** Tells the operator how far a node is with the steps whose time grows with its data. */
+/** Logs the progress of slow steps, whose duration grows with the data. */
 
 import type { NodeLog } from '../../config/options.js';
 import type { Clock } from '../../env/env.js';

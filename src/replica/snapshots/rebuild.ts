@@ -42,7 +42,7 @@ export class Rebuild {
   #majority: readonly NodeId[] | undefined;
   /** The newest entry after which a majority agreed on a state that is not this node's. */
   #agreedAt = 0;
-  /** The wrong state as evidence: it is `saved`, or could not be. */
+  /** The progress of saving the diverged state. A failed attempt also counts as `saved`. */
   #evidence: 'due' | 'being saved' | 'saved' = 'due';
   #stopped = false;
   #askAt = 0;
@@ -58,7 +58,7 @@ export class Rebuild {
     return this.#majority !== undefined;
   }
 
-  /** The wrong state is not saved as evidence yet, so nothing may replace it. */
+  /** Whether the diverged state must be kept, because it is not saved as evidence yet. */
   get keeps(): boolean {
     return this.inProgress && this.#evidence !== 'saved';
   }
@@ -70,7 +70,7 @@ export class Rebuild {
   }
 
   /**
-   * Begins a rebuild, and returns true. If one is under way, only notes the present majority. Throws if the node has
+   * Begins a rebuild, and returns true. If one is in progress, only notes the present majority. Throws if the node has
    * diverged too often.
    */
   begin(index: number, majority: readonly NodeId[], now: number): boolean {
@@ -166,7 +166,7 @@ export class Rebuild {
     for (const to of memberIds(consensus.membership)) if (to !== id) consensus.tell(to, { type: 'rebuild', least: 0 });
   }
 
-  /** The state has been replaced by a good one. */
+  /** Ends the rebuild, after a correct state has been loaded. */
   over(): void {
     if (this.#majority !== undefined) this.#mark(undefined);
     this.#majority = undefined;

@@ -33,7 +33,7 @@ const longestPauseMs = 4_000;
 /** After this time without a chunk the follower stops, until the leader offers the snapshot again. */
 const timeoutMs = 10_000;
 
-/** What the node does when a snapshot takes the place of its log. */
+/** The callbacks for installing a snapshot in place of the log. */
 interface Owner {
   readonly wrong: boolean;
   readonly isBeingLoaded: boolean;
@@ -93,7 +93,7 @@ export class SnapshotReceiving {
     return raft !== undefined && raft.leader === from && raft.term === term && raft.role !== 'leader';
   }
 
-  /** A snapshot must have more entries than this. A wrong state needs one of the last applied entry too. */
+  /** Only a snapshot beyond this index is useful. A diverged node also accepts one of its last applied entry. */
   get #commit(): number {
     const { consensus, store } = this.#replica;
     return this.#owner.wrong ? store.applied - 1 : (consensus.raft?.commit ?? 0);
@@ -223,7 +223,7 @@ export class SnapshotReceiving {
     else if (now >= incoming.askAgainAt) this.#askAgain(incoming, now);
   }
 
-  /** The leader has changed. What another node sends is of no use until this leader offers it. */
+  /** Called when the leader changes. Stops a transfer from any other node. */
   follow(leader: NodeId): void {
     if (this.#incoming && this.#incoming.from !== leader) this.stop();
   }
@@ -262,8 +262,8 @@ export class SnapshotReceiving {
   }
 
   /**
-   * A full disk, or a newer snapshot in its place: the leader tries again. A failed disk stops the node through the
-   * log.
+   * Handles a failed transfer. After a full disk or a superseded snapshot, the leader retries. After a disk failure,
+   * the log stops the node.
    */
   #failed(incoming: Incoming, error: unknown): void {
     if (!(error instanceof LogError)) throw error;

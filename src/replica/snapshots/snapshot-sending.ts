@@ -16,9 +16,9 @@
  *   what has arrived.
  * - A node whose state is known to be wrong sends no snapshot of it. Orders wait until its state is right again, or
  *   another node leads.
- * - Each transfer reads through one open reader: a newer snapshot replaces the file on disk, but not the content under
- *   way. The old file keeps its disk space meanwhile. When the log needs that space, it closes the reader. The transfer
- *   then fails, and the member gets the newer snapshot: clients come first.
+ * - Each transfer reads through one open reader: a newer snapshot replaces the file on disk, but not the content being
+ *   sent. The old file keeps its disk space meanwhile. When the log needs that space, it closes the reader. The
+ *   transfer then fails, and the member gets the newer snapshot: clients come first.
  */
 
 import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
@@ -52,9 +52,9 @@ interface Arrived {
 interface Sending {
   readonly to: NodeId;
   readonly least: number;
-  /** Raft ordered it and waits for the answer. Otherwise the member itself asked. */
+  /** True if Raft ordered the transfer and awaits the result; false if the member asked for it. */
   readonly ordered: boolean;
-  /** Undefined until there is a snapshot that is new enough. */
+  /** The snapshot being sent. Undefined until there is one that is new enough. */
   what: { readonly info: SnapshotInfo; readonly key: number; readonly reader: SnapshotReader } | undefined;
   offerAt: number;
   pauseMs: number;
@@ -75,10 +75,7 @@ export class SnapshotSending {
   /** The term in which this node leads; 0: it does not lead. */
   #term = 0;
   readonly #sendings = new Map<NodeId, Sending>();
-  /**
-   * The snapshot that the log last named for each member: a member that cannot take it gets the same offer again and
-   * again.
-   */
+  /** The snapshot index last logged for each member, so that repeated offers are logged only once. */
   readonly #announced = new Map<NodeId, number>();
   readonly #arrived = new Map<NodeId, Arrived>();
 
@@ -99,19 +96,19 @@ export class SnapshotSending {
     return oldest;
   }
 
-  /** From now on this node leads in `term`, or does not lead (0). Forgets the orders of earlier terms. */
+  /** Sets the term in which this node leads (0 if it does not), and drops the transfers of earlier terms. */
   lead(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
     this.stop();
   }
 
-  /** A member whose own state is wrong asks for a snapshot. An order of Raft's for the same member serves it too. */
+  /** Starts a transfer for a diverged member, unless one to that member is already in progress. */
   request(order: SnapshotOrder): void {
     if (this.#term !== 0 && !this.#sendings.has(order.to)) this.order(order, false);
   }
 
-  /** Raft orders a snapshot for a member. */
+  /** Starts a snapshot transfer to a member, by default on Raft's order. */
   order({ to, least }: SnapshotOrder, ordered = true): void {
     this.#drop(to);
     const now = this.#replica.now();
@@ -190,7 +187,7 @@ export class SnapshotSending {
     return true;
   }
 
-  /** The member asks for a chunk. */
+  /** Answers a member's request for a chunk. */
   want(message: SnapshotRequest): void {
     const sending = this.#sendingFor(message);
     if (!sending) return;
@@ -216,19 +213,19 @@ export class SnapshotSending {
     consensus.tell(sending.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
   }
 
-  /** The member has the snapshot, or cannot take it. */
+  /** Handles a member's report that it has the snapshot, or cannot take it. */
   done(message: SnapshotDone): void {
     const sending = this.#sendingFor(message);
     if (sending) this.#answer(sending, message.ok);
   }
 
-  /** The link to a member broke. */
+  /** Fails the transfer to a member whose link broke. */
   lost(peer: NodeId): void {
     const sending = this.#sendings.get(peer);
     if (sending) this.#answer(sending, false);
   }
 
-  /** This node's state is wrong, so all orders fail. */
+  /** Fails all transfers, because this node's state has diverged. */
   fail(): void {
     for (const sending of [...this.#sendings.values()]) this.#answer(sending, false);
   }

@@ -1,5 +1,5 @@
 /**
- * Snapshots in the life of a node. It takes its own, sends them to members that need one, receives them from the
+ * Coordinates snapshots. A node takes its own, sends them to members that need one, receives them from the
  * leader, and loads them into its store while everything else continues.
  *
  *     snapshot-taking.ts     takes the node's own snapshots, so that its log stays short
@@ -61,12 +61,12 @@ export class Snapshots {
     this.#backlog = new Backlog(replica);
   }
 
-  /** Raft has begun. */
+  /** Called when Raft starts. Resumes an interrupted rebuild. */
   begin(): void {
     if (this.#rebuild.resume(this.#replica.now())) this.#distrust();
   }
 
-  /** This node's state differs from that of these members, which are a majority. */
+  /** Starts a rebuild, because this node's state differs from that of the `majority`. */
   diverged(index: number, majority: readonly NodeId[]): void {
     if (this.isBeingLoaded && !this.wrong) return;
     if (this.#rebuild.begin(index, majority, this.#replica.now())) this.#distrust();
@@ -107,7 +107,7 @@ export class Snapshots {
     return this.#taking.isInProgress;
   }
 
-  /** For how long the snapshot under way has waited for the disk; 0 if there is none. */
+  /** For how long the snapshot in progress has waited for the disk; 0 if there is none. */
   get stalledMs(): number {
     return this.isTaking ? this.#replica.now() - this.#taking.movedAt : 0;
   }
@@ -117,7 +117,7 @@ export class Snapshots {
     return this.#replica.applier.isBusy ? undefined : this.#taking.pin();
   }
 
-  /** An entry waits for the memory of old versions. It may wait for the disk, but never for a client. */
+  /** Closes a backup that pins memory needed by an entry. Entries may wait for the disk, but never for a client. */
   lacksMemory(): void {
     this.#taking.forBackup?.close('its disk is full, and writes need the memory that the backup holds');
   }
@@ -127,7 +127,7 @@ export class Snapshots {
     return this.#taking.pinned;
   }
 
-  /** The node must not apply new entries, parse commands or read. */
+  /** While true, the node must not apply new entries, parse commands or read. */
   get loading(): boolean {
     return this.isBeingLoaded || this.#rebuild.inProgress;
   }
@@ -151,13 +151,13 @@ export class Snapshots {
     this.#taking.tick();
   }
 
-  /** The store receives this many bytes of entries. */
+  /** Called when `bytes` of entries are staged in the store. */
   stages(bytes: number): void {
     this.stagedBytes += bytes;
     this.#taking.stages(bytes);
   }
 
-  /** The store has applied its entries. Returns true if it has grown enough to check again how much memory it takes. */
+  /** Called after entries are applied. Returns true if the store has grown enough to recheck its memory use. */
   applied(): boolean {
     const { hasGrown } = this.#taking;
     if (hasGrown) this.maintain();
@@ -183,7 +183,7 @@ export class Snapshots {
     if (!this.isBeingLoaded || this.#rebuild.keeps) this.#rebuild.proceed(now);
   }
 
-  /** Carries out what Raft asks of the snapshots. */
+  /** Handles the snapshot orders and leader changes in Raft's output. */
   handleReady(raft: Raft, { changed, snapshots }: Ready): void {
     if (changed) {
       this.#sending.lead(raft.role === 'leader' ? raft.term : 0);
@@ -192,12 +192,12 @@ export class Snapshots {
     for (let i = 0; i < snapshots.length; i++) this.#sending.order(snapshots[i]!);
   }
 
-  /** The link to a member broke. */
+  /** Called when the link to a member breaks. */
   lost(peer: NodeId): void {
     this.#sending.lost(peer);
   }
 
-  /** The node stops, and abandons every snapshot under way. */
+  /** Abandons all snapshot work, because the node is stopping. */
   stop(): void {
     this.#taking.suspend();
     this.#sending.stop();
@@ -207,7 +207,7 @@ export class Snapshots {
     this.#restore = undefined;
   }
 
-  /** A snapshot begins to replace the log. Until it has, or could not, Raft must get nothing that makes it append. */
+  /** Called before a snapshot replaces the log. Until that succeeds or fails, Raft must not append. */
   installs(): void {
     this.#taking.suspend();
   }
@@ -216,7 +216,7 @@ export class Snapshots {
     if (!this.#rebuild.inProgress) this.#taking.resume();
   }
 
-  /** The snapshot is durable. Raft continues after it at once; the store loads it when it can. */
+  /** Called once the snapshot is durable. Raft continues after it at once; the store loads it when it can. */
   installed(info: SnapshotInfo, { members }: SnapshotContents): void {
     assert(this.#restore === undefined, 'snapshots: a snapshot was installed while another one loads');
     const { index, term } = info;
@@ -231,8 +231,7 @@ export class Snapshots {
     });
     if (this.isBeingLoaded) application.connections.hold(true);
     else this.#taking.resume();
-    // Immediately: until Raft's answer renews the roster, it would present its old members as those of the new
-    // snapshot.
+    // Update the roster now, or it would report its old members as those of the new snapshot.
     this.#replica.settle();
     this.#replica.wake();
   }

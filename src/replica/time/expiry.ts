@@ -10,7 +10,7 @@
 import type { Timer } from '../../env/env.js';
 import type { Replica } from '../replica.js';
 
-/** Longest run of a timer: a deadline may be centuries away. */
+/** The maximum timer delay, because a deadline may be centuries away. */
 const longestMs = 3_600_000;
 
 export class ExpiryClock {

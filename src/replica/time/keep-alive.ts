@@ -2,12 +2,12 @@
  * Heartbeats from inside long work. No timer fires while the leader runs a script, and under a CPU quota some tens of
  * milliseconds of work last through several stops of the process. Followers would start an election meanwhile.
  *
- * Invariant: only work with a bounded budget looks here, so a leader that hangs is still replaced.
+ * Invariant: only work with a bounded budget reads this clock, so a leader that hangs is still replaced.
  */
 import type { Clock } from '../../env/env.js';
 import type { Replica } from '../replica.js';
 
-/** A tick is overdue after so many heartbeat intervals. */
+/** A tick is overdue after this many heartbeat intervals. */
 const overdueIntervals = 1.25;
 
 export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
@@ -18,7 +18,7 @@ export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
     this.#replica = replica;
   }
 
-  /** Heartbeats have left at this time. */
+  /** Records when heartbeats were last sent. */
   sent(now: number): void {
     this.#dueAt = now + overdueIntervals * this.#replica.options.heartbeatMs;
   }

@@ -14,7 +14,7 @@ import { isCorrupt } from '../../log/files.js';
 import type { Log } from '../../log/log.js';
 import { type Header, readHeader, stampedMs } from '../../log/record.js';
 
-/** The wall clock of entries may be ahead by this many ms before they take it again. */
+/** The wall time in entries may run this many ms ahead of the real clock before it is resynchronized. */
 const wallJitterMs = 10;
 
 /** The part of the log that log time needs. */
@@ -27,7 +27,7 @@ export class LogTime {
   /** Log time minus monotonic time, for this term, ms. */
   #offset = 0;
   #now = 0;
-  /** Log time does not pass this. */
+  /** The log time pauses when it reaches this value. */
   #heldAt = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
   #stamped = 0;
@@ -36,10 +36,7 @@ export class LogTime {
   #gap = 0;
   /** The real wall clock at the last stamp. */
   #realWall = 0;
-  /**
-   * As of the last contact with a leader: the last entry of the log, the first contact at which it was that, and the
-   * last contact.
-   */
+  /** The log's last entry at the last contact with a leader, when it was first seen, and the time of that contact. */
   readonly #followed = { index: 0, term: 0, since: 0, heardAt: 0 };
 
   /** The last result of `wallAt`. */
@@ -87,7 +84,7 @@ export class LogTime {
     return this.#stamped;
   }
 
-  /** No entry has got the last stamp, so the log is as old as before. */
+  /** Undoes the last `stamp`, which no entry has used. */
   unstamp(): void {
     this.#stamped = this.#stampedBefore;
   }
@@ -134,7 +131,7 @@ export class LogTime {
     return this.now(term) - this.#stamped;
   }
 
-  /** This node has heard a leader, or leads. To be called with each heartbeat. */
+  /** Records contact with a leader, which may be this node. Called with each heartbeat. */
   heard(): void {
     const followed = this.#followed;
     const now = this.#clock.monotonic();

@@ -41,7 +41,7 @@ export class PassingTime {
     return this.#replica.consensus.leading()?.logTime;
   }
 
-  /** A read on this node, or on one that has asked this node, waits for an entry younger than `maxAgeMs`. */
+  /** Requests an entry younger than `maxAgeMs`, for a waiting read on this node or a follower. */
   wanted(): void {
     const { consensus } = this.#replica;
     const { raft } = consensus;

@@ -36,7 +36,7 @@ export class Ticker {
     return this.#timers.every(this.#tickMs * this.#atOnce, this.#act);
   }
 
-  /** Gives Raft the ticks that are due. Returns for how long they have been due, ms. */
+  /** Gives Raft the ticks that are due. Returns how late they are, in ms. */
   pass(raft: Raft | undefined, now: number): number {
     const delayMs = Math.max(0, now - this.#dueAt);
     this.#dueAt = now + this.#tickMs * this.#atOnce;

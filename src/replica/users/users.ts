@@ -1,7 +1,7 @@
 /**
  * The users as they are in force at this node, and what each connection may do because of that.
  *
- * Everything follows from the replicated record: when an entry with a new one is applied, the node judges every
+ * Everything follows from the replicated record: when an entry with a new one is applied, the node authorizes every
  * connection again. So a change holds on each node that is linked to the leader as soon as the entry is there, and also
  * for connections that are open. A connection whose user may not log in any more ends.
  *
@@ -30,7 +30,7 @@ import {
 /** The user of a connection. */
 export interface Identity {
   readonly user: string;
-  /** The user has logged in; otherwise it is `default`, for which that may not be needed. */
+  /** Whether the client has authenticated. If not, the user is `default`, which may need no login. */
   readonly isProved: boolean;
 }
 
@@ -48,7 +48,7 @@ const textOf = ({ categories, rules, exactRules, commands }: User): string =>
 
 export class Users {
   readonly #replica: Replica;
-  /** Undefined once the store has passed it. */
+  /** The users record found in the log at startup. Undefined once the store has passed its entry. */
   #logged: LoggedUsers | undefined;
   #isStale = false;
   #wasUnknown: boolean;
@@ -57,7 +57,7 @@ export class Users {
   #list: UserList = [];
   /** Interned permissions: equal ones are one object, so a change touches only the users that it concerns. */
   #permissions = new Map<string, Permissions | 'all'>();
-  /** The same by user, because each request of the executor asks. */
+  /** Permissions cached by user, because every executor request looks them up. */
   #ofUser = new WeakMap<User, Permissions | 'all'>();
 
   constructor(replica: Replica, logged: LoggedUsers | undefined) {
@@ -72,13 +72,13 @@ export class Users {
     return this.#list;
   }
 
-  /** The store has received an entry. Returns whether that may change the users. */
+  /** Called for each staged entry. Returns whether the users may change. */
   staged(entry: Entry): boolean {
     if (entry.bytes[RecordOffset.type] === EntryType.config) this.#isStale = true;
     return this.#isStale;
   }
 
-  /** The store has applied every entry that it received. */
+  /** Called when the store has applied all staged entries. */
   applied(): void {
     if (this.#isStale || this.#hasPassedLogged) this.refresh();
     if (this.#wasUnknown && !this.#isUnknown) {
@@ -98,7 +98,7 @@ export class Users {
     return new Promise((resolve) => void this.#waiting.push({ index, resolve }));
   }
 
-  /** The store's state may have been replaced. */
+  /** Reloads the users, and reauthorizes all connections if they have changed. */
   refresh(): void {
     this.#isStale = false;
     if (this.#read()) this.#replica.application.connections.authorizeAll();
@@ -114,7 +114,7 @@ export class Users {
     return applied >= this.#logged.index || (isInLog && log.term(applied) > this.#logged.term);
   }
 
-  /** Returns false if nothing has changed. */
+  /** Reads the users record. Returns whether it has changed. */
   #read(): boolean {
     const { store } = this.#replica;
     if (this.#hasPassedLogged) this.#logged = undefined;

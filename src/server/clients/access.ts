@@ -48,7 +48,7 @@ export class Access {
     connection.unknownBytes = 0;
   }
 
-  /** Starts or cancels the time for a login. It runs from the connection's start, whether or not the client sends. */
+  /** Starts or cancels the login timeout. It runs from the connection's start, whether or not the client sends. */
   #awaitLogin(connection: Connection, isNeeded: boolean): void {
     if (!isNeeded) {
       connection.loginDeadline?.cancel();

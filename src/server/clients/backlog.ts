@@ -18,7 +18,7 @@ export const maxStallSeconds = 30;
 export class Backlog {
   /** The client has sent FIN after these requests. */
   hasFin = false;
-  /** Counted in calls of `watch`, so that a pause of the node's own process is not blamed on the client. */
+  /** Seconds in which the client read nothing. Counted in `watch` calls, so a pause of the node does not count. */
   stallSeconds = 0;
   readonly #lease: Lease;
   readonly #replies: Pool;
@@ -43,7 +43,7 @@ export class Backlog {
     return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replies.bytes;
   }
 
-  /** The same for a blocked client. It may wait for ever, so beyond its first MiB it leaves half of the budget free. */
+  /** Whether to stop reading a blocked client. It may wait forever, so past 1 MiB it leaves half the budget free. */
   get isFullForBlocked(): boolean {
     const { limitBytes, bytes } = this.#lease.pool;
     return !this.hasFin && (this.bytes < 1024 ** 2 ? bytes >= limitBytes : bytes >= limitBytes / 2);

@@ -3,13 +3,13 @@ import type { Store } from '../../store/store.js';
 import type { Connection } from './connection.js';
 import type { ConnectionHost } from './host.js';
 
-/** A connection beyond the bound gets this long to send, and to close. */
+/** A connection over the connection limit gets this long to send its first bytes, and to close. */
 export const extraMs = 1_000;
 /** How long a client may take to close after the node has sent FIN. */
 const lingerMs = 10_000;
 
 export class Closing {
-  /** Clients whose connections end after the reply under way. */
+  /** Clients whose connections close after the current reply. */
   readonly killed = new Set<Client>();
   readonly #node: ConnectionHost;
   readonly #store: Store;
@@ -36,7 +36,7 @@ export class Closing {
     );
   }
 
-  /** The client has sent FIN. */
+  /** Handles the client's FIN. */
   finish(connection: Connection): void {
     if (!connection.takesInput) return;
     this.#left(connection);

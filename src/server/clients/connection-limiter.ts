@@ -1,6 +1,6 @@
 /**
- * The bound on connections, and the log messages about clients that the node turned away or cut off: how many there
- * were, why there is a bound, and how to raise it. The first message comes within about a second, and further ones at
+ * The connection limit, and the log messages about clients that the node turned away or cut off: how many there
+ * were, why there is a limit, and how to raise it. The first message comes within about a second, and further ones at
  * most every ten minutes, however many clients there are.
  */
 import type { NodeOptions } from '../../config/options.js';
@@ -44,18 +44,18 @@ export class ConnectionLimiter {
     this.#options = options;
   }
 
-  /** The node has turned a client away. */
+  /** Counts a rejected client. */
   turnAway(): void {
     this.rejected++;
     this.#turnedAway.add();
   }
 
-  /** The node has closed the connection of a stalled or slow client, for whose memory others waited. */
+  /** Counts a stalled or slow client that was disconnected because others needed its memory. */
   cutOff(): void {
     this.#cutOff.add();
   }
 
-  /** The node has closed the connection of a subscriber that did not read its messages. */
+  /** Counts a subscriber that was disconnected for not reading its messages. */
   cutOffSubscriber(): void {
     this.#subscribersCutOff.add();
   }
@@ -81,7 +81,7 @@ export class ConnectionLimiter {
     );
   }
 
-  /** Logs what is due. To be called every second. */
+  /** Logs the pending warnings. To be called every second. */
   tick(now: number): void {
     const { maxFiles, log } = this.#options;
     const turnedAway = this.#turnedAway.due(now);

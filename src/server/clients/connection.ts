@@ -1,4 +1,4 @@
-/** A connection as `Connections` keeps it (connections.ts). */
+/** The state of one client connection (connections.ts). */
 
 import type { Socket, Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
@@ -10,7 +10,7 @@ import type { Unread } from './unread.js';
 
 /**
  *     opening    the first bytes have not shown the protocol yet (opening.ts)
- *     securing   a TLS handshake is under way, and a new connection will take its place; the node may only destroy it
+ *     securing   a TLS handshake is in progress, and a new connection will take its place; the node may only destroy it
  *     serving    it has a slot in the store (serving.ts)
  *     closing    the node ignores further input, and ends it once the earlier commands are answered (closing.ts)
  *     ended      the node executes nothing more for it; the socket may still be sending
@@ -20,7 +20,7 @@ type State = 'opening' | 'securing' | 'serving' | 'closing' | 'ended';
 export class Connection {
   state: State = 'opening';
   socket: Socket;
-  /** The same as `socket`, once the connection has had long output. */
+  /** Set once the connection has had long output. It is then the same object as `socket`. */
   paced: PacedSocket | undefined;
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
   slot = -1;
@@ -37,25 +37,25 @@ export class Connection {
   awaitsMemory = false;
   /** Set once the socket has left some output queued. */
   unread: Unread | undefined;
-  /** All bytes from the client, and for it. */
+  /** Total bytes received and sent. */
   inputBytes = 0;
   outputBytes = 0;
   /** Bytes of short chunks since the last reply that the throttle has not counted yet. */
   uncountedBytes = 0;
-  /** Closes a client that does not close after FIN, and a connection beyond the bound that sends nothing. */
+  /** Closes a client that does not close after FIN, and a connection over the limit that sends nothing. */
   linger: Timer | undefined;
   /** Closes a client that has to log in and does not. */
   loginDeadline: Timer | undefined;
-  /** The connection came when the bound was already reached. */
+  /** The connection arrived when the connection limit was already reached. */
   readonly excess: boolean;
-  /** The client is in the program around this node. */
+  /** The client is in the process that embeds this node. */
   readonly isEmbedded: boolean;
   client: Client | undefined;
   /** The client's permissions, as the store last got them. */
   permissions: Permissions | 'all' | 'none' = 'all';
-  /** They have changed since the node's last reply, so the command under way may have passed by the old ones. */
+  /** The permissions changed since the last reply, so the current command may have been checked against old ones. */
   hasNewPermissions = false;
-  /** Bytes from a client that has to log in first. */
+  /** Bytes received before the required login. */
   unknownBytes = 0;
   /** When its last input came, in the seconds that `Connections` counts. */
   heardAt = 0;

@@ -8,14 +8,14 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** A connection that begins with the hello of TLS. `tls`: undefined if this node has no certificate. */
+/** Checks a connection that begins with a TLS ClientHello. `tls` is undefined if this node has no certificate. */
 export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): string | undefined {
   if (tls === undefined)
     return 'ERR protocol this is a TLS hello, but this node has no certificate (--tls-cert); connect without TLS';
   return encryption && 'ERR protocol TLS inside TLS is not spoken here';
 }
 
-/** A client that is about to be served. `isOpen`: it may do everything without a login, so it needs a certificate. */
+/** Checks a new client. With `isOpen` it could do everything without a login, so it needs a certificate. */
 export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOpen: boolean): string | undefined {
   if (encryption === undefined)
     return tls?.isRequired
@@ -27,7 +27,9 @@ export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOp
     : undefined;
 }
 
-/** A connection that has not logged in. An embedded client needs no TLS, because it is in the node's own process. */
+/**
+ * Checks a connection that has not logged in. An embedded client needs no TLS, because it is in the node's own process.
+ */
 export const faultOfConnection = (
   { env, replica }: Dependencies,
   { socket, isEmbedded }: Connection,

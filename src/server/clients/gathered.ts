@@ -1,9 +1,9 @@
-/** A large request or queue (large-requests.ts), from its first byte to its last. */
+/** Accumulates a large request or MULTI queue (large-requests.ts) as its bytes arrive. */
 
 import type { Failure } from '../../commands/replies/reply.js';
 import { ArgBlocks } from '../../store/packed-args.js';
 
-/** Bounds the objects for a word that arrives a few bytes at a time. */
+/** Limits the number of buffers for an argument that arrives a few bytes at a time. */
 const maxPieces = 1_024;
 
 export class Gathered {
@@ -11,12 +11,12 @@ export class Gathered {
   refusal: Failure | undefined;
   /** Received so far. */
   bytes = 0;
-  /** The lengths of a request's longest word, and of its second. */
+  /** The lengths of the request's longest argument and of its second argument. */
   longest = 0;
   secondBytes = 0;
-  /** Bytes that are left of the current word, with its line end. */
+  /** Bytes still to come of the current argument, including its CRLF. */
   left = 0;
-  /** The length of the word that is arriving, while it has no block; and its bytes so far. */
+  /** The length of the current argument while it has no block yet, and its bytes so far. */
   #unplacedLength: number | undefined;
   #pieces: Buffer[] = [];
 
@@ -30,7 +30,7 @@ export class Gathered {
   }
 
   /**
-   * Takes bytes of the word, or of its line end. A word gets its block when it is complete, or if it `mayAllocate`.
+   * Appends bytes of the current argument. Its block is allocated once it is complete, or with `mayAllocate`.
    * Otherwise each client that has only announced megabytes would hold them.
    */
   write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {

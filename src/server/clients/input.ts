@@ -30,7 +30,7 @@ const aheadBytes = 16_384;
 const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
 
 export class Input {
-  /** The node reads nothing from clients: for a while, or for good. */
+  /** Reading from clients is suspended (`isHolding`), or has ended permanently (`isStopped`). */
   isHolding = false;
   isStopped = false;
   readonly throttle: Throttle;

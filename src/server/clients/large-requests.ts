@@ -2,8 +2,8 @@
  * Large input: requests and queues of MULTI that the kernel passes on as they arrive (assembly/front/resp/large.ts).
  * They are gathered outside the store, whose memory belongs to the data, and count until they are answered.
  *
- * A connection reserves each word when its length is known, and is not read until it has that memory (memory/pool.ts).
- * If its client stalls while others wait, the input is dropped, and the request gets an error.
+ * A connection reserves memory for each argument when its length is known, and is not read until it has that memory
+ * (memory/pool.ts). If its client stalls while others wait, the input is dropped, and the request gets an error.
  *
  * Invariant: refused input holds no memory, and its connection stays usable.
  */
@@ -32,22 +32,22 @@ interface Dependencies {
 }
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
-/** What a word takes on the thread that runs it, beside its bytes. */
+/** The memory overhead of one argument on the thread that runs the request. */
 const argBytes = 64;
-/** Reserved ahead for words whose length is not known yet: one read of a socket. */
+/** Reserved ahead for arguments whose length is not known yet: one read of a socket. */
 const aheadBytes = 65_536;
 
 const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queued = new Status('QUEUED');
 
-/** What a complete request or EXEC has become: a reply, or a request that holds memory until `release`. */
+/** The result of a complete large request or EXEC: a reply, or a request that holds memory until `release`. */
 export type Taken = Failure | Status | { readonly request: Submitted; readonly release: () => void };
 
 export class Intake {
   readonly #executor: Dependencies;
   readonly #input: Input;
   readonly #pool: Pool;
-  /** For the input of each connection that is still arriving: its request and its queue. */
+  /** The memory lease of each connection whose large request or queue is still arriving. */
   readonly #leases = new Map<Connection, Lease>();
 
   constructor(executor: Dependencies, input: Input, pool: Pool) {
@@ -65,7 +65,7 @@ export class Intake {
     return gathered;
   }
 
-  /** Takes input from the store. Returns what a request has become, if this was its end. */
+  /** Takes large input from the store. Returns a result once a request is complete. */
   take(connection: Connection, what: LargeInput, bytes: Buffer): Taken | undefined {
     if (what === LargeInput.piece) this.#piece(connection, bytes);
     else if (what === LargeInput.queue) this.#queue(connection, bytes);
@@ -78,7 +78,7 @@ export class Intake {
   #piece(connection: Connection, bytes: Buffer): void {
     connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
-    // Only the word that was under way has been reserved.
+    // Memory is reserved only for the argument that had already begun.
     const isReserved = !connection.awaitsMemory;
     for (let at = 0; at < bytes.length && !request.refusal; ) {
       if (request.left > 0) {
@@ -107,7 +107,7 @@ export class Intake {
     }
   }
 
-  /** Takes the next commands of a queue, as packed words. */
+  /** Takes the next commands of a queue, as packed arguments. */
   #queue(connection: Connection, bytes: Buffer): void {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
@@ -117,7 +117,7 @@ export class Intake {
     this.#reserve(connection);
   }
 
-  /** Whether more words are within the limit of a request. If not, it is refused. */
+  /** Whether more arguments fit within the request size limit. If not, refuses the request. */
   #admits(connection: Connection, moreBytes: number, moreArgs: number): boolean {
     const { limits } = this.#executor;
     const { largeRequest, largeQueue } = connection;
@@ -128,7 +128,7 @@ export class Intake {
     return false;
   }
 
-  /** The request is complete. `isQueued`: it came between MULTI and EXEC. */
+  /** Validates a complete request, and submits it. With `isQueued`, appends it to the MULTI queue instead. */
   #end(connection: Connection, isQueued: boolean): Taken {
     const request = connection.largeRequest!;
     connection.largeRequest = undefined;
@@ -145,7 +145,7 @@ export class Intake {
     return refusal ?? queued;
   }
 
-  /** EXEC has come for a queue that is all here. `args`: its own words. */
+  /** Submits a complete large queue. `args` are the arguments of the EXEC itself. */
   exec(connection: Connection, args: readonly string[]): Taken {
     const queue = connection.largeQueue!;
     connection.largeQueue = undefined;
@@ -175,7 +175,7 @@ export class Intake {
     this.#reserve(connection);
   }
 
-  /** A queue fails with its command, whose rest may never come. */
+  /** Refuses both the request and its queue, because the rest of the request may never arrive. */
   #refuse(connection: Connection, refusal: Failure): void {
     for (const gathered of growingOf(connection)) gathered.refuse(refusal);
     this.#reserve(connection);
@@ -204,7 +204,7 @@ export class Intake {
     return lease;
   }
 
-  /** No more input is expected for the connection's lease. */
+  /** Removes and returns the connection's lease, when no more input is expected for it. */
   #detach(connection: Connection): Lease | undefined {
     const lease = this.#leases.get(connection);
     this.#leases.delete(connection);
@@ -234,15 +234,15 @@ function takesLarge(row: RedisCommand): boolean {
 
 const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
-/** Validates as the kernel does other requests. The executor checks the permissions for the later words. */
+/** Applies the kernel's validation to a large request. The executor checks permissions for later arguments. */
 function refusalOf(
   { server }: Dependencies,
   request: Gathered,
   { client, permissions }: Connection,
   isQueued: boolean,
 ): Failure | undefined {
-  const { args: words, longest, secondBytes } = request;
-  const { blocks, count } = words.packed;
+  const { args: argBlocks, longest, secondBytes } = request;
+  const { blocks, count } = argBlocks.packed;
   const args = new PackedArgs(blocks).take(firstArgs, maxKey + 1);
   const row = commandNamed(args[0]!);
   if (!row || !takesLarge(row) || isSubscriber(client!))

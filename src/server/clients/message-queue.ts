@@ -13,13 +13,13 @@ import { Lease, type Pool } from './memory/pool.js';
 /** Work is counted in bytes. A message and a write each cost this much in addition to their length. */
 const messageCost = 32;
 const writeCost = 2_048;
-/** Some milliseconds. */
+/** The work per slice: a few milliseconds. */
 const sliceCost = 512 * 1024;
 
 export class MessageQueue {
   readonly #replica: ReplicaApi;
   readonly #write: (connection: Connection, block: string) => void;
-  /** Longest waiting first. */
+  /** The queued messages by connection, longest waiting first. */
   readonly #messages = new Map<Connection, string[]>();
   /** Released when the queue is empty. Subscribers share the text of a message, so it takes less than this. */
   readonly #lease: Lease;

@@ -31,7 +31,7 @@ const quoted = (arg: string): string => `"${arg.replace(/[^ !#-[\]-~]/g, (byte) 
 function publicArgs(args: readonly string[]): number {
   switch (args[0]!.toLowerCase()) {
     case 'auth':
-    // Only a malformed SEQ is still before its command.
+    // A SEQ prefix is still present only if it is malformed.
     case 'seq':
       return 1;
     case 'hello':
@@ -59,7 +59,7 @@ export class Monitors {
   readonly #replica: ReplicaApi;
   readonly #clients: Clients;
   readonly #all = new Set<Client>();
-  /** Without their time. */
+  /** The pending lines, without their timestamps. */
   #lines: string[] = [];
 
   constructor(replica: ReplicaApi, clients: Clients) {
@@ -67,7 +67,7 @@ export class Monitors {
     this.#clients = clients;
   }
 
-  /** False: the store has no memory for its buffer. */
+  /** Adds a monitor. Returns false if the store has no memory for its buffer. */
   attach(client: Client): boolean {
     if (!this.#replica.store.setMonitoring?.(true)) return false;
     client.isMonitor = true;

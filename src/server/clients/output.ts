@@ -33,7 +33,7 @@ interface Dependencies {
 const cloggedBytes = 1024 ** 2;
 /** A subscriber with more unread output than this loses its connection, as in Redis. */
 const maxPushedBytes = 32 * 1024 ** 2;
-/** At this multiple of the pool, the subscribers that are furthest behind lose theirs, unless they hold very little. */
+/** At this multiple of the pool's limit, the slowest subscribers are disconnected, unless they hold very little. */
 const maxPushedLevel = 2;
 const harmlessBytes = 65_536;
 
@@ -73,8 +73,8 @@ export class Output {
   }
 
   /**
-   * The reply of a round has not waited for its pool. If that is full, it counts in `replies`, which then holds further
-   * writes back.
+   * Writes a reply. The reply of a round has not waited for its pool. If that is full, it counts in `replies`, which
+   * then holds further writes back.
    */
   reply(connection: Connection, reply: string | LongReply, turnBytes?: number): void {
     if (connection.client!.replies !== 'on' || connection.isEnded) return;
@@ -159,7 +159,7 @@ export class Output {
     closing.abort(connection);
   }
 
-  /** The socket takes more. */
+  /** Called when the socket can take more output. */
   drained(connection: Connection): void {
     const { paced, socket, unread, backlog } = connection;
     if (paced && !paced.pump()) this.#pumpSoon(connection);
@@ -177,7 +177,7 @@ export class Output {
     });
   }
 
-  /** The socket is destroyed. */
+  /** Discards the pending output of a destroyed socket. */
   drop(connection: Connection): void {
     connection.paced?.clear();
     connection.unread?.short.release();

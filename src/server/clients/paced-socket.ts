@@ -1,22 +1,22 @@
-/** Stands for a connection's socket from its first long output on. Later writes wait behind that output. */
+/** Wraps a connection's socket from its first long output on. Later writes wait behind that output. */
 
 import type { Socket, SocketHandlers } from '../../env/env.js';
 import type { Lease } from './memory/pool.js';
 
 const pieceBytes = 128 * 1024;
-/** After so many bytes to one client, the node serves the others. */
+/** After this many bytes to one client, the node serves the others. */
 const bytesInRow = 4 * 1024 ** 2;
 
 interface Pending {
   readonly bytes: Uint8Array;
-  /** Undefined for short output, which counts as queued. */
+  /** The chunk's memory lease. Undefined for short output, which counts as queued. */
   readonly lease: Lease | undefined;
 }
 
 export class PacedSocket implements Socket {
   readonly #socket: Socket;
   #shortBytes = 0;
-  /** By their number, from `#first` on. `#at` bytes of the first one are written. */
+  /** The chunks by sequence number, starting at `#first`. `#at` bytes of the first chunk are written. */
   readonly #pending = new Map<number, Pending>();
   #first = 0;
   #at = 0;
@@ -34,7 +34,7 @@ export class PacedSocket implements Socket {
     return this.#socket.encryption;
   }
 
-  /** Without the long chunks that wait here. */
+  /** The queued bytes, excluding pending long chunks. */
   get queued(): number {
     return this.#socket.queued + this.#shortBytes;
   }
@@ -78,7 +78,7 @@ export class PacedSocket implements Socket {
     else this.#socket.writeLatin1(text);
   }
 
-  /** Writes what the socket takes at once. False: it would take more, and no `drain` will say so. */
+  /** Writes as much as the socket takes. Returns false if it stopped early, in which case no `drain` will follow. */
   pump(): boolean {
     for (let written = 0; this.isBusy && !this.isBlocked; ) {
       if (written >= bytesInRow) return false;

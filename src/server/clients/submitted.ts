@@ -35,7 +35,7 @@ function needsExecutor(requests: readonly Submitted[]): boolean {
   return isExecutable(row) || row.name === 'exec';
 }
 
-/** The connection has ended before its run began. */
+/** Frees a run whose connection closed before the run began. */
 export function dropRun({ large }: SubmittedRun): void {
   if (large && 'release' in large) large.release();
 }

@@ -23,21 +23,21 @@ import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 
-/** A full record of TLS. */
+/** The size of a full TLS record. */
 const longChunkBytes = 16_384;
 /** What one read of a socket gives at most. */
 const fullChunkBytes = 65_536;
-/** After so many bytes in one loop iteration, each sender gets one chunk. */
+/** After this many bytes in one loop iteration, each sender gets one chunk. */
 const iterationBytes = 2 * 1024 ** 2;
-/** What a sender counts at least, because more is likely to follow. */
+/** The minimum charge for a sender, because more bytes are likely to follow. */
 const minSenderBytes = 256 * 1024;
 const maxPlaceMs = 10_000;
 /** How far a sender may fall behind this rate while the node would read it. */
 const maxLagMs = 200;
 const minBytesPerMs = 2_000;
-/** A sender has stopped if nothing arrives for so long while the node would read it. */
+/** A sender has stopped if nothing arrives for this long while the node would read it. */
 const maxIdleMs = 500;
-/** At most so much lag arises in a loop iteration, so that a pause of the node is not blamed on a client. */
+/** The maximum lag added per loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
 /** The name of a command in either protocol, after any SEQ prefix. A wrong guess changes only the order of senders. */
 const commandHead = /^(?:\*\d+\r\n\$\d+\r\n|SEQ \d+ (?:FROM \d+ )?(?:ORDERED )?)?([a-z_]+)[ \r]/i;
@@ -52,30 +52,32 @@ interface Sender {
   admittedAt: number;
   lagMs: number;
   idleMs: number;
-  /** The connection's total at the last `admit`. */
+  /** The connection's total input at the last `admit`. */
   inputBytes: number;
 }
 
 export class Throttle {
   readonly #replica: ReplicaApi;
-  /** What all senders count together. */
+  /** The total charge of all senders. */
   readonly #lease: Lease;
-  /** What one sender counts at most. */
+  /** The maximum charge for one sender. */
   readonly #maxSenderBytes: number;
   readonly #changed: (connection: Connection) => void;
-  /** Oldest first. */
+  /** The current senders, oldest first. */
   readonly #senders = new Map<Connection, Sender>();
   /** The connections whose last command, of those that began while the budget was used up, was plain. */
   readonly #plain = new WeakSet<Connection>();
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
-  /** Lasts until the senders fit the budget, because those that have waited would all deliver megabytes at once. */
+  /**
+   * Stays true until the senders fit the budget, because those that have waited would all deliver megabytes at once.
+   */
   #isCrowded = false;
   #checkedAt = 0;
   #timer: Timer | undefined;
 
-  /** `changed`: `holds` has another answer for this connection. */
+  /** `changed` is called when the result of `holds` changes for a connection. */
   constructor(replica: ReplicaApi, pool: Pool, changed: (connection: Connection) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
@@ -99,7 +101,7 @@ export class Throttle {
     return true;
   }
 
-  /** The store has got a chunk. */
+  /** Accounts for a chunk that was fed to the store. */
   fed(connection: Connection, chunk: Uint8Array): void {
     if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
     connection.uncountedBytes += chunk.length;
@@ -136,20 +138,20 @@ export class Throttle {
     else this.#plain.add(connection);
   }
 
-  /** The executor has got the requests of a connection, and keeps their bytes until it answers. */
+  /** Called when a connection's requests go to the executor, which keeps their bytes until it answers. */
   submitted(connection: Connection): void {
     const sender = this.#senders.get(connection);
     if (sender) [sender.isSubmitted, sender.hasReply] = [true, false];
   }
 
-  /** The store has replied. That counts at `admit`, unless it was a QUEUED whose EXEC is submitted by then. */
+  /** Records a reply of the store for the next `admit`. A QUEUED is ignored if its EXEC is submitted by then. */
   replied(connection: Connection): void {
     connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (sender) sender.hasReply = true;
   }
 
-  /** The executor has answered, so only an open transaction still counts. */
+  /** Called when the executor has answered. Only an open transaction is still charged. */
   answered(connection: Connection): void {
     connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
@@ -242,7 +244,10 @@ function chargeOf(sender: Sender, maxBytes: number, isCrowded: boolean): number 
   return idleMs >= maxIdleMs && !isCrowded ? 0 : Math.min(bytes, maxBytes) / 4;
 }
 
-/** A request would keep its memory after losing its turn. Back-to-back transactions reach no new peak. */
+/**
+ * Extends the turn of a growing request, which would keep its memory anyway. Back-to-back transactions reach no new
+ * peak, so they get no extension.
+ */
 function extendTurn(sender: Sender, now: number): void {
   if (sender.bytes <= sender.peakBytes) return;
   sender.admittedAt = Math.min(sender.admittedAt + (sender.bytes - sender.peakBytes) / stallBytesPerMs, now);

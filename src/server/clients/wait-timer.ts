@@ -12,7 +12,7 @@ export class WaitTimer {
     this.#replica = replica;
   }
 
-  /** Call it at the end of each loop iteration. A timer for an earlier time stays: then this sets the next one. */
+  /** Called at the end of each loop iteration. Sets the timer, unless an earlier one is pending. */
   tick(): void {
     const replica = this.#replica;
     const due = replica.store.waitsDue;

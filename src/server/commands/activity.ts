@@ -7,7 +7,7 @@ import { bytesOf } from './acl.js';
 import { askOthers } from './clients.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';
 
-/** Of one node. The oldest requests are those that have the threads. */
+/** Maximum requests listed per node. The oldest come first, and they are the ones that have threads. */
 const maxRunning = 100;
 
 type Running = Readonly<Record<string, string | number>>;

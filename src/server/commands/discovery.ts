@@ -1,9 +1,9 @@
 /**
- * How clients of Redis find another node: `CLUSTER` for those that are made for Redis Cluster, `SENTINEL` for those
+ * How Redis clients find another node: `CLUSTER` for those that are made for Redis Cluster, `SENTINEL` for those
  * that ask sentinels. Both are told of the members as they are.
  *
  * Every node serves every key. Clients see one range of slots, of which the leader is the master and the others are
- * replicas, so they send their writes where these are replicated from. They may send them to any other node too.
+ * replicas, so they send their writes to the leader. They may send them to any other node too.
  *
  * A client asks when it has lost its node, which may have led. If it were told of the dead leader, it would try for a
  * long time to reach that, and after an error it would pause. So the answer waits until a leader can be reached.
@@ -25,11 +25,11 @@ interface Place {
   readonly port: number;
   readonly isMaster: boolean;
   readonly isSelf: boolean;
-  /** This node reaches it. */
+  /** Whether this node can reach the member. */
   readonly isUp: boolean;
 }
 
-/** What has no effect until a leader is known. Clients ask another node, or again. */
+/** The error while no leader is known. Clients retry, or ask another node. */
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
 /** The members, the leader first; undefined: no leader is known. */
@@ -55,10 +55,10 @@ function places(node: CommandHost): readonly Place[] | undefined {
 /** How often a node checks whether there is a leader, ms. */
 const pollMs = 10;
 
-/** A node that hears of no leader for so many elections is cut off, and its clients go on to another. */
+/** A node without a leader for this many election timeouts is cut off, so its clients should try another. */
 const maxElections = 3;
 
-/** The poll for a leader that is under way on a node. Thousands of clients may wait for it, during an election. */
+/** Each node's current poll for a leader. It is shared, because thousands of clients may wait during an election. */
 const polls = new WeakMap<CommandHost, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
@@ -77,7 +77,7 @@ async function pollForLeader(node: CommandHost): Promise<void> {
     await new Promise((resolve) => void env.timers.after(pollMs, () => resolve(undefined)));
 }
 
-/** Answers from the members, if there is a leader. */
+/** Makes a handler that waits for a leader, and then builds its reply from the member list. */
 function told(tell: (all: readonly Place[], request: Request) => Reply, leaderless: Reply = noLeader): Handler {
   return async (request) => {
     await leaderFound(request.node);

@@ -33,7 +33,7 @@ async function compiled({ executor, replica }: CommandHost, sources: readonly st
   return libraries;
 }
 
-/** A library keeps its place when it is replaced. `quote`: around its name in the error, as Redis has it. */
+/** Merges libraries; a replaced one keeps its position. `quote` surrounds the name in the error, as in Redis. */
 function joined(old: readonly Library[], added: readonly Library[], replaces: boolean, quote = "'"): Library[] {
   const byName = new Map(old.map((library) => [library.name, library]));
   for (const library of added) {

@@ -91,7 +91,7 @@ const filters = new Map<string, (arg: string) => readonly RedisCommand[] | Failu
   ['pattern', named],
 ]);
 
-/** COMMAND LIST [FILTERBY kind word]. */
+/** COMMAND LIST [FILTERBY kind value]. */
 function list({ args }: Request): Reply {
   const [, , option, kind, arg] = args.map((one) => one.toLowerCase());
   const filter = args.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;

@@ -1,6 +1,6 @@
 /**
  * The commands of Redis that the kernel hands over. Those on keys go to the executor. This file answers the others:
- * about connections, the node and the cluster. The kernel has checked name and number of words against the command
+ * about connections, the node and the cluster. The kernel has checked name and argument count against the command
  * table, and holds the connection until the answer is there. So these commands are answered in order, one at a time,
  * and may be slow. Only PUBLISH commands come together, in a run of their own or through the executor.
  *
@@ -63,7 +63,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
   asking: () => ok,
-  // The kernel answers this one itself on RESP.
+  // Only for the line protocol. On RESP, the kernel answers ECHO.
   echo: ({ args }) => args[1]!,
   select: ({ node, client, args }) => node.databases.select(client, args[1]!),
 };
@@ -90,7 +90,7 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
   return reply instanceof Promise ? reply.then(finish) : finish(reply);
 }
 
-/** An array may have an element for each argument. */
+/** Encodes a reply, in slices if it is a long array, which may have one element per argument. */
 function encoded({ node, client }: Request, reply: Reply): string | Promise<string> {
   if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow)
     return encodeFor(client, reply);
@@ -116,7 +116,7 @@ export function execute(request: Request): Reply | Promise<Reply> {
 const asksForHelp = (args: readonly string[]): boolean =>
   args.length === 2 && Object.hasOwn(tables, args[0]!.toLowerCase()) && args[1]!.toLowerCase() === 'help';
 
-/** The reply to a command that follows the word MULTI: it is queued, unless it has a subcommand that does not exist. */
+/** The reply to a command that follows MULTI: it is queued, unless it has a subcommand that does not exist. */
 function queued(request: Request): Reply {
   const { client, args } = request;
   const [, ...command] = args;

@@ -11,7 +11,7 @@ import { type CommandHost, type Handler, subcommand } from './handler.js';
 import { command } from './help.js';
 import { info, memoryStats } from './info.js';
 
-/** A message leaves after the commit. Here it is only counted how many clients would get it. */
+/** A script's messages are sent after its commit, so PUBLISH here only counts the subscribers. */
 const handlers: Readonly<Record<string, Handler>> = {
   publish: ({ node, args }) => node.pubsub.audience('channel', args[1]!),
   spublish: ({ node, args }) => node.pubsub.audience('shard', args[1]!),
@@ -23,7 +23,7 @@ const handlers: Readonly<Record<string, Handler>> = {
   memory: memoryStats,
 };
 
-/** The node's own thread makes all answers, and copies them for each run. */
+/** Limited, because the node's own thread builds all answers, and copies them for each run. */
 const maxBytes = 2 * 1024 ** 2;
 /** A server call may cost a run, so this also ends a script that makes a new one in each run. */
 const maxServerCalls = 2_000;

@@ -1,4 +1,4 @@
-/** The slot of a key, as clients of Redis Cluster compute it: CRC16 (XMODEM) of the key, or of the part in braces. */
+/** The slot of a key, as Redis Cluster clients compute it: CRC16 (XMODEM) of the key, or of the part in braces. */
 
 export const SLOTS = 16_384;
 

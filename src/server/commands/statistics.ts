@@ -20,7 +20,7 @@ interface Dependencies {
 type Counts = Readonly<Record<string, number>>;
 
 interface Counters {
-  /** By the names of their fields. */
+  /** Counters by INFO field name. */
   readonly stats: Counts;
   readonly commands: Counts;
   readonly rejected: Counts;

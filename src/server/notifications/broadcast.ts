@@ -6,7 +6,7 @@
  * its prefixes, so a key reaches it once.
  */
 
-/** What a key counts beside its bytes. */
+/** The overhead that is counted for each key. */
 const keyOverheadBytes = 16;
 /** Bounds of one batch: the keys of a listener, and the bytes of all listeners together. */
 export const maxPendingKeys = 10_000;

@@ -4,14 +4,14 @@ import { Fifo } from '../../base/fifo.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
-/** Messages and their subscribers in one slice: some milliseconds. */
+/** The messages plus subscribers in one slice, which takes a few milliseconds. */
 const workInRow = 2_000;
 
 /** Each step of `deliveries` sends one message. */
 type Job = { readonly deliveries: Iterator<Count>; readonly bytes: number } | { readonly reached: () => void };
 
 export class EventQueue {
-  /** What the waiting deliveries hold. */
+  /** The bytes that queued deliveries hold. */
   bytes = 0;
   readonly #replica: ReplicaApi;
   readonly #jobs = new Fifo<Job>();

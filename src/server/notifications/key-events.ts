@@ -36,12 +36,12 @@ const ringEvents = new Map<number, { eventClass: string; name: string; isWrite: 
 const removalChannels = ['expired', 'evicted'].flatMap((event) =>
   Array.from({ length: DATABASE_COUNT }, (_, database) => `__keyevent@${database}__:${event}`),
 );
-/** The channels of the class K end with any key, so every pattern that begins like one may match. */
+/** Matches the channels and patterns that may receive keyspace events. Class K channels can end with any key. */
 export const forKeys = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
 
 /** An event from the ring, or the encoded events of a request. */
 type Found = KeyEvent | string;
-/** What each takes beside its text. */
+/** The memory overhead of each collected event. */
 const foundBytes = 96;
 
 export class KeyEvents {
@@ -54,13 +54,13 @@ export class KeyEvents {
   #hasWrites = false;
   /** The types of change that make events, a bit each. */
   #types = 0;
-  /** The entries up to this index have had their events. */
+  /** Events have been generated for the entries up to this index. */
   #index = 0;
 
-  // Between `begin` and `end`.
+  // These fields are valid between `begin` and `end`.
   #wantedTypes = 0;
   #hasOnlyRounds = true;
-  /** Those that the ring has not passed, the last one first. */
+  /** The rounds that the ring reader has not passed yet, newest first. */
   #rounds: RoundEvents[] = [];
   #requests: RoundEvents['requests'][number][] = [];
   #found: Found[] = [];
@@ -102,7 +102,7 @@ export class KeyEvents {
     return this.#wantedTypes;
   }
 
-  /** The next change in the ring. */
+  /** Handles the next change from the ring. */
   changed(type: number, storedKey: string, revision: number): void {
     if ((this.#wantedTypes & (1 << type)) === 0) return;
     this.#advanceTo(revision);
@@ -117,7 +117,7 @@ export class KeyEvents {
     while (rounds.length > 0 && rounds.at(-1)!.last < revision) rounds.pop();
   }
 
-  /** The ring is read. `omitted`: as `RingReader.read` returns it. */
+  /** Queues the collected events after the ring has been read. `omitted` is the result of `RingReader.read`. */
   end(omitted: number | 'overrun'): void {
     this.#advanceTo(Number.POSITIVE_INFINITY);
     if (this.#found.length === 0 && omitted === 0) return;

@@ -2,7 +2,7 @@
  * What a node tells its own clients about changes: events (key-events.ts), and invalidations (tracking.ts). Both
  * come from what it applies, so a client of any node gets each once, in commit order.
  *
- * Invariants: no client is told a key that it may not read. No change is missed in silence: after a snapshot, an
+ * Invariants: no client is told a key that it may not read. No change is missed unnoticed: after a snapshot, an
  * overrun of the ring, or without a majority, tracking clients drop everything and subscribers of events are closed.
  * A subscriber hears only of what was committed after it subscribed, however far this node is behind.
  */
@@ -29,7 +29,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** Longer than an election. With a look each second, a node that is cut off says so within 4 s. */
+/** Longer than an election. With one check per second, a node that is cut off tells its clients within 4 s. */
 const maxUnconfirmedMs = 3_000;
 const allTypes = -1;
 
@@ -39,7 +39,7 @@ export class Notifications {
   readonly #node: Dependencies;
   /** Undefined without tracking clients and events. */
   #ring: RingReader | undefined;
-  /** This node has applied all that was committed before then. */
+  /** This node has applied everything that was committed before this time. */
   #confirmedAt = 0;
   /** Subscribers for which this node cannot yet tell old events from new ones, numbered by `#admissions`. */
   readonly #unconfirmed = new Map<Client, number>();
@@ -65,7 +65,7 @@ export class Notifications {
     this.listen();
   }
 
-  /** The store has applied these entries. Only the last one may be a config entry. */
+  /** Called after the store has applied these entries. Only the last one may be a config entry. */
   applied(records: readonly Uint8Array[]): void {
     this.#readRing();
     if (records.some(isConfig)) this.#readSettings();
@@ -81,7 +81,7 @@ export class Notifications {
     this.tracking.send();
   }
 
-  /** The store has loaded a snapshot. */
+  /** Called after the store has loaded a snapshot, which skips changes. */
   loaded(): void {
     this.#ring = undefined;
     // The snapshot may switch events off, or on.
@@ -164,7 +164,7 @@ export class Notifications {
     return executor.reading.behindBarrier(confirm, isStale).catch(executor.internalErrors.ignoreFailure).then(Boolean);
   }
 
-  /** Every second. */
+  /** Called every second, to confirm that this node is still up to date. */
   tick(now: number): void {
     this.listen();
     if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();

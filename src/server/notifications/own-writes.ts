@@ -7,7 +7,7 @@
  */
 
 export class OwnWrites<Writer> {
-  /** Both by ascending revision. */
+  /** Both lists are sorted by revision. */
   readonly #runs: { readonly writer: Writer; readonly first: number; readonly last: number }[] = [];
   readonly #changes: { readonly key: string; readonly database: number; readonly revision: number }[] = [];
 

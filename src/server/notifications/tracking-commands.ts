@@ -21,7 +21,7 @@ const cannotSwitch = (what: string): Failure =>
     `ERR You can't switch ${what} before disabling tracking for this client, and then re-enabling it with a different mode.`,
   );
 
-/** The clients of other users are not revealed. */
+/** Finds the REDIRECT target. Clients of other users are treated as nonexistent. */
 function targetOf({ node, client }: Request, arg: string): Client | Failure {
   const id = integerIn(arg);
   if (id === undefined) return notInteger;

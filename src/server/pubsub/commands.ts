@@ -55,8 +55,8 @@ async function names({ node, args }: Request, kind: Kind): Promise<Reply> {
 }
 
 /**
- * Counts of the whole cluster. A program that adds up what it hears from every node asks the replicas with READONLY,
- * and hears 0 there.
+ * Cluster-wide subscriber counts. A READONLY connection gets 0, because cluster clients add up the counts of all nodes,
+ * and use READONLY for replicas.
  */
 async function counts({ node, client, args }: Request, kind: Kind): Promise<Reply> {
   return inSlices(node, args.slice(2), async (asked) => {

@@ -3,13 +3,13 @@ interface Waiting {
   next: Waiting | undefined;
 }
 
-/** Bounds the bytes of work that is under way. Work begins in the order in which it came. */
+/** Limits the bytes of work in progress. Work starts in order of arrival. */
 export class Window {
   #free: number;
   #first: Waiting | undefined;
   #last: Waiting | undefined;
 
-  /** The work that begins last may exceed this size. */
+  /** `bytes` is a soft limit: the work that starts last may exceed it. */
   constructor(bytes: number) {
     this.#free = bytes;
   }

@@ -18,7 +18,7 @@ interface Dependencies {
 const defaultTimeoutMs = 10_000;
 const pauseMs = 50;
 
-/** Registers the requests that another member asks for an administrator. */
+/** Registers the handlers for administrative requests that other members relay. */
 export function answerAdministration(node: Dependencies): void {
   const { peers } = node.replica;
   const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
@@ -33,7 +33,7 @@ export function answerAdministration(node: Dependencies): void {
 interface Answer {
   readonly error?: string;
   readonly again?: boolean;
-  /** The entry by which the change is in force. */
+  /** The index of the entry that made the change. */
   readonly index?: number;
 }
 

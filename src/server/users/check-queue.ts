@@ -1,7 +1,7 @@
 /**
- * The order of the slow checks of passwords: two at a time, and addresses are served round-robin.
+ * Schedules slow password checks: two at a time, and addresses are served round-robin.
  *
- * Checks that are probably in vain come last, one at a time, and take a fifth of a processor at most. So a flood of
+ * Checks that will probably fail come last, one at a time, and take a fifth of a processor at most. So a flood of
  * wrong passwords does not slow down the node. These are the checks for users that have just been wrong, and all those
  * from an address that has sent several wrong passwords and no right one. The first right one ends that, also for what
  * waits already.
@@ -9,9 +9,9 @@
 import type { Env, Timer } from '../../env/env.js';
 
 const maxAtOnce = 2;
-/** After a check that was probably in vain, the next one waits this many times as long as it took. */
+/** After a check that was expected to fail, the next such check waits this multiple of its duration. */
 const restFactor = 4;
-/** An address is doubted from this many wrong passwords on, until it sends a right one. */
+/** An address is suspect after this many wrong passwords, until it sends a correct one. */
 const manyWrong = 3;
 /** Maximum number of entries of a table of logins. The oldest goes first. */
 const maxKept = 10_000;
@@ -51,7 +51,7 @@ export class CheckQueue {
   /** How many wrong passwords each address has sent. A right one makes it minus infinity, and so it stays. */
   readonly #wrong = new Map<string, number>();
   #running = 0;
-  /** A check that is probably in vain is under way, or was just now. */
+  /** Whether a low-priority check is running, or the pause after it. */
   #isResting = false;
   #rest: Timer | undefined;
   #isStopped = false;

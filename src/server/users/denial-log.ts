@@ -21,7 +21,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** As in Redis. */
+/** The same limits as in Redis. */
 const maxEntries = 128;
 const mergeWithinMs = 60_000;
 const maxClientNameBytes = 256;

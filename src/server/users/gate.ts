@@ -129,7 +129,7 @@ export async function answerClient(
 /** Whether data follows the answer. */
 const takesConnection = ({ request }: ClusterRequest): boolean => request === 'backup' || request === 'log';
 
-/** Whether it changes nothing. Every user that has logged in may ask. */
+/** Whether a request is read-only. Every logged-in user may send those. */
 const isQuery = ({ request }: ClusterRequest): boolean => request === 'status' || request === 'report';
 
 function refusalOf(users: Users, identity: Identity, request: ClusterRequest): string | undefined {

@@ -11,7 +11,7 @@ import type { LogEvent } from '../../env/log-event.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
 const quietMs = 60_000;
-/** The oldest of more goes. */
+/** The number of distinct lines that are remembered. The oldest is dropped first. */
 const maxLines = 1_000;
 
 const events = {
@@ -42,12 +42,12 @@ export class Journal {
     this.#write('warn', line, { event: 'user.denied', user: name, remote: host, command, [reason]: text }, detail);
   }
 
-  /** A login names no user of the cluster. The name stays out: with swapped arguments, it is the password. */
+  /** Logs a login with an unknown user. The name is omitted, because with swapped arguments it is the password. */
   noteUnknown(host: string): void {
     this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
   }
 
-  /** A client is refused for its TLS, or the lack of it. Many clients of Redis show such a reply to no user. */
+  /** Logs a client that was refused for a TLS problem. Many Redis clients never show such a reply to the user. */
   noteFault(host: string, reply: string): void {
     this.#write('warn', `a client at ${host} was refused: ${reply}`, {
       event: 'client.tls-refused',
@@ -55,7 +55,7 @@ export class Journal {
     });
   }
 
-  /** A client speaks another protocol. An HTTP client cannot parse the reply, so only the log shows its remedy. */
+  /** Logs a client that uses the wrong protocol. An HTTP client cannot parse the reply, so the log shows the remedy. */
   noteProtocol(host: string, reply: string): void {
     this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.wrong-protocol', remote: host });
   }

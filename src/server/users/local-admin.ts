@@ -25,9 +25,9 @@ const SECRET_BYTES = 32;
 export class LocalAdmin {
   readonly #node: Dependencies;
   readonly #secret: Uint8Array;
-  /** Proofs that were taken, with their times. */
+  /** The nonces of accepted proofs, with their times, to prevent replays. */
   readonly #used = new Map<string, number>();
-  /** The certificate that the file names. */
+  /** The certificate fingerprint in the file; undefined if the file was not written. */
   #written: string | null | undefined;
   /** When this start first wrote the file, by the wall clock. */
   #firstWrittenAt: number | undefined;
@@ -48,12 +48,12 @@ export class LocalAdmin {
     if (!failure) this.#firstWrittenAt ??= env.clock.wall();
   }
 
-  /** Every second: the certificate may have been rotated. Commands on this machine know the node by it. */
+  /** Called every second. Rewrites the file after a certificate rotation, because local commands check it. */
   tick(): void {
     if (this.#written !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
   }
 
-  /** The node stops. */
+  /** Deletes the file when the node stops. */
   end(): void {
     const { env, options } = this.#node;
     diskFailure(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
@@ -68,7 +68,7 @@ export class LocalAdmin {
     return time !== undefined && Number(time) <= (this.#firstWrittenAt ?? Number.POSITIVE_INFINITY);
   }
 
-  /** `address`: the host of the client. */
+  /** Verifies a proof, and marks it as used. `address` is the client's host. */
   isRight(proof: string, address: string): boolean {
     const { clock, secrets, network } = this.#node.env;
     const now = clock.wall();

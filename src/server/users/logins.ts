@@ -4,7 +4,7 @@
  * back at once after a restart, also while others try passwords.
  *
  * One user from one address can try one password at a time. After a wrong one the next has to wait, longer each time.
- * Others do not. That is so for every user, whatever is kept of its passwords. Where many wait, an attempt whose
+ * Others do not. That is so for every user, however its passwords are hashed. Where many wait, an attempt whose
  * clients have all gone is dropped: it tells them nothing, and costs no pause. Among few it is still checked, because a
  * right password ends the pauses for the next try of its client.
  *
@@ -36,7 +36,7 @@ const longestPauseMs = 8_000;
 const forgetMs = 60_000;
 /** Maximum number of undecided attempts of an address. More are refused. */
 const maxWaiting = 1_000;
-/** Programs with old passwords cause no more undecided attempts than these. */
+/** Clients with outdated passwords are expected to cause at most this many pending attempts. */
 const fewWaiting = 8;
 
 interface Failures {
@@ -50,7 +50,7 @@ interface Attempt {
   readonly name: string;
   readonly password: Uint8Array;
   readonly address: string;
-  /** User and address. */
+  /** The user and address, as a map key. */
   readonly pair: string;
   /** For each client that waits for the outcome, whether it has gone. */
   readonly clients: (() => boolean)[];
@@ -61,11 +61,11 @@ type Outcome = Promise<boolean | undefined>;
 
 export class Logins {
   readonly #node: Dependencies;
-  /** Hides passwords in marks, which stand for a password and a secret of it. */
+  /** The HMAC key for *marks*, which identify a password and hash pair without revealing the password. */
   readonly #key: Uint8Array;
   /** Marks of right passwords. */
   readonly #known = new Map<string, true>();
-  /** Checks under way, by mark. */
+  /** Checks in progress, by mark. */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** Undecided attempts, by user, address and password, and the last one of each pair. */
   readonly #attempts = new Map<string, Pick<Attempt, 'clients'> & { readonly outcome: Outcome }>();
@@ -117,7 +117,7 @@ export class Logins {
     return isRight;
   }
 
-  /** Equal attempts of a pair are one. Others follow each other. */
+  /** Identical attempts share one check. Different attempts of the same user and address run in sequence. */
   #try(attempt: Attempt): Outcome {
     const { name, address, pair, password, clients } = attempt;
     const id = this.#mark(JSON.stringify([name, address]), password);
@@ -166,13 +166,13 @@ export class Logins {
     return Buffer.from(this.#node.env.secrets.sign(this.#key, bytes)).toString('latin1');
   }
 
-  /** The secret that is of this password. */
+  /** Finds the hash that matches this password. */
   async #find(slow: readonly string[], password: Uint8Array): Promise<string | undefined> {
     for (const secret of slow) if (await this.#isOf(secret, password)) return secret;
     return undefined;
   }
 
-  /** Clients at other addresses may have asked for the same since this one began to wait. */
+  /** Checks a password against a hash, reusing a cached or running check from any address. */
   #isOf(secret: string, password: Uint8Array): Promise<boolean> {
     const mark = this.#mark(secret, password);
     if (this.#known.has(mark)) return Promise.resolve(true);
@@ -187,7 +187,7 @@ export class Logins {
     return check;
   }
 
-  /** Waits as long as the last wrong password of this user from this address asks for. */
+  /** Waits out the backoff after the last wrong password of this user and address. */
   #pause(pair: string): Promise<void> {
     const left = (this.#failures.get(pair)?.untilMs ?? 0) - this.#node.env.clock.monotonic();
     if (left <= 0) return Promise.resolve();

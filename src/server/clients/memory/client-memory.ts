@@ -8,7 +8,7 @@
  *     large_http_bodies   those above 1 MiB, or of unknown length          src/rest/body.ts
  *     backlogs            requests behind unread replies                   ../backlog.ts
  *     requests            long requests and transactions in the store      ../throttle.ts
- *     large_requests      those that are too large for the store           ../intake.ts
+ *     large_requests      those that are too large for the store           ../large-requests.ts
  *     messages            published messages, until they are written       ../message-queue.ts
  *     long_messages       messages that are sent in pieces                 ../output.ts
  *     long_replies        replies above `mediumBytes`                      ../output.ts

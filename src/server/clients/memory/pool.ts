@@ -28,7 +28,7 @@ const minLagMs = 200;
 const maxLagMs = 1_000;
 /** A request is overdue when slow readers have filled the pool for this much of its wait. */
 export const maxBlockedMs = 8_000;
-/** Waiters that go on in one loop iteration. All at once would overrun the limit, and delay heartbeats. */
+/** Waiters admitted per loop iteration. Admitting all at once would exceed the limit, and delay heartbeats. */
 const admittedTogether = 4;
 
 /** The multiple of the limit from which each use waits. So reads always leave room for the replies of writes. */
@@ -43,7 +43,7 @@ export interface Holder {
   /** A running total of the bytes that the client has sent or read. */
   transferredBytes(): number;
   isSubscriber?(): boolean;
-  /** Whether the client could get its output again by repeating a read. Such a holder is evicted first. */
+  /** Whether the client could get its output again by repeating a read. Such a client is evicted first. */
   hasOnlyRead?(): boolean;
   /** Must release the lease. */
   evict(): void;
@@ -57,7 +57,7 @@ export class Lease {
   /** The holder's total at the last tick. */
   transferredBytes: number | undefined;
   readonly pool: Pool;
-  /** Without one, the lease is never evicted. */
+  /** A lease without a holder is never evicted. */
   readonly holder: Holder | undefined;
 
   constructor(pool: Pool, holder?: Holder) {
@@ -70,7 +70,7 @@ export class Lease {
     if (bytes !== this.bytes) this.pool.charge(this, bytes - this.bytes);
   }
 
-  /** Also cancels a reservation that waits. */
+  /** Frees the lease's memory, and cancels its pending reservation. */
   release(): void {
     this.pool.withdraw(this);
     this.resize(0);
@@ -83,7 +83,7 @@ interface Reservation {
 }
 
 interface Waiter {
-  /** The pool's `blockedMs` when the request first had to wait. */
+  /** The pool's `blockedMs` when the request first began to wait. */
   readonly since: number;
   readonly resolve: () => void;
 }
@@ -92,7 +92,7 @@ export class Pool {
   bytes = 0;
   /** A clock that runs only while requests wait, and slow readers alone fill the pool. */
   blockedMs = 0;
-  /** Requests that wait in an order of their own (throttle.ts). */
+  /** The number of requests that wait in the throttle's own queue (throttle.ts). */
   heldBack = 0;
   readonly limitBytes: number;
   readonly #defer: Timers['defer'];
@@ -212,7 +212,7 @@ export class Pool {
     return uses.some((use) => this.#awaitingSpace[use].length > 0 && !this.hasSpace(use));
   }
 
-  /** Furthest behind first. */
+  /** The subscribers' leases, largest first. */
   get subscribers(): Lease[] {
     return [...this.#leases].filter(({ holder }) => holder?.isSubscriber?.()).sort(largestFirst);
   }
@@ -234,7 +234,7 @@ export class Pool {
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
     const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
     if (!overdue || this.hasSpace(overdue)) return;
-    // All go at once, or each waiting slow reader would take the place of just one, and be found out in its turn. The
+    // Evict all at once, or each waiting slow reader would replace just one, and have to be detected in turn. The
     // reply of a write may be the only copy of what it has removed, so its client stays if that leaves space.
     for (const lease of slow) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
     for (const lease of slow.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
