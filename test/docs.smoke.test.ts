@@ -96,10 +96,10 @@ describe('the docs', () => {
   });
 
   it('list the Redis commands of the line protocol by group', async () => {
-    const { redisOnLine } = await import('../src/protocol/line-commands.js');
+    const { redisLineCommands } = await import('../src/protocol/line-commands.js');
     const { redisRows } = await import('../src/protocol/redis-commands.js');
     const groups = new Map<string, string>();
-    for (const [key, { name }] of redisOnLine) {
+    for (const [key, { name }] of redisLineCommands) {
       const { group } = redisRows.get(key)!;
       groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
     }

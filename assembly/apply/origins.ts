@@ -69,7 +69,7 @@ export function stateOfOrigin(origin: u32): u32 {
 }
 
 /** Whether `origin` has the next expected sequence. `last` is the value of its system record, or 0 if none. */
-export function follows(last: u32, origin: u32): bool {
+export function isNextInSequence(last: u32, origin: u32): bool {
   const sequence = sequenceOf(origin);
   if (last == 0) return sequence == 1;
   const incarnation = load<u64>(origin, IDENTITY_BYTES);

@@ -35,7 +35,7 @@
  */
 import { ARGS_BASE, OUTCOMES_STATE } from '../layout';
 import {
-  asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainWrote, clearLast, dropFirst,
+  asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainAdvance, clearLast, dropFirst,
   nextBlock, Stream,
 } from '../memory/chain';
 import { channelAt, fronts } from '../memory/fronts';
@@ -85,7 +85,7 @@ export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 function put(o: usize, to: u32, kind: u32, bytes: u32): usize {
   const at = chainReserve(o, 4 + bytes);
   store<u32>(at, to | (kind << 16));
-  chainWrote(o, at + 4 + bytes);
+  chainAdvance(o, at + 4 + bytes);
   return at + 4;
 }
 
@@ -184,7 +184,7 @@ export function putCopy(o: usize, to: u32, from: usize, bytes: u32): void {
   const at = chainReserve(o, bytes);
   copy(<u32>at, <u32>from, bytes);
   store<u32>(at, (load<u32>(from) & 0xff3f0000) | to);
-  chainWrote(o, at + bytes);
+  chainAdvance(o, at + bytes);
 }
 
 // ---- reading
@@ -311,12 +311,12 @@ export function release(o: usize): void {
 /** Releases everything written so far, because the state is published. */
 export function releaseOutcomes(): void {
   release(FOR_HOST);
-  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) release(addressOf(channelAt(i)));
+  for (let i: u32 = 0; i < fronts.listLength; i++) if (channelAt(i)) release(addressOf(channelAt(i)));
 }
 
 /** Whether nothing waits for publication. */
 export function allReleased(): bool {
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     const o = channelAt(i);
     if (channelAt(i) && chainAt(addressOf(o)) != o.released) return false;
   }
@@ -344,7 +344,7 @@ export function dropStream(o: usize): void {
 
 /** Frees what fronts have read. */
 function tidyFronts(): void {
-  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) tidyStream(addressOf(channelAt(i)));
+  for (let i: u32 = 0; i < fronts.listLength; i++) if (channelAt(i)) tidyStream(addressOf(channelAt(i)));
 }
 
 /** Frees the consumed outcomes of all streams, and resets the baseline for `outcomesFull`. */
@@ -356,7 +356,7 @@ export function beginSlice(): void {
 
 /** Whether fronts have read everything that is released. */
 export function allRead(): bool {
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     const o = channelAt(i);
     if (channelAt(i) && o.read != o.released) return false;
   }
@@ -366,7 +366,7 @@ export function allRead(): bool {
 /** Size in bytes of the outcomes that fronts have not read. */
 export function outcomesWaiting(): u32 {
   let bytes: u32 = 0;
-  for (let i: u32 = 0; i < fronts.places; i++) if (channelAt(i)) bytes += chainBytes(addressOf(channelAt(i)));
+  for (let i: u32 = 0; i < fronts.listLength; i++) if (channelAt(i)) bytes += chainBytes(addressOf(channelAt(i)));
   return bytes;
 }
 

@@ -25,7 +25,7 @@ import { Channel, channelAt, fronts } from '../memory/fronts';
 import { addressOf, check, FAIL_SEQUENCE } from '../memory/memory';
 import { asList } from './requests';
 
-const SL_EMPTY: u32 = 8;
+const EMPTY_ENTRY: u32 = 8;
 
 /** Bytes before the operations: space for the leader's header, and the payload's own. */
 export const HEADROOM: u32 = 64;
@@ -43,7 +43,7 @@ const PARTS: usize = ARGS_BASE + 16;
 
 /** Seals the open entries. 0 when there is no command. */
 export function seal(): u32 {
-  const places = fronts.places;
+  const places = fronts.listLength;
   let parts: u32 = 0;
   let bytes: u32 = 0;
   let commands: u32 = 0;
@@ -71,9 +71,9 @@ export function seal(): u32 {
     commands += channel.commands;
     addPart(parts++, channel);
     enqueue(asList(channel.requests), channel, sequence);
-    emptyOpen(channel);
+    resetOpenEntry(channel);
   }
-  if (parts != 0) describe(sequence, commands, parts);
+  if (parts != 0) describeEntry(sequence, commands, parts);
   return parts;
 }
 
@@ -86,18 +86,18 @@ function addPart(i: u32, channel: Channel): void {
 }
 
 /** Tells a front that its open entry is empty now. */
-function emptyOpen(channel: Channel): void {
+function resetOpenEntry(channel: Channel): void {
   channel.requests = 0;
   channel.bytes = 0;
   channel.commands = 0;
   channel.persists = 0;
   channel.sessions = 0;
   channel.carried = 0;
-  channel.taken = 1;
+  channel.entryTaken = 1;
 }
 
 /** Completes the first part, and describes the entry to the host. */
-function describe(sequence: u64, commands: u32, parts: u32): void {
+function describeEntry(sequence: u64, commands: u32, parts: u32): void {
   const record: usize = load<u32>(PARTS);
   memory.fill(record, 0, HEADROOM);
   memory.copy(record + HEADROOM, ownOrigin(), 24);
@@ -133,18 +133,18 @@ export function giveUp(sequence: f64, why: u32, mayHaveLeft: u32): void {
   check(number > 0 && number <= lastSequence(), FAIL_SEQUENCE);
   const unknown = why == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
   giveUpSealed(number, refusal(why), mayHaveLeft != 0 ? unknown : refusal(why));
-  store<u32>(PARTS, SEAL_STATE + SL_EMPTY);
+  store<u32>(PARTS, SEAL_STATE + EMPTY_ENTRY);
   store<u32>(PARTS, OPERATIONS, 4);
-  describe(number, 0, 1);
+  describeEntry(number, 0, 1);
 }
 
 /** Ends the requests of all open entries with an error. */
 export function giveUpOpen(why: u32): void {
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     const channel = channelAt(i);
     if (!channel) continue;
     const list: usize = channel.requests;
-    emptyOpen(channel);
+    resetOpenEntry(channel);
     if (list != 0) giveUpUnsealed(asList(list), channel, refusal(why));
   }
 }

@@ -12,7 +12,7 @@
  */
 import { Err } from './errors';
 import * as outcomes from './outcomes';
-import { maxWaiting, readCurrent } from './reads';
+import { maxUnreadBytes, readCurrent } from './reads';
 import * as requests from './requests';
 import { asRequest } from './requests';
 import { F_CHANNEL, UNDECIDED_STATE } from '../layout';
@@ -69,12 +69,12 @@ export function enqueue(list: requests.RequestList, channel: Channel, sequence: 
 }
 
 /** Removes the first list from the queue and gives it back to its front. */
-function returnFirst(): void {
+function releaseFirstList(): void {
   const list = state.first;
   const channel = list.channel;
   state.first = list.next;
-  list.next = requests.asList(channel.returned);
-  channel.returned = addressOf(list);
+  list.next = requests.asList(channel.returnedLists);
+  channel.returnedLists = addressOf(list);
   channel.lists--;
   endFront(channel);
 }
@@ -129,7 +129,7 @@ function settle(): void {
   while (state.first) {
     const first = state.first;
     if (first.sequence != 0 || first.state != SETTLED) return;
-    returnFirst();
+    releaseFirstList();
   }
 }
 
@@ -174,7 +174,7 @@ export function decideUpTo(sequence: u64): void {
     const list = state.first;
     if (list.state == UNDECIDED) refuseAll(list, Err.READ_LOST, Err.WRITE_LOST, 0);
     else if (list.state == GIVEN_UP) refuseAll(list, list.forReads, list.forWrites, 0);
-    returnFirst();
+    releaseFirstList();
   }
   while (state.decided < min(sequence, lastSequence()))
     outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.APPLIED, ++state.decided);
@@ -203,14 +203,14 @@ export function currentStream(): usize {
 }
 
 /** Answers the requests before the next COMMAND in the current list. False when the slice has enough outcomes. */
-function answerBetween(): bool {
+function answerUntilCommand(): bool {
   const list = state.applying;
   const end = requests.listEnd(addressOf(list));
   const o = streamOf(list);
   let request: usize = state.request;
   while (request < end && requests.requestKind(request) != requests.COMMAND) {
     if (outcomes.outcomesFull()) return false;
-    if (o != 0) answerHere(o, request);
+    if (o != 0) answerRequest(o, request);
     request += requests.requestBytes(request);
     state.request = <u32>request;
   }
@@ -221,9 +221,10 @@ function answerBetween(): bool {
  * Answers a request between two commands. A read is refused when outcomes, and the first replies that fronts will make
  * of them, would use more than half of the spare pages. The blocks of the replies may be half empty.
  */
-function answerHere(o: usize, request: usize): void {
+function answerRequest(o: usize, request: usize): void {
   const waiting = outcomes.outcomesWaiting();
-  const full = waiting > maxWaiting() || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+  const full =
+    waiting > maxUnreadBytes() || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requests.requestKind(request) == requests.ANSWERED) refuse(o, request, 0, 0, 0);
   else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
   else readCurrent(o, requests.requestSlot(request) | outcomes.IS_READ, request);
@@ -234,10 +235,10 @@ function answerHere(o: usize, request: usize): void {
  * slice and call again.
  */
 export function nextCommandSlot(): u32 {
-  if (!answerBetween()) return YIELD;
+  if (!answerUntilCommand()) return YIELD;
   while (state.request == <u32>requests.listEnd(addressOf(state.applying))) {
     endList();
-    if (!answerBetween()) return YIELD;
+    if (!answerUntilCommand()) return YIELD;
   }
   const request: usize = state.request;
   state.request = <u32>request + 4;
@@ -247,7 +248,7 @@ export function nextCommandSlot(): u32 {
 /** Goes on from the current list, whose requests all have their outcomes, to the next one of the same entry. */
 function endList(): void {
   const sequence = state.applying.sequence;
-  returnFirst();
+  releaseFirstList();
   const next = state.first;
   check(!!next && next.sequence == sequence, FAIL_REQUESTS);
   state.applying = next;
@@ -260,13 +261,13 @@ function endList(): void {
 export function endRequests(): bool {
   const list = state.applying;
   if (list && list.state == UNDECIDED) {
-    if (!answerBetween()) return false;
+    if (!answerUntilCommand()) return false;
     check(state.request == <u32>requests.listEnd(addressOf(list)), FAIL_REQUESTS);
   }
   const sequence = ++state.decided;
   outcomes.putNote(outcomes.FOR_HOST, outcomes.NO_SLOT, outcomes.APPLIED, sequence);
   state.applying = none<requests.RequestList>();
-  while (state.first && state.first.sequence == sequence) returnFirst();
+  while (state.first && state.first.sequence == sequence) releaseFirstList();
   settle();
   return true;
 }

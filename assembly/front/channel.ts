@@ -10,29 +10,29 @@ import { ASKED_LISTING } from '../table/holders';
 import { addressOf } from '../memory/memory';
 
 export function readChannel(): void {
-  if (ownChannel().returned != 0) freeReturned();
-  if (ownChannel().taken != 0) {
-    ownChannel().taken = 0;
+  if (ownChannel().returnedLists != 0) freeReturned();
+  if (ownChannel().entryTaken != 0) {
+    ownChannel().entryTaken = 0;
     front.openReplies = 0;
     connWakeWaiting();
   }
-  if (ownChannel().asked != 0) releaseAsked();
+  if (ownChannel().releaseRequest != 0) releaseRequested();
 }
 
 /** Frees the request lists that have their outcomes. */
 function freeReturned(): void {
-  let list: usize = ownChannel().returned;
+  let list: usize = ownChannel().returnedLists;
   while (list != 0) {
     const next: usize = addressOf(asList(list).next);
     heapFree(<u32>list);
     list = next;
   }
-  ownChannel().returned = 0;
+  ownChannel().returnedLists = 0;
 }
 
 /** Releases revisions that the state half asks for, because memory is short. */
-function releaseAsked(): void {
-  if (ownChannel().asked == ASKED_LISTING) dropAllWalks();
+function releaseRequested(): void {
+  if (ownChannel().releaseRequest == ASKED_LISTING) dropAllWalks();
   else releaseOldest();
-  ownChannel().asked = 0;
+  ownChannel().releaseRequest = 0;
 }

@@ -21,21 +21,21 @@ export const LARGE_COMMAND: u32 = 255;
 /** Names the command that is being parsed. It may have to wait and be parsed again, so it does not count yet. */
 // @ts-ignore: decorator
 @inline
-export function noteCommand(command: u32): void {
+export function setCurrentCommand(command: u32): void {
   store<u32>(OWN, command, F_COMMAND_STATS);
 }
 
 // @ts-ignore: decorator
 @inline
-export function notedCommand(): u32 {
+export function currentCommand(): u32 {
   return load<u32>(OWN, F_COMMAND_STATS);
 }
 
 /** Counts the current command once it has finished. */
 // @ts-ignore: decorator
 @inline
-export function countNotedCommand(): void {
-  countCommand(notedCommand());
+export function countCurrentCommand(): void {
+  countCommand(currentCommand());
 }
 
 // @ts-ignore: decorator

@@ -9,7 +9,7 @@
  *
  * The waiting time of input starts when it arrives, and starts again when an earlier command of the connection gets its
  * reply. So a long pipeline that makes progress does not time out. When the time is over, `ingest` refuses the commands
- * one by one (`connLate`) without beginning them.
+ * one by one (`connTimedOut`) without beginning them.
  *
  * Invariants:
  *
@@ -46,8 +46,8 @@ export class Connection {
   unanswered: u32;
   window: u16;
   /** RESP: the one-shot modes for the next command, and those of the last one (resp/one-shots.ts). */
-  armed: u8;
-  spent: u8;
+  nextModes: u8;
+  lastModes: u8;
   /** Size of the longest reply since the connection was last idle. */
   longestReply: u32;
   txn: Transaction | null;
@@ -64,7 +64,7 @@ export class Connection {
   /** Number of its session; 0: none. */
   session: u64;
   /** When the buffered input began to wait, in ms; 0: it is not waiting. */
-  since: f64;
+  waitingSince: f64;
   /** Deferred reads: their list, and the offset of the first unanswered one. */
   deferred: u32;
   deferredAt: u32;
@@ -120,7 +120,7 @@ export namespace Flag {
   /** A line was too long, and its error message still waits for earlier replies. */
   export const OVERLONG: u32 = 256;
   /** No more input is accepted: a line was too long or the last one incomplete, and its error message is in place. */
-  export const OVER: u32 = 512;
+  export const INPUT_ENDED: u32 = 512;
   export const CLOSING: u32 = 1024;
   /** The host has received `hold`, and no `unhold` since. */
   export const HELD: u32 = 2048;
@@ -198,7 +198,7 @@ const MIN_WINDOW: u32 = 16;
 const LARGEST_WINDOW: u32 = 4096;
 /** Lines are read 16 bytes at a time. */
 const SLACK: u32 = 16;
-const LARGEST_HELD: u32 = (64 << 20) - 64;
+const MAX_HELD_BYTES: u32 = (64 << 20) - 64;
 
 export function conn(slot: u32): Connection {
   return changetype<Connection>(OWN + F_CONN + (slot << CONN_SHIFT));
@@ -228,14 +228,14 @@ export function connClosed(c: Connection): bool {
 
 /** Arrival of the command that is being parsed, in ms. */
 export function connSince(c: Connection): f64 {
-  const since = c.since;
-  return since == 0 ? front.now : since;
+  const waitingSince = c.waitingSince;
+  return waitingSince == 0 ? front.now : waitingSince;
 }
 
 /** Whether the command that is being parsed has waited for longer than a request may. */
-export function connLate(c: Connection): bool {
-  const since = c.since;
-  return since != 0 && since <= front.refusedSince;
+export function connTimedOut(c: Connection): bool {
+  const waitingSince = c.waitingSince;
+  return waitingSince != 0 && waitingSince <= front.refusedSince;
 }
 
 /** Whether the connection has no unanswered requests. */
@@ -286,20 +286,20 @@ export function heldDrop(c: Connection): void {
 export function heldAppend(c: Connection, p: usize, n: u32): bool {
   if (n == 0) return true;
   const end = c.heldEnd;
-  if (end + n > c.heldCapacity && !heldSpace(c, n)) return false;
+  if (end + n > c.heldCapacity && !growHeld(c, n)) return false;
   memory.copy(c.held + c.heldEnd, p, n);
   c.heldEnd += n;
   return true;
 }
 
-function heldSpace(c: Connection, n: u32): bool {
+function growHeld(c: Connection, n: u32): bool {
   const old = c.held;
   const start = c.heldFrom;
   const bytes = heldBytes(c);
   let buffer = old;
   if (bytes + n > c.heldCapacity || start < bytes) {
-    if (n > LARGEST_HELD - bytes) return false;
-    const capacity = min(max(grownCapacity(bytes + n), 256), LARGEST_HELD);
+    if (n > MAX_HELD_BYTES - bytes) return false;
+    const capacity = min(max(grownCapacity(bytes + n), 256), MAX_HELD_BYTES);
     buffer = heapAllocate(capacity + SLACK);
     if (buffer == 0) return false;
     c.heldCapacity = capacity;
@@ -315,10 +315,10 @@ function heldSpace(c: Connection, n: u32): bool {
 /** Assigns a slot to a new connection, which uses RESP or the line protocol. Returns it, or -1 when there is none. */
 export function connOpen(isResp: u32): i32 {
   let slot: u32;
-  const first = front.free;
+  const first = front.freeSlots;
   if (first != 0) {
     slot = first - 1;
-    front.free = conn(slot).next;
+    front.freeSlots = conn(slot).next;
   } else {
     slot = front.slots;
     if (slot == SLOTS) return -1;
@@ -337,23 +337,23 @@ export function connOpen(isResp: u32): i32 {
 export function connRetire(c: Connection): void {
   if ((c.flags & (Flag.CLOSED | Flag.LISTED | Flag.IN_READ_QUEUE)) != Flag.CLOSED || !connIdle(c)) return;
   c.flags = 0;
-  c.next = <u16>front.retired;
-  front.retired = connSlot(c) + 1;
+  c.next = <u16>front.retiredSlots;
+  front.retiredSlots = connSlot(c) + 1;
   connReuse();
 }
 
 /** Frees the slots of closed connections, unless the output or the staged input may still hold bytes of one. */
 export function connReuse(): void {
-  if (front.retired == 0 || front.staged != 0 || !outputIdle()) return;
-  let slot = front.retired;
+  if (front.retiredSlots == 0 || front.stagedBytes != 0 || !outputIdle()) return;
+  let slot = front.retiredSlots;
   while (slot != 0) {
     const c = conn(slot - 1);
     const next = c.next;
-    c.next = <u16>front.free;
-    front.free = slot;
+    c.next = <u16>front.freeSlots;
+    front.freeSlots = slot;
     slot = next;
   }
-  front.retired = 0;
+  front.retiredSlots = 0;
 }
 
 /** Appends the connection to the list from `first` to `last`. Returns the connection's link (slot + 1). */
@@ -396,7 +396,7 @@ export function connWakeWaiting(): void {
 export function connHold(c: Connection, cause: u32): void {
   c.cause = <u8>cause;
   if (cause == Cause.NONE) return;
-  if (c.since == 0) c.since = front.now;
+  if (c.waitingSince == 0) c.waitingSince = front.now;
   if (cause == Cause.AGAIN) connWake(c);
   else if (cause == Cause.ENTRY || cause == Cause.READS || cause == Cause.RESERVED || cause == Cause.BUDGET) {
     front.waitingLast = connAppend(front.waitingFirst, front.waitingLast, c);
@@ -410,7 +410,7 @@ export function connHold(c: Connection, cause: u32): void {
  */
 export function connNotify(c: Connection): void {
   const held = c.cause != Cause.NONE;
-  if (!held) c.since = 0;
+  if (!held) c.waitingSince = 0;
   const notified = (c.flags & Flag.HELD) != 0;
   if (held && !notified) {
     c.flags |= Flag.HELD;
@@ -425,9 +425,10 @@ export function connNotify(c: Connection): void {
 /** Emits `close` when the connection accepts no more input and has no unanswered requests. */
 function connFinish(c: Connection): void {
   const flags = c.flags;
-  if ((flags & (Flag.FINISHED | Flag.OVER)) == 0 || (flags & (Flag.CLOSING | Flag.CLOSED | Flag.CONTROL)) != 0) return;
-  if (!connIdle(c) || c.cause != Cause.NONE || ((flags & Flag.OVER) == 0 && heldBytes(c) != 0)) return;
-  c.flags |= Flag.CLOSING | Flag.OVER;
+  if ((flags & (Flag.FINISHED | Flag.INPUT_ENDED)) == 0 || (flags & (Flag.CLOSING | Flag.CLOSED | Flag.CONTROL)) != 0)
+    return;
+  if (!connIdle(c) || c.cause != Cause.NONE || ((flags & Flag.INPUT_ENDED) == 0 && heldBytes(c) != 0)) return;
+  c.flags |= Flag.CLOSING | Flag.INPUT_ENDED;
   emit(EVENT_CLOSE, connSlot(c), 0);
 }
 
@@ -436,7 +437,7 @@ function connFinish(c: Connection): void {
  * becomes idle, its window is set according to its longest reply since it was idle before.
  */
 export function connReplied(c: Connection, bytes: u32, done: bool): void {
-  if (c.since != 0 && done) c.since = front.now;
+  if (c.waitingSince != 0 && done) c.waitingSince = front.now;
   if (bytes > c.longestReply) c.longestReply = bytes;
   if (c.unanswered == 1) {
     const window: u32 = min(max(WINDOW_BYTES / max(c.longestReply, 1), MIN_WINDOW), LARGEST_WINDOW);
@@ -482,7 +483,7 @@ export function connOverWindow(c: Connection): bool {
 export function connRelease(slot: u32): void {
   const c = conn(slot);
   if ((c.flags & (Flag.CONTROL | Flag.CLOSED)) != Flag.CONTROL) return;
-  if ((c.flags & Flag.IN_RUN) != 0 && c.since != 0) c.since = front.now;
+  if ((c.flags & Flag.IN_RUN) != 0 && c.waitingSince != 0) c.waitingSince = front.now;
   c.flags &= ~(Flag.CONTROL | Flag.IN_RUN);
   if (c.cause == Cause.CONTROL) unblock(c);
   else if (c.cause == Cause.NONE) connFinish(c);

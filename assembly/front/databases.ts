@@ -20,7 +20,7 @@ export function markReservedPrefixUsed(c: Connection): void {
   c.database |= USED_RESERVED_PREFIX;
 }
 
-export function selected(c: Connection): u32 {
+export function selectedDb(c: Connection): u32 {
   return c.database & ~USED_RESERVED_PREFIX;
 }
 
@@ -28,7 +28,7 @@ export function selected(c: Connection): u32 {
 export function firstKey(c: Connection): Arg {
   const w = changetype<Arg>(OWN + F_STORED_KEYS);
   w.start = OWN + F_STORED_KEYS + offsetof<Arg>();
-  w.length = selected(c) == 0 ? 0 : PREFIX_BYTES;
-  store<u64>(w.start, prefixOf(selected(c)));
+  w.length = selectedDb(c) == 0 ? 0 : PREFIX_BYTES;
+  store<u64>(w.start, prefixOf(selectedDb(c)));
   return w;
 }

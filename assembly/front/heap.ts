@@ -35,7 +35,7 @@ function limitBytes(): u64 {
 
 /** Heap bytes used by neither data nor clients, including fragmented space. */
 export function freeHeapBytes(): i64 {
-  return ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clients;
+  return ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clientBytes;
 }
 
 /** Whether partly received requests may soon be refused, so that the host should complete a few at a time. */
@@ -43,7 +43,7 @@ export function isClientMemoryLow(): bool {
   // Pages beyond the soft limit do not count as free, or each burst would raise the limit further.
   const excessPages = pageBudget.softLimit == 0 ? 0 : heap.limit - min(pageBudget.softLimit, heap.limit);
   const wantedBytes = heapBytes() / 4 + ((<u64>excessPages) << 16);
-  return freeHeapBytes() < <i64>wantedBytes || fronts.clients > min(limitBytes(), heapBytes()) / 2;
+  return freeHeapBytes() < <i64>wantedBytes || fronts.clientBytes > min(limitBytes(), heapBytes()) / 2;
 }
 
 /**
@@ -51,9 +51,9 @@ export function isClientMemoryLow(): bool {
  * in use or reserved for the entry that is being applied.
  */
 export function heapAllocate(bytes: u32): u32 {
-  if (bytes > MAX_BLOCK || fronts.clients + bytes > limitBytes()) return 0;
+  if (bytes > MAX_BLOCK || fronts.clientBytes + bytes > limitBytes()) return 0;
   let block = tryAllocate(bytes);
-  while (block == 0 && overdraw(bytes)) block = tryAllocate(bytes);
+  while (block == 0 && raiseClientLimit(bytes)) block = tryAllocate(bytes);
   return block;
 }
 
@@ -61,26 +61,26 @@ export function heapAllocate(bytes: u32): u32 {
  * Raises the heap limit, by at most the client budget in total, for clients that are within that budget. Their share
  * has been taken by fragmentation or old versions, and input cannot wait until an entry frees it.
  */
-function overdraw(bytes: u32): bool {
+function raiseClientLimit(bytes: u32): bool {
   const pages = (bytes >> 16) + 2;
   const maxPages = pageBudget.softLimit + <u32>(clientBudget() >> 16);
-  return fronts.clients <= clientBudget() && heap.limit + pages <= maxPages && raiseLimit(pages);
+  return fronts.clientBytes <= clientBudget() && heap.limit + pages <= maxPages && raiseLimit(pages);
 }
 
 function tryAllocate(bytes: u32): u32 {
   if (!leavesOwed((bytes >> 16) + 2, SPARE_PAGES / 2)) return 0;
   const block = alloc(bytes);
-  if (block != 0) count(usable(block));
+  if (block != 0) accountBytes(usable(block));
   return block;
 }
 
 /** Frees a block that `heapAllocate` returned. */
 export function heapFree(block: u32): void {
-  count(-(<i64>usable(block)));
+  accountBytes(-(<i64>usable(block)));
   free(block);
 }
 
-function count(bytes: i64): void {
-  fronts.clients += bytes;
-  ownChannel().clients += bytes;
+function accountBytes(bytes: i64): void {
+  fronts.clientBytes += bytes;
+  ownChannel().clientBytes += bytes;
 }

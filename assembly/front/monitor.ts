@@ -13,7 +13,7 @@ import { Connection, connSlot } from './conn';
 import { front } from './front';
 import { heapAllocate, heapFree } from './heap';
 import { unmapKeys, argAt, argCount } from './input/arg-list';
-import { notedCommand } from './command-stats';
+import { currentCommand } from './command-stats';
 import { pad4 } from '../memory/memory';
 
 /** Must match `monitoredSize` in src/store/excerpts.ts. */
@@ -25,25 +25,25 @@ const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
 
 /** Turns monitoring on or off. Returns the buffer's address; 0 if off or out of memory. */
 export function setMonitoring(on: bool): u32 {
-  if (on == (front.monitored != 0)) return front.monitored;
-  if (!on) heapFree(front.monitored);
-  front.monitored = on ? heapAllocate(BUFFER_BYTES) : 0;
-  if (front.monitored != 0) store<u64>(front.monitored, 0);
-  return front.monitored;
+  if (on == (front.monitorBuffer != 0)) return front.monitorBuffer;
+  if (!on) heapFree(front.monitorBuffer);
+  front.monitorBuffer = on ? heapAllocate(BUFFER_BYTES) : 0;
+  if (front.monitorBuffer != 0) store<u64>(front.monitorBuffer, 0);
+  return front.monitorBuffer;
 }
 
 /** Shows monitors the current command, which will not be parsed again. */
 // @ts-ignore: decorator
 @inline
 export function monitorCommand(c: Connection): void {
-  if (front.monitored != 0) copyCommand(c);
+  if (front.monitorBuffer != 0) copyCommand(c);
 }
 
 function copyCommand(c: Connection): void {
   // An unknown command may be a mistyped AUTH.
-  if (notedCommand() == 0) return;
+  if (currentCommand() == 0) return;
   unmapKeys();
-  const buffer: usize = front.monitored;
+  const buffer: usize = front.monitorBuffer;
   if (load<u32>(buffer) + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
     store<u32>(buffer, load<u32>(buffer, 4) + 1, 4);
     return;

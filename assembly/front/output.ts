@@ -21,10 +21,10 @@
  * - Output needs no free heap, which data, old versions and clients may fill: the last resort is the front's spare
  *   block. That holds the largest request for the host, or three slices that each end with the longest reply.
  */
-import { copyLoose, front } from './front';
+import { copyWithSlack, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
 import {
-  BLOCK_HEADER, chainAddFixed, chainAt, chainBytes, chainFirst, chainHasSpace, chainTryAdd, chainWrote, detachBlocks,
+  BLOCK_HEADER, chainAddFixed, chainAt, chainBytes, chainFirst, chainHasSpace, chainTryAdd, chainAdvance, detachBlocks,
   dropFirst, freeBlock,
 } from '../memory/chain';
 import { F_OUTPUT, F_OUTPUT_CHAIN, F_SPARE, F_SPARE_SIZE, OWN } from '../layout';
@@ -77,11 +77,11 @@ export class Output {
   /** Start of the current reply. */
   reply: u32;
   /** Start of the bytes that must stay in one block; 0: none. */
-  keep: u32;
+  keepFrom: u32;
   /** The block that the host is currently reading. */
-  handed: u32;
+  hostBlock: u32;
   /** Size of the output when the slice began. */
-  mark: u32;
+  sliceStart: u32;
   /** The slot of the connection that will get the bytes of the current draft, or NO_SLOT. */
   draftFor: u32;
   /** 1: the spare block has output that the host has not taken. */
@@ -97,26 +97,26 @@ function addBlock(n: u32): void {
 
 /** Adds a block with space for `n` more bytes, and moves the bytes there that must stay in one block. */
 function grow(n: u32): void {
-  const keep = output.keep;
-  if (keep == 0) {
+  const keepFrom = output.keepFrom;
+  if (keepFrom == 0) {
     addBlock(n + RECORD_HEADER);
     output.record = 0;
     return;
   }
   const first = chainFirst(OWN + F_OUTPUT_CHAIN);
-  const kept = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keep;
-  const before = output.reply - keep;
+  const kept = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keepFrom;
+  const before = output.reply - keepFrom;
   const tag = asOutputRecord(output.record).tag;
-  chainWrote(OWN + F_OUTPUT_CHAIN, keep);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, keepFrom);
   addBlock(RECORD_HEADER + max(kept + n, min((kept + n) * 2, 2 * before + front.maxReply + OVERRUN)));
   beginRecord(tag);
   const start = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
-  memory.copy(start, keep, kept);
-  output.keep = start;
+  memory.copy(start, keepFrom, kept);
+  output.keepFrom = start;
   output.reply = start + before;
-  chainWrote(OWN + F_OUTPUT_CHAIN, start + kept);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, start + kept);
   // The first block held only the beginning of this reply.
-  if (keep == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + F_OUTPUT_CHAIN);
+  if (keepFrom == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + F_OUTPUT_CHAIN);
 }
 
 function beginRecord(tag: u32): void {
@@ -124,7 +124,7 @@ function beginRecord(tag: u32): void {
   asOutputRecord(at).tag = tag;
   asOutputRecord(at).length = 0;
   output.record = <u32>at;
-  chainWrote(OWN + F_OUTPUT_CHAIN, at + RECORD_HEADER);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, at + RECORD_HEADER);
 }
 
 /** Reserves space for `n` bytes, with slack after them. Returns the address of the next byte. */
@@ -139,26 +139,26 @@ export function outputAt(): usize {
 }
 
 /** Ends a write to reserved space at `at`. */
-export function wrote(at: usize): void {
-  chainWrote(OWN + F_OUTPUT_CHAIN, at);
+export function advanceOutput(at: usize): void {
+  chainAdvance(OWN + F_OUTPUT_CHAIN, at);
 }
 
 export function putByte(byte: u32): void {
   const at = reserve(1);
   store<u8>(at, byte);
-  wrote(at + 1);
+  advanceOutput(at + 1);
 }
 
 /** Copies bytes from a line or from the text blob. */
 export function putText(p: usize, length: u32): void {
   const at = reserve(length);
-  copyLoose(at, p, length);
-  wrote(at + length);
+  copyWithSlack(at, p, length);
+  advanceOutput(at + length);
 }
 
 export function putInteger(n: i64): void {
   const at = reserve(20);
-  wrote(at + formatInteger(n, <u32>at));
+  advanceOutput(at + formatInteger(n, <u32>at));
 }
 
 // ---- replies
@@ -169,7 +169,7 @@ export function replyBegin(slot: u32): void {
   const record: usize = output.record;
   if (record == 0 || asOutputRecord(record).tag != slot) beginRecord(slot);
   output.reply = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
-  output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
+  output.keepFrom = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
 /** The slot of the connection that will get the current reply, or NO_SLOT. */
@@ -184,7 +184,7 @@ export function replyBytes(): u32 {
 }
 
 /** Whether the current reply is longer than a reply may be. */
-export function replyOver(): bool {
+export function replyTooLong(): bool {
   return replyBytes() > front.maxReply;
 }
 
@@ -195,19 +195,19 @@ export function replySpace(): u32 {
 
 /** Discards the bytes of the current reply, so that it can be written again. */
 export function replyRestart(): void {
-  chainWrote(OWN + F_OUTPUT_CHAIN, output.reply);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, output.reply);
 }
 
 /** Removes the current reply. */
 export function replyDrop(): void {
   replyRestart();
-  output.keep = 0;
+  output.keepFrom = 0;
 }
 
 export function replyEnd(): void {
   const record: usize = output.record;
   asOutputRecord(record).length = <u32>(chainAt(OWN + F_OUTPUT_CHAIN) - record) - RECORD_HEADER;
-  output.keep = 0;
+  output.keepFrom = 0;
 }
 
 // ---- drafts
@@ -217,7 +217,7 @@ export function draftBegin(): void {
   output.draftFor = NO_SLOT;
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, MIN_SPACE)) grow(MIN_SPACE);
   beginRecord(NO_SLOT);
-  output.keep = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
+  output.keepFrom = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
   draftReply();
 }
 
@@ -234,14 +234,14 @@ export function draftReply(): void {
 
 /** Start address of the draft. It ends at `outputAt`. */
 export function draftStart(): usize {
-  return output.keep;
+  return output.keepFrom;
 }
 
 /** Removes the draft. Its bytes remain readable until the next write. */
 export function draftDrop(): void {
-  chainWrote(OWN + F_OUTPUT_CHAIN, output.record);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, output.record);
   output.record = 0;
-  output.keep = 0;
+  output.keepFrom = 0;
 }
 
 // ---- events and slices
@@ -253,7 +253,7 @@ export function emit(event: u32, slot: u32, arg: u64): void {
   const record: usize = output.record;
   asOutputRecord(record).length = 8;
   asOutputRecord(record).eventArg = arg;
-  chainWrote(OWN + F_OUTPUT_CHAIN, record + 16);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, record + 16);
   output.record = 0;
 }
 
@@ -274,7 +274,7 @@ function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   const record: usize = output.record;
   asOutputRecord(record).length = bytes + 4;
   store<u32>(record, n, 8);
-  chainWrote(OWN + F_OUTPUT_CHAIN, record + 12 + bytes);
+  chainAdvance(OWN + F_OUTPUT_CHAIN, record + 12 + bytes);
   output.record = 0;
   return record + 12;
 }
@@ -291,17 +291,17 @@ export function outputBytes(): u32 {
 
 /** Begins a slice, for `sliceFull`. */
 export function sliceBegin(): void {
-  output.mark = outputBytes();
+  output.sliceStart = outputBytes();
 }
 
 /** Whether the slice has produced enough output. If so, end the call and make it again. */
 export function sliceFull(): bool {
-  return outputBytes() - output.mark >= MAX_OUTPUT_BYTES;
+  return outputBytes() - output.sliceStart >= MAX_OUTPUT_BYTES;
 }
 
 /** Whether no output waits and the host has no block. */
 export function outputIdle(): bool {
-  return chainFirst(OWN + F_OUTPUT_CHAIN) == 0 && output.handed == 0;
+  return chainFirst(OWN + F_OUTPUT_CHAIN) == 0 && output.hostBlock == 0;
 }
 
 /**
@@ -309,12 +309,12 @@ export function outputIdle(): bool {
  * blocks.
  */
 export function nextOutputBlock(): usize {
-  const handed: usize = output.handed;
-  let next: usize = handed == 0 ? 0 : freeBlock(handed);
+  const hostBlock: usize = output.hostBlock;
+  let next: usize = hostBlock == 0 ? 0 : freeBlock(hostBlock);
   if (next == 0) {
     next = detachBlocks(OWN + F_OUTPUT_CHAIN);
     output.record = 0;
   }
-  output.handed = <u32>next;
+  output.hostBlock = <u32>next;
   return next;
 }

@@ -3,9 +3,9 @@ import { front } from './front';
 import { heapFree } from './heap';
 import { Arg } from './input/arg';
 import { F_DATABASES, F_STORED_KEYS, OWN } from '../layout';
-import { isMarked, MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-keys';
+import { hasDbPrefix, DB_MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-keys';
 
-export { isMarked, PREFIX_BYTES };
+export { hasDbPrefix, PREFIX_BYTES };
 
 /** Must match `databaseModes` in the host. */
 export namespace Mode {
@@ -36,12 +36,12 @@ export function mayHaveDatabases(): bool {
 }
 
 export function prefixOf(database: u32): u64 {
-  return MARK | (<u64>database << 56);
+  return DB_MARK | (<u64>database << 56);
 }
 
 /** The bytes of a stored key that come before the client's key. */
 export function prefixLength(key: usize, length: u32): u32 {
-  return length >= PREFIX_BYTES && isMarked(key, length) && hasDatabases() ? PREFIX_BYTES : 0;
+  return length >= PREFIX_BYTES && hasDbPrefix(key, length) && hasDatabases() ? PREFIX_BYTES : 0;
 }
 
 export function databaseOf(key: usize, length: u32): u32 {

@@ -74,7 +74,7 @@ export function messageLength(id: u32): u32 {
   return load<u32>(messageEntry(id), 4);
 }
 
-function home(name: u64): u32 {
+function homeBucket(name: u64): u32 {
   return <u32>((name * 0x9e3779b97f4a7c15) >> 58);
 }
 
@@ -85,7 +85,7 @@ export function findCommand(arg: usize, length: u32): Command | null {
   if (length == 0 || length > 8) return null;
   const mask = length == 8 ? <u64>-1 : ((<u64>1) << ((<u64>length) << 3)) - 1;
   const name = load<u64>(arg) & mask & 0xdfdfdfdfdfdfdfdf;
-  let slot = home(name);
+  let slot = homeBucket(name);
   while (true) {
     const entry = OWN + F_NAMES + (slot << 4);
     const command = load<Command | null>(entry, 8);
@@ -106,7 +106,7 @@ export function textsInit(): void {
     const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
     check(command.code == i + 1, FAIL_TEXTS);
     const name = command.letters;
-    let slot = home(name);
+    let slot = homeBucket(name);
     while (load<u32>(OWN + F_NAMES + (slot << 4), 8) != 0) slot = (slot + 1) & NAMES_MASK;
     store<u64>(OWN + F_NAMES + (slot << 4), name);
     store<Command>(OWN + F_NAMES + (slot << 4), command, 8);

@@ -156,7 +156,7 @@ function allocBlock(n: u32, family: u32): u32 {
   }
   entry.used++;
   if (next == 0 && entry.bump == 0) unlinkPage(list, page, entry);
-  count(<i64>size, 1);
+  updateCounts(<i64>size, 1);
   if (family != 0) countRecords(1);
   return block;
 }
@@ -171,7 +171,7 @@ function freeBlock(ptr: u32): void {
     const pages = entry.length;
     if (isRecordPage(entry)) countRecords(-1);
     releasePages(page, pages);
-    count(-((<i64>pages) << 16), -1);
+    updateCounts(-((<i64>pages) << 16), -1);
     return;
   }
   if (kind != KIND_BLOCKS) return freeFenced(ptr, entry);
@@ -183,7 +183,7 @@ function freeBlock(ptr: u32): void {
   entry.used = <u16>used;
   if (head == 0 && entry.bump == 0) linkPage(list, page, entry);
   if (used == 0) emptyPage(list, page, entry);
-  count(-(<i64>classBytes(listClass(list))), -1);
+  updateCounts(-(<i64>classBytes(listClass(list))), -1);
   if (list >= CLASSES) countRecords(-1);
 }
 
@@ -199,7 +199,7 @@ function allocRun(n: u32, family: u32): u32 {
   const pages = (n + PAGE_BYTES - 1) >> 16;
   const page = allocatePages(pages);
   if (page == 0) return 0;
-  count((<i64>pages) << 16, 1);
+  updateCounts((<i64>pages) << 16, 1);
   if (family != 0) {
     paidPages(pages);
     pageEntry(page).list = <u8>family;
@@ -208,7 +208,7 @@ function allocRun(n: u32, family: u32): u32 {
   return page << 16;
 }
 
-function count(bytes: i64, blocks: i32): void {
+function updateCounts(bytes: i64, blocks: i32): void {
   allocator().bytes += bytes;
   allocator().blocks += blocks;
 }
@@ -255,7 +255,7 @@ function uncountRecords(pages: u32, entry: Page): void {
     records = entry.used;
     bytes = records * classBytes(listClass(<u32>entry.list));
   }
-  count(-(<i64>bytes), -(<i32>records));
+  updateCounts(-(<i64>bytes), -(<i32>records));
   countRecords(-(<i32>records));
 }
 
@@ -350,7 +350,7 @@ export function fence(page: u32): void {
     return;
   }
   if (hasSpace(entry)) unlinkPage(<u32>entry.list, page, entry);
-  if (entry.used == 0) hold(entry);
+  if (entry.used == 0) markHeld(entry);
   else entry.kind = KIND_FENCED;
 }
 
@@ -369,7 +369,7 @@ export function unfence(page: u32): void {
 }
 
 /** Marks a page of blocks behind the fence as empty. */
-function hold(entry: Page): void {
+function markHeld(entry: Page): void {
   entry.kind = KIND_HELD;
   entry.length = 1;
 }
@@ -380,15 +380,15 @@ function freeFenced(ptr: u32, entry: Page): void {
   if (kind == KIND_FENCED_RUN) {
     check((ptr & 65535) == 0, FAIL_FREE);
     entry.kind = KIND_HELD;
-    return count(-((<i64>entry.length) << 16), -1);
+    return updateCounts(-((<i64>entry.length) << 16), -1);
   }
   check(kind == KIND_FENCED, FAIL_FREE);
   const used = <u32>entry.used - 1;
   store<u32>(ptr, entry.length);
   entry.length = ptr;
   entry.used = <u16>used;
-  count(-(<i64>classBytes(listClass(<u32>entry.list))), -1);
-  if (used == 0) hold(entry);
+  updateCounts(-(<i64>classBytes(listClass(<u32>entry.list))), -1);
+  if (used == 0) markHeld(entry);
 }
 
 function linkPage(list: u32, page: u32, entry: Page): void {

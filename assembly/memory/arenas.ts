@@ -50,7 +50,7 @@ export class Arenas {
   maxSegments: u32; // 0: there are no arenas
   committed: u32; // segments that are usable
   free: u32; // committed segments that are free
-  fill: u32; // fill level at which a segment is closed
+  fillLimit: u32; // fill level at which a segment is closed
   head: u32; // handle of the next item; 0: no segment is open
   victim: u32; // handle of the next item to clean; 0: none
   region: u32; // address of the table of segments, which the buffers follow
@@ -79,7 +79,7 @@ export function initArenas(segments: u32, fillBytes: u32): bool {
   check(segments <= TABLE_BYTES / offsetof<Segment>(), FAIL_ARENAS);
   arenas.region = allocateRegion((TABLE_BYTES + BUFFERS * MAX_ITEM_BYTES) >> 16) << 16;
   arenas.maxSegments = arenas.region == 0 ? 0 : segments;
-  arenas.fill = fillBytes >> 4;
+  arenas.fillLimit = fillBytes >> 4;
   return arenas.region != 0;
 }
 
@@ -96,11 +96,11 @@ export function itemBuffer(n: u32): u32 {
 }
 
 export function maxArenaBytes(): f64 {
-  return <f64>arenas.maxSegments * <f64>arenas.fill * 16;
+  return <f64>arenas.maxSegments * <f64>arenas.fillLimit * 16;
 }
 
 export function committedBytes(): u64 {
-  return (<u64>arenas.committed * arenas.fill) << 4;
+  return (<u64>arenas.committed * arenas.fillLimit) << 4;
 }
 
 function segmentOf(handle: u32): Segment {
@@ -155,7 +155,7 @@ export function putItem(owner: u32, from: u32, length: u32): u32 {
 
 function allocateItem(units: u32): u32 {
   const used = segmentOf(arenas.head).used;
-  if (arenas.head == 0 || used >= arenas.fill || used + units > SEGMENT_UNITS - 2) openSegment();
+  if (arenas.head == 0 || used >= arenas.fillLimit || used + units > SEGMENT_UNITS - 2) openSegment();
   const handle = arenas.head;
   arenas.head += units;
   arenas.live += units;

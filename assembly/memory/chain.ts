@@ -62,7 +62,7 @@ const FIRST_BLOCK: u32 = 32_000;
 const LARGEST_BLOCK: u32 = 1 << 20;
 
 /** Makes an empty chain write to a fixed area, which must have space for everything. */
-export function chainOver(c: usize, start: usize, end: usize): void {
+export function chainInitFixed(c: usize, start: usize, end: usize): void {
   asChain(c).at = <u32>start;
   asChain(c).end = <u32>end;
 }
@@ -73,7 +73,7 @@ export function chainAt(c: usize): usize {
 }
 
 /** Ends a write at `at`. */
-export function chainWrote(c: usize, at: usize): void {
+export function chainAdvance(c: usize, at: usize): void {
   asChain(c).at = <u32>at;
 }
 
@@ -95,8 +95,8 @@ function chainAdd(c: usize, n: u32): void {
 /** Adds a block with space for `n` bytes. False if the heap has none, even at its hard limit. */
 export function chainTryAdd(c: usize, n: u32): bool {
   const last: usize = asChain(c).last;
-  const usual = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
-  const size = max(usual, BLOCK_HEADER + n + SLACK);
+  const defaultSize = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
+  const size = max(defaultSize, BLOCK_HEADER + n + SLACK);
   let block: usize = alloc(size);
   // A reply cannot be refused half way, so like an entry it may pass the soft limit.
   while (block == 0 && raiseLimit((size >> 16) + 2)) block = alloc(size);

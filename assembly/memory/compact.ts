@@ -25,7 +25,7 @@
  */
 import * as alloc from './alloc';
 import { blockBytesIn, isUsedBlock, listBlocks, nodeInBlock, recordInBlock } from './blocks';
-import { demandSpilling, spillOwed } from './spill';
+import { demandSpilling, spillRequested } from './spill';
 import { COMPACT_STATE } from '../layout';
 import { moveNode } from '../order/tree';
 import { IndexNode, UNLINKED_NODE } from '../order/node';
@@ -49,9 +49,9 @@ export class CompactState {
   first: u32; // first page of the window that is being emptied; 0: none
   end: u32; // the page after the window
   at: u32; // the page to empty next
-  longest: u32; // longest run that compaction tries to move, in pages
-  failed: u32; // failed attempts so far: windows that could not be emptied or were too short
-  waits: u32; // 1: only a running snapshot can free more memory
+  longestRun: u32; // longest run that compaction tries to move, in pages
+  failures: u32; // failed attempts so far: windows that could not be emptied or were too short
+  awaitsSnapshot: u32; // 1: only a running snapshot can free more memory
   moved: u64; // records moved so far
   free: u32; // free pages in the window that `choose` examines
   runs: u32; // pages of the runs in it
@@ -75,7 +75,7 @@ export const WAIT: u32 = 5;
 /** Work of one slice. Each record that moves costs one unit, and so does each 2 KiB of the pages that are emptied. */
 const SLICE_UNITS: i32 = 2000;
 /** Extra pages to empty beyond the request, so that not every entry needs a new window. */
-const AHEAD: u32 = 64;
+const EXTRA_PAGES: u32 = 64;
 /** After this many failed attempts, compaction reports that there is no free space. */
 const MAX_FAILED: u32 = 64;
 
@@ -96,13 +96,13 @@ export function compacting(): bool {
 export function makeFreeRun(need: u32): u32 {
   const outcome = freeSome(need);
   if (outcome != NO_MEMORY) return outcome;
-  if (askPending() || (compaction.waits != 0 && snapshotRunning())) return WAIT;
+  if (askPending() || (compaction.awaitsSnapshot != 0 && snapshotRunning())) return WAIT;
   if (beginWindow(need)) return MORE;
   if (demandSpilling(need)) return endSearch(MORE);
   if (requestRelease()) return endSearch(WAIT);
   endSearch(NO_MEMORY);
   if (!snapshotRunning()) return NO_MEMORY;
-  compaction.waits = 1;
+  compaction.awaitsSnapshot = 1;
   return WAIT;
 }
 
@@ -123,7 +123,7 @@ function freeSome(need: u32): u32 {
   openGate();
   if (sweep()) return MORE;
   removeDeletions();
-  if (!compacting() && spillOwed()) return MORE;
+  if (!compacting() && spillRequested()) return MORE;
   if (!compacting() && reserve(need)) return endSearch(DONE);
   if (anyReaders()) nextEpoch();
   if (!allReclaimed()) return MORE;
@@ -133,8 +133,8 @@ function freeSome(need: u32): u32 {
 
 /** Ends a search for space with the result `code`, so that the next search starts afresh. */
 function endSearch(code: u32): u32 {
-  compaction.failed = 0;
-  compaction.waits = 0;
+  compaction.failures = 0;
+  compaction.awaitsSnapshot = 0;
   return code;
 }
 
@@ -156,9 +156,9 @@ export function compactStop(): void {
 /** Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts. */
 function beginWindow(need: u32): bool {
   growWhole();
-  if (compaction.failed == 0) compaction.longest = u32.MAX_VALUE;
-  if (compaction.failed == MAX_FAILED) return false;
-  if (!choose(need + AHEAD, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
+  if (compaction.failures == 0) compaction.longestRun = u32.MAX_VALUE;
+  if (compaction.failures == MAX_FAILED) return false;
+  if (!choose(need + EXTRA_PAGES, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
   for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
     alloc.fence(page);
@@ -173,7 +173,7 @@ function beginWindow(need: u32): bool {
  * the runs that block the longer windows.
  */
 function chooseShorter(need: u32): bool {
-  compaction.failed++;
+  compaction.failures++;
   for (let pages = need >> 1; pages != 0; pages >>= 1) if (choose(pages, pages)) return true;
   return false;
 }
@@ -193,7 +193,7 @@ function choose(need: u32, runLimit: u32): bool {
   let end = first;
   while (end < total) {
     const pages = segmentPages(end);
-    if (pages >= runLimit || !alloc.canBeEmptied(end, compaction.longest)) {
+    if (pages >= runLimit || !alloc.canBeEmptied(end, compaction.longestRun)) {
       while (first < end) first = countSegment(first, -1);
       first = end + pages;
       end = first;
@@ -285,15 +285,15 @@ function emptySome(need: u32): u32 {
   }
   compactStop();
   // The emptied window may have space for long runs.
-  compaction.longest = u32.MAX_VALUE;
+  compaction.longestRun = u32.MAX_VALUE;
   // Reserve the pages in this slice: before the next one, clients could allocate them.
   return reserve(need) ? endSearch(DONE) : MORE;
 }
 
 /** Abandons the window because the records in `page` fit nowhere else. */
 function abandonWindow(page: u32): u32 {
-  if (pageEntry(page).kind == KIND_FENCED_RUN) compaction.longest = segmentPages(page) - 1;
-  compaction.failed++;
+  if (pageEntry(page).kind == KIND_FENCED_RUN) compaction.longestRun = segmentPages(page) - 1;
+  compaction.failures++;
   compactStop();
   return MORE;
 }

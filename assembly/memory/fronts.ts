@@ -13,9 +13,9 @@ import { addressOf, none } from './memory';
 
 @unmanaged
 export class Fronts {
-  places: u32; // high-water mark of the list of fronts
-  isShort: u32; // 1: an entry waits for fronts to release revisions, so they get no new ones (table/holders.ts)
-  clients: u64; // bytes of the blocks allocated for the clients of all fronts
+  listLength: u32; // high-water mark of the list of fronts
+  isMemoryShort: u32; // 1: an entry waits for fronts to release revisions, so they get no new ones (table/holders.ts)
+  clientBytes: u64; // bytes of the blocks allocated for the clients of all fronts
   keptBytes: u64; // bytes of all old versions that were ever kept for a pin
   statePages: u32; // pages in use before the last entry, without gaps and clients' blocks
 }
@@ -35,20 +35,20 @@ export class Channel extends Stream {
   persists: u32; // open entry: PERSISTs
   sessions: u32; // open entry: SESSIONs and SEQs
   carried: u32; // open entry: expected bytes of stored values that its commands write again
-  taken: u32; // 1: the state half has taken the open entry since the front last looked
+  entryTaken: u32; // 1: the state half has taken the open entry since the front last looked
   lists: u32; // request lists that the state half still has (apply/undecided.ts)
-  returned: u32; // first request list that the front gets back
+  returnedLists: u32; // first request list that the front gets back
   ended: u32; // 1: the front has ended
   listing: u32; // number of listings that hold a revision (table/holders.ts)
   transactions: u32; // number of open transactions
   idleSince: f64; // last use of the transaction that is next to release memory, ms
-  asked: u32; // what the state half asks the front to release
-  wanted: u32; // number of pins that the front requests
-  granted: u32; // pins on `revision` that the front may still use
-  unused: u32; // granted pins that the front gives back
+  releaseRequest: u32; // what the state half asks the front to release
+  pinsWanted: u32; // number of pins that the front requests
+  pinsGranted: u32; // pins on `revision` that the front may still use
+  pinsUnused: u32; // granted pins that the front gives back
   revision: u64; // the revision that the state half has pinned for it
   time: u64; // log time of that revision
-  clients: u64; // bytes of the blocks allocated for its clients
+  clientBytes: u64; // bytes of the blocks allocated for its clients
   releasedRevisions: u32; // number of revisions at F_RELEASED that it no longer holds
   snapshots: u32; // number of open transactions that hold a revision
 }
@@ -82,7 +82,7 @@ export function channelAt(i: u32): Channel {
 /** Bytes of the blocks in use that belong to fronts. */
 export function frontBytes(): u64 {
   let bytes: u64 = 0;
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     if (channelAt(i)) bytes += changetype<Allocator>(load<u32>(placeOf(i))).bytes;
   }
   return bytes;
@@ -91,7 +91,7 @@ export function frontBytes(): u64 {
 /** Allocates the region of a new front, and returns where that begins; 0 when memory or places are exhausted. */
 export function beginFront(): u32 {
   let i: u32 = 0;
-  while (i < fronts.places && load<u32>(placeOf(i)) != 0) i++;
+  while (i < fronts.listLength && load<u32>(placeOf(i)) != 0) i++;
   if (i == MAX_FRONTS) return 0;
   const region = allocateRegion(REGION_PAGES) << 16;
   if (region == 0) return 0;
@@ -100,7 +100,7 @@ export function beginFront(): u32 {
   changetype<Owner>(region + OWNER).front = i + 1;
   ownPages(region, (region + <u32>F_BLOCKS) >> 16, F_BLOCKS_SIZE / PAGE_BYTES);
   store<u32>(placeOf(i), region);
-  fronts.places = max(fronts.places, i + 1);
+  fronts.listLength = max(fronts.listLength, i + 1);
   return region;
 }
 
@@ -109,7 +109,7 @@ export function endFront(channel: Channel): void {
   if (channel.ended == 0 || channel.lists != 0) return;
   const region = <u32>(<usize>addressOf(channel) - F_CHANNEL);
   const number = changetype<Owner>(region + OWNER).front;
-  fronts.clients -= channel.clients;
+  fronts.clientBytes -= channel.clientBytes;
   store<u32>(placeOf(number - 1), 0);
   freePagesOf(number);
   freeRegion(region >> 16, REGION_PAGES);

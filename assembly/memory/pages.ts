@@ -52,7 +52,7 @@ export const heap = changetype<Heap>(PAGES_STATE);
 /** Page reservations and limits, stored after the lists of free runs. */
 @unmanaged
 export class PageBudget {
-  owed: u32; // pages that the entry being applied may still allocate; 0: there is no such entry
+  reserved: u32; // pages that the entry being applied may still allocate; 0: there is no such entry
   isPerUnit: u32; // 1: the reservation covers only one operation (apply/space.ts)
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
@@ -232,19 +232,19 @@ export function reserve(n: u32): bool {
 
 /** The pages that the entry being applied may still allocate. */
 export function owedPages(): u32 {
-  return pageBudget.owed;
+  return pageBudget.reserved;
 }
 
 /** Subtracts `n` pages, allocated for records or a table, from the reservation. */
 export function paidPages(n: u32): void {
-  const owed = pageBudget.owed;
-  pageBudget.owed = owed - min(owed, n);
+  const reserved = pageBudget.reserved;
+  pageBudget.reserved = reserved - min(reserved, n);
 }
 
 /** Whether clients can allocate `n` more pages and still leave the current entry its reservation, minus `spare`. */
 export function leavesOwed(n: u32, spare: u32): bool {
-  const owed = pageBudget.owed;
-  return owed <= spare || reserve(owed - spare + n);
+  const reserved = pageBudget.reserved;
+  return reserved <= spare || reserve(reserved - spare + n);
 }
 
 /**

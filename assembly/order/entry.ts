@@ -19,8 +19,8 @@
 import { ORDER_STATE } from '../layout';
 import { namedRecord } from '../table/table';
 import { IndexNode, N_CHILDREN, N_HEADS, N_MORE, N_NAMES, N_WORDS, nameAt, OR_WORDS, storedWord } from './node';
-import { clearHeads, renewHead, trimHeads } from './heads';
-import { FAR, firstDifference, joinWords, offsetOf, wordOf } from './word';
+import { clearHeads, updateHead, trimHeads } from './heads';
+import { FAR_OFFSET, firstDifference, joinWords, offsetOf, wordOf } from './word';
 import { addressOf } from '../memory/memory';
 
 export const LOW: u32 = 255;
@@ -130,7 +130,7 @@ export function addEntry(node: IndexNode, at: u32, word: u64, name: u32, child: 
     insertInto(addressOf(node) + N_HEADS, at, n, 0);
   }
   node.count = <u16>(n + 1);
-  if (node.level != 0) renewHead(node, at);
+  if (node.level != 0) updateHead(node, at);
   setWordAt(node, at, word);
 }
 
@@ -180,7 +180,7 @@ export function chooseBase(node: IndexNode): void {
   for (let i: u32 = 1; i < n; i++) {
     const word = wordAt(node, i);
     store<u64>(words + (i << 3), word);
-    if (offsetOf(word) != FAR) largest = max(largest, offsetOf(word));
+    if (offsetOf(word) != FAR_OFFSET) largest = max(largest, offsetOf(word));
   }
   node.base = <u16>(largest - min(largest, EXACT - 1));
   for (let i: u32 = 1; i < n; i++) setWordAt(node, i, load<u64>(words + (i << 3)));

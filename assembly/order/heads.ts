@@ -13,7 +13,7 @@
  */
 import { namedRecord } from '../table/table';
 import { childAt, IndexNode, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
-import { FAR, firstDifference, offsetOf, UNKNOWN } from './word';
+import { FAR_OFFSET, firstDifference, offsetOf, UNKNOWN } from './word';
 import { addressOf } from '../memory/memory';
 
 const MIN_HEAD: i32 = i32.MIN_VALUE;
@@ -46,7 +46,7 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
  */
 // @ts-ignore: decorator
 @inline
-export function hasSkipped(node: IndexNode, key: u32, length: u32, skip: u32, equal: u32): bool {
+export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skip: u32, equal: u32): bool {
   if (length < skip) return false;
   const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(addressOf(node), N_SKIPPED)));
   return equal + <u32>clz(~(same << 16)) >= skip;
@@ -84,7 +84,7 @@ function sharedBytes(a: u32, b: u32): u32 {
 }
 
 /** Sets the head of a new or changed entry. All other entries must already have theirs. */
-export function renewHead(node: IndexNode, at: u32): void {
+export function updateHead(node: IndexNode, at: u32): void {
   const skip = load<u32>(addressOf(node), N_SKIP);
   if (at == 0 || skip == NO_HEADS) return;
   const name = nameAt(node, at);
@@ -104,12 +104,12 @@ export function advanceHead(node: IndexNode, at: u32, word: u64): void {
   const offset = offsetOf(word);
   // With no other key in the node, the new one need not begin with the skipped bytes.
   if (node.count == 1) return clearHeads(node);
-  if (at == 0 || offset < skip || offset == FAR) return renewHead(node, at);
+  if (at == 0 || offset < skip || offset == FAR_OFFSET) return updateHead(node, at);
   if (offset >= skip + 4) return;
   let shift = (skip + 3 - offset) << 3;
   let bytes = ((<u32>(headAt(node, at) ^ MIN_HEAD) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
   for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
-    if (symbols >> 24 == UNKNOWN) return renewHead(node, at);
+    if (symbols >> 24 == UNKNOWN) return updateHead(node, at);
     bytes = (bytes << 8) | ((symbols >> 24) - 1);
   }
   setHeadAt(node, at, <i32>(bytes << shift) ^ MIN_HEAD);

@@ -13,7 +13,7 @@ import { addressOf, check, FAIL_ORDER } from '../memory/memory';
 import { asDeletion, asRecord, RecordHeader } from '../table/record';
 import { slotName, slotOf } from '../table/table';
 import { setWordAt } from './entry';
-import { hasSkipped } from './heads';
+import { hasNodePrefix } from './heads';
 import { addLeafEntry, dropLeafEntry } from './leaf';
 import {
   childAt, IndexNode, lockNodes, MAX_ENTRIES, N_HEADS, N_SKIP, nameAt, NODE_OF_ORDER, OR_KEYS, OR_LEAVERS, order, Order,
@@ -40,16 +40,16 @@ function asWaiting(at: usize): WaitingKey {
 
 export const BATCH: u32 = 128;
 const CACHE_LINE: u32 = 64;
-const WAITING: u32 = ORDER_STATE + OR_KEYS;
-const LEAVERS: u32 = ORDER_STATE + OR_LEAVERS;
+const BATCH_KEYS: u32 = ORDER_STATE + OR_KEYS;
+const REMOVAL_QUEUE: u32 = ORDER_STATE + OR_LEAVERS;
 
 /**
  * Creates the index without keys. False when memory is exhausted. The nodes of an earlier one must be freed already.
  */
 export function resetOrder(): bool {
   memory.fill(ORDER_STATE, 0, offsetof<Order>('differs'));
-  orderWork.waiting = 0;
-  orderWork.leaving = 0;
+  orderWork.queuedInserts = 0;
+  orderWork.queuedRemovals = 0;
   const root = tryNode(0);
   if (!root) return false;
   root.count = 1;
@@ -60,30 +60,30 @@ export function resetOrder(): bool {
 
 /** Queues a new table key for insertion. The record must stay in place until the next publication. */
 export function keyEnters(record: RecordHeader, name: u32): void {
-  const n = orderWork.waiting;
-  const entry = WAITING + (n << 4);
+  const n = orderWork.queuedInserts;
+  const entry = BATCH_KEYS + (n << 4);
   asWaiting(entry).record = record;
   asWaiting(entry).name = name;
-  orderWork.waiting = n + 1;
+  orderWork.queuedInserts = n + 1;
   if (n + 1 == BATCH) addWaiting();
 }
 
 /** Adds the keys of the batch to the tree. */
 export function addWaiting(): void {
-  const end = WAITING + (orderWork.waiting << 4);
-  if (end == WAITING) return;
-  goDown(end);
+  const end = BATCH_KEYS + (orderWork.queuedInserts << 4);
+  if (end == BATCH_KEYS) return;
+  descendBatch(end);
   lockNodes();
-  for (let entry = WAITING; entry < end; entry += 16) inline.always(addKey(entry));
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) inline.always(addKey(entry));
   unlockNodes();
-  orderWork.waiting = 0;
+  orderWork.queuedInserts = 0;
 }
 
 /** Finds the leaves of all keys in the batch, and prefetches them. */
-function goDown(end: u32): void {
+function descendBatch(end: u32): void {
   orderWork.batch = (orderWork.batch + 1) & 0xffff;
   const root = order.root;
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     asWaiting(entry).node = root;
     asWaiting(entry).differs = asWaiting(entry).record.keyLength == 0 ? EQUAL : 0;
   }
@@ -96,7 +96,7 @@ function goDown(end: u32): void {
 
 /** Finds the child in which each key belongs. */
 function stepDown(end: u32): void {
-  for (let entry = stepByHeads(WAITING, end); entry < end; entry = stepByHeads(entry + 16, end)) {
+  for (let entry = stepByHeads(BATCH_KEYS, end); entry < end; entry = stepByHeads(entry + 16, end)) {
     const record = asWaiting(entry).record;
     const node = asWaiting(entry).node;
     const at = findChild(node, record.key, record.keyLength, asWaiting(entry).differs);
@@ -115,10 +115,10 @@ function stepByHeads(first: u32, end: u32): u32 {
     const length = asWaiting(entry).record.keyLength;
     const node = asWaiting(entry).node;
     const differs = asWaiting(entry).differs;
-    // NO_HEADS exceeds any key length, so `hasSkipped` fails for it.
+    // NO_HEADS exceeds any key length, so `hasNodePrefix` fails for it.
     const skip = load<u32>(addressOf(node), N_SKIP);
     if (differs == EQUAL) return entry;
-    if (!hasSkipped(node, key, length, skip, differs)) return entry;
+    if (!hasNodePrefix(node, key, length, skip, differs)) return entry;
     const at = childByHeads(node, key, length, skip, differs, entry + <u32>offsetof<WaitingKey>('differs'));
     if (at == UNDECIDED) return entry;
     asWaiting(entry).node = childAt(node, at);
@@ -129,11 +129,11 @@ function stepByHeads(first: u32, end: u32): u32 {
 /** Prefetches the leaves that the keys have reached. The loop is short and flat, so cache misses overlap. */
 function touchLeaves(end: u32): void {
   let sum: u32 = 0;
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const node = asWaiting(entry).node;
     sum += touchFourLines(addressOf(node)) + touchFourLines(addressOf(node) + 4 * CACHE_LINE);
   }
-  orderWork.touched = sum;
+  orderWork.prefetchSum = sum;
 }
 
 // @ts-ignore: decorator
@@ -145,11 +145,11 @@ function touchFourLines(at: u32): u32 {
 /** Prefetches the heads of the nodes above the leaves. Higher nodes are few, and mostly in the cache. */
 function touchHeads(end: u32): void {
   let sum: u32 = 0;
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const node = asWaiting(entry).node;
     sum += touchFourLines(addressOf(node) + N_HEADS) + load<u32>(addressOf(node), N_SKIP);
   }
-  orderWork.touched = sum;
+  orderWork.prefetchSum = sum;
 }
 
 function addKey(entry: u32): void {
@@ -196,8 +196,8 @@ function removeKey(record: RecordHeader, name: u32): void {
 /** Queues a key's newest record for removal; it must not move until then. True when the queue is full. */
 export function keyWillLeave(record: RecordHeader): bool {
   const n = leavingKeys();
-  store<u32>(n << 2, addressOf(record), LEAVERS);
-  orderWork.leaving = n + 1;
+  store<u32>(n << 2, addressOf(record), REMOVAL_QUEUE);
+  orderWork.queuedRemovals = n + 1;
   return n + 1 == BATCH;
 }
 
@@ -207,22 +207,22 @@ export function keyStays(record: RecordHeader): void {
   while (after != 0 && leavingRecord(after - 1) != record) after--;
   check(after != 0, FAIL_ORDER);
   const last = leavingKeys() - 1;
-  store<u32>((after - 1) << 2, addressOf(leavingRecord(last)), LEAVERS);
-  orderWork.leaving = last;
+  store<u32>((after - 1) << 2, addressOf(leavingRecord(last)), REMOVAL_QUEUE);
+  orderWork.queuedRemovals = last;
 }
 
 export function leavingKeys(): u32 {
-  return orderWork.leaving;
+  return orderWork.queuedRemovals;
 }
 
 export function leavingRecord(i: u32): RecordHeader {
-  return asRecord(load<u32>(i << 2, LEAVERS));
+  return asRecord(load<u32>(i << 2, REMOVAL_QUEUE));
 }
 
 /** Removes the queued keys from the index. Their records stay readable in the queue until the next one is added. */
 export function removeLeaving(): void {
   addWaiting();
-  let end = WAITING;
+  let end = BATCH_KEYS;
   for (let i: u32 = 0; i < leavingKeys(); i++) {
     const record = leavingRecord(i);
     if (!record.isUser) continue;
@@ -230,23 +230,25 @@ export function removeLeaving(): void {
     asWaiting(end).name = record.isDeleted ? asDeletion(record).name : slotName(slotOf(record));
     end += 16;
   }
-  orderWork.leaving = 0;
-  goDown(end);
+  orderWork.queuedRemovals = 0;
+  descendBatch(end);
   // Search in a separate loop, so that no search waits for the previous removal.
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const leaf = asWaiting(entry).node;
     const name = asWaiting(entry).name;
     asWaiting(entry).differs = inline.always(findName(leaf, name));
   }
   lockNodes();
-  for (let entry = WAITING; entry < end; entry += 16) {
+  for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const name = asWaiting(entry).name;
     if (!removeWithin(asWaiting(entry).node, asWaiting(entry).differs, name)) removeKey(asWaiting(entry).record, name);
   }
   unlockNodes();
 }
 
-/** Removes a key from the leaf that `goDown` found. False, with nothing changed, if other nodes may be concerned. */
+/**
+ * Removes a key from the leaf that `descendBatch` found. False, with nothing changed, if other nodes may be concerned.
+ */
 // @ts-ignore: decorator
 @inline
 function removeWithin(leaf: IndexNode, wasAt: u32, name: u32): bool {

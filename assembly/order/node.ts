@@ -27,7 +27,7 @@ export class Order {
   inner: u32; // inner nodes, including unlinked ones
   unlinked: u32; // first unlinked node that readers may still use, or 0
   differs: u32; // result of a search: offset at which the key first differs from the one before it, or EQUAL
-  looked: u32; // number of full keys that searches have had to read
+  keysRead: u32; // number of full keys that searches have had to read
   next: u64; // result of a search: word of the key after it
 }
 export const order = changetype<Order>(ORDER_STATE);
@@ -37,10 +37,10 @@ export const OR_WORK: u32 = 160;
 /** Working state of the key index, stored after the search path. */
 @unmanaged
 export class OrderWork {
-  waiting: u32; // number of keys queued for insertion (keys.ts)
-  leaving: u32; // number of keys queued for removal
+  queuedInserts: u32; // number of keys queued for insertion (keys.ts)
+  queuedRemovals: u32; // number of keys queued for removal
   batch: u32; // number of the batch
-  touched: u32; // sum of the prefetched words; never read
+  prefetchSum: u32; // sum of the prefetched words; never read
   last: RecordHeader; // record of the last key that a walk examined, or 0 (walk.ts)
   lock: u32; // sequence lock of the nodes, if there are readers on other threads: odd while they change
 }

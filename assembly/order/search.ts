@@ -19,11 +19,11 @@ import { ORDER_STATE } from '../layout';
 import { addressOf, check, FAIL_ORDER } from '../memory/memory';
 import { namedRecord } from '../table/table';
 import { EXACT, exactWord, isExact, LOW, setWordAt, storedOffset } from './entry';
-import { hasSkipped, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
+import { hasNodePrefix, headAt, headOf, laneBits, lastNotGreater, makeHeads } from './heads';
 import * as nodes from './node';
 import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './word';
 
-/** `lookAt` returns this if the key is less than the entry. */
+/** `compareFullKey` returns this if the key is less than the entry. */
 const LESS: u32 = EQUAL - 1;
 /** Value of `order.next` when the following entry's word is unchanged. A changed word is never 0. */
 export const SAME_WORD: u64 = 0;
@@ -82,13 +82,13 @@ function sameNames(leaf: nodes.IndexNode, first: u32, own: v128): u64 {
 
 /** Finds the child of an inner node for a key, usually from the heads alone. Leaves `order.next` undefined. */
 export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs: u32): u32 {
-  if (differs == EQUAL) return found(0, EQUAL, SAME_WORD);
+  if (differs == EQUAL) return searchResult(0, EQUAL, SAME_WORD);
   let skip = load<u32>(addressOf(node), nodes.N_SKIP);
   if (skip == nodes.NO_HEADS) skip = makeHeads(node);
-  if (!hasSkipped(node, key, length, skip, differs)) {
-    const at = nodes.nameAt(node, 0) == 0 ? apartFrom(nodes.nameAt(node, 1), key, length, skip) : <i32>differs;
-    if (at == BEFORE_ALL) return found(0, differs, SAME_WORD);
-    if (at != BETWEEN) return found(<u32>node.count - 1, at, SAME_WORD);
+  if (!hasNodePrefix(node, key, length, skip, differs)) {
+    const at = nodes.nameAt(node, 0) == 0 ? comparePrefix(nodes.nameAt(node, 1), key, length, skip) : <i32>differs;
+    if (at == BEFORE_ALL) return searchResult(0, differs, SAME_WORD);
+    if (at != BETWEEN) return searchResult(<u32>node.count - 1, at, SAME_WORD);
   }
   const at = childByHeads(node, key, length, skip, differs, ORDER_STATE + <u32>offsetof<nodes.Order>('differs'));
   return at == UNDECIDED ? findIn(node, key, length, differs) : at;
@@ -103,9 +103,9 @@ export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs:
 export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
   const own = headOf(key, length, skip);
   const at = lastNotGreater(node, own);
-  const apart = <u32>(headAt(node, at) ^ own);
-  const equal = <u32>clz(apart) >> 3;
-  if (apart == 0) return UNDECIDED;
+  const diff = <u32>(headAt(node, at) ^ own);
+  const equal = <u32>clz(diff) >> 3;
+  if (diff == 0) return UNDECIDED;
   // Where the heads are equal, a byte 0 may stand for the end of a key. Then the last of the equal bytes is 0 too.
   const bytes = 0x1_0000_0000 | <u64>(<u32>own ^ 0x80000000);
   if (((bytes >> <u64>(32 - (equal << 3))) & 0xff) == 0) return UNDECIDED;
@@ -117,7 +117,7 @@ export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip:
  * Compares a key with a node's skipped prefix, read from the key `name`. Returns BETWEEN if the key has that prefix,
  * BEFORE_ALL if it is less, or else the offset at which it is greater.
  */
-function apartFrom(name: u32, key: u32, length: u32, skip: u32): i32 {
+function comparePrefix(name: u32, key: u32, length: u32, skip: u32): i32 {
   const other = namedRecord(name).key;
   const at = firstDifference(key, min(length, skip), other, skip, 0);
   if (at == EQUAL) return BETWEEN;
@@ -132,34 +132,34 @@ export function findIn(node: nodes.IndexNode, key: u32, length: u32, differs: u3
   const n = <u32>node.count;
   const base = <u32>node.base;
   let d = differs;
-  if (d == EQUAL) return found(0, d, SAME_WORD);
-  let own = ownBytes(key, d, base);
+  if (d == EQUAL) return searchResult(0, d, SAME_WORD);
+  let own = searchWord(key, d, base);
   for (let i = firstNotLess(node, 1, n, own); i < n; i = firstNotLess(node, i + 1, n, own)) {
     const word = nodes.storedWord(node, i);
     // The entry is greater than the key: it differs at an earlier offset, or has a greater byte at the same one.
-    if (word >> 16 != own >> 16) return found(i - 1, d, SAME_WORD);
+    if (word >> 16 != own >> 16) return searchResult(i - 1, d, SAME_WORD);
     const offset = word >> 24;
     const exact = isExact(offset);
-    const symbol = exact ? symbolApart(node, i, key, length, d) : 0;
+    const symbol = exact ? compareSymbols(node, i, key, length, d) : 0;
     if (symbol > 0) d += symbol;
-    else if (symbol < 0) return found(i - 1, d, laterWord(exactWord(node, i, d), -symbol));
+    else if (symbol < 0) return searchResult(i - 1, d, laterWord(exactWord(node, i, d), -symbol));
     else {
       const equal = exact ? d : offset == LOW ? 0 : base + EXACT;
-      const result = lookAt(node, i, key, length, equal, exact);
-      if (result == LESS) return found(i - 1, d, nodes.order.next);
+      const result = compareFullKey(node, i, key, length, equal, exact);
+      if (result == LESS) return searchResult(i - 1, d, nodes.order.next);
       d = result;
-      if (d == EQUAL) return found(i, d, SAME_WORD);
+      if (d == EQUAL) return searchResult(i, d, SAME_WORD);
     }
-    own = ownBytes(key, d, base);
+    own = searchWord(key, d, base);
   }
-  return found(n - 1, d, SAME_WORD);
+  return searchResult(n - 1, d, SAME_WORD);
 }
 
 // ---- comparing
 
 // @ts-ignore: decorator
 @inline
-function found(at: u32, differs: u32, next: u64): u32 {
+function searchResult(at: u32, differs: u32, next: u64): u32 {
   nodes.order.differs = differs;
   nodes.order.next = next;
   return at;
@@ -168,7 +168,7 @@ function found(at: u32, differs: u32, next: u64): u32 {
 /** The first half of the word that the key would have after an entry from which it differs at `at`. */
 // @ts-ignore: decorator
 @inline
-function ownBytes(key: u32, at: u32, base: u32): u32 {
+function searchWord(key: u32, at: u32, base: u32): u32 {
   const offset = storedOffset(at, base);
   return (offset << 24) | (isExact(offset) ? (<u32>load<u8>(key + at)) << 16 : 0);
 }
@@ -198,7 +198,7 @@ function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, own: u32): u32 {
  */
 // @ts-ignore: decorator
 @inline
-function symbolApart(node: nodes.IndexNode, i: u32, key: u32, length: u32, at: u32): i32 {
+function compareSymbols(node: nodes.IndexNode, i: u32, key: u32, length: u32, at: u32): i32 {
   let symbols = nodes.storedWord(node, i) << 16;
   for (let j: i32 = 1; j <= 5; j++) {
     if (j == 3) {
@@ -222,8 +222,8 @@ function symbolApart(node: nodes.IndexNode, i: u32, key: u32, length: u32, at: u
  * If the entry's word is stored exactly, `from` is its offset. The word's lost symbols are then restored, so that the
  * next search need not read the key again.
  */
-function lookAt(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
-  nodes.order.looked++;
+function compareFullKey(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
+  nodes.order.keysRead++;
   const record = namedRecord(nodes.nameAt(node, i));
   const other = record.key;
   const otherLength = record.keyLength;

@@ -39,9 +39,9 @@ import { findKey } from './search';
 import { joinWords, offsetOf, splitWords, wordOf } from './word';
 
 /** After this many consecutive appends, a leaf splits at its end instead of its middle: more will probably follow. */
-const MANY_APPENDED: u32 = 16;
+const APPEND_STREAK: u32 = 16;
 /** Neighbours with at most this many entries together become one node. */
-const FEW_ENTRIES: u32 = 48;
+const MERGE_LIMIT: u32 = 48;
 /** Minimum number of nodes per page, in both the debug and release builds. */
 const LEAVES_IN_PAGE: u32 = 113;
 const INNER_IN_PAGE: u32 = 46;
@@ -54,7 +54,7 @@ export function splitNode(level: u32): void {
   if (node == order.root) growRoot(level);
   else if (<u32>pathNode(level + 1).count == MAX_ENTRIES) splitNode(level + 1);
   const at = pathAt(level);
-  const atEnd = at == MAX_ENTRIES - 1 && node.appended >= MANY_APPENDED;
+  const atEnd = at == MAX_ENTRIES - 1 && node.appended >= APPEND_STREAK;
   const cut = atEnd ? at : MAX_ENTRIES / 2;
   // Recompute the word from the key, because inner nodes store more of it than leaves.
   const record = namedRecord(nameAt(node, cut));
@@ -66,7 +66,7 @@ export function splitNode(level: u32): void {
   chooseBase(node);
   chooseBase(right);
   node.appended = 0;
-  noteChange(node);
+  markSplit(node);
   insertChild(level + 1, word, right);
   if (at >= cut) {
     setPath(level, right, at - cut);
@@ -75,7 +75,7 @@ export function splitNode(level: u32): void {
 }
 
 /** Marks a leaf as split during the current batch (keys.ts). */
-function noteChange(leaf: IndexNode): void {
+function markSplit(leaf: IndexNode): void {
   leaf.batch = <u16>orderWork.batch;
 }
 
@@ -131,7 +131,7 @@ function replaceKey(level: u32, word: u64, name: u32): void {
 
 /** Whether a leaf with `n` entries should try to merge with a neighbour. Most removals skip that check. */
 export function mayJoin(n: u32): bool {
-  return (n & 7) == 0 && n <= FEW_ENTRIES / 2;
+  return (n & 7) == 0 && n <= MERGE_LIMIT / 2;
 }
 
 /** Joins the node on the path at this level with a neighbour if both have few entries. */
@@ -148,8 +148,8 @@ function join(level: u32): void {
   if (level == 0 && !mayJoin(n)) return;
   const parent = pathNode(level + 1);
   const at = pathAt(level + 1);
-  if (at + 1 < <u32>parent.count && n + <u32>childAt(parent, at + 1).count <= FEW_ENTRIES) joinNext(level, at);
-  else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= FEW_ENTRIES) joinNext(level, at - 1);
+  if (at + 1 < <u32>parent.count && n + <u32>childAt(parent, at + 1).count <= MERGE_LIMIT) joinNext(level, at);
+  else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= MERGE_LIMIT) joinNext(level, at - 1);
 }
 
 /** Merges child `at + 1` of the path's parent node into child `at`. */
@@ -172,7 +172,7 @@ function joinNext(level: u32, at: u32): void {
 
 /** Upper bound for the pages of new nodes while `more` keys are added, and those that wait in the batch (keys.ts). */
 export function nodePages(more: u32): u32 {
-  const keys = more + orderWork.waiting;
+  const keys = more + orderWork.queuedInserts;
   if (keys == 0) return 0;
   // A leaf that is full now may split at once, and once again if it stays full the first time. Each further split takes
   // several more keys.

@@ -42,7 +42,7 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
   for (let at = SCAN_BASE; at < end; at += 4) sum += touchName(load<u32>(at));
   for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, addressOf(namedRecord(load<u32>(at))));
   for (let at = SCAN_BASE; at < end; at += 4) sum += asRecord(load<u32>(at)).keyWord;
-  orderWork.touched = sum;
+  orderWork.prefetchSum = sum;
   orderWork.last = n < bound ? none<RecordHeader>() : asRecord(load<u32>(end - 4));
   let to = SCAN_BASE;
   for (let at = SCAN_BASE; at < end; at += 4) {

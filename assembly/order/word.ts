@@ -20,8 +20,8 @@
 import { namedRecord } from '../table/table';
 
 /** The offset in the word of two keys whose first 65,535 bytes are equal. */
-export const FAR: u32 = 0xffff;
-const FAR_WORD: u64 = (<u64>FAR) << 48;
+export const FAR_OFFSET: u32 = 0xffff;
+const FAR_WORD: u64 = (<u64>FAR_OFFSET) << 48;
 export const UNKNOWN: u32 = 0xff;
 /** The result of `firstDifference` for equal keys. */
 export const EQUAL: u32 = 0xffffffff;
@@ -40,7 +40,7 @@ export function offsetOf(word: u64): u32 {
 
 /** The word of a key that differs first at offset `at` from the key before it. */
 export function wordOf(key: u32, length: u32, at: u32): u64 {
-  if (at >= FAR) return FAR_WORD;
+  if (at >= FAR_OFFSET) return FAR_WORD;
   let word = ((<u64>at) << 8) | <u64>load<u8>(key + at);
   for (let i: u32 = 1; i <= 5; i++) word = (word << 8) | <u64>symbolAt(key, length, at + i);
   return word;
@@ -53,7 +53,7 @@ export function joinWords(b: u64, c: u64): u64 {
   if (shared > 5) return b;
   // c shares its first `shared` bytes with b; the rest come from c.
   const first = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
-  const own = offsetOf(c) == FAR ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
+  const own = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
   const low = ((<u64>1) << (48 - ((<u64>shared) << 3))) - 1;
   return (b & ~low) | ((own >> ((<u64>shared) << 3)) & low);
 }
@@ -76,7 +76,7 @@ export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
 
 /** The position (1 to 5) of the first symbol in which two words differ; 0 if unknown. */
 function firstSymbol(a: u64, b: u64): u32 {
-  if (offsetOf(a) == FAR) return 0;
+  if (offsetOf(a) == FAR_OFFSET) return 0;
   for (let i: u32 = 1, shift: u64 = 32; i <= 5; i++, shift -= 8) {
     const symbolA = <u32>(a >> shift) & 0xff;
     const symbolB = <u32>(b >> shift) & 0xff;
@@ -89,7 +89,7 @@ function firstSymbol(a: u64, b: u64): u32 {
 /** The word of c relative to a key that matches c's word up to, but excluding, symbol number `differs`. */
 export function laterWord(c: u64, differs: u32): u64 {
   const at = offsetOf(c) + differs;
-  if (at >= FAR) return FAR_WORD;
+  if (at >= FAR_OFFSET) return FAR_WORD;
   const shift = (<u64>differs) << 3;
   const unknown = ((<u64>1) << shift) - 1;
   const bytes = ((c << shift) | unknown) & 0xffffffffffff;

@@ -17,7 +17,7 @@ import { Wipes } from '../table/wipe';
 import { ReaderSlot } from './slot';
 
 /** After this many steps a loop checks the epoch, because it may follow memory that was reused. */
-const STEPS: u32 = 256;
+const STEPS_PER_CHECK: u32 = 256;
 /** No read begins in an odd epoch, so `unchanged` fails with this one. */
 const NO_EPOCH: u32 = 0xffffffff;
 
@@ -29,17 +29,17 @@ export function begin(reader: ReaderSlot): bool {
   const epoch = atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch'));
   reader.epoch = epoch;
   if (epoch == 0 || (epoch & 1) != 0) return false;
-  if (reader.isPinned != 0) return noteTables(reader);
+  if (reader.isPinned != 0) return loadTables(reader);
   const publishing = atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock'));
   reader.revision = atomic.load<u64>(VERSION_STATE, offsetof<Published>('revision'));
   reader.time = atomic.load<u64>(VERSION_STATE, offsetof<Published>('time'));
   reader.mark = atomic.load<u64>(WIPE_STATE, offsetof<Wipes>('published'));
   if ((publishing & 1) != 0) return false;
-  return atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock')) == publishing && noteTables(reader);
+  return atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock')) == publishing && loadTables(reader);
 }
 
 /** Copies the tables' addresses and sizes into the reader slot. False while the writer is changing them. */
-export function noteTables(reader: ReaderSlot): bool {
+export function loadTables(reader: ReaderSlot): bool {
   const moving = atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock'));
   reader.slots = atomic.load<u32>(TABLE_STATE, offsetof<Table>('slots'));
   reader.log = atomic.load<u32>(TABLE_STATE, offsetof<Table>('log'));
@@ -58,7 +58,7 @@ export function unchanged(reader: ReaderSlot): bool {
 /** Whether `bytes` bytes at `at` are inside memory. */
 // @ts-ignore: decorator
 @inline
-export function isInside(at: u32, bytes: u32): bool {
+export function isInMemory(at: u32, bytes: u32): bool {
   return <u64>at + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
 }
 
@@ -77,7 +77,7 @@ export function find(reader: ReaderSlot, key: u32, keyWord: u32): RecordHeader {
 @inline
 function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyWord: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
-  if (!isInside(slots, mask + 8)) return none<RecordHeader>();
+  if (!isInMemory(slots, mask + 8)) return none<RecordHeader>();
   let at = (<u32>(hash >> (64 - <u64>log)) << 3) & mask;
   for (let steps: u32 = 1; steps <= (<u32>1) << log; steps++) {
     const slot = atomic.load<u64>(slots + at);
@@ -86,14 +86,14 @@ function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, 
       const record = asRecord(<u32>(slot << 4));
       if (isKey(record, key, keyWord)) return at >= first << 3 ? record : none<RecordHeader>();
     }
-    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
+    if (steps % STEPS_PER_CHECK == 0 && !unchanged(reader)) return none<RecordHeader>();
     at = (at + 8) & mask;
   }
   return none<RecordHeader>();
 }
 
 /** The newest record of the key with this name, or 0 if none. */
-export function named(reader: ReaderSlot, name: u32): RecordHeader {
+export function findByName(reader: ReaderSlot, name: u32): RecordHeader {
   const record = probeName(reader, reader.slots, reader.log, 0, name);
   const old = reader.old;
   if (record || old == 0) return record;
@@ -102,13 +102,13 @@ export function named(reader: ReaderSlot, name: u32): RecordHeader {
 
 function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
-  if (!isInside(slots, mask + 8)) return none<RecordHeader>();
+  if (!isInMemory(slots, mask + 8)) return none<RecordHeader>();
   let at = ((name >> (32 - log)) << 3) & mask;
   for (let steps: u32 = 1; steps <= (<u32>1) << log; steps++) {
     const slot = atomic.load<u64>(slots + at);
     if (slot == 0) return none<RecordHeader>();
     if (<u32>(slot >> 32) == name) return at >= first << 3 ? asRecord(<u32>(slot << 4)) : none<RecordHeader>();
-    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
+    if (steps % STEPS_PER_CHECK == 0 && !unchanged(reader)) return none<RecordHeader>();
     at = (at + 8) & mask;
   }
   return none<RecordHeader>();
@@ -119,7 +119,7 @@ function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u
 function isKey(record: RecordHeader, key: u32, keyWord: u32): bool {
   const keyLen = keyWord & LENGTH_MASK;
   return (
-    isInside(addressOf(record), REC_KEY + keyLen) &&
+    isInMemory(addressOf(record), REC_KEY + keyLen) &&
     (atomic.load<u32>(addressOf(record), offsetof<RecordHeader>('keyWord')) & ~FLAGS_OF_RECORD) == keyWord &&
     equal(record.key, key, keyLen)
   );
@@ -132,7 +132,7 @@ export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader 
     const lock = atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking'));
     if ((lock & 1) != 0) continue;
     // An unlinked record's `prev` is no longer maintained, so restart the whole read.
-    if (!isInside(addressOf(record), REC_KEY) || (record.isLoose && record.revision > reader.revision)) break;
+    if (!isInMemory(addressOf(record), REC_KEY) || (record.isLoose && record.revision > reader.revision)) break;
     const found = walk(reader, record);
     if (unchanged(reader) && atomic.load<u32>(READERS_STATE, offsetof<Readers>('unlinking')) == lock) return found;
   }
@@ -145,9 +145,9 @@ export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader 
 function walk(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   const revision = reader.revision;
   let r = record;
-  for (let steps: u32 = 1; r && isInside(addressOf(r), REC_KEY); steps++) {
+  for (let steps: u32 = 1; r && isInMemory(addressOf(r), REC_KEY); steps++) {
     if (r.revision <= revision) return isLive(reader, r) ? r : none<RecordHeader>();
-    if (steps % STEPS == 0 && !unchanged(reader)) return none<RecordHeader>();
+    if (steps % STEPS_PER_CHECK == 0 && !unchanged(reader)) return none<RecordHeader>();
     r = asRecord(atomic.load<u32>(addressOf(r), offsetof<RecordHeader>('prev')));
   }
   return none<RecordHeader>();

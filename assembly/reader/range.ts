@@ -9,7 +9,7 @@ import { ORDER_STATE } from '../layout';
 import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, NODES_LOCK } from '../order/node';
 import { REC_KEY, RecordHeader } from '../table/record';
 import { READER_RECORDS, ReaderSlot } from './slot';
-import { isInside, named, noteTables, unchanged } from './find';
+import { isInMemory, findByName, loadTables, unchanged } from './find';
 import { addressOf, none } from '../memory/memory';
 
 /** `nextRecords` returns this when the epoch has ended. */
@@ -25,20 +25,20 @@ const NODE_BYTES: u32 = N_CHILDREN + 4 * MAX_ENTRIES;
 export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   while (unchanged(reader)) {
     const lock = atomic.load<u32>(NODES_LOCK);
-    if ((lock & 1) != 0 || !noteTables(reader)) continue;
-    const n = noteRecords(reader, key, keyLen, isIncluded);
+    if ((lock & 1) != 0 || !loadTables(reader)) continue;
+    const n = collectRecords(reader, key, keyLen, isIncluded);
     // `unchanged` orders all loads before it.
     if (n != TORN && unchanged(reader) && atomic.load<u32>(NODES_LOCK) == lock) return n;
   }
   return INTERRUPTED;
 }
 
-function noteRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
+function collectRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   let node = changetype<IndexNode>(atomic.load<u32>(ORDER_STATE, offsetof<Order>('root')));
   // The subtree after the one that the search has entered, and its level.
   let next: IndexNode = none<IndexNode>();
   let nextLevel: u32 = 0;
-  if (!isInside(addressOf(node), NODE_BYTES)) return TORN;
+  if (!isInMemory(addressOf(node), NODE_BYTES)) return TORN;
   for (let level = <u32>node.level; level != 0; level--) {
     const at = lastNotAfter(reader, node, key, keyLen);
     if (at == TORN) return TORN;
@@ -47,24 +47,24 @@ function noteRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool
       nextLevel = level - 1;
     }
     node = childAt(node, at);
-    if (!isInside(addressOf(node), NODE_BYTES)) return TORN;
+    if (!isInMemory(addressOf(node), NODE_BYTES)) return TORN;
   }
   const at = lastNotAfter(reader, node, key, keyLen);
   if (at == TORN) return TORN;
-  const n = noteLeaf(reader, node, at + (isIncluded && isEqual(reader, nameAt(node, at), key, keyLen) ? 0 : 1));
+  const n = collectLeaf(reader, node, at + (isIncluded && isEqual(reader, nameAt(node, at), key, keyLen) ? 0 : 1));
   if (n != 0 || !next) return n;
-  for (; nextLevel != 0 && isInside(addressOf(next), NODE_BYTES); nextLevel--) next = childAt(next, 0);
-  return isInside(addressOf(next), NODE_BYTES) ? noteLeaf(reader, next, 0) : TORN;
+  for (; nextLevel != 0 && isInMemory(addressOf(next), NODE_BYTES); nextLevel--) next = childAt(next, 0);
+  return isInMemory(addressOf(next), NODE_BYTES) ? collectLeaf(reader, next, 0) : TORN;
 }
 
 /** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
-function noteLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
+function collectLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
   const end = min(<u32>leaf.count, MAX_ENTRIES);
   let n: u32 = 0;
   for (let at = first; at < end; at++) {
     const name = nameAt(leaf, at);
     if (name == 0) continue;
-    const record = named(reader, name);
+    const record = findByName(reader, name);
     if (!record) return TORN;
     store<u32>(addressOf(reader) + (n++ << 2), addressOf(record), READER_RECORDS);
   }
@@ -72,8 +72,8 @@ function noteLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
 }
 
 function isEqual(reader: ReaderSlot, name: u32, key: u32, keyLen: u32): bool {
-  const record = name == 0 ? none<RecordHeader>() : named(reader, name);
-  return !!record && isInside(addressOf(record), REC_KEY) && compare(record, key, keyLen) == 0;
+  const record = name == 0 ? none<RecordHeader>() : findByName(reader, name);
+  return !!record && isInMemory(addressOf(record), REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
 /** The position of the last entry in a node that is not after the key. The first entry never is. */
@@ -82,8 +82,8 @@ function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32
   let high = min(<u32>node.count, MAX_ENTRIES);
   while (high - low > 1) {
     const middle = (low + high) >> 1;
-    const record = named(reader, nameAt(node, middle));
-    if (!record || !isInside(addressOf(record), REC_KEY)) return TORN;
+    const record = findByName(reader, nameAt(node, middle));
+    if (!record || !isInMemory(addressOf(record), REC_KEY)) return TORN;
     if (compare(record, key, keyLen) <= 0) low = middle;
     else high = middle;
   }
@@ -95,7 +95,7 @@ export function compare(record: RecordHeader, key: u32, keyLen: u32): i32 {
   const length = record.keyLength;
   const own = record.key;
   const n = min(length, keyLen);
-  if (!isInside(addressOf(record), REC_KEY + n)) return 0;
+  if (!isInMemory(addressOf(record), REC_KEY + n)) return 0;
   for (let i: u32 = 0; i < n; i++) {
     const difference = <i32>load<u8>(own + i) - <i32>load<u8>(key + i);
     if (difference != 0) return difference;

@@ -55,7 +55,7 @@ function pilesBefore(record: RecordHeader): u32 {
 }
 
 /** Puts a loaded record with a deadline on its pile. */
-export function pileUp(record: RecordHeader): void {
+export function addToPile(record: RecordHeader): void {
   const place = pilesBefore(record);
   const pile = pileAt(min(place, MAX_PILES - 1));
   if (piles.count < MAX_PILES) {

@@ -10,7 +10,7 @@ import { copy, pad4 } from '../memory/memory';
 
 // @ts-ignore: decorator
 @inline
-export function noteLookup(key: usize, length: u32, isFound: bool): void {
+export function recordLookup(key: usize, length: u32, isFound: bool): void {
   if (load<u32>(HITS_BASE) != 0) addLookup(key, length, isFound);
 }
 

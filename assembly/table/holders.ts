@@ -19,10 +19,10 @@ const ASKED_TRANSACTION: u32 = 2;
 
 /** Releases the revisions that fronts no longer hold, and grants the pins that they have requested. */
 export function serveHolders(): void {
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     const channel = channelAt(i);
     if (!channel) continue;
-    if ((channel.releasedRevisions | channel.unused | channel.wanted) != 0) {
+    if ((channel.releasedRevisions | channel.pinsUnused | channel.pinsWanted) != 0) {
       serve(channel);
     }
   }
@@ -32,22 +32,22 @@ function serve(channel: Channel): void {
   const released = <usize>addressOf(channel) - F_CHANNEL + F_RELEASED;
   for (let i: u32 = 0; i < channel.releasedRevisions; i++) unpin(load<u64>(released + (i << 3)));
   channel.releasedRevisions = 0;
-  for (let i: u32 = channel.unused; i > 0; i--) unpin(channel.revision);
-  channel.unused = 0;
-  const wanted = channel.wanted;
+  for (let i: u32 = channel.pinsUnused; i > 0; i--) unpin(channel.revision);
+  channel.pinsUnused = 0;
+  const wanted = channel.pinsWanted;
   // A front asks again at each attempt. A grant for an earlier one would be too old for the reads that get it.
-  channel.wanted = 0;
-  if (wanted == 0 || fronts.isShort != 0) return;
+  channel.pinsWanted = 0;
+  if (wanted == 0 || fronts.isMemoryShort != 0) return;
   for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
   channel.time = publishedTime();
-  channel.granted = wanted;
+  channel.pinsGranted = wanted;
 }
 
 /** Asks for the next revisions that clients can do without, or else for buffers. False when none are left. */
 export function requestRelease(): bool {
   endShortage();
   let chosen: Channel = none<Channel>();
-  for (let i: u32 = 0; i < fronts.places; i++) {
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
     const channel = channelAt(i);
     if (!channel) continue;
     if (channel.listing != 0) return ask(channel, ASKED_LISTING);
@@ -68,20 +68,20 @@ function releasesBefore(a: Channel, b: Channel): bool {
  */
 function needsBuffers(): bool {
   const soft = pageBudget.softLimit;
-  return soft == 0 || soft > pageBudget.hardLimit / 2 || fronts.clients > 2 * clientBudget();
+  return soft == 0 || soft > pageBudget.hardLimit / 2 || fronts.clientBytes > 2 * clientBudget();
 }
 
 function ask(channel: Channel, what: u32): bool {
-  channel.asked = what;
-  fronts.isShort = 1;
+  channel.releaseRequest = what;
+  fronts.isMemoryShort = 1;
   return true;
 }
 
 /** Whether a front is about to hold a revision that it was granted. If so, it gets no more until `endShortage`. */
 export function awaitGrants(): bool {
-  for (let i: u32 = 0; i < fronts.places; i++) {
-    if (!channelAt(i) || channelAt(i).granted == 0) continue;
-    fronts.isShort = 1;
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
+    if (!channelAt(i) || channelAt(i).pinsGranted == 0) continue;
+    fronts.isMemoryShort = 1;
     return true;
   }
   return false;
@@ -89,13 +89,13 @@ export function awaitGrants(): bool {
 
 /** Lets fronts hold new revisions again: the entry is applied, or none is left to release. */
 export function endShortage(): void {
-  fronts.isShort = 0;
+  fronts.isMemoryShort = 0;
 }
 
 /** Whether a front has yet to release the revisions that were asked for. */
 export function askPending(): bool {
-  for (let i: u32 = 0; i < fronts.places; i++) {
-    if (channelAt(i) && channelAt(i).asked != 0) return true;
+  for (let i: u32 = 0; i < fronts.listLength; i++) {
+    if (channelAt(i) && channelAt(i).releaseRequest != 0) return true;
   }
   return false;
 }

@@ -3,17 +3,17 @@ import { RecordHeader } from './record';
 
 export const DATABASE_COUNT: u32 = 16;
 export const PREFIX_BYTES: u32 = 8;
-export const MARK: u64 = 0x00ff_ffff_ffff_ffff;
+export const DB_MARK: u64 = 0x00ff_ffff_ffff_ffff;
 
 // @ts-ignore: decorator
 @inline
-export function isMarked(key: usize, length: u32): bool {
-  return length >= 7 && (load<u64>(key) & MARK) == MARK;
+export function hasDbPrefix(key: usize, length: u32): bool {
+  return length >= 7 && (load<u64>(key) & DB_MARK) == DB_MARK;
 }
 
 /** The database of a stored key. In a cluster without databases it may be any byte, and means nothing. */
 export function markedDatabase(key: usize, length: u32): u32 {
-  return length >= PREFIX_BYTES && isMarked(key, length) ? load<u8>(key, 7) : 0;
+  return length >= PREFIX_BYTES && hasDbPrefix(key, length) ? load<u8>(key, 7) : 0;
 }
 
 /** The database for which a user record counts. Every key has one, also in a cluster without databases. */

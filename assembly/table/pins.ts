@@ -22,41 +22,41 @@ export class Pin {
 
 @unmanaged
 class PinsState {
-  places: u32; // entries in use
+  length: u32; // entries in use
   dead: u32; // dead entries among them
 }
 const state = changetype<PinsState>(PINS_STATE);
 
 const PIN_BYTES = <u32>offsetof<Pin>();
 
-const MAX_PLACES: u32 = PINS_SIZE / PIN_BYTES;
+const MAX_PINS: u32 = PINS_SIZE / PIN_BYTES;
 /** Dead entries are compacted only when they outnumber live ones by more than this. */
-const FEW: u32 = 64;
+const DEAD_SLACK: u32 = 64;
 
-function place(i: u32): Pin {
+function pinAt(i: u32): Pin {
   return changetype<Pin>(PINS_BASE + i * PIN_BYTES);
 }
 
 /** The number of distinct pinned revisions. */
 export function pinCount(): u32 {
-  return state.places - state.dead;
+  return state.length - state.dead;
 }
 
 /** Pins `revision`, which must not be lower than any pinned revision, with the mark of the last wipe up to it. */
 export function addPin(revision: u64, mark: u64): void {
-  const n = state.places;
-  if (n > 0 && place(n - 1).revision == revision && place(n - 1).count != 0) {
-    place(n - 1).count = place(n - 1).count + 1;
+  const n = state.length;
+  if (n > 0 && pinAt(n - 1).revision == revision && pinAt(n - 1).count != 0) {
+    pinAt(n - 1).count = pinAt(n - 1).count + 1;
     return;
   }
-  check(n < MAX_PLACES, FAIL_PINS_FULL);
-  const pin = place(n);
+  check(n < MAX_PINS, FAIL_PINS_FULL);
+  const pin = pinAt(n);
   pin.revision = revision;
   pin.count = 1;
   pin.first = none<RecordHeader>();
   pin.last = none<RecordHeader>();
   pin.mark = mark;
-  state.places = n + 1;
+  state.length = n + 1;
 }
 
 /**
@@ -64,9 +64,9 @@ export function addPin(revision: u64, mark: u64): void {
  * over the queue of the returned entry before it calls anything else here.
  */
 export function dropPin(revision: u64): Pin {
-  const i = placesBelow(revision + 1);
-  check(i > 0 && place(i - 1).revision == revision, FAIL_UNPIN);
-  const pin = place(i - 1);
+  const i = entriesBelow(revision + 1);
+  check(i > 0 && pinAt(i - 1).revision == revision, FAIL_UNPIN);
+  const pin = pinAt(i - 1);
   const count = pin.count;
   check(count > 0, FAIL_UNPIN);
   pin.count = count - 1;
@@ -78,38 +78,38 @@ export function dropPin(revision: u64): Pin {
 
 /** Removes all pins without looking at their queues. The caller discards all versions too. */
 export function resetPins(): void {
-  state.places = 0;
+  state.length = 0;
   state.dead = 0;
 }
 
 /** Removes dead entries. Call it after taking over the queue of a released pin. */
 export function tidyPins(): void {
-  let n = state.places;
+  let n = state.length;
   let dead = state.dead;
-  for (; n > 0 && place(n - 1).count == 0; n--) dead--;
-  if (dead > n - dead + FEW) {
+  for (; n > 0 && pinAt(n - 1).count == 0; n--) dead--;
+  if (dead > n - dead + DEAD_SLACK) {
     let kept: u32 = 0;
     for (let i: u32 = 0; i < n; i++) {
-      if (place(i).count == 0) continue;
-      if (kept != i) memory.copy(addressOf(place(kept)), addressOf(place(i)), PIN_BYTES);
+      if (pinAt(i).count == 0) continue;
+      if (kept != i) memory.copy(addressOf(pinAt(kept)), addressOf(pinAt(i)), PIN_BYTES);
       kept++;
     }
     n = kept;
     dead = 0;
   }
-  state.places = n;
+  state.length = n;
   state.dead = dead;
 }
 
 /** The entry of the largest pin below `revision`, or 0. */
 export function pinBelow(revision: u64): Pin {
-  const i = placesBelow(revision);
+  const i = entriesBelow(revision);
   if (i == 0) return none<Pin>();
-  let pin = place(i - 1);
+  let pin = pinAt(i - 1);
   while (pin.count == 0) {
     const lower = pin.lower;
     if (lower == 0) return none<Pin>();
-    const next = place(lower - 1);
+    const next = pinAt(lower - 1);
     if (next.count == 0) pin.lower = next.lower;
     pin = next;
   }
@@ -117,12 +117,12 @@ export function pinBelow(revision: u64): Pin {
 }
 
 /** The number of entries, dead or not, with a revision below `revision`. */
-function placesBelow(revision: u64): u32 {
+function entriesBelow(revision: u64): u32 {
   let low: u32 = 0;
-  let high = state.places;
+  let high = state.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (place(middle).revision < revision) low = middle + 1;
+    if (pinAt(middle).revision < revision) low = middle + 1;
     else high = middle;
   }
   return low;

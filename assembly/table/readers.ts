@@ -89,7 +89,7 @@ export function beginEpoch(published: u64): void {
   if ((epoch & 1) != 0 && readers.mayReturn == 0) return;
   readers.floor = published;
   readers.next = allocator().bytes + EPOCH_BYTES;
-  setEpoch(after(epoch));
+  setEpoch(followingEpoch(epoch));
 }
 
 /**
@@ -103,11 +103,11 @@ export function outlastEpoch(published: u64): void {
 /** Makes reads that have begun start again. What was unlinked before may be reused at once. */
 export function interruptReaders(): void {
   const epoch = readers.epoch;
-  if (epoch != 0 && (epoch & 1) == 0) setEpoch(after(epoch));
+  if (epoch != 0 && (epoch & 1) == 0) setEpoch(followingEpoch(epoch));
 }
 
 /** The next epoch in which threads may read: an even number, but not 0. */
-function after(epoch: u32): u32 {
+function followingEpoch(epoch: u32): u32 {
   return max((epoch | 1) + 1, 2);
 }
 

@@ -66,9 +66,9 @@ export class Ring {
   floor: u64;
   omitted: u64; // the last revision with omitted deletions
   /** At least a quarter of the ring was written after the changes up to this revision. */
-  aged: u64;
+  agedUpTo: u64;
   nextAged: u64;
-  quarter: u32; // bytes reserved since `nextAged` was set
+  quarterBytes: u32; // bytes reserved since `nextAged` was set
   base: u32;
   capacity: u32;
   segmentBytes: u32;
@@ -123,8 +123,8 @@ export function initRing(bytes: u32): bool {
 export function restartRing(revision: u64): void {
   ring.at = ring.limit = ring.base;
   ring.last = ring.floor = revision;
-  ring.aged = ring.nextAged = revision;
-  ring.count = ring.lapSegments = ring.lapEnd = ring.quarter = 0;
+  ring.agedUpTo = ring.nextAged = revision;
+  ring.count = ring.lapSegments = ring.lapEnd = ring.quarterBytes = 0;
   ring.isStopped = deletions.areOmitted = false;
   deletions.revision = 0;
 }
@@ -142,7 +142,7 @@ export function stopRing(): void {
 /** Records a change. `data` is the address of the key, with the value behind it. */
 // @ts-ignore: decorator
 @inline
-export function noteChange(type: u32, revision: u64, data: u32, keyLen: u32, valueLen: u32): void {
+export function addChange(type: u32, revision: u64, data: u32, keyLen: u32, valueLen: u32): void {
   const length = keyLen + valueLen;
   const bytes = CHANGE_HEAD + pad4(length);
   if (bytes <= ring.limit - ring.at || openSegment(bytes, revision)) {
@@ -158,7 +158,7 @@ export function noteChange(type: u32, revision: u64, data: u32, keyLen: u32, val
 }
 
 /** Records the deletion of a live key, unless a run of deletions would fill three quarters of the ring. */
-export function noteDeletion(revision: u64, key: u32, keyLen: u32): void {
+export function addDeletion(revision: u64, key: u32, keyLen: u32): void {
   if (ring.isStopped) return;
   const database = markedDatabase(key, keyLen) % DATABASE_COUNT;
   const isNext = ring.at == deletions.endAt && ring.opened == deletions.endOpened;
@@ -166,7 +166,7 @@ export function noteDeletion(revision: u64, key: u32, keyLen: u32): void {
   if (deletions.areOmitted) return;
   deletions.bytes += CHANGE_HEAD + pad4(keyLen);
   if (deletions.bytes > 3 * (ring.capacity >> 2)) omitDeletions(revision);
-  else noteChange(CHANGE_DELETE, revision, key, keyLen, 0);
+  else addChange(CHANGE_DELETE, revision, key, keyLen, 0);
   deletions.endAt = ring.at;
   deletions.endOpened = ring.opened;
 }
@@ -254,10 +254,10 @@ function dropSegment(): void {
 }
 
 function countAge(bytes: u32): void {
-  ring.quarter += bytes;
-  if (ring.quarter < ring.capacity >> 2) return;
-  ring.quarter = 0;
-  ring.aged = ring.nextAged;
+  ring.quarterBytes += bytes;
+  if (ring.quarterBytes < ring.capacity >> 2) return;
+  ring.quarterBytes = 0;
+  ring.agedUpTo = ring.nextAged;
   ring.nextAged = ring.last;
 }
 

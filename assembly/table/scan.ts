@@ -75,7 +75,7 @@ export function keepVisible(list: u32, count: u32, revision: u64, time: u64, isA
 }
 
 /** `randomRecord` examines this many granules per attempt, for at most MAX_LOOKS attempts. */
-const SOME: u64 = 64;
+const GRANULES_PER_LOOK: u64 = 64;
 const MAX_LOOKS: u32 = 4096;
 
 /**
@@ -83,7 +83,7 @@ const MAX_LOOKS: u32 = 4096;
  * found none, although there may be some in a table that is nearly empty.
  */
 export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {
-  const step = SOME * granule();
+  const step = GRANULES_PER_LOOK * granule();
   let tag = ((<u64>random << 4) % SCAN_END) & ~(step - 1);
   for (let looks: u32 = 0; looks < MAX_LOOKS; looks++) {
     const listed = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);

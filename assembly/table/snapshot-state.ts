@@ -16,8 +16,8 @@ export class Snapshot {
   end: u32; // number of records in the list
   chunk: u32; // index in the list after the last record of the current chunk
   part: u32; // bytes already written of the next record, if it is larger than the window
-  passed: u64; // tag below which all records are written
-  released: u64; // value of `passed` when versions were last released
+  writtenUpTo: u64; // tag below which all records are written
+  released: u64; // value of `writtenUpTo` when versions were last released
   step: u64; // number of tags in one range
 }
 export const snapshot = changetype<Snapshot>(SNAPSHOT_STATE);
@@ -29,13 +29,13 @@ export function snapshotRunning(): bool {
 /** The tag up to which the snapshot is written, if the only pin in the entry `pinned` is its own; otherwise 0. */
 export function snapshotPassed(pinned: Pin): u64 {
   if (!snapshotRunning() || pinned.revision != snapshot.revision) return 0;
-  return pinned.count == 1 ? snapshot.passed : 0;
+  return pinned.count == 1 ? snapshot.writtenUpTo : 0;
 }
 
 /** Whether the snapshot no longer needs this version, because it is written already. */
 export function snapshotHasPassed(pinned: Pin, record: RecordHeader): bool {
-  const passed = snapshotPassed(pinned);
-  return passed != 0 && tagOf(record) < passed;
+  const writtenUpTo = snapshotPassed(pinned);
+  return writtenUpTo != 0 && tagOf(record) < writtenUpTo;
 }
 
 export function tagOf(record: RecordHeader): u64 {

@@ -21,10 +21,10 @@ const MAX_LISTED: u32 = SCAN_SIZE / 4;
 /** Size of a range, in slots of the smaller table. */
 const RANGE: u64 = 64;
 /** One call frees about this many records, or looks at this many ranges. */
-const ENOUGH: u32 = 2048;
+const RECORDS_PER_CALL: u32 = 2048;
 const MAX_RANGES: u32 = 512;
 /** One call examines this many old versions. */
-const VERSIONS: u32 = 4096;
+const VERSIONS_PER_CALL: u32 = 4096;
 
 /** Whether a wipe has left records behind. */
 export function sweeping(): bool {
@@ -32,7 +32,7 @@ export function sweeping(): bool {
 }
 
 /** The tag up to which wiped records are invisible to all readers, and so can be freed. */
-function unseenTo(): u64 {
+function sweepLimit(): u64 {
   if (published() < wipes.mark) return 0;
   if (anyReaders() && oldestReader() < wipes.mark) nextEpoch();
   if (oldestReader() < wipes.mark) return 0;
@@ -43,19 +43,19 @@ function unseenTo(): u64 {
 
 /** Frees some old versions, wiped records or segments of the arenas. True if more may be freed now. */
 export function sweep(): bool {
-  return reclaim(VERSIONS) || sweepWiped() || cleanSome();
+  return reclaim(VERSIONS_PER_CALL) || sweepWiped() || cleanSome();
 }
 
 function sweepWiped(): bool {
-  if (!sweeping() || wipes.again == published()) return false;
+  if (!sweeping() || wipes.restartedAt == published()) return false;
   // Deletions that wait must not be freed while they are in the list below.
   removeDeletions();
-  const last = unseenTo();
+  const last = sweepLimit();
   const step = RANGE * granule();
   let tag = wipes.cursor;
   let end = (tag & ~(step - 1)) + step;
   let freed: u32 = 0;
-  for (let ranges: u32 = 0; end <= last && freed < ENOUGH && ranges < MAX_RANGES; ranges++) {
+  for (let ranges: u32 = 0; end <= last && freed < RECORDS_PER_CALL && ranges < MAX_RANGES; ranges++) {
     const n = listRange(tag, end, SCAN_BASE, 0, MAX_LISTED);
     for (let i: u32 = 0; i < n; i++) freed += sweepRecord(asRecord(load<u32>(SCAN_BASE + (i << 2))));
     tag = end;
@@ -64,15 +64,15 @@ function sweepWiped(): bool {
   removeDeletions();
   if (anyReaders() && freed != 0) nextEpoch();
   wipes.cursor = tag;
-  if (tag == SCAN_END && wipes.left != 0) beginAgain();
+  if (tag == SCAN_END && wipes.skipped != 0) restartSweep();
   return end <= last;
 }
 
 /** Begins another pass, for the records that this one has left behind. It waits for the next publication. */
-function beginAgain(): void {
+function restartSweep(): void {
   wipes.cursor = 0;
-  wipes.again = published();
-  wipes.left = 0;
+  wipes.restartedAt = published();
+  wipes.skipped = 0;
 }
 
 /** Returns 1 if the newest record of a key is removed, otherwise 0. */
@@ -80,7 +80,7 @@ function sweepRecord(record: RecordHeader): u32 {
   // A deletion leaves the table with its last older version.
   if (!isWiped(record) || record.isDeleted) return 0;
   if (record.prev) {
-    wipes.left++;
+    wipes.skipped++;
     return 0;
   }
   removeLater(record);

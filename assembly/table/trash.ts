@@ -47,7 +47,7 @@ export function forgetHeads(): void {
   memory.fill(TRASH_STATE, 0, offsetof<PagedHeads>());
 }
 
-export function headEnters(head: RecordHeader): void {
+export function countHead(head: RecordHeader): void {
   if (pagesId(head) == 0) return;
   pagedHeads.count++;
   pagedHeads.bytes += head.valueLength;
@@ -55,7 +55,7 @@ export function headEnters(head: RecordHeader): void {
 }
 
 /** Updates the totals when a head is deleted or replaced. Returns whether it has pages. */
-export function headLeaves(head: RecordHeader): bool {
+export function uncountHead(head: RecordHeader): bool {
   if (pagesId(head) == 0) return false;
   pagedHeads.bytes -= head.valueLength;
   if (--pagedHeads.count == 0) pagedHeads.longest = 0;
@@ -68,7 +68,7 @@ export function counterKey(): u32 {
 }
 
 /** The number of the next trash record. `counter` may be 0. */
-export function numberIn(counter: RecordHeader): u32 {
+export function counterValue(counter: RecordHeader): u32 {
   return counter && counter.valueLength == COUNTER_BYTES ? load<u32>(counter.value) : 0;
 }
 

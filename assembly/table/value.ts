@@ -59,9 +59,9 @@ export function copyValue(to: u32, record: RecordHeader, offset: u32, n: u32): v
 /** Copies `n` bytes of key and value, one after the other, from `offset` on. */
 export function copyData(to: u32, record: RecordHeader, offset: u32, n: u32): void {
   if (!record.isSpilled) return copy(to, record.key + offset, n);
-  const ofKey = min(n, record.keyLength - min(offset, record.keyLength));
-  copy(to, record.key + offset, ofKey);
-  if (n > ofKey) copyValue(to + ofKey, record, offset + ofKey - record.keyLength, n - ofKey);
+  const keyBytes = min(n, record.keyLength - min(offset, record.keyLength));
+  copy(to, record.key + offset, keyBytes);
+  if (n > keyBytes) copyValue(to + keyBytes, record, offset + keyBytes - record.keyLength, n - keyBytes);
 }
 
 /** The address of the whole value. That of a spilled one is valid until the next call with this `buffer`, 0 to 2. */

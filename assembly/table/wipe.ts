@@ -17,8 +17,8 @@ export class Wipes {
   logical: u64; // logical bytes of the system records
   hash: u64; // state hash of the system records
   cursor: u64; // where the sweep goes on (sweep.ts), as a tag (scan.ts)
-  again: u64; // published revision when the sweep restarted for skipped records
-  left: u32; // number of records that the sweep has skipped
+  restartedAt: u64; // published revision when the sweep restarted for skipped records
+  skipped: u32; // number of records that the sweep has skipped
 }
 export const wipes = changetype<Wipes>(WIPE_STATE);
 
@@ -31,8 +31,8 @@ export function resetWipe(): void {
 export function setMark(revision: u64): void {
   wipes.mark = revision;
   wipes.cursor = 0;
-  wipes.again = 0;
-  wipes.left = 0;
+  wipes.restartedAt = 0;
+  wipes.skipped = 0;
 }
 
 export function publishMark(): void {

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../base/secret-text.js';
 import { CliError } from '../terminal/report.js';
-import { whyNoFile } from '../transfer/streams.js';
+import { describeFileError } from '../transfer/streams.js';
 
 const unsupportedIdentities: readonly (readonly [RegExp, string])[] = [
   [/^(age-encryption\.org\/|\s*-----BEGIN AGE ENCRYPTED)/, 'it is encrypted; pass --identity <(age -d FILE)'],
@@ -24,7 +24,7 @@ export function readIdentities(path: string | undefined): string[] {
   try {
     text = decodeText(readFileSync(path));
   } catch (error) {
-    throw unusable(whyNoFile(error as Error).replace(path, '…'));
+    throw unusable(describeFileError(error as Error).replace(path, '…'));
   }
   const identities = text.replace(/^\s*#.*/gm, '').match(/\bAGE-SECRET-KEY-(PQ-)?1[A-Z\d]+/gi);
   if (identities) return identities.map((identity) => identity.toUpperCase());

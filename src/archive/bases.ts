@@ -2,9 +2,9 @@
 import type { Address } from '../client/address.js';
 import type { NodeLog } from '../config/options.js';
 import { download } from '../transfer/download.js';
-import { counted } from '../transfer/streams.js';
+import { pluralize } from '../transfer/streams.js';
 import type { Run } from './catalog.js';
-import type { Stored } from './names.js';
+import type { StoredObject } from './names.js';
 import { type Archive, putBase } from './objects.js';
 import type { Retention } from './retention.js';
 
@@ -13,7 +13,7 @@ const dayMs = 86_400_000;
 const minSegmentBytes = 16 * 1024 ** 2;
 const retryMs = 10_000;
 /** How often to check that the newest base still exists, in segment intervals. */
-const lookIntervals = 6;
+const baseCheckIntervals = 6;
 
 export interface BaseOptions {
   readonly archive: Archive;
@@ -27,16 +27,16 @@ export interface BaseOptions {
 
 /** The bases of one run. They are taken while the feed goes on, so a long upload loses no entry. */
 export class Bases {
-  newest: Stored | undefined;
+  newest: StoredObject | undefined;
   readonly #options: BaseOptions;
   readonly #cluster: string;
   /** Total size of the segments since the newest base. */
   #segmentBytes = 0;
   /** A base was stored since the last pruning. */
   #needsPruning = false;
-  #taking: Promise<void> | undefined;
+  #currentTask: Promise<void> | undefined;
   #notBefore = 0;
-  #lookedAt = performance.now();
+  #baseCheckedAt = performance.now();
   #isStopped = false;
   #cancel: (() => void) | undefined;
 
@@ -49,20 +49,20 @@ export class Bases {
     this.#segmentBytes = run?.replayBytes ?? 0;
   }
 
-  count(segment: Stored): void {
+  count(segment: StoredObject): void {
     this.#segmentBytes += segment.bytes;
   }
 
   /** Starts the work that is due at cluster time `dateMs`, unless work is already in progress. */
   check(dateMs: number): void {
-    if (this.#taking || performance.now() < this.#notBefore) return;
-    this.#taking = this.#begin(dateMs)
+    if (this.#currentTask || performance.now() < this.#notBefore) return;
+    this.#currentTask = this.#startDueTask(dateMs)
       ?.catch((error: Error) => {
         this.#notBefore = performance.now() + retryMs;
         if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.base-failed' });
       })
       .finally(() => {
-        this.#taking = this.#cancel = undefined;
+        this.#currentTask = this.#cancel = undefined;
       });
   }
 
@@ -71,35 +71,37 @@ export class Bases {
     this.#isStopped = true;
     if (!this.#cancel) return;
     this.#cancel();
-    await this.#taking;
+    await this.#currentTask;
   }
 
-  #begin(dateMs: number): Promise<void> | undefined {
+  #startDueTask(dateMs: number): Promise<void> | undefined {
     const { retention, intervalMs } = this.#options;
     const { newest } = this;
     if (newest && this.#needsPruning && retention?.mayPrune) {
       this.#needsPruning = false;
       return retention.prune(newest, () => this.#isStopped);
     }
-    if (!newest || this.#isDue(newest, dateMs)) return this.#take();
-    return performance.now() - this.#lookedAt < lookIntervals * intervalMs ? undefined : this.#lookFor(newest);
+    if (!newest || this.#isDue(newest, dateMs)) return this.#takeBase();
+    return performance.now() - this.#baseCheckedAt < baseCheckIntervals * intervalMs
+      ? undefined
+      : this.#checkBaseExists(newest);
   }
 
-  #isDue(newest: Stored, dateMs: number): boolean {
+  #isDue(newest: StoredObject, dateMs: number): boolean {
     if (this.#segmentBytes > Math.max(newest.bytes, minSegmentBytes)) return true;
     return dateMs - newest.dateMs >= Math.min(dayMs, this.#options.retention?.keepMs ?? dayMs);
   }
 
   /** Checks that the base still exists. If the archive was wiped, new segments are useless without a new base. */
-  async #lookFor({ key }: Stored): Promise<void> {
+  async #checkBaseExists({ key }: StoredObject): Promise<void> {
     const { archive, log } = this.#options;
-    this.#lookedAt = performance.now();
+    this.#baseCheckedAt = performance.now();
     for await (const found of archive.storage.list(key)) if (found.key === key) return;
     this.newest = undefined;
     log('warn', `${archive.storage.name}/${key} is gone, so a new base is taken`, { event: 'archive.base-lost' });
   }
 
-  async #take(): Promise<void> {
+  async #takeBase(): Promise<void> {
     const { archive, addresses, log } = this.#options;
     const replacedBytes = this.#segmentBytes;
     const backup = await download(addresses);
@@ -116,6 +118,6 @@ export class Bases {
     this.#segmentBytes -= replacedBytes;
     this.#needsPruning = true;
     const { key } = this.newest;
-    log('info', `stored a base of ${counted(backup.header.state.keys, 'key')}: ${key}`, { event: 'archive.base' });
+    log('info', `stored a base of ${pluralize(backup.header.state.keys, 'key')}: ${key}`, { event: 'archive.base' });
   }
 }

@@ -5,28 +5,28 @@
  * of segments without a missing entry, with the bases that lie in it. It restores every moment from its oldest base to
  * its last mark. A *history* is all runs of one cluster id.
  */
-import { inLogOrder, objectsIn, type Stored } from './names.js';
+import { inLogOrder, objectsIn, type StoredObject } from './names.js';
 import { SegmentTable } from './segment-table.js';
 import type { Storage } from './storage.js';
 
-const reachesBeyond = ({ last, dateMs }: Stored, end: Stored | undefined): boolean =>
+const reachesBeyond = ({ last, dateMs }: StoredObject, end: StoredObject | undefined): boolean =>
   !end || last > end.last || (last === end.last && dateMs > end.dateMs);
 
 export class Run {
   readonly cluster: string;
   readonly after: number;
   /** The object that ends latest in the log. */
-  end: Stored;
+  end: StoredObject;
   /** The segment that ends latest in the log. */
-  lastSegment: Stored | undefined;
+  lastSegment: StoredObject | undefined;
   /** Sorted in log order. */
-  readonly bases: Stored[] = [];
+  readonly bases: StoredObject[] = [];
   segmentCount = 0;
   bytes = 0;
   readonly #table: SegmentTable;
   readonly #firstPosition: number;
 
-  constructor(first: Stored, table: SegmentTable, firstPosition: number) {
+  constructor(first: StoredObject, table: SegmentTable, firstPosition: number) {
     this.cluster = first.cluster;
     this.after = first.after;
     this.end = first;
@@ -35,7 +35,7 @@ export class Run {
   }
 
   /** Objects must come in the order of the log. */
-  add(object: Stored): void {
+  add(object: StoredObject): void {
     if (object.kind === 'base') this.bases.push(object);
     else this.segmentCount++;
     this.bytes += object.bytes;
@@ -44,12 +44,12 @@ export class Run {
   }
 
   /** Yields the segments in log order. */
-  *segments(): Generator<Stored> {
+  *segments(): Generator<StoredObject> {
     for (let i = 0; i < this.segmentCount; i++) yield this.#table.at(this.#firstPosition + i);
   }
 
   /** The first segment, or the end of a run that has none. */
-  get start(): Stored {
+  get start(): StoredObject {
     return this.segmentCount > 0 ? this.#table.at(this.#firstPosition) : this.end;
   }
 
@@ -72,10 +72,10 @@ export class History {
   /** Sorted in log order. */
   readonly runs: Run[] = [];
 
-  constructor(cluster: string, bases: readonly Stored[], table: SegmentTable) {
+  constructor(cluster: string, bases: readonly StoredObject[], table: SegmentTable) {
     this.cluster = cluster;
     let position = 0;
-    const add = (object: Stored): void => {
+    const add = (object: StoredObject): void => {
       if (object.after > (this.runs.at(-1)?.end.last ?? -1)) this.runs.push(new Run(object, table, position));
       this.runs.at(-1)!.add(object);
     };
@@ -86,14 +86,14 @@ export class History {
     for (; position < table.length; position++) add(table.at(position));
   }
 
-  get end(): Stored {
+  get end(): StoredObject {
     return this.runs.at(-1)!.end;
   }
 }
 
 /** The histories of all clusters, or of one. The history that ends last comes last. */
 export async function listHistories(storage: Storage, cluster?: string): Promise<History[]> {
-  const found = new Map<string, { readonly bases: Stored[]; readonly table: SegmentTable }>();
+  const found = new Map<string, { readonly bases: StoredObject[]; readonly table: SegmentTable }>();
   for await (const object of objectsIn(storage, cluster ? `${cluster}/` : '')) {
     if (!found.has(object.cluster)) found.set(object.cluster, { bases: [], table: new SegmentTable(object.cluster) });
     const { bases, table } = found.get(object.cluster)!;

@@ -1,7 +1,7 @@
 /** Compresses and encrypts objects, in the formats of `gzip` and `age`, so that these two programs can read them. */
 import { pipeline, Readable, type Transform } from 'node:stream';
 import { createGunzip, createGzip, gunzipSync } from 'node:zlib';
-import { utf16Of } from '../base/secret-text.js';
+import { detectUtf16 } from '../base/secret-text.js';
 import { isArmored, withoutArmor } from './armor.js';
 import { checkStanzas, decrypted, encrypted } from './encryption.js';
 import { Damaged } from './errors.js';
@@ -19,7 +19,7 @@ const startBytes = 16 * 1024;
 const ageMagic = 'age-encryption.org/';
 const gzipMagic = '\x1f\x8b';
 /** How the output of other tools begins, and the command that undoes each. */
-const otherForms: readonly (readonly [string, string, string])[] = [
+const foreignFormats: readonly (readonly [string, string, string])[] = [
   ['\x28\xb5\x2f\xfd', 'compressed with zstd', 'zstd -dc'],
   ['\xfd7zXZ', 'compressed with xz', 'xz -dc'],
   ['BZh', 'compressed with bzip2', 'bzip2 -dc'],
@@ -36,7 +36,7 @@ const chunkSize = 256 * 1024;
 
 /** Compresses `body`, and encrypts it if there are recipients. Errors from `body` propagate unchanged. */
 export async function* seal(body: Body, { recipients }: Keys): AsyncGenerator<Uint8Array> {
-  const compressed = through(body, createGzip({ level: 1, chunkSize }));
+  const compressed = pipeThrough(body, createGzip({ level: 1, chunkSize }));
   yield* recipients?.length ? encrypted(compressed, recipients) : compressed;
 }
 
@@ -51,11 +51,11 @@ export async function* unseal(body: Body, name: string, { identities }: Keys): A
     checkStanzas(content.start, name);
     content = await peek(decrypted(content.whole, name, identities));
   }
-  checkForm(content, name);
+  rejectForeignFormat(content, name);
   try {
     if (!beginsWith(content, gzipMagic)) yield* content.whole;
     else if (content.start.length < startBytes) yield gunzipSync(content.start);
-    else yield* through(content.whole, createGunzip({ chunkSize }));
+    else yield* pipeThrough(content.whole, createGunzip({ chunkSize }));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (!code?.startsWith('Z_')) throw error;
@@ -63,15 +63,15 @@ export async function* unseal(body: Body, name: string, { identities }: Keys): A
   }
 }
 
-async function* through(body: Body, transform: Transform): AsyncGenerator<Uint8Array> {
+async function* pipeThrough(body: Body, transform: Transform): AsyncGenerator<Uint8Array> {
   // Errors reach the reader through `transform`.
   yield* pipeline(Readable.from(body, { objectMode: false }), transform, () => {});
 }
 
-function checkForm(content: Peeked, name: string): void {
-  const [, form, command] = otherForms.find(([magic]) => beginsWith(content, magic)) ?? [];
+function rejectForeignFormat(content: Peeked, name: string): void {
+  const [, form, command] = foreignFormats.find(([magic]) => beginsWith(content, magic)) ?? [];
   if (form) throw new Damaged(`${name} is ${form}; unpack it with ${command}, and pipe that to -`);
-  if (content.start[0]! >= 0xfe && utf16Of(content.start))
+  if (content.start[0]! >= 0xfe && detectUtf16(content.start))
     throw new Damaged(`${name} is UTF-16 text; > in Windows PowerShell destroys binary output, so name a file instead`);
 }
 

@@ -4,7 +4,7 @@ import { createReadStream, type Dirent, statSync } from 'node:fs';
 import { mkdir, open, opendir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { CliError } from '../terminal/report.js';
-import { whyNoFile } from '../transfer/streams.js';
+import { describeFileError } from '../transfer/streams.js';
 import { Damaged } from './errors.js';
 import type { Body, Storage } from './types.js';
 
@@ -17,7 +17,7 @@ const batchEntries = 256;
 export class DirectoryStorage implements Storage {
   readonly name: string;
   readonly #root: string;
-  readonly #swept = new Set<string>();
+  readonly #sweptDirectories = new Set<string>();
 
   constructor(location: string) {
     this.name = location.replace(/(?<=.)\/+$/, '');
@@ -29,7 +29,7 @@ export class DirectoryStorage implements Storage {
       yield* this.#walk('', prefix);
     } catch (error) {
       const { path = this.#root } = error as NodeJS.ErrnoException;
-      throw new CliError(`cannot list ${path === this.#root ? this.name : path}: ${whyNoFile(error as Error)}`);
+      throw new CliError(`cannot list ${path === this.#root ? this.name : path}: ${describeFileError(error as Error)}`);
     }
   }
 
@@ -92,30 +92,30 @@ export class DirectoryStorage implements Storage {
     const first = await mkdir(directory, { recursive: true, mode: 0o700 });
     if (first !== undefined)
       for (let made = directory; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
-    if (this.#swept.has(directory)) return;
-    this.#swept.add(directory);
-    setTimeout(() => this.#swept.delete(directory), abandonedMs).unref();
+    if (this.#sweptDirectories.has(directory)) return;
+    this.#sweptDirectories.add(directory);
+    setTimeout(() => this.#sweptDirectories.delete(directory), abandonedMs).unref();
     for await (const entries of entriesOf(directory))
       for (const { name } of entries.filter((entry) => isTemporary(entry.name))) {
-        const found = await stat(join(directory, name)).catch(ifAbsent);
+        const found = await stat(join(directory, name)).catch(ignoreNotFound);
         if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
       }
   }
 
   #failure(verb: string, key: string, error: unknown): CliError {
-    return new CliError(`cannot ${verb} ${this.name}/${key}: ${whyNoFile(error as Error)}`);
+    return new CliError(`cannot ${verb} ${this.name}/${key}: ${describeFileError(error as Error)}`);
   }
 }
 
 /** Reads a directory in batches, because it may hold millions of files. */
 async function* entriesOf(path: string): AsyncGenerator<Dirent[]> {
   const batch: Dirent[] = [];
-  for await (const entry of (await opendir(path, { bufferSize: batchEntries }).catch(ifAbsent)) ?? [])
+  for await (const entry of (await opendir(path, { bufferSize: batchEntries }).catch(ignoreNotFound)) ?? [])
     if (batch.push(entry) === batchEntries) yield batch.splice(0);
   yield batch;
 }
 
-function ifAbsent(error: NodeJS.ErrnoException): undefined {
+function ignoreNotFound(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error;
 }
 

@@ -18,7 +18,7 @@ import { listHistories } from './catalog.js';
 import { Permanent } from './errors.js';
 import { firstPart, type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
 import { objectsIn } from './names.js';
-import { type Marked, putSegment } from './objects.js';
+import { type FeedPart, putSegment } from './objects.js';
 import type { Storage } from './storage.js';
 
 /** An idle cluster gets an empty segment after this many intervals, to prove that nothing was written. */
@@ -26,9 +26,9 @@ const idleIntervals = 6;
 const maxSegmentBytes = 16 * 1024 ** 2;
 const pauseMs = 1_000;
 /** Timeout of the final read. Supervisors wait at least 10 s before they kill a stopping process. */
-const lastReadMs = 5_000;
+const finalReadTimeoutMs = 5_000;
 /** An error that repeats is logged this often. */
-const repeatMs = 60_000;
+const logRepeatMs = 60_000;
 
 export interface FollowOptions extends BaseOptions {
   /** Ends the work, after storing the writes up to that moment. */
@@ -42,7 +42,7 @@ export class Follower {
   #position: Position | undefined;
   #bases: Bases | undefined;
   /** Feed parts that were received but not yet stored. */
-  #parts: Marked[] = [];
+  #parts: FeedPart[] = [];
   #bytes = 0;
   /** When the last segment was stored, if any. */
   #storedAt: number | undefined;
@@ -59,7 +59,7 @@ export class Follower {
     const { signal } = this.#options;
     try {
       while (!signal.aborted) {
-        await this.#read().catch((error: unknown) => (signal.aborted ? undefined : this.#survive(error)));
+        await this.#read().catch((error: unknown) => (signal.aborted ? undefined : this.#logAndBackOff(error)));
         if (!signal.aborted) await this.#store();
       }
       await this.#finish();
@@ -101,9 +101,13 @@ export class Follower {
     if (!this.#position) return;
     const { log } = this.#options;
     const from = { cluster: this.#position.cluster, after: this.#parts.at(-1)?.mark.index ?? this.#position.after };
-    const timeout = sleep(lastReadMs, new CliError(`no node has sent them within ${lastReadMs / 1_000} s`), {
-      ref: false,
-    });
+    const timeout = sleep(
+      finalReadTimeoutMs,
+      new CliError(`no node has sent them within ${finalReadTimeoutMs / 1_000} s`),
+      {
+        ref: false,
+      },
+    );
     const last = await Promise.race([firstPart(this.#addresses, from).catch((error: Error) => error), timeout]);
     if (last instanceof Error)
       log('warn', `stopping without the writes after entry ${from.after}, if there are any: ${last.message}`, {
@@ -153,7 +157,7 @@ export class Follower {
     log('warn', `${text}; ${advice}`, { event: 'archive.cluster-changed' });
   }
 
-  #add({ entries, mark }: Marked): void {
+  #add({ entries, mark }: FeedPart): void {
     // A mark without new entries supersedes the previous mark.
     const before = entries.length === 0 ? this.#parts.pop() : undefined;
     this.#parts.push({ entries: before?.entries ?? entries, mark });
@@ -183,7 +187,7 @@ export class Follower {
         this.#unreportedMs = segment.dateMs;
       } catch (error) {
         if (signal.aborted) throw error;
-        await this.#survive(error);
+        await this.#logAndBackOff(error);
       }
     }
   }
@@ -195,10 +199,10 @@ export class Follower {
     this.#unreportedMs = undefined;
   }
 
-  async #survive(error: unknown): Promise<void> {
+  async #logAndBackOff(error: unknown): Promise<void> {
     if (!(error instanceof CliError) || error instanceof Permanent || this.#storedAt === undefined) throw error;
     const { log, signal } = this.#options;
-    if (error.message !== this.#warning.text || performance.now() - this.#warning.at > repeatMs) {
+    if (error.message !== this.#warning.text || performance.now() - this.#warning.at > logRepeatMs) {
       this.#warning = { text: error.message, at: performance.now() };
       log('warn', `${error.message}; trying again`, { event: 'archive.failed' });
     }

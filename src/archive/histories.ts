@@ -9,10 +9,10 @@
 import { formatBytes } from '../base/sizes.js';
 import { NodeError } from '../config/options.js';
 import { dateText } from '../env/date-text.js';
-import { succeeds } from '../replica/membership/lineage.js';
+import { isSuccessorOf } from '../replica/membership/lineage.js';
 import type { SnapshotState } from '../store/snapshot.js';
 import { CliError } from '../terminal/report.js';
-import { counted } from '../transfer/streams.js';
+import { pluralize } from '../transfer/streams.js';
 import type { History } from './catalog.js';
 import { type Archive, getBaseHeader } from './objects.js';
 import { stateAt } from './state-at.js';
@@ -50,7 +50,7 @@ function ancestorsOf(history: History, histories: readonly History[]): Set<Histo
   // The loop also visits what it adds.
   const found = new Set([history]);
   for (const { cluster } of found)
-    for (const other of histories) if (succeeds(cluster, other.cluster)) found.add(other);
+    for (const other of histories) if (isSuccessorOf(cluster, other.cluster)) found.add(other);
   return found;
 }
 
@@ -86,5 +86,5 @@ function isFarSmaller(own: Size, other: Size): boolean {
 
 const sizeText = ({ state, storedBytes }: Size): string =>
   state
-    ? `${counted(state.keys, 'key')} in ${formatBytes(state.logicalBytes)}`
+    ? `${pluralize(state.keys, 'key')} in ${formatBytes(state.logicalBytes)}`
     : `${formatBytes(storedBytes)} of objects that could not be read`;

@@ -4,8 +4,8 @@ import { whyClosed } from '../env/reasons.js';
 import { storedLine } from '../replica/backup/feed.js';
 import { FrameDecoder, FrameKind } from '../replica/backup/file.js';
 import { CliError } from '../terminal/report.js';
-import { type Accepted, askNodes, Refused } from '../transfer/download.js';
-import { jsonIn, type Marked } from './objects.js';
+import { type AcceptedRequest, askNodes, Refused } from '../transfer/download.js';
+import { type FeedPart, parseJson } from './objects.js';
 
 /** A node sends a mark every second, or else ends the feed itself. */
 const replyTimeoutMs = 10_000;
@@ -18,7 +18,7 @@ export interface Position {
 export interface LogFeed extends Position {
   readonly address: Address;
   /** Ends only with an error. */
-  readonly parts: AsyncIterable<Marked>;
+  readonly parts: AsyncIterable<FeedPart>;
   /** Reports the latest restorable time to the node. */
   report(dateMs: number): void;
   close(): void;
@@ -44,13 +44,13 @@ export function resumeFeed(addresses: readonly Address[], from: Position): Promi
 }
 
 /** The entries from a position up to the present. */
-export async function firstPart(addresses: readonly Address[], from: Position): Promise<Marked> {
+export async function firstPart(addresses: readonly Address[], from: Position): Promise<FeedPart> {
   const feed = await openFeed(addresses, from);
   const first = await feed.parts[Symbol.asyncIterator]().next().finally(feed.close);
   return first.value;
 }
 
-async function* partsOf({ name, bytes }: Accepted): AsyncGenerator<Marked> {
+async function* partsOf({ name, bytes }: AcceptedRequest): AsyncGenerator<FeedPart> {
   const decoder = new FrameDecoder('the feed');
   let entries: Uint8Array[] = [];
   try {
@@ -59,7 +59,7 @@ async function* partsOf({ name, bytes }: Accepted): AsyncGenerator<Marked> {
         if (kind === FrameKind.failure) throw new Error(Buffer.from(body).toString());
         if (kind === FrameKind.entry) entries.push(body);
         if (kind !== FrameKind.mark) continue;
-        yield { entries, mark: jsonIn(body) };
+        yield { entries, mark: parseJson(body) };
         entries = [];
       }
     }

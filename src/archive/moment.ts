@@ -7,34 +7,34 @@ import type { Archive } from './objects.js';
 import { type Plan, planFor, selectHistories, type Target } from './plan.js';
 import { type ArchivedState, stateAt } from './state-at.js';
 
-/** `tell` receives messages about what was chosen or skipped. Rejects with CliError or NodeError. */
+/** `notify` receives messages about what was chosen or skipped. Rejects with CliError or NodeError. */
 export async function openMoment(
   archive: Archive,
   target: Target,
-  tell: (text: string) => void,
+  notify: (text: string) => void,
 ): Promise<ArchivedState> {
   const { storage } = archive;
   const all = await listHistories(storage);
   const histories = selectHistories(storage, all, target.cluster);
-  const nameOthers = (chosen?: History): void => {
+  const listOtherHistories = (chosen?: History): void => {
     for (const other of all.length > 1 ? all : [])
       if (other !== chosen)
-        tell(`the archive ${chosen ? 'also ' : ''}holds ${describeHistory(other)}; --cluster selects it`);
+        notify(`the archive ${chosen ? 'also ' : ''}holds ${describeHistory(other)}; --cluster selects it`);
   };
   let plan: Plan;
   try {
     plan = planFor(storage, histories, target);
   } catch (error) {
     // If the latest history restores nothing, the others are what the operator needs to see.
-    nameOthers();
+    listOtherHistories();
     throw error;
   }
   const chosen = histories.find(({ cluster }) => cluster === plan.run.cluster)!;
-  nameOthers(chosen);
+  listOtherHistories(chosen);
   await checkChoice(archive, chosen, histories);
-  const state = await stateAt(archive, plan, tell);
+  const state = await stateAt(archive, plan, notify);
   const { header, endMs } = state;
   const moment = `${dateOf(header)}, after entry ${header.state.applied} of cluster ${header.cluster}`;
-  tell(`chose ${moment}; the archive goes on to ${dateText(endMs)}`);
+  notify(`chose ${moment}; the archive goes on to ${dateText(endMs)}`);
   return state;
 }

@@ -6,7 +6,7 @@
 import { dateText } from '../env/date-text.js';
 import type { Storage } from './types.js';
 
-export interface Described {
+export interface ObjectInfo {
   readonly kind: 'base' | 'segment';
   readonly cluster: string;
   /** A segment has the entries after this one. For a base it equals `last`. */
@@ -16,23 +16,23 @@ export interface Described {
   readonly dateMs: number;
 }
 
-export interface Stored extends Described {
+export interface StoredObject extends ObjectInfo {
   readonly key: string;
   readonly bytes: number;
 }
 
 const digits = (index: number): string => String(index).padStart(16, '0');
 
-export function keyOf({ kind, cluster, after, last, dateMs }: Described, isEncrypted: boolean): string {
+export function keyOf({ kind, cluster, after, last, dateMs }: ObjectInfo, isEncrypted: boolean): string {
   const indexes = kind === 'base' ? digits(last) : `${digits(after)}-${digits(last)}`;
   return `${cluster}/${kind}-${indexes}-${dateText(dateMs).replace(/[-:]/g, '')}.gz${isEncrypted ? '.age' : ''}`;
 }
 
-const keyForm =
+const keyPattern =
   /^([\da-f]{32})\/(?:base|segment-(\d{16}))-(\d{16})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z\.gz(?:\.age)?$/;
 
-function storedAs(key: string, bytes: number): Stored | undefined {
-  const [, cluster, after, last, year, month, day, hour, minute, second] = keyForm.exec(key) ?? [];
+function parseKey(key: string, bytes: number): StoredObject | undefined {
+  const [, cluster, after, last, year, month, day, hour, minute, second] = keyPattern.exec(key) ?? [];
   const dateMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   if (!cluster || Number.isNaN(dateMs) || Number(after) > Number(last)) return undefined;
   const kind = after ? 'segment' : 'base';
@@ -40,12 +40,12 @@ function storedAs(key: string, bytes: number): Stored | undefined {
 }
 
 /** Streams the bases and segments whose keys begin with `prefix`, in no particular order. */
-export async function* objectsIn(storage: Storage, prefix = ''): AsyncGenerator<Stored> {
+export async function* objectsIn(storage: Storage, prefix = ''): AsyncGenerator<StoredObject> {
   for await (const { key, bytes } of storage.list(prefix)) {
-    const object = storedAs(key, bytes);
+    const object = parseKey(key, bytes);
     if (object) yield object;
   }
 }
 
-export const inLogOrder = (a: Described, b: Described): number =>
+export const inLogOrder = (a: ObjectInfo, b: ObjectInfo): number =>
   a.after - b.after || a.last - b.last || a.dateMs - b.dateMs;

@@ -20,7 +20,7 @@ import { decodeBackup } from '../replica/backup/transfer.js';
 import { CliError } from '../terminal/report.js';
 import { type Keys, seal, unseal } from './codec.js';
 import { Damaged } from './errors.js';
-import { type Described, keyOf, type Stored } from './names.js';
+import { keyOf, type ObjectInfo, type StoredObject } from './names.js';
 import type { Fetched } from './read-ahead.js';
 import type { Body, Storage } from './storage.js';
 
@@ -34,14 +34,14 @@ export interface Archive {
 }
 
 /** A mark, and the entries since the mark before it. */
-export interface Marked {
+export interface FeedPart {
   readonly entries: readonly Uint8Array[];
   readonly mark: Mark;
 }
 
-export const nameIn = ({ storage }: Archive, { key }: Stored): string => `${storage.name}/${key}`;
+export const objectName = ({ storage }: Archive, { key }: StoredObject): string => `${storage.name}/${key}`;
 
-async function put({ storage, keys }: Archive, described: Described, body: Body): Promise<Stored> {
+async function put({ storage, keys }: Archive, described: ObjectInfo, body: Body): Promise<StoredObject> {
   const key = keyOf(described, Boolean(keys.recipients?.length));
   let bytes = 0;
   async function* counting(): AsyncGenerator<Uint8Array> {
@@ -54,40 +54,40 @@ async function put({ storage, keys }: Archive, described: Described, body: Body)
   return { ...described, key, bytes };
 }
 
-function checkName(name: string, named: Described, found: Omit<Described, 'kind'>): void {
+function checkName(name: string, named: ObjectInfo, found: Omit<ObjectInfo, 'kind'>): void {
   if (found.cluster !== named.cluster) throw new Damaged(`${name} belongs to another cluster, ${found.cluster}`);
   if (found.after !== named.after || found.last !== named.last || found.dateMs !== named.dateMs)
     throw new Damaged(`${name} is not the object that its name says; it was renamed or overwritten`);
 }
 
-function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): Described {
+function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): ObjectInfo {
   return { kind: 'base', cluster, after: state.applied, last: state.applied, dateMs: savedMs ?? dateMs };
 }
 
-export const putBase = (archive: Archive, backup: Backup): Promise<Stored> =>
+export const putBase = (archive: Archive, backup: Backup): Promise<StoredObject> =>
   put(archive, describeBase(backup.header), encodeBackup(backup));
 
-export async function getBase(archive: Archive, base: Stored, signal?: AbortSignal): Promise<Backup> {
-  const name = nameIn(archive, base);
+export async function getBase(archive: Archive, base: StoredObject, signal?: AbortSignal): Promise<Backup> {
+  const name = objectName(archive, base);
   const backup = await decodeBackup(unseal(archive.storage.get(base.key, signal), name, archive.keys), name);
   checkName(name, base, describeBase(backup.header));
   return backup;
 }
 
 /** Reads only the beginning of a base. */
-export async function getBaseHeader(archive: Archive, base: Stored): Promise<BackupHeader> {
+export async function getBaseHeader(archive: Archive, base: StoredObject): Promise<BackupHeader> {
   const control = new AbortController();
   return (await getBase(archive, base, control.signal).finally(() => control.abort())).header;
 }
 
 /** `parts` has at least one mark, and begins with the entry after `after`. */
-export function putSegment(archive: Archive, cluster: string, after: number, parts: readonly Marked[]) {
+export function putSegment(archive: Archive, cluster: string, after: number, parts: readonly FeedPart[]) {
   const { index: last, dateMs } = parts.at(-1)!.mark;
   const header = { format: ARCHIVE_FORMAT, cluster, after, last, dateMs };
-  return put(archive, { kind: 'segment', cluster, after, last, dateMs }, joined(segmentFrames(header, parts)));
+  return put(archive, { kind: 'segment', cluster, after, last, dateMs }, joinSmallFrames(segmentFrames(header, parts)));
 }
 
-function* segmentFrames(header: object, parts: readonly Marked[]): Generator<Uint8Array> {
+function* segmentFrames(header: object, parts: readonly FeedPart[]): Generator<Uint8Array> {
   const encoder = new FrameEncoder();
   yield encoder.frame(FrameKind.segment, Buffer.from(JSON.stringify(header)));
   for (const { entries, mark } of parts) {
@@ -97,7 +97,7 @@ function* segmentFrames(header: object, parts: readonly Marked[]): Generator<Uin
   yield encoder.frame(FrameKind.end);
 }
 
-function* joined(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
+function* joinSmallFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
   const waiting: Uint8Array[] = [];
   let bytes = 0;
   for (const frame of frames) {
@@ -110,7 +110,7 @@ function* joined(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
   if (bytes > 0) yield Buffer.concat(waiting);
 }
 
-export const jsonIn = <T>(body: Uint8Array): T => JSON.parse(Buffer.from(body).toString()) as T;
+export const parseJson = <T>(body: Uint8Array): T => JSON.parse(Buffer.from(body).toString()) as T;
 
 export interface SegmentVisitor {
   entry(entry: Entry, header: Header): void;
@@ -120,7 +120,7 @@ export interface SegmentVisitor {
 /** Reads a whole segment. */
 export async function readSegment(archive: Archive, fetched: Fetched, visitor: SegmentVisitor): Promise<void> {
   const segment = fetched.object;
-  const name = nameIn(archive, segment);
+  const name = objectName(archive, segment);
   const decoder = new FrameDecoder(name);
   /** Index of the last entry read; undefined until the header is read. */
   let last: number | undefined;
@@ -128,21 +128,21 @@ export async function readSegment(archive: Archive, fetched: Fetched, visitor: S
     for (const { kind, body } of decoder.push(piece)) {
       if (last === undefined) {
         if (kind !== FrameKind.segment) throw new CliError(`${name} is not a segment of an archive`);
-        const header = jsonIn<Described & { readonly format: number }>(body);
+        const header = parseJson<ObjectInfo & { readonly format: number }>(body);
         if (header.format > ARCHIVE_FORMAT) throw tooNew(name, header.format);
         checkName(name, segment, header);
         last = segment.after;
       } else if (kind === FrameKind.entry) {
         const header = readHeader(body);
         const { index, term } = header;
-        if (index !== ++last) throw decoder.damaged(`it lacks entry ${last}`);
+        if (index !== ++last) throw decoder.damagedError(`it lacks entry ${last}`);
         visitor.entry({ index, term, bytes: body }, header);
-      } else if (kind === FrameKind.mark) visitor.mark(jsonIn(body));
-      else if (kind !== FrameKind.end) throw decoder.damaged(`it has a part of the unknown kind ${kind}`);
+      } else if (kind === FrameKind.mark) visitor.mark(parseJson(body));
+      else if (kind !== FrameKind.end) throw decoder.damagedError(`it has a part of the unknown kind ${kind}`);
     }
   }
   decoder.end();
-  if (last !== segment.last) throw decoder.damaged(`it does not end with entry ${segment.last}`);
+  if (last !== segment.last) throw decoder.damagedError(`it does not end with entry ${segment.last}`);
 }
 
 function tooNew(name: string, format: number): CliError {

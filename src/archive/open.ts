@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { dateOf, type OpenedBackup } from '../replica/backup/file.js';
 import { decodeBackup } from '../replica/backup/transfer.js';
-import { CliError, tell } from '../terminal/report.js';
+import { CliError, printNotice } from '../terminal/report.js';
 import { bytesOf, nameOf } from '../transfer/streams.js';
 import { readIdentities } from './age-keys.js';
 import { type Keys, unseal } from './codec.js';
@@ -34,9 +34,9 @@ export async function openBackup(location: string, options: OpenOptions): Promis
 }
 
 async function openArchive(location: string, keys: Keys, target: Target): Promise<Opened> {
-  const storage = await openStorage(location, { warn: tell });
+  const storage = await openStorage(location, { warn: printNotice });
   const { openMoment } = await import('./moment.js');
-  const state = await openMoment({ storage, keys }, target, tell);
+  const state = await openMoment({ storage, keys }, target, printNotice);
   return { ...state, name: `${storage.name} at ${dateOf(state.header)}` };
 }
 

@@ -7,7 +7,7 @@
 import { dateText } from '../env/date-text.js';
 import { CliError } from '../terminal/report.js';
 import { gapBetween, type History, type Run } from './catalog.js';
-import type { Stored } from './names.js';
+import type { StoredObject } from './names.js';
 import type { Storage } from './storage.js';
 
 /** The moment to restore. Without `until` or `beforeIndex`, it is the newest one. */
@@ -22,7 +22,7 @@ export interface Target {
 export interface Plan {
   readonly run: Run;
   /** The bases from which the target can be restored, newest first. Never empty. */
-  readonly bases: readonly Stored[];
+  readonly bases: readonly StoredObject[];
   readonly target: Target;
   /** The last moment of an earlier run, for the error if all bases are damaged. */
   readonly earlierMs?: number | undefined;
@@ -54,22 +54,23 @@ export function planFor(storage: Storage, histories: readonly History[], target:
     return { ...plan, target, earlierMs: earlier?.end.dateMs };
   }
   const reasons = (isNewest ? histories.slice(-1) : histories).map(
-    (history) => `${histories.length > 1 ? `in cluster ${history.cluster}, ` : ''}${whyNot(history.runs, target)}`,
+    (history) =>
+      `${histories.length > 1 ? `in cluster ${history.cluster}, ` : ''}${whyNotRestorable(history.runs, target)}`,
   );
   const advice = 'distributed backup list shows what --until can restore';
   throw new CliError(`${storage.name} cannot restore ${wanted}: ${reasons.join('; ')}; ${advice}`);
 }
 
-function basesIn(run: Run, { until, beforeIndex = run.end.last + 1 }: Target): Stored[] {
+function basesIn(run: Run, { until, beforeIndex = run.end.last + 1 }: Target): StoredObject[] {
   if (until !== undefined) return run.covers(until) ? run.bases.filter(({ dateMs }) => dateMs <= until) : [];
   return beforeIndex <= run.end.last + 1 ? run.bases.filter(({ last }) => last < beforeIndex) : [];
 }
 
-function whyNot(runs: readonly Run[], { until, beforeIndex }: Target): string {
+function whyNotRestorable(runs: readonly Run[], { until, beforeIndex }: Target): string {
   const reaches = ({ end }: Run): boolean =>
     until !== undefined ? until <= end.dateMs : beforeIndex === undefined || beforeIndex <= end.last + 1;
   const at = until === undefined && beforeIndex === undefined ? runs.length - 1 : runs.findIndex(reaches);
-  const place = ({ dateMs, last }: Stored): string => `${dateText(dateMs)}, after entry ${last}`;
+  const place = ({ dateMs, last }: StoredObject): string => `${dateText(dateMs)}, after entry ${last}`;
   if (at < 0)
     return `it ends at ${place(runs.at(-1)!.end)}; if backup follow is running, try again after its next --interval`;
   const [before, run] = [runs[at - 1], runs[at]!];

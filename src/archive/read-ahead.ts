@@ -1,18 +1,18 @@
 /** Downloads objects ahead of their reader, because a restore otherwise waits one round trip for each segment. */
-import type { Stored } from './names.js';
+import type { StoredObject } from './names.js';
 import type { Body, Storage } from './types.js';
 
 export const MAX_REQUESTS_AHEAD = 32;
 export const MAX_BYTES_AHEAD = 32 * 1024 ** 2;
 
 export interface Fetched {
-  readonly object: Stored;
+  readonly object: StoredObject;
   /** The stored bytes. A failed download throws only when they are read, since the reader may stop before. */
   readonly body: Body;
 }
 
 /** Yields the objects in their order. Ending the iteration cancels the downloads in flight. */
-export function* readAhead(storage: Storage, objects: Iterable<Stored>): Generator<Fetched> {
+export function* readAhead(storage: Storage, objects: Iterable<StoredObject>): Generator<Fetched> {
   const window: (Fetched & { readonly control: AbortController })[] = [];
   let bytes = 0;
   try {

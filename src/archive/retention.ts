@@ -7,8 +7,8 @@
 
 import type { NodeLog } from '../config/options.js';
 import { dateText } from '../env/date-text.js';
-import { counted } from '../transfer/streams.js';
-import { inLogOrder, objectsIn, type Stored } from './names.js';
+import { pluralize } from '../transfer/streams.js';
+import { inLogOrder, objectsIn, type StoredObject } from './names.js';
 import type { Storage } from './storage.js';
 
 const hourMs = 3_600_000;
@@ -20,7 +20,7 @@ const units = [
 
 function periodText(ms: number): string {
   const [unit, unitMs] = units.find(([, size]) => ms % size === 0) ?? ['second', 1_000];
-  return counted(ms / unitMs, unit);
+  return pluralize(ms / unitMs, unit);
 }
 
 export class Retention {
@@ -49,17 +49,17 @@ export class Retention {
     return performance.now() >= this.#notBefore;
   }
 
-  async prune({ cluster, dateMs }: Stored, isStopped: () => boolean): Promise<void> {
+  async prune({ cluster, dateMs }: StoredObject, isStopped: () => boolean): Promise<void> {
     this.#notBefore = performance.now() + Math.min(hourMs, this.keepMs);
     // Use the earlier of the two clocks, so that a fast clock cannot shorten the retention period.
     const sinceMs = Math.min(dateMs, Date.now()) - this.keepMs;
     let count = 0;
-    for await (const { key } of obsolete(this.#storage, cluster, sinceMs)) {
+    for await (const { key } of obsoleteObjects(this.#storage, cluster, sinceMs)) {
       if (isStopped()) return;
       await this.#storage.delete(key);
       count++;
     }
-    const text = `deleted ${counted(count, 'object')} that no moment since ${dateText(sinceMs)} needs`;
+    const text = `deleted ${pluralize(count, 'object')} that no moment since ${dateText(sinceMs)} needs`;
     if (count > 0) this.#log('info', text, { event: 'archive.pruned' });
   }
 }
@@ -68,12 +68,13 @@ export class Retention {
  * The objects of one cluster that no moment from `sinceMs` on needs: those before the newest base up to that date.
  * Bases come first, so that an interrupted deletion leaves no base whose segments are missing.
  */
-async function* obsolete(storage: Storage, cluster: string, sinceMs: number): AsyncGenerator<Stored> {
-  const bases: Stored[] = [];
+async function* obsoleteObjects(storage: Storage, cluster: string, sinceMs: number): AsyncGenerator<StoredObject> {
+  const bases: StoredObject[] = [];
   for await (const base of objectsIn(storage, `${cluster}/base-`)) bases.push(base);
-  const kept = bases.sort(inLogOrder).findLast(({ dateMs }) => dateMs <= sinceMs);
-  if (!kept) return;
-  const isOlder = ({ last, dateMs }: Stored): boolean => last <= kept.last && dateMs < kept.dateMs;
+  const oldestKeptBase = bases.sort(inLogOrder).findLast(({ dateMs }) => dateMs <= sinceMs);
+  if (!oldestKeptBase) return;
+  const isOlder = ({ last, dateMs }: StoredObject): boolean =>
+    last <= oldestKeptBase.last && dateMs < oldestKeptBase.dateMs;
   yield* bases.filter(isOlder);
   for await (const segment of objectsIn(storage, `${cluster}/segment-`)) if (isOlder(segment)) yield segment;
 }

@@ -2,7 +2,7 @@
  * The segments of one cluster, packed as numbers. A year without retention is 3 million segments, which a directory and
  * some S3 servers list in any order. So they must be sorted in memory, where each takes 44 bytes.
  */
-import { type Described, keyOf, type Stored } from './names.js';
+import { keyOf, type ObjectInfo, type StoredObject } from './names.js';
 
 const Column = { after: 0, last: 1, dateMs: 2, bytes: 3, isEncrypted: 4 } as const;
 const columns = 5;
@@ -19,7 +19,7 @@ export class SegmentTable {
     this.#cluster = cluster;
   }
 
-  add({ after, last, dateMs, bytes, key }: Stored): void {
+  add({ after, last, dateMs, bytes, key }: StoredObject): void {
     const row = this.length++ % pageRows;
     if (row === 0) this.#pages.push(new Float64Array(pageRows * columns));
     this.#pages.at(-1)!.set([after, last, dateMs, bytes, Number(key.endsWith('.age'))], row * columns);
@@ -27,7 +27,7 @@ export class SegmentTable {
   }
 
   /** The segment at this position in the order of the log. */
-  at(position: number): Stored {
+  at(position: number): StoredObject {
     this.#order ??= this.#sorted();
     const row = this.#order[position]!;
     return new Row(this.#cluster, (column) => this.#cell(row, column));
@@ -48,7 +48,7 @@ export class SegmentTable {
 }
 
 /** Formats its key on demand, because most rows are only compared. */
-class Row implements Described {
+class Row implements ObjectInfo {
   readonly kind = 'segment';
   readonly cluster: string;
   readonly after: number;

@@ -26,8 +26,8 @@ import type { Store } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
 import type { Run } from './catalog.js';
 import { Damaged } from './errors.js';
-import type { Stored } from './names.js';
-import { type Archive, getBase, nameIn, readSegment } from './objects.js';
+import type { StoredObject } from './names.js';
+import { type Archive, getBase, objectName, readSegment } from './objects.js';
 import type { Plan, Target } from './plan.js';
 import { type Fetched, readAhead } from './read-ahead.js';
 
@@ -53,9 +53,9 @@ export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise
   const replay = new Replay(store, { dateMs, savedMs: base.dateMs }, target);
   for (const segment of readAhead(archive.storage, segmentsAfter(base, run, proof))) {
     await replay.read(archive, segment);
-    if (replay.isOver) break;
+    if (replay.hasReachedTarget) break;
   }
-  if (!replay.isOver && proof.kind === 'base' && proof !== base)
+  if (!replay.hasReachedTarget && proof.kind === 'base' && proof !== base)
     for await (const _ of (await getBase(archive, proof)).chunks);
   applyStaged(store);
   const savedMs = target.until ?? (target.beforeIndex === undefined ? proof.dateMs : replay.savedMs);
@@ -67,13 +67,13 @@ export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise
 }
 
 /** Picks the object that proves no entries are missing at the end. Prefers a segment, as a base may be damaged. */
-function proofOfEnd({ end, lastSegment }: Run, base: Stored, { until = 0 }: Target): Stored {
+function proofOfEnd({ end, lastSegment }: Run, base: StoredObject, { until = 0 }: Target): StoredObject {
   const other = lastSegment ?? base;
   return end === base || until > other.dateMs ? end : other;
 }
 
 /** Yields the segments to replay after `base`, skipping the empty ones that an idle cluster produces. */
-function* segmentsAfter(base: Stored, run: Run, proof: Stored): Generator<Stored> {
+function* segmentsAfter(base: StoredObject, run: Run, proof: StoredObject): Generator<StoredObject> {
   let reached = base.last;
   for (const segment of run.segments()) {
     if (segment.last > reached || (segment.dateMs === proof.dateMs && segment.key === proof.key)) yield segment;
@@ -87,7 +87,7 @@ async function loadNewestIntact(archive: Archive, { bases, earlierMs }: Plan, st
     try {
       const dateMs = await load(archive, base, store);
       for (const error of errors) warn(`warning: using the older base ${base.key}, because ${error}`);
-      return { base, dateMs, damaged: bases.slice(0, errors.length).map((one) => nameIn(archive, one)) };
+      return { base, dateMs, damaged: bases.slice(0, errors.length).map((one) => objectName(archive, one)) };
     } catch (error) {
       if (!(error instanceof Damaged || error instanceof NodeError)) throw error;
       errors.push(error.message);
@@ -99,8 +99,8 @@ async function loadNewestIntact(archive: Archive, { bases, earlierMs }: Plan, st
 }
 
 /** Returns the date of the base's state. After a Damaged or a NodeError, the store can load another base. */
-async function load(archive: Archive, base: Stored, store: Store): Promise<number> {
-  const name = nameIn(archive, base);
+async function load(archive: Archive, base: StoredObject, store: Store): Promise<number> {
+  const name = objectName(archive, base);
   const { header, chunks } = await getBase(archive, base);
   const { state, dateMs } = header;
   const memoryBytes = memoryOfProcess();
@@ -128,7 +128,7 @@ class Replay {
   /** Timestamp of the last staged entry, or the date of the base. */
   savedMs: number;
   /** Set once the next entry is past the target. */
-  isOver = false;
+  hasReachedTarget = false;
   readonly #store: Store;
   readonly #target: Target;
   #chainEnd = 0;
@@ -144,18 +144,18 @@ class Replay {
   read(archive: Archive, segment: Fetched): Promise<void> {
     return readSegment(archive, segment, {
       entry: (entry, header) => this.#entry(entry, header),
-      mark: (mark) => this.#check(mark, nameIn(archive, segment.object)),
+      mark: (mark) => this.#check(mark, objectName(archive, segment.object)),
     });
   }
 
   #entry(entry: Entry, header: Header): void {
     // Segments may overlap each other, and the base.
-    if (this.isOver || entry.index <= this.staged) return;
+    if (this.hasReachedTarget || entry.index <= this.staged) return;
     if (entry.index > this.#chainEnd) {
       const { until = Infinity, beforeIndex = Infinity } = this.#target;
       this.#chainEnd = entry.index + piecesAfter(entry.bytes);
-      this.isOver = stampedMs(header) > until || this.#chainEnd >= beforeIndex;
-      if (this.isOver) return;
+      this.hasReachedTarget = stampedMs(header) > until || this.#chainEnd >= beforeIndex;
+      if (this.hasReachedTarget) return;
     }
     stageEntry(this.#store, entry);
     this.staged = entry.index;

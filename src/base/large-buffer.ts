@@ -9,7 +9,7 @@
 const minMappedBytes = 1024 ** 2;
 
 /** Allocates a zero-filled buffer in its own memory mapping. It is never resized. */
-export function mapped<T>(kind: new (bytes: number) => T, bytes: number): T {
+export function allocateMapped<T>(kind: new (bytes: number) => T, bytes: number): T {
   return Reflect.construct(kind, [bytes, { maxByteLength: bytes }]);
 }
 
@@ -17,7 +17,7 @@ export const isLarge = (bytes: number): boolean => bytes >= minMappedBytes;
 
 /** Allocates a buffer: mapped if it is large, otherwise with `allocateShort` (such as `Buffer.alloc`). */
 export function largeBuffer(bytes: number, allocateShort: (bytes: number) => Buffer): Buffer {
-  return isLarge(bytes) ? Buffer.from(mapped(ArrayBuffer, bytes), 0, bytes) : allocateShort(bytes);
+  return isLarge(bytes) ? Buffer.from(allocateMapped(ArrayBuffer, bytes), 0, bytes) : allocateShort(bytes);
 }
 
 /** The bytes of Latin-1 text. */

@@ -1,11 +1,11 @@
 /** Bytes as a JSON string, as the line protocol writes them (docs/internals/protocol.md). Texts are Latin-1. */
 
 /** A byte that may need an escape between quotes. */
-const special = /[^ !#-[\]-\x7f]/;
+const needsEscape = /[^ !#-[\]-\x7f]/;
 
 /** Returns the bytes as a JSON string, with quotes. */
 export function quote(bytes: string): string {
-  return special.test(bytes) ? `"${escaped(bytes)}"` : `"${bytes}"`;
+  return needsEscape.test(bytes) ? `"${escaped(bytes)}"` : `"${bytes}"`;
 }
 
 const shortEscapes: Readonly<Record<number, string>> = {

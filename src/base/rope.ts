@@ -18,7 +18,7 @@ export interface Difference {
   readonly text: string;
 }
 
-const middleOf = (length: number): number => 1 << (31 - Math.clz32(length - 1));
+const splitOffset = (length: number): number => 1 << (31 - Math.clz32(length - 1));
 
 export class Rope {
   readonly text: string;
@@ -48,9 +48,9 @@ export class Rope {
     const length = Math.max(text.length, end);
     if (bytes.length === length) return new Rope(bytes);
     if (length <= leafBytes) return new Rope(text.slice(0, at) + bytes + text.slice(end));
-    const middle = middleOf(length);
-    let left = this.#before(middle);
-    let right = this.#after(middle);
+    const middle = splitOffset(length);
+    let left = this.#leftPart(middle);
+    let right = this.#rightPart(middle);
     if (at < middle) left = left.with(at, bytes.slice(0, middle - at));
     if (end > middle) right = right.with(Math.max(at - middle, 0), bytes.slice(Math.max(middle - at, 0)));
     const rope = new Rope(left.text + right.text);
@@ -61,19 +61,19 @@ export class Rope {
 
   differenceFrom(old: Rope): Difference {
     const { length } = this.text;
-    const prefix = this.#common(old, false);
-    const suffix = length === old.text.length && prefix < length ? this.#common(old, true) : 0;
+    const prefix = this.#commonLengthWith(old, false);
+    const suffix = length === old.text.length && prefix < length ? this.#commonLengthWith(old, true) : 0;
     return { prefix, suffix, text: this.slice(prefix, length - suffix) };
   }
 
   /** Length of the common prefix, or suffix, of two ropes. For a suffix, their lengths must be equal. */
-  #common(other: Rope, isFromEnd: boolean): number {
+  #commonLengthWith(other: Rope, isFromEnd: boolean): number {
     const shorter = Math.min(this.text.length, other.text.length);
     if (this === other || shorter === 0) return shorter;
     if (!this.#left && !other.#left) return commonLength(this.text, other.text, shorter, isFromEnd);
-    const middle = middleOf(Math.max(this.text.length, other.text.length));
-    const inLeft = () => this.#before(middle).#common(other.#before(middle), isFromEnd);
-    const inRight = () => this.#after(middle).#common(other.#after(middle), isFromEnd);
+    const middle = splitOffset(Math.max(this.text.length, other.text.length));
+    const inLeft = () => this.#leftPart(middle).#commonLengthWith(other.#leftPart(middle), isFromEnd);
+    const inRight = () => this.#rightPart(middle).#commonLengthWith(other.#rightPart(middle), isFromEnd);
     const same = isFromEnd ? inRight() : inLeft();
     if (same < (isFromEnd ? shorter - middle : middle)) return same;
     return same + (isFromEnd ? inLeft() : inRight());
@@ -81,13 +81,13 @@ export class Rope {
 
   // `middle` is the split offset of this rope, or of a longer rope.
 
-  #before(middle: number): Rope {
+  #leftPart(middle: number): Rope {
     if (this.text.length <= middle) return this;
     this.#left ??= new Rope(this.text.slice(0, middle));
     return this.#left;
   }
 
-  #after(middle: number): Rope {
+  #rightPart(middle: number): Rope {
     if (this.text.length <= middle) return empty;
     this.#right ??= new Rope(this.text.slice(middle));
     return this.#right;

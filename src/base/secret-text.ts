@@ -6,7 +6,7 @@
  */
 
 /** The byte order, if the first two bytes show UTF-16: by its mark, or by the zero half of an ASCII character. */
-export function utf16Of([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+export function detectUtf16([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if ((one === 0xff && two === 0xfe) || two === 0) return 'utf-16le';
   return (one === 0xfe && two === 0xff) || (one === 0 && two !== undefined) ? 'utf-16be' : undefined;
 }
@@ -16,7 +16,7 @@ export function utf16Of([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undef
  * U+FFFD, which is harmless in a comment. With `isPartial`, a character that is cut off at the end is left out.
  */
 export function decodeText(bytes: Uint8Array, isPartial = false): string {
-  return normalized(new TextDecoder(utf16Of(bytes) ?? 'utf-8').decode(bytes, { stream: isPartial }));
+  return normalized(new TextDecoder(detectUtf16(bytes) ?? 'utf-8').decode(bytes, { stream: isPartial }));
 }
 
 const normalized = (text: string): string => text.replace(/\r\n?/g, '\n').replace(/^\ufeff+/gm, '');
@@ -28,15 +28,16 @@ export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') |
  * Strips the line end that `$(cat FILE)` or a Kubernetes Secret leaves after a password in a variable. A leading
  * byte-order mark stays, because earlier releases made it part of the password.
  */
-export const passwordIn = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
+export const trimPassword = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
 
-const bare = (value: string): string => passwordIn(value)!.replace(/^\ufeff/, '');
+const stripBomAndNewline = (value: string): string => trimPassword(value)!.replace(/^\ufeff/, '');
 
 /** Strips the line end and byte-order mark from a token. A token begins with a user name, never with that mark. */
-export const tokenIn = (value: string | undefined): string | undefined => bare(value ?? '') || undefined;
+export const trimToken = (value: string | undefined): string | undefined =>
+  stripBomAndNewline(value ?? '') || undefined;
 
 /** Password variants to try on another server, whose password may include the file's line end or byte-order mark. */
-export const passwordsIn = (value: string): string[] => [...new Set([value, bare(value)])];
+export const passwordVariants = (value: string): string[] => [...new Set([value, stripBomAndNewline(value)])];
 
 /** Normalizes PEM for OpenSSL, which skips a block that is indented or follows another without a line break. */
 export function pemText(content: string | Uint8Array): string {
@@ -58,7 +59,7 @@ const textForms: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Names the format of a file that is not usable PEM, and how to convert it, for an error message. */
-export function otherFormOf(content: string | Uint8Array): string | undefined {
+export function describeNonPem(content: string | Uint8Array): string | undefined {
   if (typeof content !== 'string' && content[0] === 0x30 && content[1] !== 0 && !pemText(content).includes('-----')) {
     // After the length of the outer sequence, PKCS #12 has its version, 3.
     const at = content[1]! > 0x80 ? content[1]! - 0x7e : 2;

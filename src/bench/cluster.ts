@@ -17,13 +17,13 @@
  */
 import type { Address } from '../client/address.js';
 import { loginFor, useLogin } from '../client/login.js';
-import { useTls, usualTls } from '../client/tls.js';
+import { defaultTls, useTls } from '../client/tls.js';
 import type { LoadOptions, LoadResult } from './load.js';
 import { runLoadProcesses } from './load-process.js';
 import { freePorts, type NodeCounters, startBare, startCluster, statusOf } from './local-cluster.js';
 import { type Machine, machine, machineLine } from './machine.js';
 import type { Service } from './program.js';
-import { median, progress, short, table } from './statistics.js';
+import { formatCompact, median, progress, table } from './statistics.js';
 
 export interface BenchClusterOptions
   extends Pick<LoadOptions, 'clients' | 'pipeline' | 'readRatio' | 'seconds' | 'valueSize' | 'keys'> {
@@ -95,9 +95,9 @@ export async function benchCluster(
   const secured = secure ? await startCluster({ tls: true, user: true }) : undefined;
   const bare = baseline ? await startBare(await freePorts(1)) : undefined;
   try {
-    const tls = usualTls();
+    const tls = defaultTls();
     const targets = (local?.targets ?? given).map((target) => ({ ...target, tls, ...loginFor(target) }));
-    const counted = await watchCounters(targets);
+    const checkCounters = await watchCounters(targets);
     const runs: ClusterRun[] = [];
     mayHaveWritten = true;
     for (let round = 0; round < (bare || secured ? 2 : 1); round++) {
@@ -108,7 +108,7 @@ export async function benchCluster(
       if (secured) runs.push(await measure('secure', { ...own, targets: secured.targets }));
       if (bare) runs.push(await measure('bare', { ...load, targets: bare.targets, preload: false }, signal));
     }
-    const counters = await counted(runs.filter((run) => run.target === 'cluster'));
+    const counters = await checkCounters(runs.filter((run) => run.target === 'cluster'));
     const [ratio, secureRatio] = [ratioOf(runs, 'cluster', 'bare'), ratioOf(runs, 'secure', 'cluster')];
     const report = { machine: machine(), ...settings, runs, ratio, secureRatio, counters };
     process.stdout.write(json ? `${JSON.stringify(report)}\n` : formatClusterReport(report));
@@ -137,7 +137,7 @@ async function measure(target: ClusterRun['target'], options: LoadOptions, signa
   });
   signal?.throwIfAborted();
   const run = { target, opsPerSecond: Math.round(result.operations / result.seconds), ...result };
-  progress(`${target}: ${short(run.opsPerSecond)}/s`);
+  progress(`${target}: ${formatCompact(run.opsPerSecond)}/s`);
   return run;
 }
 
@@ -146,8 +146,8 @@ async function watchCounters(targets: readonly Address[]) {
   const { statuses: before } = await settledStatuses(targets);
   return async (runs: readonly ClusterRun[]): Promise<CountersCheck> => {
     const { statuses, asked } = await settledStatuses(targets);
-    const grown = (name: keyof NodeCounters) => statuses.map((s, i) => s.counters[name] - before[i]!.counters[name]);
-    const total = (name: keyof NodeCounters) => grown(name).reduce((a, b) => a + b, 0);
+    const increase = (name: keyof NodeCounters) => statuses.map((s, i) => s.counters[name] - before[i]!.counters[name]);
+    const total = (name: keyof NodeCounters) => increase(name).reduce((a, b) => a + b, 0);
     const sets = runs.reduce((sum, run) => sum + run.sent.sets, 0);
     const gets = runs.reduce((sum, run) => sum + run.sent.gets, 0);
     const counters = {
@@ -158,7 +158,7 @@ async function watchCounters(targets: readonly Address[]) {
       applied: total('applied'),
       reads: total('reads'),
     };
-    const appliedByNode = grown('applied');
+    const appliedByNode = increase('applied');
     const equal =
       counters.parsed === sets + gets &&
       counters.encoded === sets &&

@@ -6,21 +6,21 @@ import { encodeLine } from '../client/line-codec.js';
 import { dial } from '../client/tls.js';
 import type { LoadStats, Round } from './load-stats.js';
 import type { OpenLoop, Sender } from './open-loop.js';
-import { type LoadProtocol, talkOf } from './protocols/protocol.js';
-import type { Talk } from './protocols/talk.js';
+import type { LoadCodec } from './protocols/codec.js';
+import { createCodec, type LoadProtocol } from './protocols/protocol.js';
 
 export class Connection implements Sender {
   readonly #stats: LoadStats;
   readonly #protocol: LoadProtocol;
   #socket: Socket | undefined;
-  #talk: Talk | undefined;
-  #next: () => Round | undefined = () => undefined;
+  #codec: LoadCodec | undefined;
+  #nextRound: () => Round | undefined = () => undefined;
   /** Called when all replies of a round have arrived. */
-  #then: () => void = () => {};
-  #done: () => void = () => {};
+  #afterRound: () => void = () => {};
+  #onDone: () => void = () => {};
   #round: Round | undefined;
   #pendingReplies = 0;
-  #since = 0;
+  #sentAt = 0;
   #closed = false;
 
   constructor(stats: LoadStats, protocol: LoadProtocol = 'line') {
@@ -42,7 +42,7 @@ export class Connection implements Sender {
       });
       this.#socket = socket;
       socket.once(opens, () => {
-        this.#talk = talkOf(this.#protocol, {
+        this.#codec = createCodec(this.#protocol, {
           write: (bytes) => socket.write(bytes),
           error: (text) => this.#stats.error(text),
         });
@@ -51,7 +51,7 @@ export class Connection implements Sender {
       socket.on('error', (error) => {
         reject(new Error(`${formatAddress(target)}: ${error.message}`));
       });
-      socket.on('close', () => this.#lost());
+      socket.on('close', () => this.#onClose());
     });
   }
 
@@ -66,24 +66,24 @@ export class Connection implements Sender {
   }
 
   /**
-   * Sends rounds, each after the replies to the last one, until `next` returns undefined. Resolves when all replies
-   * have arrived or the connection has ended.
+   * Sends rounds, each after the replies to the last one, until `nextRound` returns undefined. Resolves when all
+   * replies have arrived or the connection has ended.
    */
   run(next: () => Round | undefined): Promise<void> {
-    this.#next = next;
-    this.#then = () => this.#send(performance.now());
+    this.#nextRound = next;
+    this.#afterRound = () => this.#send(performance.now());
     return new Promise((resolve) => {
-      this.#done = resolve;
+      this.#onDone = resolve;
       if (this.#closed) resolve();
-      else this.#then();
+      else this.#afterRound();
     });
   }
 
   /** Sends a round whenever the loop has a request that is due. */
   follow(loop: OpenLoop, next: () => Round): void {
-    this.#next = next;
-    this.#then = () => loop.free(this, performance.now());
-    this.#then();
+    this.#nextRound = next;
+    this.#afterRound = () => loop.free(this, performance.now());
+    this.#afterRound();
   }
 
   sendDue(due: number): void {
@@ -93,7 +93,7 @@ export class Connection implements Sender {
 
   /** Start time of the unanswered requests; undefined if there are none. */
   get waitingSince(): number | undefined {
-    return this.#pendingReplies > 0 && !this.#closed ? this.#since : undefined;
+    return this.#pendingReplies > 0 && !this.#closed ? this.#sentAt : undefined;
   }
 
   close(): void {
@@ -102,34 +102,34 @@ export class Connection implements Sender {
   }
 
   #send(since: number): void {
-    const round = this.#next();
+    const round = this.#nextRound();
     this.#round = round;
     if (!round) {
-      this.#done();
+      this.#onDone();
       return;
     }
     this.#pendingReplies = round.count;
-    this.#since = since;
-    this.#talk!.send(round.bytes);
+    this.#sentAt = since;
+    this.#codec!.send(round.bytes);
   }
 
   #receive(bytes: Buffer, length: number): void {
-    const talk = this.#talk!;
-    const good = talk.receive(bytes, length);
-    if (good > 0) this.#stats.replied(good, this.#since);
-    if (good + talk.failed === 0) return;
-    this.#pendingReplies -= good + talk.failed;
+    const codec = this.#codec!;
+    const succeeded = codec.receive(bytes, length);
+    if (succeeded > 0) this.#stats.recordReplies(succeeded, this.#sentAt);
+    if (succeeded + codec.failed === 0) return;
+    this.#pendingReplies -= succeeded + codec.failed;
     if (this.#pendingReplies > 0) return;
-    this.#stats.answered(this.#round!);
-    this.#then();
+    this.#stats.recordRound(this.#round!);
+    this.#afterRound();
   }
 
-  #lost(): void {
+  #onClose(): void {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#round) {
       for (let i = 0; i < this.#pendingReplies; i++) this.#stats.error('the connection ended before the reply');
     }
-    this.#done();
+    this.#onDone();
   }
 }

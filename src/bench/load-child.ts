@@ -7,7 +7,7 @@
  */
 
 import { type LoadOptions, runLoad } from './load.js';
-import type { Order } from './load-process.js';
+import type { ChildCommand } from './load-process.js';
 
 async function run(options: LoadOptions, ready: () => Promise<void>, signal: AbortSignal) {
   const load: { runLoad: typeof runLoad } = options.module ? await import(options.module) : { runLoad };
@@ -17,7 +17,7 @@ async function run(options: LoadOptions, ready: () => Promise<void>, signal: Abo
 process.once('message', (options: LoadOptions) => {
   const stopping = new AbortController();
   let begin = (): void => {};
-  process.on('message', (order: Order) => (order === 'stop' ? stopping.abort() : begin()));
+  process.on('message', (order: ChildCommand) => (order === 'stop' ? stopping.abort() : begin()));
   const ready = () =>
     new Promise<void>((resolve) => {
       begin = resolve;

@@ -1,20 +1,20 @@
 /** Runs the load generator in processes of its own, which begin together, and adds up what they measured. */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { type LoadOptions, type LoadResult, microsOf } from './load.js';
+import { type LoadOptions, type LoadResult, latencySummary } from './load.js';
 import { Histogram } from './statistics.js';
 
-export type Order = 'begin' | 'stop';
+export type ChildCommand = 'begin' | 'stop';
 type Message = { readonly ready: true } | { readonly result: LoadResult } | { readonly error: string };
 
 /**
- * Runs the load in `processes` processes, which share clients, rate and keys. Calls `beginning` when all of them are
+ * Runs the load in `processes` processes, which share clients, rate and keys. Calls `onStart` when all of them are
  * ready. Rejects if one of them fails. `signal` ends a closed loop early, once its requests have their replies.
  */
 export async function runLoadProcesses(
   options: LoadOptions,
   processes = 1,
-  beginning: () => void = () => {},
+  onStart: () => void = () => {},
   signal?: AbortSignal,
 ): Promise<LoadResult> {
   const count = Math.max(1, Math.min(processes, options.clients));
@@ -25,7 +25,7 @@ export async function runLoadProcesses(
   signal?.addEventListener('abort', stop);
   try {
     await Promise.all(children.map((child) => child.ready));
-    beginning();
+    onStart();
     for (const child of children) child.begin();
     return sumOf(await Promise.all(children.map((child) => child.result)));
   } finally {
@@ -63,29 +63,32 @@ class LoadProcess {
       });
       this.#child.once('exit', (code) => reject(new Error(`the load generator ended (${code})`)));
     });
-    const told = (kind: string): Promise<Message> =>
+    const waitForMessage = (kind: string): Promise<Message> =>
       new Promise((resolve) => {
         this.#child.on('message', (message: Message) => {
           if (kind in message) resolve(message);
         });
       });
-    this.ready = Promise.race([told('ready').then(() => {}), failed]);
-    this.result = Promise.race([told('result').then((message) => (message as { result: LoadResult }).result), failed]);
+    this.ready = Promise.race([waitForMessage('ready').then(() => {}), failed]);
+    this.result = Promise.race([
+      waitForMessage('result').then((message) => (message as { result: LoadResult }).result),
+      failed,
+    ]);
     // Avoid an unhandled rejection: the caller sees a failure through `ready` first.
     this.result.catch(() => {});
     this.#child.send(options);
   }
 
   begin(): void {
-    this.#order('begin');
+    this.#sendCommand('begin');
   }
 
   stop(): void {
-    this.#order('stop');
+    this.#sendCommand('stop');
   }
 
   /** Sends a command to the child. Send errors are ignored, because `result` reports the child's exit. */
-  #order(order: Order): void {
+  #sendCommand(order: ChildCommand): void {
     this.#child.send(order, () => {});
   }
 
@@ -107,7 +110,7 @@ export function sumOf(results: readonly LoadResult[]): LoadResult {
     seconds: total((r) => r.seconds) / results.length,
     errors: total((r) => r.errors),
     firstErrors: [...new Set(results.flatMap((r) => r.firstErrors))].slice(0, 3),
-    micros: microsOf(histogram),
+    micros: latencySummary(histogram),
     latencies: histogram.buckets,
     cpu: Math.max(...results.map((r) => r.cpu)),
     sent: { sets: total((r) => r.sent.sets), gets: total((r) => r.sent.gets) },

@@ -19,26 +19,26 @@ export class LoadStats {
   /** Replies that arrive while this is false are not measured. */
   measuring = false;
   /** Requests that started before this time are not measured. */
-  from = Number.NEGATIVE_INFINITY;
+  measureFrom = Number.NEGATIVE_INFINITY;
   /** When the last measured reply arrived. */
-  last = 0;
+  lastReplyAt = 0;
 
   /** Records successful replies to requests that started at `since`, in ms. */
-  replied(count: number, since: number): void {
-    if (!this.measuring || since < this.from) return;
+  recordReplies(count: number, since: number): void {
+    if (!this.measuring || since < this.measureFrom) return;
     this.operations += count;
-    this.last = performance.now();
-    this.histogram.add((this.last - since) * 1000, count);
+    this.lastReplyAt = performance.now();
+    this.histogram.add((this.lastReplyAt - since) * 1000, count);
   }
 
   /** Records a request that got no reply. Its wait so far counts as its latency, which is a lower bound. */
-  unanswered(since: number): void {
+  recordTimeout(since: number): void {
     this.error('no reply in time');
-    if (since >= this.from) this.histogram.add((performance.now() - since) * 1000);
+    if (since >= this.measureFrom) this.histogram.add((performance.now() - since) * 1000);
   }
 
   /** Counts a round after all its replies have arrived. */
-  answered(round: Round): void {
+  recordRound(round: Round): void {
     this.gets += round.gets;
     this.sets += round.count - round.gets;
   }

@@ -56,7 +56,7 @@ const MAX_ROUNDS = 16_384;
 const PRELOAD_BYTES = 64 * 1024;
 const PRELOAD_PIPELINE = 64;
 /** Connections opened concurrently. More could overflow a server's listen backlog. */
-const OPEN_TOGETHER = 100;
+const CONCURRENT_OPENS = 100;
 /** How long requests at a fixed rate may take after the last one was due. */
 const DRAIN_MS = 5_000;
 
@@ -64,8 +64,8 @@ const DRAIN_MS = 5_000;
 function makeRounds(options: LoadOptions): Round[] {
   const { pipeline, valueSize, keys, readRatio, script } = options;
   const values = new Values(valueSize, 12);
-  const each = requestFor(options, 0, values.next()).length;
-  const count = Math.max(16, Math.min(MAX_ROUNDS, Math.floor(REQUEST_BYTES / (each * pipeline))));
+  const requestBytes = requestFor(options, 0, values.next()).length;
+  const count = Math.max(16, Math.min(MAX_ROUNDS, Math.floor(REQUEST_BYTES / (requestBytes * pipeline))));
   const sequence = new Xorshift32(11);
   return Array.from({ length: count }, () => {
     let gets = 0;
@@ -90,12 +90,12 @@ function requestFor(options: LoadOptions, key: number, value: string | undefined
 
 async function preload(connection: Connection, options: LoadOptions, signal?: AbortSignal): Promise<void> {
   const values = new Values(options.valueSize, 12);
-  const together = Math.max(1, Math.min(PRELOAD_PIPELINE, Math.floor(PRELOAD_BYTES / options.valueSize)));
+  const batchSize = Math.max(1, Math.min(PRELOAD_PIPELINE, Math.floor(PRELOAD_BYTES / options.valueSize)));
   let key = 0;
   await connection.run(() => {
     if (key >= options.keys || signal?.aborted) return undefined;
     const requests: Buffer[] = [];
-    for (; requests.length < together && key < options.keys; key++) {
+    for (; requests.length < batchSize && key < options.keys; key++) {
       requests.push(requestFor(options, key, values.next()));
     }
     return { bytes: Buffer.concat(requests), count: requests.length, gets: 0 };
@@ -105,9 +105,9 @@ async function preload(connection: Connection, options: LoadOptions, signal?: Ab
 async function openConnections(options: LoadOptions, stats: LoadStats): Promise<Connection[]> {
   const buffer = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES);
   const connections = Array.from({ length: options.clients }, () => new Connection(stats, options.protocol));
-  for (let i = 0; i < connections.length; i += OPEN_TOGETHER) {
-    const some = connections.slice(i, i + OPEN_TOGETHER);
-    await Promise.all(some.map((c, j) => c.open(options.targets[(i + j) % options.targets.length]!, buffer)));
+  for (let i = 0; i < connections.length; i += CONCURRENT_OPENS) {
+    const batch = connections.slice(i, i + CONCURRENT_OPENS);
+    await Promise.all(batch.map((c, j) => c.open(options.targets[(i + j) % options.targets.length]!, buffer)));
   }
   return connections;
 }
@@ -173,7 +173,7 @@ async function openLoad(
   const end = start + (warmupSeconds + seconds) * 1000;
   const loop = new OpenLoop(rate, start, end);
   stats.measuring = true;
-  stats.from = start + warmupSeconds * 1000;
+  stats.measureFrom = start + warmupSeconds * 1000;
   connections.forEach((connection, i) => {
     connection.follow(loop, sources[i]!);
   });
@@ -183,10 +183,10 @@ async function openLoad(
   const isAnswered = () => loop.nextDue > end && connections.every(({ waitingSince }) => waitingSince === undefined);
   while (!isAnswered() && performance.now() < end + DRAIN_MS) await sleep(0.005);
   stop();
-  for (const { waitingSince } of connections) if (waitingSince !== undefined) stats.unanswered(waitingSince);
-  for (let due = loop.giveUp(end); due !== undefined; due = loop.giveUp(end)) stats.unanswered(due);
+  for (const { waitingSince } of connections) if (waitingSince !== undefined) stats.recordTimeout(waitingSince);
+  for (let due = loop.skipNext(end); due !== undefined; due = loop.skipNext(end)) stats.recordTimeout(due);
   // Extend the duration to the last reply, so that late replies do not inflate the throughput.
-  return { seconds: Math.max(seconds, (stats.last - stats.from) / 1000), cpu };
+  return { seconds: Math.max(seconds, (stats.lastReplyAt - stats.measureFrom) / 1000), cpu };
 }
 
 /** Returns a function that tells the CPU use of this process from now on. */
@@ -211,7 +211,7 @@ function sleep(seconds: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** The percentiles that reports show. */
-export function microsOf(histogram: Histogram) {
+export function latencySummary(histogram: Histogram) {
   return {
     p50: histogram.quantile(0.5),
     p90: histogram.quantile(0.9),
@@ -235,7 +235,7 @@ export function resultOf(stats: LoadStats, { seconds, cpu }: Usage) {
     errors: stats.errors,
     /** The first three different errors. */
     firstErrors: [...stats.firstErrors],
-    micros: microsOf(histogram),
+    micros: latencySummary(histogram),
     /** All latencies in microseconds. */
     latencies: histogram.buckets,
     /** CPU time of the load generator during the measurement, as a fraction of one core. */

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../client/address.js';
 import { ask } from '../client/connection.js';
-import { ownEnvironment, Program, type Service, serve } from './program.js';
+import { childEnvironment, Program, type Service, serve } from './program.js';
 
 const program = fileURLToPath(new URL('../cli/main.js', import.meta.url));
-const ANSWER_MS = 5_000;
+const STATUS_TIMEOUT_MS = 5_000;
 const ELECTION_MS = 20_000;
 
 export interface NodeCounters {
@@ -30,7 +30,7 @@ interface NodeStatus {
 
 /** Asks a node for its status on a new connection. */
 export async function statusOf(target: Address): Promise<NodeStatus> {
-  return JSON.parse(await ask(target, 'STATUS\n', ANSWER_MS, ANSWER_MS)) as NodeStatus;
+  return JSON.parse(await ask(target, 'STATUS\n', STATUS_TIMEOUT_MS, STATUS_TIMEOUT_MS)) as NodeStatus;
 }
 
 interface ClusterOptions {
@@ -70,23 +70,23 @@ async function leaderOf(targets: readonly Address[]): Promise<number> {
 /** Starts the nodes and waits until all of them serve. */
 export async function startCluster(options: ClusterOptions = {}): Promise<Service> {
   const { ports, tls, user, peerPorts, main = program, start = Program.start } = options;
-  const own = ports ?? (await freePorts(3));
-  const peers = (peerPorts ?? own).map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
+  const nodePorts = ports ?? (await freePorts(3));
+  const peers = (peerPorts ?? nodePorts).map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(',');
   let access: Partial<Address> = {};
   let leader = 1;
-  const service = await serve(own, async (directory) => {
-    if (tls) access = makeCertificates(directory, own.length);
+  const service = await serve(nodePorts, async (directory) => {
+    if (tls) access = makeCertificates(directory, nodePorts.length);
     const nodes = await Promise.all(
-      own.map((port, i) => {
-        const place = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(directory, `node-${i + 1}`)];
+      nodePorts.map((port, i) => {
+        const nodeFlags = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(directory, `node-${i + 1}`)];
         const files = tls ? tlsFlags(directory, `node-${i + 1}`) : [];
         const relayed = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
-        const args = [main, ...place, ...relayed, '--peers', peers, ...files];
+        const args = [main, ...nodeFlags, ...relayed, '--peers', peers, ...files];
         return start(process.execPath, args, directory, `node ${i + 1} ready`);
       }),
     );
-    leader = await leaderOf(own.map((port) => ({ host: '127.0.0.1', port, ...access })));
-    if (user) access = { ...access, ...addUser(directory, own[0]!) };
+    leader = await leaderOf(nodePorts.map((port) => ({ host: '127.0.0.1', port, ...access })));
+    if (user) access = { ...access, ...addUser(directory, nodePorts[0]!) };
     return nodes;
   });
   const targets = service.targets.map((target) => ({ ...target, ...access }));
@@ -106,11 +106,11 @@ export async function startBare(ports: readonly number[], { tls = false } = {}):
 }
 
 /** Runs a CLI command. Throws with its stderr if it fails. */
-function run(args: readonly string[], input = '', env: Readonly<Record<string, string>> = {}): void {
+function runCli(args: readonly string[], input = '', env: Readonly<Record<string, string>> = {}): void {
   const { status, stderr } = spawnSync(process.execPath, [program, ...args], {
     input,
     encoding: 'utf8',
-    env: { ...ownEnvironment(), ...env },
+    env: { ...childEnvironment(), ...env },
   });
   if (status !== 0) throw new Error(`bench cluster: ${args.slice(0, 2).join(' ')} failed: ${stderr.trim()}`);
 }
@@ -118,8 +118,8 @@ function run(args: readonly string[], input = '', env: Readonly<Record<string, s
 /** Creates a CA and node certificates. Returns the TLS options that a client needs to trust them. */
 function makeCertificates(directory: string, nodes: number): Partial<Address> {
   const dir = ['--dir', join(directory, 'certs')];
-  run(['cert', 'ca', ...dir]);
-  for (let id = 1; id <= nodes; id++) run(['cert', 'node', `${id}`, '127.0.0.1', ...dir]);
+  runCli(['cert', 'ca', ...dir]);
+  for (let id = 1; id <= nodes; id++) runCli(['cert', 'node', `${id}`, '127.0.0.1', ...dir]);
   return { tls: { ca: readFileSync(join(directory, 'certs', 'ca.pem'), 'utf8') } };
 }
 
@@ -133,7 +133,7 @@ function addUser(directory: string, port: number): Partial<Address> {
   const login = { user: 'bench', password: randomBytes(16).toString('base64url') };
   const dataDir = { DISTRIBUTED_DATA_DIR: join(directory, 'node-1') };
   const args = ['user', 'add', login.user, '--keys', 'bench:', '--at', `127.0.0.1:${port}`];
-  run(args, `${login.password}\n`, dataDir);
+  runCli(args, `${login.password}\n`, dataDir);
   return login;
 }
 

@@ -17,7 +17,7 @@ export class OpenLoop {
   readonly #interval: number;
   readonly #start: number;
   readonly #end: number;
-  readonly #free = new Set<Sender>();
+  readonly #idleSenders = new Set<Sender>();
   #sent = 0;
 
   /** Requests are due from `start` until before `end`, in milliseconds of the caller's clock. */
@@ -35,23 +35,23 @@ export class OpenLoop {
 
   /** Marks a connection as idle, and sends any request that is due. */
   free(sender: Sender, now: number): void {
-    this.#free.add(sender);
+    this.#idleSenders.add(sender);
     this.wake(now);
   }
 
   /** Sends due requests on idle connections, starting with the one that has been idle longest. */
   wake(now: number): void {
-    for (const sender of this.#free) {
+    for (const sender of this.#idleSenders) {
       const due = this.nextDue;
       if (due > now) return;
       this.#sent++;
-      this.#free.delete(sender);
+      this.#idleSenders.delete(sender);
       sender.sendDue(due);
     }
   }
 
   /** Skips the next request if it is due, and returns its scheduled time. */
-  giveUp(now: number): number | undefined {
+  skipNext(now: number): number | undefined {
     const due = this.nextDue;
     if (due > now) return undefined;
     this.#sent++;

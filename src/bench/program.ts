@@ -7,7 +7,7 @@ import type { Address } from '../client/address.js';
 
 const START_MS = 20_000;
 const STOP_MS = 10_000;
-const TAIL = 2_000;
+const OUTPUT_TAIL_CHARS = 2_000;
 
 export interface Service {
   readonly targets: readonly Address[];
@@ -25,11 +25,11 @@ process.once('exit', () => {
 });
 
 /** Environment variables with the address and credentials of the user's own cluster. */
-const ofOtherCluster = /^DISTRIBUTED_(HOST|JOIN|PEERS|USER|PASSWORD|TOKEN|TLS|TLS_.*)$/;
+const clusterVariables = /^DISTRIBUTED_(HOST|JOIN|PEERS|USER|PASSWORD|TOKEN|TLS|TLS_.*)$/;
 
 /** The environment of the programs that a benchmark starts. Settings such as DISTRIBUTED_STORE pass. */
-export function ownEnvironment(): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofOtherCluster.test(name)));
+export function childEnvironment(): NodeJS.ProcessEnv {
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !clusterVariables.test(name)));
 }
 
 export class Program {
@@ -43,7 +43,7 @@ export class Program {
     // The IPC channel makes our own child programs exit even if this process is killed.
     this.#child = spawn(command, args, {
       cwd: directory,
-      env: ownEnvironment(),
+      env: childEnvironment(),
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#child.on('error', () => {});
@@ -54,7 +54,7 @@ export class Program {
   static async start(command: string, args: readonly string[], directory: string, ready: string): Promise<Program> {
     const program = new Program(command, args, directory);
     try {
-      await program.#prints(ready);
+      await program.#waitForOutput(ready);
     } catch (error) {
       await program.stop();
       throw error;
@@ -66,12 +66,12 @@ export class Program {
     return this.#child.pid!;
   }
 
-  async #prints(ready: string): Promise<void> {
+  async #waitForOutput(ready: string): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
-    const why = await new Promise<string | undefined>((resolve) => {
+    const failure = await new Promise<string | undefined>((resolve) => {
       for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
         stream.setEncoding('utf8').on('data', (text: string) => {
-          this.#output = (this.#output + text).slice(-TAIL);
+          this.#output = (this.#output + text).slice(-OUTPUT_TAIL_CHARS);
           if (this.#output.includes(ready)) resolve(undefined);
         });
       }
@@ -80,7 +80,7 @@ export class Program {
       timer = setTimeout(() => resolve('it was not ready in time'), START_MS);
     });
     clearTimeout(timer);
-    if (why !== undefined) throw new Error(`${this.#name} did not start: ${why}\n${this.#output}`.trim());
+    if (failure !== undefined) throw new Error(`${this.#name} did not start: ${failure}\n${this.#output}`.trim());
   }
 
   async stop(): Promise<void> {

@@ -1,4 +1,4 @@
-/** The Lua scripts that the load generator can run. Their replies are integers, which `RespTalk` reads. */
+/** The Lua scripts that the load generator can run. Their replies are integers, which `RespCodec` reads. */
 import { sha1 } from '../env/sha1.js';
 import { respRequest } from '../protocol/resp-client.js';
 

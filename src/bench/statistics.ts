@@ -7,14 +7,14 @@
  */
 
 const SUB_BITS = 6;
-const SUB = 1 << SUB_BITS;
+const SUB_BUCKETS = 1 << SUB_BITS;
 const DOUBLINGS = 40;
 
 export class Histogram {
   count = 0;
   sum = 0;
   max = 0;
-  readonly #buckets = new Float64Array(SUB * (DOUBLINGS + 1));
+  readonly #buckets = new Float64Array(SUB_BUCKETS * (DOUBLINGS + 1));
 
   /** Adds `value` (0 or more) `weight` times. The buckets ignore its fraction; `mean` and `max` do not. */
   add(value: number, weight = 1): void {
@@ -66,18 +66,18 @@ export class Histogram {
 export type Buckets = readonly (readonly [value: number, count: number])[];
 
 function bucketOf(value: number): number {
-  if (value < SUB) return Math.max(0, Math.floor(value));
+  if (value < SUB_BUCKETS) return Math.max(0, Math.floor(value));
   const exponent = Math.min(Math.floor(Math.log2(value)), SUB_BITS + DOUBLINGS - 1);
   const shift = exponent - SUB_BITS;
-  const sub = Math.min(Math.floor(value / 2 ** shift) - SUB, SUB - 1);
-  return SUB * (shift + 1) + sub;
+  const sub = Math.min(Math.floor(value / 2 ** shift) - SUB_BUCKETS, SUB_BUCKETS - 1);
+  return SUB_BUCKETS * (shift + 1) + sub;
 }
 
 /** The largest integer in the bucket. */
 function upperEdge(index: number): number {
-  if (index < SUB) return index;
-  const shift = Math.floor(index / SUB) - 1;
-  return (SUB + (index % SUB) + 1) * 2 ** shift - 1;
+  if (index < SUB_BUCKETS) return index;
+  const shift = Math.floor(index / SUB_BUCKETS) - 1;
+  return (SUB_BUCKETS + (index % SUB_BUCKETS) + 1) * 2 ** shift - 1;
 }
 
 /** The median; 0 for an empty list. */
@@ -127,7 +127,7 @@ export class Xorshift32 {
 }
 
 /** Rounds to three digits: 1234567 → `1.23 M`, 12345 → `12.3 k`. */
-export function short(value: number): string {
+export function formatCompact(value: number): string {
   if (value >= 1e6) return `${(value / 1e6).toPrecision(3)} M`;
   if (value >= 1e3) return `${(value / 1e3).toPrecision(3)} k`;
   return value >= 100 ? value.toFixed(0) : value.toPrecision(3);

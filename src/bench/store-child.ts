@@ -9,22 +9,29 @@ import { writeRecordHeader } from '../log/record.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { BareMap } from './bare-map.js';
 import { Histogram } from './statistics.js';
-import { type BatchList, type BenchOperation, fillBatches, makeList, type Shape, type Subject } from './workload.js';
+import {
+  type BatchList,
+  type BenchOperation,
+  type DataShape,
+  fillBatches,
+  makeList,
+  type Subject,
+} from './workload.js';
 
 export type StoreKind = 'wasm' | 'js' | 'map';
 
 export type Request =
-  | { readonly type: 'load'; readonly kind: StoreKind; readonly shape: Shape }
+  | { readonly type: 'load'; readonly kind: StoreKind; readonly shape: DataShape }
   | { readonly type: 'check'; readonly operation: BenchOperation; readonly batch: number }
   | { readonly type: 'prepare'; readonly operation: BenchOperation; readonly batch: number }
   | { readonly type: 'measure'; readonly seconds: number; readonly hasMoreTurns?: boolean };
 
-export interface Loaded {
+export interface FillResult {
   readonly opsPerSecond: number;
   readonly maxPauseMs: number;
   readonly bytesPerKey: number;
 }
-export interface Checked {
+export interface CheckResult {
   /**
    * `results` is the SHA-256 of all replies to a fixed number of batches. `state` is the state hash after them; empty
    * for the map.
@@ -32,7 +39,7 @@ export interface Checked {
   readonly results: string;
   readonly state: string;
 }
-export interface Measured {
+export interface Measurement {
   /** Commands per second of this process's CPU time. */
   readonly opsPerSecond: number;
   readonly p99Micros: number;
@@ -109,7 +116,7 @@ class Row {
   #cursor = 0;
   #isInRound = false;
 
-  constructor(subject: Subject, operation: BenchOperation, batch: number, shape: Shape) {
+  constructor(subject: Subject, operation: BenchOperation, batch: number, shape: DataShape) {
     this.#subject = subject;
     this.#operation = operation;
     this.#batch = batch;
@@ -117,7 +124,7 @@ class Row {
   }
 
   /** Runs the first batches without timing, and returns hashes of the replies and of the state. */
-  check(): Checked {
+  check(): CheckResult {
     const hash = createHash('sha256');
     this.#prepare();
     const count = Math.min(this.#list.batches.length, Math.ceil(CHECK_COMMANDS / this.#batch));
@@ -139,16 +146,16 @@ class Row {
   }
 
   /** Measures one turn. The turns of a round continue in the list, so that short ones do not repeat a few keys. */
-  measure(seconds: number, hasMoreTurns = false): Measured {
+  measure(seconds: number, hasMoreTurns = false): Measurement {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);
     if (!this.#isInRound) this.#prepare();
     this.#isInRound = hasMoreTurns;
     const calls = new Histogram();
     const group = Math.max(1, Math.floor(GROUP_COMMANDS / this.#batch));
     const share = group === 1 ? 1 : GROUP_SHARE;
-    const grouped = this.#phase(seconds * 1000 * share, group, group === 1 ? calls : undefined);
+    const grouped = this.#runPhase(seconds * 1000 * share, group, group === 1 ? calls : undefined);
     let longest = grouped.longest;
-    if (group > 1) longest = Math.max(longest, this.#phase(seconds * 1000 * (1 - share), 1, calls).longest);
+    if (group > 1) longest = Math.max(longest, this.#runPhase(seconds * 1000 * (1 - share), 1, calls).longest);
     if (this.#list.restore && !hasMoreTurns) this.#restart();
     return {
       opsPerSecond: (grouped.calls * this.#batch * 1000) / (grouped.cpu || grouped.elapsed),
@@ -158,7 +165,7 @@ class Row {
   }
 
   /** Runs batches for `budget` ms of measured time, with `group` of them between two readings of the clock. */
-  #phase(budget: number, group: number, histogram: Histogram | undefined) {
+  #runPhase(budget: number, group: number, histogram: Histogram | undefined) {
     const { batches } = this.#list;
     const subject = this.#subject;
     let [elapsed, cpu, longest, calls] = [0, 0, 0, 0];
@@ -184,7 +191,7 @@ class Row {
   }
 
   /** Measures `encode`. Discards each entry before the next one, outside the measured time. */
-  #measureEncode(seconds: number): Measured {
+  #measureEncode(seconds: number): Measurement {
     const { batches } = this.#list;
     const histogram = new Histogram();
     const [started, cpuBefore] = [performance.now(), cpuMs()];
@@ -254,10 +261,10 @@ function memoryInUse(subject: Subject): number {
 }
 
 let subject: Subject;
-let shape: Shape;
+let shape: DataShape;
 let row: Row | undefined;
 
-async function handle(request: Request): Promise<Loaded | Checked | Measured | null> {
+async function handle(request: Request): Promise<FillResult | CheckResult | Measurement | null> {
   if (request.type === 'load') {
     shape = request.shape;
     subject = await makeSubject(request.kind);
@@ -272,7 +279,7 @@ async function handle(request: Request): Promise<Loaded | Checked | Measured | n
   return null;
 }
 
-function fill(): Loaded {
+function fill(): FillResult {
   const before = memoryInUse(subject);
   let [elapsed, longest] = [0, 0];
   for (const batch of fillBatches(shape)) {

@@ -29,8 +29,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { type Machine, machine, machineLine } from './machine.js';
-import { median, progress, short, spread, table } from './statistics.js';
-import type { Checked, Loaded, Measured, Request, StoreKind } from './store-child.js';
+import { formatCompact, median, progress, spread, table } from './statistics.js';
+import type { CheckResult, FillResult, Measurement, Request, StoreKind } from './store-child.js';
 import { type BenchOperation, benchOperations } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
@@ -69,7 +69,7 @@ export interface StoreReport {
   readonly machine: Machine;
   readonly results: readonly StoreRow[];
   /** Measurements of filling the empty stores. */
-  readonly loads: readonly ({ readonly store: StoreKind } & Loaded)[];
+  readonly loads: readonly ({ readonly store: StoreKind } & FillResult)[];
 }
 
 /** A child process that handles requests one at a time. */
@@ -87,10 +87,11 @@ export class Worker {
 
   ask<T>(request: Request): Promise<T> {
     return new Promise((resolve, reject) => {
-      const gone = (code: number | null) => reject(new Error(`bench store: the ${this.kind} process ended (${code})`));
-      this.#child.once('exit', gone);
+      const onExit = (code: number | null) =>
+        reject(new Error(`bench store: the ${this.kind} process ended (${code})`));
+      this.#child.once('exit', onExit);
       this.#child.once('message', (answer: { result?: T; error?: string }) => {
-        this.#child.off('exit', gone);
+        this.#child.off('exit', onExit);
         if (answer.error === undefined) resolve(answer.result as T);
         else reject(new Error(answer.error));
       });
@@ -125,10 +126,10 @@ export async function benchStore(options: BenchStoreOptions): Promise<void> {
 }
 
 async function load(workers: readonly Worker[], keys: number, valueSize: number) {
-  const loads: ({ store: StoreKind } & Loaded)[] = [];
+  const loads: ({ store: StoreKind } & FillResult)[] = [];
   for (const worker of workers) {
-    const loaded = await worker.ask<Loaded>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
-    progress(`${worker.kind}: filled with ${keys} keys, ${short(loaded.opsPerSecond)}/s`);
+    const loaded = await worker.ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
+    progress(`${worker.kind}: filled with ${keys} keys, ${formatCompact(loaded.opsPerSecond)}/s`);
     loads.push({ store: worker.kind, ...loaded });
   }
   return loads;
@@ -138,9 +139,9 @@ async function load(workers: readonly Worker[], keys: number, valueSize: number)
 async function check(workers: readonly Worker[], only: readonly BenchOperation[]): Promise<void> {
   for (const operation of only) {
     for (const batch of batches) {
-      const answers: Checked[] = [];
-      for (const worker of workers) answers.push(await worker.ask<Checked>({ type: 'check', operation, batch }));
-      const [wasm, js, map] = answers as [Checked, Checked, Checked];
+      const answers: CheckResult[] = [];
+      for (const worker of workers) answers.push(await worker.ask<CheckResult>({ type: 'check', operation, batch }));
+      const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult];
       const what = `${operation} in batches of ${batch}`;
       if (wasm.results !== js.results) throw new Error(`bench store: ${what}: the stores' results differ`);
       if (wasm.state !== js.state) throw new Error(`bench store: ${what}: the stores' state hashes differ`);
@@ -157,26 +158,26 @@ async function measureRow(
   operation: BenchOperation,
   batch: number,
   seconds: number,
-): Promise<Measured[][]> {
-  const runs: Measured[][] = workers.map(() => []);
+): Promise<Measurement[][]> {
+  const runs: Measurement[][] = workers.map(() => []);
   for (const worker of workers) await worker.ask<null>({ type: 'prepare', operation, batch });
   await measureRound(workers, seconds);
   for (let n = 1; n <= ROUNDS; n++) {
     const measured = await measureRound(workers, seconds);
     for (const [i, run] of measured.entries()) runs[i]!.push(run);
-    const figures = workers.map((worker, i) => `${worker.kind} ${short(measured[i]!.opsPerSecond)}/s`);
+    const figures = workers.map((worker, i) => `${worker.kind} ${formatCompact(measured[i]!.opsPerSecond)}/s`);
     progress(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
   }
   return runs;
 }
 
 /** Lets the stores take turns until each has run for `seconds`. */
-async function measureRound(workers: readonly Worker[], seconds: number): Promise<Measured[]> {
+async function measureRound(workers: readonly Worker[], seconds: number): Promise<Measurement[]> {
   const count = Math.ceil(seconds / TURN_SECONDS);
-  const turns: Measured[][] = workers.map(() => []);
+  const turns: Measurement[][] = workers.map(() => []);
   for (let n = 1; n <= count; n++) {
     const request: Request = { type: 'measure', seconds: seconds / count, hasMoreTurns: n < count };
-    for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measured>(request));
+    for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measurement>(request));
   }
   return turns.map((own) => ({
     // The mean, because a median would leave out the turns with a garbage collection.
@@ -187,9 +188,9 @@ async function measureRound(workers: readonly Worker[], seconds: number): Promis
 }
 
 function summarise(
-  loaded: { store: StoreKind } & Loaded,
+  loaded: { store: StoreKind } & FillResult,
   work: Pick<StoreRow, 'op' | 'batch' | 'keys' | 'valueSize'>,
-  runs: readonly Measured[],
+  runs: readonly Measurement[],
 ): StoreRow {
   const rates = runs.map((run) => run.opsPerSecond);
   return {
@@ -217,7 +218,7 @@ function formatStoreReport(report: StoreReport): string {
     rows.push([
       wasm.op,
       String(wasm.batch),
-      ...all.flatMap((row) => [short(row.opsPerSecond), percent(row.spread)]),
+      ...all.flatMap((row) => [formatCompact(row.opsPerSecond), percent(row.spread)]),
       ratio(wasm, js),
       percent(spread(ratios(wasm, js))),
       ratio(wasm, map),
@@ -238,9 +239,9 @@ function formatStoreReport(report: StoreReport): string {
   ].join('');
 }
 
-function memoryLine(l: { store: StoreKind } & Loaded): string {
+function memoryLine(l: { store: StoreKind } & FillResult): string {
   const pause = `longest pause while filling ${l.maxPauseMs.toFixed(1)} ms`;
-  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${short(l.opsPerSecond)}/s, ${pause}`;
+  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${formatCompact(l.opsPerSecond)}/s, ${pause}`;
 }
 
 function ratios(a: StoreRow, b: StoreRow): number[] {

@@ -18,7 +18,7 @@ const LIST_BATCHES = 131_072;
 /** The number of SETs in one batch that fills a store. */
 const FILL_BATCH = 128;
 
-export interface Shape {
+export interface DataShape {
   readonly keys: number;
   readonly valueSize: number;
 }
@@ -45,7 +45,7 @@ export interface BatchList {
  * Yields batches of SETs that fill an empty store with keys 0 … keys − 1 in random order. All batches share one buffer,
  * so each overwrites the one before.
  */
-export function* fillBatches(shape: Shape): Generator<Uint8Array> {
+export function* fillBatches(shape: DataShape): Generator<Uint8Array> {
   const order = new Xorshift32(1).permutation(shape.keys);
   const values = new Values(shape.valueSize, 2);
   const writer = new Writer(FILL_BATCH * operationBytes(KEY_BYTES, shape.valueSize));
@@ -57,7 +57,7 @@ export function* fillBatches(shape: Shape): Generator<Uint8Array> {
 }
 
 /** Creates the list of batches for one row. The same arguments give the same list. */
-export function makeList(operation: BenchOperation, shape: Shape, batch: number): BatchList {
+export function makeList(operation: BenchOperation, shape: DataShape, batch: number): BatchList {
   switch (operation) {
     case 'set':
       return { batches: randomBatches(shape, batch, setBytes(shape), (w, key, values) => w.set(key, values)) };
@@ -86,26 +86,29 @@ function operationBytes(keyLength: number, valueLength: number): number {
   return HEAD_BYTES + pad4(keyLength + valueLength);
 }
 
-function setBytes(shape: Shape): number {
+function setBytes(shape: DataShape): number {
   return operationBytes(KEY_BYTES, shape.valueSize);
 }
 
-/** The number of batches, with `each` bytes per operation: as many operations as there are keys, within the bounds. */
-function batchesFor(shape: Shape, batch: number, each: number): number {
-  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * each)));
+/**
+ * The number of batches, with `bytesPerOperation` bytes per operation: as many operations as there are keys, within the
+ * bounds.
+ */
+function batchesFor(shape: DataShape, batch: number, bytesPerOperation: number): number {
+  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * bytesPerOperation)));
   return Math.max(1, Math.min(maxBatches, Math.ceil(shape.keys / batch)));
 }
 
 function randomBatches(
-  shape: Shape,
+  shape: DataShape,
   batch: number,
-  each: number,
+  bytesPerOperation: number,
   add: (writer: Writer, key: number, values: Values, i: number) => void,
 ): Uint8Array[] {
-  const count = batchesFor(shape, batch, each);
+  const count = batchesFor(shape, batch, bytesPerOperation);
   const keys = new Xorshift32(3);
   const values = new Values(shape.valueSize, 4);
-  const writer = new Writer(count * batch * each);
+  const writer = new Writer(count * batch * bytesPerOperation);
   const batches: Uint8Array[] = [];
   for (let i = 0; i < count; i++) {
     const start = writer.length;
@@ -116,7 +119,7 @@ function randomBatches(
   return batches;
 }
 
-function deleteList(shape: Shape, batch: number): BatchList {
+function deleteList(shape: DataShape, batch: number): BatchList {
   const count = Math.max(1, Math.min(batchesFor(shape, batch, setBytes(shape)), Math.floor(shape.keys / batch)));
   const order = new Xorshift32(5).permutation(shape.keys);
   const values = new Values(shape.valueSize, 6);
@@ -141,7 +144,7 @@ function deleteList(shape: Shape, batch: number): BatchList {
  * Creates COMMITs that each check two keys and write the same two, like a transfer between accounts. Each key is in
  * only one COMMIT of the list. So the revisions that one pass over the list expects follow from the pass before.
  */
-function transactionList(shape: Shape, batch: number): BatchList {
+function transactionList(shape: DataShape, batch: number): BatchList {
   const body = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
   const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
   const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
@@ -152,12 +155,12 @@ function transactionList(shape: Shape, batch: number): BatchList {
   const touch = new Writer(count * 2 * setBytes(shape));
   const batches: Uint8Array[] = [];
   const touches: Uint8Array[] = [];
-  const places = new Float64Array(count);
+  const checkOffsets = new Float64Array(count);
   for (let i = 0; i < rounds; i++) {
     const [from, touchFrom] = [writer.length, touch.length];
     for (let j = 0; j < batch; j++) {
       const [a, b] = [order[2 * (i * batch + j)]!, order[2 * (i * batch + j) + 1]!];
-      places[i * batch + j] = writer.commit(a, b, values, body);
+      checkOffsets[i * batch + j] = writer.commit(a, b, values, body);
       touch.set(a, values);
       touch.set(b, values);
     }
@@ -165,8 +168,8 @@ function transactionList(shape: Shape, batch: number): BatchList {
     touches.push(touch.bytes(touchFrom));
   }
   const expect = (i: number, first: number, second: number) => {
-    writer.revision(places[i]!, first);
-    writer.revision(places[i]! + HEAD_BYTES + KEY_BYTES, second);
+    writer.revision(checkOffsets[i]!, first);
+    writer.revision(checkOffsets[i]! + HEAD_BYTES + KEY_BYTES, second);
   };
   return { batches, transactions: { count, expect, touch: touches } };
 }

@@ -9,8 +9,8 @@
 import type { Command } from 'commander';
 import { type Address, formatAddress, parseAddress, withoutLogin } from '../client/address.js';
 import { DATABASE_COUNT } from '../protocol/databases.js';
-import { usualNodes } from '../terminal/call.js';
-import { CliError, tell } from '../terminal/report.js';
+import { defaultNodes } from '../terminal/call.js';
+import { CliError, printNotice } from '../terminal/report.js';
 import { option } from './flag.js';
 import { addLogin, chooseDataDir, localNodes } from './login.js';
 import { addTls } from './tls.js';
@@ -50,7 +50,7 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
   let target: Target;
   command.hook('preAction', async () => {
     if (!connects()) return;
-    target = named(command, role) ?? (await found(role));
+    target = explicitTarget(command, role) ?? (await discoverTarget(role));
     command.setOptionValue('at', target.nodes);
   });
   addLogin(command, () => role === 'administrator' || target.usesDataDir === true, connects);
@@ -59,7 +59,7 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
 
 const takesAddresses = (command: Command): boolean => command.registeredArguments[0]?.name() === 'addresses';
 
-function named(command: Command, role: Role): Target | undefined {
+function explicitTarget(command: Command, role: Role): Target | undefined {
   const { at = [], dataDir } = command.opts<{ at?: readonly Address[]; dataDir?: string }>();
   const nodes = [...(takesAddresses(command) ? (command.processedArgs[0] as Address[]) : []), ...at];
   if (dataDir === undefined) return nodes.length > 0 ? { nodes } : undefined;
@@ -69,7 +69,7 @@ function named(command: Command, role: Role): Target | undefined {
   return { nodes: nodes.length === 0 || isOverridden ? localNodes() : nodes, usesDataDir: true };
 }
 
-async function found(role: Role): Promise<Target> {
+async function discoverTarget(role: Role): Promise<Target> {
   const local = localNodes();
   const peers = fromVariable('DISTRIBUTED_PEERS', values.peers)?.map(({ address }) => parseAddress(address));
   if (peers) {
@@ -80,16 +80,16 @@ async function found(role: Role): Promise<Target> {
     warnOfIgnoredAt(local, 'a data directory is here');
     return { nodes: local };
   }
-  if (local.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: usualNodes };
-  const usual = await (await import('./probe.js')).probe(usualNodes);
-  if (!usual) {
+  if (local.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: defaultNodes };
+  const defaultNode = await (await import('./probe.js')).probe(defaultNodes);
+  if (!defaultNode) {
     const nodes = fromVariable('DISTRIBUTED_AT', values.addressList);
     return nodes ? { nodes } : { nodes: local, usesDataDir: true };
   }
-  if (process.env.DISTRIBUTED_AT) warnOfIgnoredAt([usual.address], 'a node listens on a default port');
-  else if (process.stderr.isTTY && !isIn(local, usual.address))
-    tell(`using the node at ${formatAddress(usual.address)}; for another, pass --at or --data-dir`);
-  return { nodes: usualNodes, usesDataDir: usual.refuses };
+  if (process.env.DISTRIBUTED_AT) warnOfIgnoredAt([defaultNode.address], 'a node listens on a default port');
+  else if (process.stderr.isTTY && !isIn(local, defaultNode.address))
+    printNotice(`using the node at ${formatAddress(defaultNode.address)}; for another, pass --at or --data-dir`);
+  return { nodes: defaultNodes, usesDataDir: defaultNode.refuses };
 }
 
 /** Warns even without a terminal, as a script could change the wrong cluster. `used` are the chosen nodes. */
@@ -97,7 +97,7 @@ function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
   const text = process.env.DISTRIBUTED_AT;
   if (!text || namesOneOf(text, used)) return;
   const cluster = used.map(formatAddress).join(',');
-  tell(
+  printNotice(
     `using the cluster at ${cluster}, not DISTRIBUTED_AT, because ${reason}; to use that, pass --at "$DISTRIBUTED_AT"`,
   );
 }

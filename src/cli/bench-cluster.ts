@@ -4,8 +4,8 @@ import { benchCluster } from '../bench/bench.js';
 import type { BenchClusterOptions } from '../bench/cluster.js';
 import { type Address, formatAddress } from '../client/address.js';
 import { deletePrefix } from '../client/db/prefixes.js';
-import { asCalled } from '../terminal/call.js';
-import { tell } from '../terminal/report.js';
+import { withInvocation } from '../terminal/call.js';
+import { printNotice } from '../terminal/report.js';
 import { onSignals } from '../terminal/signals.js';
 import { withCluster } from './verbs/cluster.js';
 
@@ -22,21 +22,21 @@ export async function runBenchCluster(given: readonly Address[], options: BenchC
   }
   // Under `bench:`, so that a user with permissions for only that prefix can run the benchmark.
   const prefix = `bench:${randomBytes(4).toString('hex')}:`;
-  const remedy = asCalled(`to delete them: distributed del --prefix ${prefix} --at ${formatAddress(given[0]!)}`);
+  const remedy = withInvocation(`to delete them: distributed del --prefix ${prefix} --at ${formatAddress(given[0]!)}`);
   const interruption = new AbortController();
   onSignals(
     () => {
-      tell(`stopping, and deleting the keys under ${prefix}`);
+      printNotice(`stopping, and deleting the keys under ${prefix}`);
       interruption.abort();
     },
     () => {
-      tell(`keys of the benchmark may remain; ${remedy}`);
+      printNotice(`keys of the benchmark may remain; ${remedy}`);
       exit();
     },
   );
   const cleanUp = () =>
     deleteKeys(given, prefix).catch((error: Error) =>
-      tell(`keys of the benchmark may remain: ${error.message}; ${remedy}`),
+      printNotice(`keys of the benchmark may remain: ${error.message}; ${remedy}`),
     );
   await benchCluster(given, options, { prefix, signal: interruption.signal, cleanUp });
   return interruption.signal.aborted ? interruptedCode : 0;

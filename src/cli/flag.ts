@@ -9,8 +9,8 @@ import * as values from './values.js';
 type Read<T> = (text: string, before: T | undefined) => T;
 
 export function option<T = string>(flags: string, description: string, read?: Read<T>): Option {
-  const made = new Option(flags, description);
-  return read ? made.argParser(read) : made;
+  const cliOption = new Option(flags, description);
+  return read ? cliOption.argParser(read) : cliOption;
 }
 
 /** Makes a flag that can also be set by an environment variable: `--data-dir` by DISTRIBUTED_DATA_DIR. */
@@ -20,9 +20,9 @@ export function flag<T = string>(flags: string, description: string, read?: Read
 }
 
 /** Restricts an option to these lower-case values, which the user may write in any letter case. */
-export function withChoices(made: Option, choices: readonly string[]): Option {
-  const check = made.choices(choices).parseArg!;
-  return made.argParser((text, before) => check(text.toLowerCase(), before));
+export function withChoices(cliOption: Option, choices: readonly string[]): Option {
+  const check = cliOption.choices(choices).parseArg!;
+  return cliOption.argParser((text, before) => check(text.toLowerCase(), before));
 }
 
 type FlagRow = OptionRow & { readonly flag: string };
@@ -65,9 +65,9 @@ export function formatValue({ type }: OptionRow, value: unknown): string | undef
 export function flagOf(row: FlagRow): Option {
   const help = row.defaultText === undefined ? row.help : `${row.help} (default: ${row.defaultText})`;
   const parse = 'bounds' in row ? boundedParsers[row.type](...row.bounds) : plainParsers[row.type];
-  const made = (row.env === false ? option : flag)<unknown>(row.flag, help, parse).hideHelp(row.hidden === true);
-  if (row.type === 'choice') withChoices(made, row.choices);
-  return made.default(row.default, formatValue(row, row.default));
+  const cliOption = (row.env === false ? option : flag)<unknown>(row.flag, help, parse).hideHelp(row.hidden === true);
+  if (row.type === 'choice') withChoices(cliOption, row.choices);
+  return cliOption.default(row.default, formatValue(row, row.default));
 }
 
 export const flagsOf = (table: OptionTable): Option[] =>
@@ -78,11 +78,11 @@ type FlagValues<T> = OptionValues<T, { required: true }> & Partial<OptionValues<
 /** The values of a table's flags, by the keys of their rows. */
 export function readFlags<T extends OptionTable>(command: Command, table: T): FlagValues<T> {
   const entries = flagRows(table).map(([key, row]) => {
-    const made = flagOf(row);
-    const isVariable = command.getOptionValueSource(made.attributeName()) === 'env';
+    const cliOption = flagOf(row);
+    const isVariable = command.getOptionValueSource(cliOption.attributeName()) === 'env';
     return [
       key,
-      row.type === 'switch' && isVariable ? isOn(made.envVar!) : command.getOptionValue(made.attributeName()),
+      row.type === 'switch' && isVariable ? isOn(cliOption.envVar!) : command.getOptionValue(cliOption.attributeName()),
     ];
   });
   return Object.fromEntries(entries);
@@ -102,9 +102,9 @@ function isOn(variable: string): boolean {
 /** Adds the flags that `up` passes on. Returns a list to which parsing appends them, as the user typed them. */
 export function addPassedFlags(up: Command, table: OptionTable): readonly string[] {
   const words: string[] = [];
-  for (const made of flagRows(table).flatMap(([, row]) => (row.up ? [flagOf(row)] : [])))
-    up.addOption(made).on(`option:${made.name()}`, (text?: string) => {
-      words.push(made.long!, ...(text === undefined ? [] : [text]));
+  for (const cliOption of flagRows(table).flatMap(([, row]) => (row.up ? [flagOf(row)] : [])))
+    up.addOption(cliOption).on(`option:${cliOption.name()}`, (text?: string) => {
+      words.push(cliOption.long!, ...(text === undefined ? [] : [text]));
     });
   return words;
 }

@@ -11,15 +11,15 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import type { Command } from 'commander';
-import { decodeText, isMisdecoded, passwordIn, tokenIn } from '../base/secret-text.js';
+import { decodeText, isMisdecoded, trimPassword, trimToken } from '../base/secret-text.js';
 import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { type Login, useLogin } from '../client/login.js';
-import { knowTls, type TlsOptions, useTls, usualTls } from '../client/tls.js';
+import { defaultTls, setNodeTlsLookup, type TlsOptions, useTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
-import { CliError, tell } from '../terminal/report.js';
+import { CliError, printNotice } from '../terminal/report.js';
 import { flag } from './flag.js';
-import { usualDataDir } from './serve/data-directories.js';
+import { defaultDataDir } from './serve/data-directories.js';
 import type * as values from './values.js';
 
 /** Adds the flag `--user`. `isLocal`: whether the command may be the administrator of this machine. */
@@ -41,28 +41,28 @@ function applyUrls(command: Command): Address | undefined {
   const databases = databasesOf([{ database: db }, ...urls]);
   if (databases.length > 1) throw new CliError(`name one database, not ${databases.join(' and ')}`, 2);
   command.setOptionValue('db', databases[0]);
-  if (urls.some(({ tls }) => tls)) useTls(usualTls() ?? {});
+  if (urls.some(({ tls }) => tls)) useTls(defaultTls() ?? {});
   return urls.find(({ user }) => user !== undefined);
 }
 
 async function logInAs(
   user: string | undefined,
   isLocal: boolean,
-  given = passwordIn(process.env.DISTRIBUTED_PASSWORD),
+  given = trimPassword(process.env.DISTRIBUTED_PASSWORD),
 ): Promise<void> {
-  const token = tokenIn(process.env.DISTRIBUTED_TOKEN);
+  const token = trimToken(process.env.DISTRIBUTED_TOKEN);
   if (user !== undefined) {
     // Piped input contains the commands, so the password cannot be read from it.
     if (given === undefined && !process.stdin.isTTY)
       throw new CliError(`--user ${user} needs a password; without a terminal, set DISTRIBUTED_PASSWORD`, 2);
     const login = { user, password: given ?? (await askSecret(`password of ${user}: `)) };
     useLogin(() => login);
-  } else if (token) useLogin(() => ofToken(token));
+  } else if (token) useLogin(() => loginFromToken(token));
   else if (isLocal) useLogin(localLogin);
-  if (isLocal) knowTls(localTls);
+  if (isLocal) setNodeTlsLookup(localTls);
 }
 
-function ofToken(token: string): Login {
+function loginFromToken(token: string): Login {
   const colon = token.indexOf(':');
   if (colon < 1) throw new CliError('DISTRIBUTED_TOKEN is user:password in one text', 2);
   return { user: token.slice(0, colon), password: token.slice(colon + 1) };
@@ -84,9 +84,9 @@ export async function readPasswords(): Promise<readonly string[]> {
   const line = decodeText(bytes).split('\n')[0]!;
   if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
   // For example, `echo secret > file` in cmd.exe adds a trailing space.
-  if (line !== line.trim()) tell('the password begins or ends with white space, which is part of it');
+  if (line !== line.trim()) printNotice('the password begins or ends with white space, which is part of it');
   if (!bytes.toString().startsWith('\ufeff')) return [line];
-  tell('the input begins with a byte-order mark; the password works with and without it');
+  printNotice('the input begins with a byte-order mark; the password works with and without it');
   return [line, `\ufeff${line}`];
 }
 
@@ -125,7 +125,7 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
 let upDataDir: string | undefined;
 
 /** Lets `up` be the administrator of its own nodes. */
-export function logInToOwn(dataDir: string): void {
+export function logInToOwnNodes(dataDir: string): void {
   upDataDir = dataDir;
   useLogin(localLogin);
 }
@@ -143,8 +143,10 @@ export function chooseDataDir(dataDir: string): void {
 
 /** Candidate data directories: the search locations and their `node-*` subdirectories. */
 function nodeDirs(): string[] {
-  const usual = [process.env.DISTRIBUTED_DATA_DIR, upDataDir, usualDataDir, join(usualDataDir, 'up')];
-  return (chosenDataDir ? [chosenDataDir] : usual).flatMap((place) => (place ? [place, ...nodesBelow(place)] : []));
+  const defaultDirs = [process.env.DISTRIBUTED_DATA_DIR, upDataDir, defaultDataDir, join(defaultDataDir, 'up')];
+  return (chosenDataDir ? [chosenDataDir] : defaultDirs).flatMap((place) =>
+    place ? [place, ...nodesBelow(place)] : [],
+  );
 }
 
 function nodesBelow(place: string): string[] {
@@ -164,7 +166,7 @@ function readAdmin(dataDir: string): (AdminFile & { readonly writtenMs: number }
   }
 }
 
-const isHere = (host: string): boolean => isLoopback(host) || isWildcard(host);
+const isLocalHost = (host: string): boolean => isLoopback(host) || isWildcard(host);
 
 /** Addresses of the nodes whose data directory this process may read. */
 export function localNodes(): readonly Address[] {
@@ -180,25 +182,25 @@ export function localNodes(): readonly Address[] {
  * Finds the admin file of the node at this address. An exact host match wins, since 127.0.0.1 and 127.0.0.2 may use the
  * same port. Then the newest file wins, since a killed node leaves its file behind.
  */
-function fileOf(host: string, port: number): AdminFile | undefined {
+function adminFileOf(host: string, port: number): AdminFile | undefined {
   const files = nodeDirs()
     .flatMap(readAdmin)
     .map((file) => ({ file, own: parseAddress(file.address) }))
-    .filter(({ own }) => own.port === port && (own.host === host || (isHere(own.host) && isHere(host))));
+    .filter(({ own }) => own.port === port && (own.host === host || (isLocalHost(own.host) && isLocalHost(host))));
   const isExact = ({ own }: { readonly own: Address }): number => Number(own.host === host);
   return files.toSorted((a, b) => isExact(b) - isExact(a) || b.file.writtenMs - a.file.writtenMs)[0]?.file;
 }
 
 /** Verifies a local node by the certificate fingerprint in its data directory. */
 function localTls(host: string, port: number): TlsOptions | undefined {
-  const fingerprint = fileOf(host, port)?.fingerprint;
+  const fingerprint = adminFileOf(host, port)?.fingerprint;
   return fingerprint ? { fingerprint } : undefined;
 }
 
 function localLogin({ host, port }: Address): Login | undefined {
   // Read the clock before the file, so that a restarted node can detect a proof made with its old admin file.
   const time = String(Date.now());
-  const file = fileOf(host, port);
+  const file = adminFileOf(host, port);
   if (!file) return undefined;
   const key = Buffer.from(file.secret, 'hex');
   const sign = (text: string) => createHmac('sha256', key).update(text).digest();

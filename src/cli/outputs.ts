@@ -19,13 +19,13 @@ export function isolateOutputs(mayBlock: boolean): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stats = fstatSync(fd);
     if (!stats.isFIFO() && !stats.isSocket()) continue;
-    const stream = reopened(fd) ?? (mayBlock ? blocking(fd) : undefined);
+    const stream = reopenPipe(fd) ?? (mayBlock ? blockingStream(fd) : undefined);
     if (stream) Object.defineProperty(process, name, { value: stream });
   }
 }
 
 /** Reopens a pipe on Linux to get an independent blocking mode. Fails for sockets and other users' pipes. */
-function reopened(fd: number): Writable | undefined {
+function reopenPipe(fd: number): Writable | undefined {
   try {
     const own = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
     return new Socket({ fd: own, readable: false });
@@ -35,7 +35,7 @@ function reopened(fd: number): Writable | undefined {
 }
 
 /** Writes in whatever mode the descriptor has: another program may have made it non-blocking. */
-function blocking(fd: number): Writable {
+function blockingStream(fd: number): Writable {
   const write = (bytes: Buffer, encoding: BufferEncoding, done: (error?: Error) => void): void => {
     let written = 0;
     try {

@@ -5,13 +5,13 @@ async function start(): Promise<void> {
   // The rest loads afterwards, because a module may use the standard outputs while it loads.
   isolateOutputs(process.argv[2] === 'lock');
   const { run } = await import('./program.js');
-  const { noteCall } = await import('../terminal/call.js');
-  const { watchOutputs, withOutput } = await import('../terminal/report.js');
+  const { detectInvocation } = await import('../terminal/call.js');
+  const { watchOutputs, flushOutput } = await import('../terminal/report.js');
   const { ignoreHangup } = await import('../terminal/signals.js');
-  noteCall();
+  detectInvocation();
   watchOutputs();
   ignoreHangup();
-  process.exit(await withOutput(await run(process.argv)));
+  process.exit(await flushOutput(await run(process.argv)));
 }
 
 void start();

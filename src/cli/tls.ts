@@ -4,7 +4,7 @@ import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
 import type { launchOptionTable, OptionValues } from '../config/option-table.js';
 import { NodeError, type NodeLog } from '../config/options.js';
-import { CredentialError, readCaCertificates, readOwn } from '../env/tls/credentials.js';
+import { CredentialError, readCaCertificates, readCertAndKey } from '../env/tls/credentials.js';
 import type { RealTls } from '../env/tls/real-tls.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
 import { CliError } from '../terminal/report.js';
@@ -38,7 +38,7 @@ function useTlsOf({ tlsCa, tlsCert, tlsKey }: TlsFlags): void {
   if (!tlsCa) throw new CliError('--tls-cert and --tls-key need --tls-ca, which makes the connection use TLS', 2);
   if (!tlsCert !== !tlsKey) throw new CliError(`${tlsCert ? '--tls-key' : '--tls-cert'} is missing`, 2);
   const own = tlsCert && tlsKey ? { cert: tlsCert, key: tlsKey } : undefined;
-  useTls(withFiles(() => ({ ca: readCaCertificates(tlsCa), ...(own && readOwn(own)) })));
+  useTls(withFiles(() => ({ ca: readCaCertificates(tlsCa), ...(own && readCertAndKey(own)) })));
 }
 
 /** Runs `read`, and reports an invalid credential file as a CliError. */

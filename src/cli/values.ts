@@ -4,7 +4,14 @@
  */
 import { isIPv6 } from 'node:net';
 import { InvalidArgumentError } from 'commander';
-import { type Address, AddressError, formatAddress, isGroup, isWildcard, parseAddress } from '../client/address.js';
+import {
+  type Address,
+  AddressError,
+  formatAddress,
+  isMulticastOrBroadcast,
+  isWildcard,
+  parseAddress,
+} from '../client/address.js';
 import { isUrl, parseUrl } from '../client/url.js';
 import type { PeerAddress } from '../config/options.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
@@ -141,7 +148,11 @@ function parsed(text: string, parse: (text: string) => Address): Address {
 /** The host:port of a member, to which the other members connect. */
 export function memberAddress(text: string): Address {
   const { host, port } = address(text);
-  const problem = isWildcard(host) ? 'every address of a machine' : isGroup(host) ? 'a group of machines' : undefined;
+  const problem = isWildcard(host)
+    ? 'every address of a machine'
+    : isMulticastOrBroadcast(host)
+      ? 'a group of machines'
+      : undefined;
   if (problem === undefined) return { host, port };
   throw new InvalidArgumentError(
     `${host} stands for ${problem}, so other nodes cannot connect to it; name one address, such as 10.0.0.5:${port}.`,

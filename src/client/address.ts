@@ -29,15 +29,15 @@ export class AddressError extends Error {
 export function parseAddress(text: string): Address {
   const address = readAddress(text);
   if (address) return address;
-  const meant = nearest(text.slice(text.lastIndexOf('@') + 1));
-  throw new AddressError(`"${withoutLogin(text)}" is not an address; it should be host:port, such as ${meant}`);
+  const suggestion = suggestAddress(text.slice(text.lastIndexOf('@') + 1));
+  throw new AddressError(`"${withoutLogin(text)}" is not an address; it should be host:port, such as ${suggestion}`);
 }
 
 /** Hides the user and the password in a text such as `redis://app:secret@host`, because errors end up in logs. */
 export const withoutLogin = (text: string): string => text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
 
 /** Shows the host and the port of a wrong address. Its other fields may be a password or a private key. */
-function shown(given: unknown): string {
+function describeAddress(given: unknown): string {
   if (typeof given !== 'object' || given === null) return inspect(given);
   if (Array.isArray(given)) return 'a list';
   const { host, port } = given as Partial<Record<string, unknown>>;
@@ -50,35 +50,39 @@ export function toAddress(given: string | Address): Address {
   if (typeof given === 'string') return parseAddress(given);
   const port = Number((given as Address | undefined)?.port);
   if (port >= 1 && port <= 65_535) return given;
-  throw new AddressError(`${shown(given)} is not an address; it should be host:port, such as '127.0.0.1:8080'`);
+  throw new AddressError(
+    `${describeAddress(given)} is not an address; it should be host:port, such as '127.0.0.1:8080'`,
+  );
 }
 
 /** The address that the user probably meant: with the brackets of IPv6, with a port, without `http://`. */
-function nearest(text: string): string {
+function suggestAddress(text: string): string {
   const bare = text.replace(/^[a-z]+:\/\//i, '').replace(/\/.*$/, '');
   const { port } = defaultAddress;
   const [, host = '', ownPort = port] = /^(.+):(\d{4,5})$/.exec(bare) ?? [];
-  const meant = [
+  const suggestion = [
     { host, port: Number(ownPort) },
     { host: bare.replace(/^\[(.*)\]$/, '$1'), port },
     { host: bare.replace(/:\d*$/, ''), port },
   ].find((address) => isIPv6(address.host) || isIPv4(address.host));
-  return formatAddress(meant ?? readAddress(bare) ?? defaultAddress);
+  return formatAddress(suggestion ?? readAddress(bare) ?? defaultAddress);
 }
 
 /** Whether the host stands for all addresses of this machine. Another machine cannot connect to such an address. */
 export function isWildcard(host: string): boolean {
-  return ['0.0.0.0', '::', '::ffff:0:0'].includes(inUsualForm(host));
+  return ['0.0.0.0', '::', '::ffff:0:0'].includes(normalizeHost(host));
 }
 
 /** Whether the host stands for a group of machines: multicast and broadcast. It accepts no connections. */
-export function isGroup(host: string): boolean {
-  const usual = inUsualForm(host);
-  return isIPv4(usual) ? Number.parseInt(usual, 10) >= 224 : isIPv6(usual) && usual.startsWith('ff');
+export function isMulticastOrBroadcast(host: string): boolean {
+  const normalized = normalizeHost(host);
+  return isIPv4(normalized)
+    ? Number.parseInt(normalized, 10) >= 224
+    : isIPv6(normalized) && normalized.startsWith('ff');
 }
 
 /** An IP address in its usual form: `::` for `0:0:0:0:0:0:0:0`, and `0.0.0.0` for `0`. Other hosts stay unchanged. */
-function inUsualForm(host: string): string {
+function normalizeHost(host: string): string {
   try {
     return new URL(`http://${host.includes(':') ? `[${host}]` : host}`).hostname.replace(/^\[(.*)\]$/, '$1');
   } catch {

@@ -12,7 +12,7 @@ import { loginFor } from './login.js';
 
 const connectMs = 2_000;
 /** This timeout is long because the leader may have to finish another membership change first. */
-const answerMs = 15_000;
+const replyTimeoutMs = 15_000;
 const pauseMs = 200;
 
 /**
@@ -44,14 +44,18 @@ export async function askCluster(
 export const unknownOutcome = (reason: string): string =>
   `the outcome is unknown: a node did not reply to the change, which may have taken effect (${reason})`;
 
-interface Round {
+interface AttemptResult {
   readonly fields?: Fields;
   readonly error: string;
   /** Whether asking again is useless. */
   readonly final: boolean;
 }
 
-async function askAll(addresses: readonly Address[], request: ClusterRequest, onNoReply: () => void): Promise<Round> {
+async function askAll(
+  addresses: readonly Address[],
+  request: ClusterRequest,
+  onNoReply: () => void,
+): Promise<AttemptResult> {
   const queue = [...addresses];
   const asked = new Set<string>();
   const reasons: string[] = [];
@@ -77,13 +81,13 @@ async function askAll(addresses: readonly Address[], request: ClusterRequest, on
 
 /** Sends the request to one node. Rejects with an Error that begins with the node's address if there is no answer. */
 async function askOne(address: Address, request: ClusterRequest): Promise<ReturnType<typeof parseReply>> {
-  return read(
-    await ask(address, encodeRequest(request, loginFor(address)), connectMs, answerMs),
+  return parseNodeReply(
+    await ask(address, encodeRequest(request, loginFor(address)), connectMs, replyTimeoutMs),
     formatAddress(address),
   );
 }
 
-function read(line: string, name: string): ReturnType<typeof parseReply> {
+function parseNodeReply(line: string, name: string): ReturnType<typeof parseReply> {
   try {
     return parseReply(line);
   } catch (error) {

@@ -31,14 +31,14 @@ const kinds = new Map<string, CommandKind>(
 );
 
 /** The writes that can have a sequence. COMMIT can have one, too, but has a kind of its own. */
-const sequenced: ReadonlySet<string> = new Set(
+const sequencedCommands: ReadonlySet<string> = new Set(
   lineCommands
     .filter(({ name, takesSequence }) => takesSequence && kinds.get(name) === 'write')
     .map(({ name }) => name),
 );
 
 /** No command name is longer, even with escapes. The limit keeps the check cheap for arguments of several megabytes. */
-const longestArg = 64;
+const maxArgLength = 64;
 
 const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x09;
 
@@ -53,9 +53,9 @@ function firstArgs(line: Uint8Array, count: number): string[] {
     while (at < end && isBlank(line[at])) at++;
     if (at === end) break;
     let arg = '';
-    while (at < end && !isBlank(line[at]) && arg.length < longestArg) arg += String.fromCharCode(line[at++]!);
+    while (at < end && !isBlank(line[at]) && arg.length < maxArgLength) arg += String.fromCharCode(line[at++]!);
     args.push(unquoted(arg).toUpperCase());
-    if (arg.length === longestArg) break;
+    if (arg.length === maxArgLength) break;
   }
   return args;
 }
@@ -98,7 +98,7 @@ function countArgs(line: Uint8Array): number {
 }
 
 /** Returns the command name if the line is a session command. */
-export function isOfSessions(line: Uint8Array): 'SESSION' | 'SEQ' | undefined {
+export function sessionCommandOf(line: Uint8Array): 'SESSION' | 'SEQ' | undefined {
   const name = nameOf(line);
   return name === 'SESSION' || name === 'SEQ' ? name : undefined;
 }
@@ -133,7 +133,7 @@ export function blockMsOf(line: Uint8Array): number {
 }
 
 /** The database that a line of SELECT asks for, or NaN; undefined for other lines. */
-export const selectedBy = (line: Uint8Array): number | undefined =>
+export const selectedDatabase = (line: Uint8Array): number | undefined =>
   nameOf(line) === 'SELECT' ? Number(firstArgs(line, 2)[1]) : undefined;
 
 /** Whether the line is `REPLIES RAW`. */
@@ -146,7 +146,7 @@ export const noRawReplies = 'ERR unsupported the CLI shows replies as JSON; REPL
 
 /** Whether the line is a write that can have a sequence outside a transaction. */
 export function takesSequence(line: Uint8Array): boolean {
-  return sequenced.has(nameOf(line) ?? '');
+  return sequencedCommands.has(nameOf(line) ?? '');
 }
 
 /** The kind of a line. `line` has no newline. */
@@ -161,7 +161,7 @@ export function kindOf(line: Uint8Array): CommandKind {
 }
 
 /** The reply to a command that a client does not send, because it would run outside its transaction. */
-export const notBegun = 'ERR aborted BEGIN was refused, so this command of the transaction was not sent';
+export const beginRefusedReply = 'ERR aborted BEGIN was refused, so this command of the transaction was not sent';
 
 /** Whether no transaction is open after this reply to BEGIN. */
 export const leavesNoTransaction = (reply: string): boolean =>

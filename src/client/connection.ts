@@ -9,7 +9,7 @@ import { type Address, formatAddress } from './address.js';
 import { type ErrorReply, explainSelect, isErrorReply, parseError } from './error-reply.js';
 import { encodeLine } from './line-codec.js';
 import { LineSplitter } from './lines.js';
-import { loginFor, loginMs } from './login.js';
+import { defaultLoginTimeoutMs, loginFor } from './login.js';
 import { dial } from './tls.js';
 
 /** A longer reply closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
@@ -19,7 +19,7 @@ const maxReplyBytes = 64 * 1024 * 1024;
  * buffered until the end of the tick and sent in one system call.
  */
 const largeBytes = 16_384;
-const maxHeld = 256;
+const maxBuffered = 256;
 /** The longest delay of a Node.js timer. A timer with a longer delay would fire at once. */
 export const longestTimerMs = 2 ** 31 - 1;
 /** TCP keep-alive: after this idle time, the operating system probes whether the other machine still exists. */
@@ -58,16 +58,16 @@ export class Connection {
   readonly #socket: Duplex;
   #handlers: ConnectionHandlers | undefined;
   /** Requests buffered until the end of this tick. Undefined until the tick's first request is sent. */
-  #held: Uint8Array[] | undefined;
-  readonly #endHold = (): void => {
-    this.#writeHeld();
-    this.#held = undefined;
+  #buffered: Uint8Array[] | undefined;
+  readonly #endBuffering = (): void => {
+    this.#flushBuffered();
+    this.#buffered = undefined;
   };
   /** Time at which the last bytes arrived, by `performance.now()`. */
   heardMs = performance.now();
 
   /** Connects, logs in if a user is configured, and selects the database. Rejects with a ConnectionError. */
-  static async open(address: Address, timeoutMs: number, loginTimeoutMs = loginMs): Promise<Connection> {
+  static async open(address: Address, timeoutMs: number, loginTimeoutMs = defaultLoginTimeoutMs): Promise<Connection> {
     const login = loginFor(address);
     const { database = 0 } = address;
     if (!isDatabase(database)) throw new TypeError(`the database of the address must be ${databaseForm}`);
@@ -79,18 +79,18 @@ export class Connection {
   }
 
   /**
-   * Connects without sending anything. If `own` is given, it replaces the process-wide TLS options, and the connection
-   * does not keep the process alive.
+   * Connects without sending anything. If `overrides` is given, it replaces the process-wide TLS options, and the
+   * connection does not keep the process alive.
    */
-  static dial(address: Address, timeoutMs: number, own?: Pick<Address, 'tls'>): Promise<Connection> {
+  static dial(address: Address, timeoutMs: number, overrides?: Pick<Address, 'tls'>): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: keepAliveMs };
-      const { socket, opens } = dial(address, options, own);
+      const { socket, opens } = dial(address, options, overrides);
       let isOpen = false;
       const fail = (error: NodeJS.ErrnoException) => {
         clearTimeout(timer);
         socket.destroy();
-        reject(new ConnectionError(address, explain(error), { cause: error }));
+        reject(new ConnectionError(address, describeSocketError(error), { cause: error }));
       };
       // If the application was busy, the timer may fire although the connection exists. So let the event loop process
       // the socket first.
@@ -102,7 +102,7 @@ export class Connection {
         },
         Math.min(timeoutMs, longestTimerMs),
       );
-      if (own) {
+      if (overrides) {
         socket.unref();
         timer.unref?.();
       }
@@ -134,7 +134,7 @@ export class Connection {
       lines.push(chunk);
     });
     socket.on('error', (error) => {
-      reason = explain(error);
+      reason = describeSocketError(error);
       // node:tls reports a damaged record without closing the socket.
       socket.destroy();
     });
@@ -166,8 +166,10 @@ export class Connection {
     let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise((resolve, reject) => {
-        const late = new ConnectionError(this.address, `no answer within ${timeoutMs} ms`, { isUnresponsive: true });
-        timer = setTimeout(() => reject(late), Math.min(timeoutMs, longestTimerMs));
+        const timeoutError = new ConnectionError(this.address, `no answer within ${timeoutMs} ms`, {
+          isUnresponsive: true,
+        });
+        timer = setTimeout(() => reject(timeoutError), Math.min(timeoutMs, longestTimerMs));
         this.on({
           reply: (line) => {
             replies.push(line.toString());
@@ -189,19 +191,19 @@ export class Connection {
 
   /** Sends complete lines, each with its newline. */
   send(lines: Uint8Array): void {
-    if (this.#held && lines.length < largeBytes) {
-      if (this.#held.push(lines) === maxHeld) this.#writeHeld();
+    if (this.#buffered && lines.length < largeBytes) {
+      if (this.#buffered.push(lines) === maxBuffered) this.#flushBuffered();
       return;
     }
-    this.#writeHeld();
+    this.#flushBuffered();
     this.#socket.write(lines);
-    if (this.#held) return;
-    this.#held = [];
-    process.nextTick(this.#endHold);
+    if (this.#buffered) return;
+    this.#buffered = [];
+    process.nextTick(this.#endBuffering);
   }
 
-  #writeHeld(): void {
-    if (this.#held?.length) this.#socket.write(Buffer.concat(this.#held.splice(0)));
+  #flushBuffered(): void {
+    if (this.#buffered?.length) this.#socket.write(Buffer.concat(this.#buffered.splice(0)));
   }
 
   /** Pauses and resumes the delivery of replies. */
@@ -215,14 +217,14 @@ export class Connection {
 
   /** Tells the node that no more lines follow. It answers those that it has, and then closes the connection. */
   end(): void {
-    this.#writeHeld();
+    this.#flushBuffered();
     this.#socket.end();
   }
 
   /** Flushes buffered requests as far as the OS accepts them, then closes the connection. No handler is called. */
   close(): void {
     this.#handlers = undefined;
-    this.#writeHeld();
+    this.#flushBuffered();
     this.#socket.destroy();
   }
 }
@@ -246,9 +248,9 @@ export async function ask(address: Address, line: string, connectMs: number, ans
   }
 }
 
-const foreign = "the server's certificate comes from an authority that is not trusted here";
+const untrustedCa = "the server's certificate comes from an authority that is not trusted here";
 const noTls = 'the server does not speak TLS';
-const reasons: Readonly<Record<string, string>> = {
+const reasonsByCode: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
   EPIPE: 'connection reset',
@@ -257,19 +259,19 @@ const reasons: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'connection timed out',
   ERR_SSL_WRONG_VERSION_NUMBER: noTls,
   ERR_SSL_PACKET_LENGTH_TOO_LONG: noTls,
-  SELF_SIGNED_CERT_IN_CHAIN: foreign,
-  DEPTH_ZERO_SELF_SIGNED_CERT: foreign,
+  SELF_SIGNED_CERT_IN_CHAIN: untrustedCa,
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrustedCa,
   UNABLE_TO_GET_ISSUER_CERT:
     "the server's certificate comes from an intermediate authority whose root is not trusted here; " +
     'add the root to --tls-ca, or to the option tls.ca',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: foreign,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: foreign,
-  CERT_SIGNATURE_FAILURE: foreign,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrustedCa,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrustedCa,
+  CERT_SIGNATURE_FAILURE: untrustedCa,
   CERT_HAS_EXPIRED: "the server's certificate has expired",
 };
 
 /** Describes a socket error in plain words. */
-export function explain(error: NodeJS.ErrnoException & { readonly host?: string }): string {
+export function describeSocketError(error: NodeJS.ErrnoException & { readonly host?: string }): string {
   if (error.code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `the server's certificate is not for ${error.host}`;
-  return reasons[error.code ?? ''] ?? error.message;
+  return reasonsByCode[error.code ?? ''] ?? error.message;
 }

@@ -21,11 +21,11 @@ export interface ErrorReply {
 type Subcode = 'no-login' | 'not-kept' | 'closing';
 
 /** Only the first clause counts, so that another release may give other advice after it. */
-const begins = (line: string, message: string): boolean => line.startsWith(message.split(/[:;]/)[0]!);
+const matchesFirstClause = (line: string, message: string): boolean => line.startsWith(message.split(/[:;]/)[0]!);
 
 function subcodeOf(line: string): Subcode | undefined {
-  if (begins(line, messages.notLoggedIn)) return 'no-login';
-  if (begins(line, messages.replyLost)) return 'not-kept';
+  if (matchesFirstClause(line, messages.notLoggedIn)) return 'no-login';
+  if (matchesFirstClause(line, messages.replyLost)) return 'not-kept';
   return /^ERR (too-large line|out-of-memory this node) .*; closing the connection$/.test(line) ? 'closing' : undefined;
 }
 
@@ -37,14 +37,14 @@ export function parseError(line: string): ErrorReply {
 }
 
 /** The prefixes of the node's own `session`, `order` and `unsupported` errors. */
-const ownBeginnings = Object.values(messages)
+const nodeErrorPrefixes = Object.values(messages)
   .filter((message) => /^ERR (session|order|unsupported) /.test(message))
   .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
 
 /** Older nodes forward a script error such as `ERR order not found`, which must not look like a sequence error. */
 export function parseScriptError(line: string): ErrorReply {
   const isMistakable =
-    /^ERR (session|order|unsupported) /.test(line) && !ownBeginnings.some((own) => line.startsWith(own));
+    /^ERR (session|order|unsupported) /.test(line) && !nodeErrorPrefixes.some((own) => line.startsWith(own));
   return parseError(isMistakable ? line.replace('ERR ', 'ERR failed ') : line);
 }
 

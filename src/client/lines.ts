@@ -15,8 +15,8 @@ export class LineSplitter {
   readonly #limit: number;
   readonly #handlers: LineHandlers;
   #pieces: Buffer[] = [];
-  #held = 0;
-  #dropping = false;
+  #bufferedBytes = 0;
+  #isDropping = false;
 
   /** `limit` is the maximum length of a line in bytes, without its newline. */
   constructor(limit: number, handlers: LineHandlers) {
@@ -37,27 +37,27 @@ export class LineSplitter {
 
   /** Ends the stream. Returns the bytes after the last newline, or undefined if there are none. */
   end(): Buffer | undefined {
-    const dropped = this.#dropping;
-    const rest = this.#held > 0 && !dropped ? Buffer.concat(this.#pieces, this.#held) : undefined;
+    const dropped = this.#isDropping;
+    const rest = this.#bufferedBytes > 0 && !dropped ? Buffer.concat(this.#pieces, this.#bufferedBytes) : undefined;
     this.#clear();
     if (dropped) this.#handlers.tooLong();
     return rest;
   }
 
   #hold(piece: Buffer): void {
-    this.#held += piece.length;
-    if (this.#held > this.#limit) this.#dropping = true;
-    if (this.#dropping) this.#pieces = [];
+    this.#bufferedBytes += piece.length;
+    if (this.#bufferedBytes > this.#limit) this.#isDropping = true;
+    if (this.#isDropping) this.#pieces = [];
     else this.#pieces.push(piece);
   }
 
   #finish(last: Buffer): void {
-    if (this.#held === 0 && last.length <= this.#limit) {
+    if (this.#bufferedBytes === 0 && last.length <= this.#limit) {
       this.#handlers.line(last);
       return;
     }
     this.#hold(last);
-    const line = this.#dropping ? undefined : Buffer.concat(this.#pieces, this.#held);
+    const line = this.#isDropping ? undefined : Buffer.concat(this.#pieces, this.#bufferedBytes);
     this.#clear();
     if (line) this.#handlers.line(line);
     else this.#handlers.tooLong();
@@ -65,7 +65,7 @@ export class LineSplitter {
 
   #clear(): void {
     this.#pieces = [];
-    this.#held = 0;
-    this.#dropping = false;
+    this.#bufferedBytes = 0;
+    this.#isDropping = false;
   }
 }

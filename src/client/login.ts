@@ -8,15 +8,16 @@ export interface Login {
   readonly isOptional?: true;
 }
 
-let usual: (address: Address) => Login | undefined = () => undefined;
+let defaultLogin: (address: Address) => Login | undefined = () => undefined;
 
 /** Sets the process-wide default login, used for addresses that name no user. */
 export function useLogin(find: (address: Address) => Login | undefined): void {
-  usual = find;
+  defaultLogin = find;
 }
 
 /** The login for an address, or undefined if none is set. Throws TypeError for incomplete credentials. */
-export const loginFor = (address: Address): Login | undefined => loginOf(address, 'the address') ?? usual(address);
+export const loginFor = (address: Address): Login | undefined =>
+  loginOf(address, 'the address') ?? defaultLogin(address);
 
 /** Builds a login from these fields. `owner` names their source in a TypeError. */
 export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, owner: string): Login | undefined {
@@ -33,4 +34,4 @@ export function loginOf(fields: Pick<Address, 'user' | 'password' | 'token'>, ow
 }
 
 /** How long a client waits for a login: the check of a password is slow by design, and more so on a busy node. */
-export const loginMs = 10_000;
+export const defaultLoginTimeoutMs = 10_000;

@@ -4,7 +4,7 @@
  */
 import type { checkServerIdentity } from 'node:tls';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
-import { checkNames, wrong } from './db/arguments.js';
+import { argumentError, checkNames } from './db/arguments.js';
 import { type Addresses, type ConnectOptions, resolveCluster } from './db/connect.js';
 import { loginOf } from './login.js';
 import { identityCheck, pemTexts, type TlsOptions } from './tls.js';
@@ -86,7 +86,7 @@ function rejectUnanswered(this: unknown, attempt = 0): number {
 export function ioredisOptions(addresses?: Addresses, options: IoredisClientOptions = {}): IoredisSettings {
   checkNames('ioredisOptions', options, [...optionNames, 'queue']);
   const { queue = false } = options;
-  if (typeof queue !== 'boolean') throw wrong('queue', 'true or false', queue);
+  if (typeof queue !== 'boolean') throw argumentError('queue', 'true or false', queue);
   const { nodes, name, tls, login, database } = settingsOf(addresses, options);
   return {
     sentinels: nodes,

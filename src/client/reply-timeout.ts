@@ -13,19 +13,19 @@ import { setImmediate } from 'node:timers';
 import type { Address } from './address.js';
 import { Connection, longestTimerMs } from './connection.js';
 
-const usualMs = 30_000;
+const defaultTimeoutMs = 30_000;
 /** Added to the node's request timeout to allow for network delay. */
 const marginMs = 5_000;
-const askMs = 5_000;
+const probeTimeoutMs = 5_000;
 /** Number of checks during one timeout. A busy event loop delays one of them, not all. */
 const checksPerTimeout = 10;
 /** The fraction of the timeout after which the client probes the node, early enough to get the answer in time. */
-const askingShare = 0.8;
+const probeFraction = 0.8;
 
 /** The reply timeout for a node with the request timeout `requestMs`. It is at least `leastMs`. */
-export const limitFor = (requestMs: number, leastMs: number): number => Math.max(leastMs, requestMs + marginMs);
+export const replyTimeoutFor = (requestMs: number, leastMs: number): number => Math.max(leastMs, requestMs + marginMs);
 
-interface Watched {
+interface WatchedConnection {
   readonly connection: Pick<Connection, 'address' | 'heardMs'>;
   /** The timeout if the application has not chosen one, and the node does not need longer. */
   readonly leastMs?: number;
@@ -38,16 +38,16 @@ interface Watched {
   giveUp(limitMs: number): void;
 }
 
-/** Calls `giveUp` on a reply timeout. `chosenMs` is the application's setting. Runs until the timer is cleared. */
-export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.Timeout {
-  const { connection, leastMs = usualMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
-  let limitMs = chosenMs ?? leastMs;
+/** Calls `giveUp` on a reply timeout. `configuredMs` is the application's setting. Runs until the timer is cleared. */
+export function watchReplyTimeout(watched: WatchedConnection, configuredMs?: number): NodeJS.Timeout {
+  const { connection, leastMs = defaultTimeoutMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
+  let limitMs = configuredMs ?? leastMs;
   const checkMs = Math.min(limitMs / checksPerTimeout, maxCheckMs);
   let heardMs = 0;
   let unansweredChecks = 0;
   const askNode = async (): Promise<void> => {
     const status = await statusOf(connection.address).catch(() => '');
-    limitMs = limitFor(Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0), leastMs);
+    limitMs = replyTimeoutFor(Number(/"requestTimeoutMs":(\d+)/.exec(status)?.[1] ?? 0), leastMs);
     if (/"longRequests":[1-9]|"reservedMs":\d/.test(status)) unansweredChecks = 0;
   };
   const check = () => {
@@ -56,8 +56,8 @@ export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.T
     unansweredChecks = isUnresponsive ? unansweredChecks + 1 : 0;
     if (!isUnresponsive) return;
     const blockedMs = blockMs?.() ?? 0;
-    const askingCheck = Math.ceil((askingShare * limitMs + blockedMs) / checkMs);
-    if (chosenMs === undefined && unansweredChecks === askingCheck) void askNode();
+    const askingCheck = Math.ceil((probeFraction * limitMs + blockedMs) / checkMs);
+    if (configuredMs === undefined && unansweredChecks === askingCheck) void askNode();
     // The first check may have come right after the request, so it does not count.
     if ((unansweredChecks - 1) * checkMs >= limitMs + blockedMs) giveUp(limitMs);
   };
@@ -69,9 +69,9 @@ export function watchReplyTimeout(watched: Watched, chosenMs?: number): NodeJS.T
 }
 
 async function statusOf(address: Address): Promise<string> {
-  const connection = await Connection.open(address, askMs);
+  const connection = await Connection.open(address, probeTimeoutMs);
   try {
-    return (await connection.exchange(Buffer.from('STATUS\n'), askMs))[0]!;
+    return (await connection.exchange(Buffer.from('STATUS\n'), probeTimeoutMs))[0]!;
   } finally {
     connection.close();
   }

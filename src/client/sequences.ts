@@ -4,18 +4,18 @@
 export const window = 256;
 
 /** Errors that every retry gets too: the server has stored them as the outcome, or the line itself is invalid. */
-const sameEachTime = /^ERR (syntax|not-an-integer|overflow|wrong-type|conflict|aborted) /;
+const deterministicErrors = /^ERR (syntax|not-an-integer|overflow|wrong-type|conflict|aborted) /;
 
 /**
  * Whether the reply to a retry leaves the first send's outcome unknown. For example, a node without a leader refuses
  * the line even if another node has already executed it.
  */
-export function saysNothingOfEarlier(reply: string): boolean {
-  return reply.startsWith('ERR ') && !sameEachTime.test(reply);
+export function leavesOutcomeUnknown(reply: string): boolean {
+  return reply.startsWith('ERR ') && !deterministicErrors.test(reply);
 }
 
 /** The sequences that a client has sent and may send again, because it does not know their outcome. */
-export class Unanswered {
+export class UnansweredSequences {
   readonly #sequences = new Set<number>();
 
   /**
@@ -35,6 +35,6 @@ export class Unanswered {
   }
 
   replied(sequence: number, reply: string): void {
-    if (!/^UNKNOWN (?!failed )/.test(reply) && !saysNothingOfEarlier(reply)) this.#sequences.delete(sequence);
+    if (!/^UNKNOWN (?!failed )/.test(reply) && !leavesOutcomeUnknown(reply)) this.#sequences.delete(sequence);
   }
 }

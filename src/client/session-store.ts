@@ -7,7 +7,7 @@
  */
 /// <reference types="node" preserve="true" />
 import { EventEmitter } from 'node:events';
-import { checkNames, checkString, checkTtl, maxTtlMs, wrong } from './db/arguments.js';
+import { argumentError, checkNames, checkString, checkTtl, maxTtlMs } from './db/arguments.js';
 import { jsonCodec } from './db/codecs.js';
 import type { Db } from './db/db.js';
 import { isSet } from './db/keys.js';
@@ -67,18 +67,18 @@ class SessionStore extends EventEmitter {
   readonly #db: Db;
   readonly #prefix: string;
   readonly #ttlMs: number;
-  readonly #touches: boolean;
+  readonly #isTouchEnabled: boolean;
   #classes: ExpressClasses | undefined;
 
   constructor(db: Db, options: SessionStoreOptions) {
     super();
-    if (typeof db?.command !== 'function') throw wrong('db', 'the result of connect()', db);
+    if (typeof db?.command !== 'function') throw argumentError('db', 'the result of connect()', db);
     checkNames('sessionStore', options, ['prefix', 'ttlMs', 'touch']);
     const { prefix = 'sess:', ttlMs = dayMs, touch = true } = options;
     this.#db = db;
     this.#prefix = checkString('prefix', prefix);
     this.#ttlMs = checkTtl(ttlMs);
-    this.#touches = isSet('touch', touch);
+    this.#isTouchEnabled = isSet('touch', touch);
   }
 
   /** The result is null if there is no such session. Nothing checks that it is a `Data`. */
@@ -97,7 +97,7 @@ class SessionStore extends EventEmitter {
   /** Renews the TTL. It does not bring back a session that was destroyed meanwhile. */
   touch(id: string, session: object, callback?: Callback): void {
     settle(callback, async () => {
-      if (!this.#touches) return;
+      if (!this.#isTouchEnabled) return;
       const ttlMs = this.#ttlOf(session);
       await (ttlMs > 0 ? this.#db.expire(this.#key(id), { ttlMs }) : this.#db.delete(this.#key(id)));
     });
@@ -185,7 +185,7 @@ function restoreCookie(prototype: object, { expires = null, originalMaxAge = nul
 }
 
 function checkCallback(callback: unknown): void {
-  if (typeof callback !== 'function') throw wrong('callback', 'a function', callback);
+  if (typeof callback !== 'function') throw argumentError('callback', 'a function', callback);
 }
 
 /** Calls back exactly once. Without a callback, as in `request.session.destroy()`, a failure is a process warning. */

@@ -182,13 +182,13 @@ export class Reader {
     const quote = this.#line[this.at] === QUOTE ? this.#line.indexOf(QUOTE, from) : -1;
     if (quote < 0) return undefined;
     const plain = this.#line.subarray(from, quote);
-    if (plain.includes(BACKSLASH)) return this.#escaped(from);
+    if (plain.includes(BACKSLASH)) return this.#readEscaped(from);
     this.at = quote + 1;
     return Buffer.from(plain);
   }
 
   /** Reads a string with escapes, whose first character is at `from`. */
-  #escaped(from: number): Buffer | undefined {
+  #readEscaped(from: number): Buffer | undefined {
     this.#decoded ??= Buffer.allocUnsafe(this.#line.length);
     this.#end = 0;
     this.at = from;

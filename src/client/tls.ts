@@ -7,7 +7,7 @@ import {
   createSecureContext,
   type SecureContext,
 } from 'node:tls';
-import { otherFormOf, pemText } from '../base/secret-text.js';
+import { describeNonPem, pemText } from '../base/secret-text.js';
 
 /** TLS settings. Certificates and keys are the contents of PEM files, as text or bytes. */
 export interface TlsOptions {
@@ -22,17 +22,18 @@ export interface TlsOptions {
   readonly fingerprint?: string | undefined;
 }
 
-let usual: TlsOptions | undefined;
+let defaultOptions: TlsOptions | undefined;
 
 /** Encrypts all connections of this process whose address has no options of its own. */
 export function useTls(options: TlsOptions | undefined): void {
-  usual = options;
+  defaultOptions = options;
 }
 
-export const usualTls = (): TlsOptions | undefined => usual;
+export const defaultTls = (): TlsOptions | undefined => defaultOptions;
 
 /** The TLS options for an address, or undefined for an unencrypted connection. */
-export const tlsFor = ({ host, port, tls }: Target): TlsOptions | undefined => tls ?? usual ?? known(host, port);
+export const tlsFor = ({ host, port, tls }: Target): TlsOptions | undefined =>
+  tls ?? defaultOptions ?? lookUpNodeTls(host, port);
 
 interface Target {
   readonly host: string;
@@ -40,11 +41,11 @@ interface Target {
   readonly tls?: TlsOptions | undefined;
 }
 
-let known: (host: string, port: number) => TlsOptions | undefined = () => undefined;
+let lookUpNodeTls: (host: string, port: number) => TlsOptions | undefined = () => undefined;
 
 /** Registers a lookup of per-node TLS options, used when neither the address nor `useTls` provides any. */
-export function knowTls(find: (host: string, port: number) => TlsOptions | undefined): void {
-  known = find;
+export function setNodeTlsLookup(find: (host: string, port: number) => TlsOptions | undefined): void {
+  lookUpNodeTls = find;
 }
 
 /** Begins to connect to a node. The connection is open when the socket emits `opens`. */
@@ -87,22 +88,22 @@ export function identityCheck(serverName: string): Pick<ConnectionOptions, 'serv
   };
 }
 
-interface Made extends Pick<TlsOptions, 'ca' | 'cert' | 'key'> {
+interface CachedContext extends Pick<TlsOptions, 'ca' | 'cert' | 'key'> {
   readonly context: SecureContext;
 }
 
 /** Cache by options: parsing certificates takes longer than connecting. */
-const made = new WeakMap<TlsOptions, Made>();
+const contextCache = new WeakMap<TlsOptions, CachedContext>();
 
 /** Throws if the options hold no valid certificates. */
 export function contextOf(tls: TlsOptions): SecureContext {
   if (typeof tls !== 'object')
     throw new TypeError("tls is an object such as { ca }; {} trusts the system's authorities");
   const { ca, cert, key } = tls;
-  const before = made.get(tls);
+  const before = contextCache.get(tls);
   if (before && before.ca === ca && before.cert === cert && before.key === key) return before.context;
   const context = createSecureContext(pemTexts(tls));
-  made.set(tls, { ca, cert, key, context });
+  contextCache.set(tls, { ca, cert, key, context });
   return context;
 }
 
@@ -116,7 +117,7 @@ export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: s
     const content = tls[part];
     if (content === undefined) continue;
     const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
-    const form = !usableBlock.test(text) && otherFormOf(content);
+    const form = !usableBlock.test(text) && describeNonPem(content);
     if (form) throw new TypeError(`the TLS ${part} is no usable PEM: ${form}`);
     texts[part] = text;
   }

@@ -8,10 +8,10 @@ import { Failure, type Reply } from './replies/reply.js';
 export { wrongType } from './keyspace.js';
 
 /**
- * Implements a command. `args` start with its name and match its arity. `isHeard` is false if the reply is unused.
+ * Implements a command. `args` start with its name and match its arity. `isReplyUsed` is false if the reply is unused.
  * A command may throw its Failure, but only before its first write.
  */
-export type Command = (keyspace: Keyspace, args: readonly string[], isHeard: boolean) => Reply;
+export type Command = (keyspace: Keyspace, args: readonly string[], isReplyUsed: boolean) => Reply;
 
 /** Commands by their names in lower case. */
 export type Family = Readonly<Record<string, Command>>;
@@ -76,7 +76,7 @@ export function deadlineOf(
 export const databaseOutOfRange = new Failure('ERR DB index is out of range');
 
 /** Parses a database number. Only 0 is valid until databases are enabled. */
-export function databaseIn(arg: string, mode: DatabaseMode): number | Failure {
+export function parseDatabase(arg: string, mode: DatabaseMode): number | Failure {
   const number = integerOf(arg);
   if (number === undefined) return notInteger;
   if (number < -(2 ** 31) || number >= 2 ** 31)

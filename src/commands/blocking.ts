@@ -13,19 +13,19 @@ type Args = readonly string[];
 /** Calls another command. */
 type CommandCaller = (keyspace: Keyspace, args: Args) => Reply;
 
-const notTimeout = new Failure('ERR timeout is not a float or out of range');
+const invalidTimeout = new Failure('ERR timeout is not a float or out of range');
 const negativeTimeout = new Failure('ERR timeout is negative');
 
 /** Parses a timeout in seconds into whole ms. As in Redis, a 64-bit overflow is reported as negative. */
 function timeoutOf(text: string): number | Failure {
   const seconds = parse(text);
-  if (seconds === undefined) return notTimeout;
+  if (seconds === undefined) return invalidTimeout;
   const ms = Math.ceil(Number(seconds.mantissa) * 2 ** seconds.exponent * 1_000);
   if (!(ms >= 0 && ms < 2 ** 63)) return negativeTimeout;
   return Math.max(ms, seconds.mantissa > 0n ? 1 : 0);
 }
 
-const isNothing = (reply: Reply): boolean => reply === null || reply === nullArray;
+const isNullReply = (reply: Reply): boolean => reply === null || reply === nullArray;
 
 export function blockingCommands(call: CommandCaller): Family {
   /** Implements `command key… timeout`: replies with the first non-empty key and the result of `pop` on it. */
@@ -57,7 +57,7 @@ export function blockingCommands(call: CommandCaller): Family {
           throw reply instanceof Failure && reply !== wrongType ? reply : timeoutMs;
         });
       const reply = call(keyspace, plain);
-      if (isNothing(reply)) keyspace.block({ keys: keysOf(plain).slice(0, sources), timeoutMs });
+      if (isNullReply(reply)) keyspace.block({ keys: keysOf(plain).slice(0, sources), timeoutMs });
       return reply;
     };
 

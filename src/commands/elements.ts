@@ -8,7 +8,7 @@ import { type Command, integerOf, maxInteger, minInteger, notInteger, syntaxErro
 import { separator, type Tree, type TreeItem } from './collections/tree.js';
 import type { Keyspace } from './keyspace.js';
 import type { Meter } from './listing/glob.js';
-import { endOf, type Scan, scanOf, scopeOf } from './listing/scan.js';
+import { endOf, parseScanArgs, type Scan, scopeOf } from './listing/scan.js';
 import { replyFits, replyTooLong } from './replies/limit.js';
 import { Failure, nullArray, type Reply } from './replies/reply.js';
 
@@ -47,7 +47,7 @@ export type End = 'first' | 'last';
 export const spanAt = (end: End, count: number, size: number): Span =>
   end === 'first' ? [0, Math.min(count, size)] : [Math.max(size - count, 0), size];
 
-export function endNamed(arg: string, first: string, last: string): End {
+export function parseEnd(arg: string, first: string, last: string): End {
   const name = arg.toUpperCase();
   if (name !== first && name !== last) throw syntaxError;
   return name === first ? 'first' : 'last';
@@ -107,9 +107,9 @@ export function collect<T>(
   isReverse = false,
 ): T[] {
   const limit = new ReplyLimit(remedy, to - from);
-  const shown: T[] = [];
-  tree.forEach(from, to, (entry) => shown.push(show(entry, limit)));
-  return isReverse ? shown.reverse() : shown;
+  const results: T[] = [];
+  tree.forEach(from, to, (entry) => results.push(show(entry, limit)));
+  return isReverse ? results.reverse() : results;
 }
 
 // Random picks
@@ -120,7 +120,7 @@ export const randomEntry = (keyspace: Keyspace, tree: Tree): TreeItem | undefine
   tree.size === 0 ? undefined : tree.at(randomBelow(keyspace, tree.size));
 
 /** The arguments of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER from the count on. `option` asks for pairs. */
-export function sampleOf(args: readonly string[], option?: string): { count: number; hasPairs: boolean } {
+export function parseSampleArgs(args: readonly string[], option?: string): { count: number; hasPairs: boolean } {
   const count = integerOf(args[2]!);
   if (count === undefined) throw notInteger;
   if (count === minInteger)
@@ -142,16 +142,16 @@ export function sample<T>(
   const { size } = tree;
   if (size === 0 || count >= size) return collect(tree, [0, size], remedy, show);
   const limit = new ReplyLimit(remedy, Math.abs(count));
-  const shown: T[] = [];
+  const results: T[] = [];
   // A Fisher-Yates shuffle of the ranks that stores only those which have moved.
   const moved = new Map<number, number>();
   for (let i = 0; i < Math.abs(count); i++) {
     const place = count < 0 ? randomBelow(keyspace, size) : i + randomBelow(keyspace, size - i);
-    shown.push(show(tree.at(moved.get(place) ?? place), limit));
+    results.push(show(tree.at(moved.get(place) ?? place), limit));
     if (count > 0) moved.set(place, moved.get(i) ?? i);
     addCost(4);
   }
-  return shown;
+  return results;
 }
 
 // Scans
@@ -163,8 +163,8 @@ const maxPageBytes = 4 * 1024 ** 2;
 const boundBytes = 255;
 
 /** Parses a cursor and options, rejecting TYPE, which only SCAN supports. */
-function scanIn(args: readonly string[]): Scan {
-  const scan = scanOf(['', ...args.map((arg, i) => (i % 2 === 1 && /^type$/i.test(arg) ? '' : arg))], meter);
+function parseScan(args: readonly string[]): Scan {
+  const scan = parseScanArgs(['', ...args.map((arg, i) => (i % 2 === 1 && /^type$/i.test(arg) ? '' : arg))], meter);
   if (scan instanceof Failure) throw scan;
   return scan;
 }
@@ -172,11 +172,11 @@ function scanIn(args: readonly string[]): Scan {
 const isShort = ({ key, value }: TreeItem): boolean => key.length <= 64 && value.length <= 64;
 
 /** The type-specific parts of HSCAN, SSCAN and ZSCAN. */
-export interface Scanned {
+export interface ScanSource {
   /** The tree whose keys are the fields or members. */
   readonly tree: Tree;
   /** Up to this many entries are returned in one page regardless of COUNT, if Redis would store them compactly. */
-  readonly maxWhole: number;
+  readonly maxSinglePage: number;
   readonly isCompact?: (entry: TreeItem) => boolean;
   /** Formats a page of entries as a reply. */
   show(entries: TreeItem[]): Reply;
@@ -187,13 +187,13 @@ export interface Scanned {
  * next one up to the last one at the scan's start. So the scan misses no entry that stays, and it ends although others
  * append entries. With a cursor that no node knows, the scan begins again.
  */
-export function scanPage(keyspace: Keyspace, args: readonly string[], open: () => Scanned): Reply {
+export function scanPage(keyspace: Keyspace, args: readonly string[], open: () => ScanSource): Reply {
   // Redis checks the cursor, then the key, then the options.
-  scanIn([args[2]!]);
-  const { tree, maxWhole, isCompact = isShort, show } = open();
+  parseScan([args[2]!]);
+  const { tree, maxSinglePage, isCompact = isShort, show } = open();
   const { size } = tree;
   if (size === 0) return ['0', []];
-  const { cursor, count, glob } = scanIn(args.slice(2));
+  const { cursor, count, glob } = parseScan(args.slice(2));
   const scope = `elements ${scopeOf(keyspace.permissions).name}`;
   const left = cursor && (keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]));
   const isKnown = typeof left === 'string';
@@ -204,7 +204,7 @@ export function scanPage(keyspace: Keyspace, args: readonly string[], open: () =
   const from = tree.rank(start > prefix ? start : prefix);
   const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
   const page: TreeItem[] = [];
-  let [next, bytes, isWhole] = ['0', 0, size <= maxWhole];
+  let [next, bytes, isWhole] = ['0', 0, size <= maxSinglePage];
   for (const entry of tree.entries(from, to)) {
     isWhole &&= isCompact(entry);
     if ((page.length >= count && !isWhole) || bytes > maxPageBytes) {

@@ -3,14 +3,14 @@ import { addCost, read } from '../lua/deferred-cost.js';
 import { type Family, integerOf, notInteger } from './arguments.js';
 import type { Collection } from './collections/collection.js';
 import { minBulkItems, type TreeItem } from './collections/tree.js';
-import { collect, type ReplyLimit, randomEntry, sample, sampleOf, scanPage } from './elements.js';
+import { collect, parseSampleArgs, type ReplyLimit, randomEntry, sample, scanPage } from './elements.js';
 import { countedFields } from './fields/arguments.js';
 import { hasDeadlines, setDeadline } from './fields/deadlines.js';
 import { expireAmong, maxOrdered, openFields, openHash, openWhole, put, remove, valuesOf } from './fields/hash.js';
 import type { Keyspace } from './keyspace.js';
-import { add, format, isFiniteNumber, longestText, parse } from './numbers/long-double.js';
+import { add, format, isFiniteNumber, maxNumberLength, parse } from './numbers/long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
-import { wrongNumber } from './table/lookup.js';
+import { wrongArgCount } from './table/lookup.js';
 
 const fieldAt = (keyspace: Keyspace, args: readonly string[]): string | undefined =>
   openFields(keyspace, args[1]!, [args[2]!]).main.get(args[2]!);
@@ -30,7 +30,7 @@ function putAll({ main, keyspace }: Collection, args: readonly string[], from: n
 }
 
 function hset(keyspace: Keyspace, args: readonly string[]): number {
-  if (args.length % 2 === 1) throw wrongNumber(args[0]!);
+  if (args.length % 2 === 1) throw wrongArgCount(args[0]!);
   let hash = openHash(keyspace, args[1]!);
   if (hasDeadlines(hash)) {
     const fields = args.filter((_, i) => i >= 2 && i % 2 === 0);
@@ -80,7 +80,7 @@ function hgetdel(keyspace: Keyspace, args: readonly string[]): Reply {
 
 /** Reads the value to increment. A value too long to be a number is not read, and yields an empty string. */
 const numberText = ({ main }: Collection, field: string): string =>
-  (main.lengthOf(field) ?? 0) > longestText ? '' : (main.get(field) ?? '0');
+  (main.lengthOf(field) ?? 0) > maxNumberLength ? '' : (main.get(field) ?? '0');
 
 function hincrby(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Reply {
   const by = integerOf(arg!);
@@ -118,7 +118,7 @@ const showField = ({ key }: TreeItem, limit: ReplyLimit): string => limit.add(ke
 const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
 const showPair = ({ key, value }: TreeItem, limit: ReplyLimit) => [limit.add(key), limit.add(value)] as const;
 
-function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
+function listAll<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
   const { main, meta } = openWhole(keyspace, key);
   const byRank = collect(main, [0, main.size], 'use HSCAN', show);
   if (meta === '') return byRank;
@@ -129,7 +129,7 @@ function all<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: 
 
 function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
   if (args.length === 2) return randomEntry(keyspace, openWhole(keyspace, args[1]!).main)?.key ?? null;
-  const { count, hasPairs } = sampleOf(args, 'WITHVALUES');
+  const { count, hasPairs } = parseSampleArgs(args, 'WITHVALUES');
   const { main } = openWhole(keyspace, args[1]!);
   const remedy = 'use a smaller count, or HSCAN';
   if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
@@ -138,10 +138,10 @@ function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
 
 function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
   // The other options are pairs, and a pattern may be the word NOVALUES.
-  const common = args.slice(0, 3);
-  for (const arg of args.slice(3)) if (common.length % 2 === 0 || !/^novalues$/i.test(arg)) common.push(arg);
-  const hasValues = common.length === args.length;
-  return scanPage(keyspace, common, () => {
+  const scanArgs = args.slice(0, 3);
+  for (const arg of args.slice(3)) if (scanArgs.length % 2 === 0 || !/^novalues$/i.test(arg)) scanArgs.push(arg);
+  const hasValues = scanArgs.length === args.length;
+  return scanPage(keyspace, scanArgs, () => {
     const hash = openHash(keyspace, args[1]!);
     const { main, meta } = hash;
     const show = (entries: TreeItem[]) => {
@@ -156,7 +156,7 @@ function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
         .sort((a, b) => a.place - b.place)
         .flatMap(({ entry }) => (hasValues ? [entry.key, entry.value] : entry.key));
     };
-    return { tree: main, maxWhole: maxOrdered, show };
+    return { tree: main, maxSinglePage: maxOrdered, show };
   });
 }
 
@@ -173,9 +173,9 @@ export const hashCommands: Family = {
   hstrlen: (keyspace, args) => lengthAt(keyspace, args) ?? 0,
   hlen: (keyspace, args) => openHash(keyspace, args[1]!).main.size,
   hmget: (keyspace, [, key, ...fields]) => valuesOf(openFields(keyspace, key!, fields), fields),
-  hgetall: (keyspace, args) => new Fields(all(keyspace, args[1]!, showPair)),
-  hkeys: (keyspace, args) => all(keyspace, args[1]!, showField),
-  hvals: (keyspace, args) => all(keyspace, args[1]!, showValue),
+  hgetall: (keyspace, args) => new Fields(listAll(keyspace, args[1]!, showPair)),
+  hkeys: (keyspace, args) => listAll(keyspace, args[1]!, showField),
+  hvals: (keyspace, args) => listAll(keyspace, args[1]!, showValue),
   hrandfield,
   hscan,
 };

@@ -2,9 +2,9 @@
 import { typeName, ValueType } from '../store/collections.js';
 import {
   type Command,
-  databaseIn,
   deadlineOf,
   type Family,
+  parseDatabase,
   syntaxError,
   type TimeUnit,
   timeUnits,
@@ -13,11 +13,11 @@ import { copyOf } from './collections/collection.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, ok, type Reply, Status } from './replies/reply.js';
 
-/** Counts the keys of a command for which `does` is true. */
-function counting(does: (keyspace: Keyspace, key: string) => boolean): Command {
+/** Counts the keys of a command for which `predicate` is true. */
+function countKeysWhere(predicate: (keyspace: Keyspace, key: string) => boolean): Command {
   return (keyspace, args) => {
     let count = 0;
-    for (let i = 1; i < args.length; i++) if (does(keyspace, args[i]!)) count++;
+    for (let i = 1; i < args.length; i++) if (predicate(keyspace, args[i]!)) count++;
     return count;
   };
 }
@@ -29,8 +29,8 @@ export function deleteKey(keyspace: Keyspace, key: string): boolean {
   return hasDeleted;
 }
 
-const del = counting(deleteKey);
-const exists = counting((keyspace, key) => keyspace.get(key) !== undefined);
+const del = countKeysWhere(deleteKey);
+const exists = countKeysWhere((keyspace, key) => keyspace.get(key) !== undefined);
 
 // Deadlines
 
@@ -52,8 +52,8 @@ function expire(unit: TimeUnit): Command {
   return (keyspace, args) => {
     const [name, key, time] = args;
     const options = args.slice(3).map((option) => option.toUpperCase());
-    const wrong = options.findIndex((option) => !expireConditions.has(option));
-    if (wrong >= 0) return new Failure(`ERR Unsupported option ${args[3 + wrong]}`);
+    const invalidAt = options.findIndex((option) => !expireConditions.has(option));
+    if (invalidAt >= 0) return new Failure(`ERR Unsupported option ${args[3 + invalidAt]}`);
     if (options.includes('NX') && options.some((option) => option !== 'NX'))
       return new Failure('ERR NX and XX, GT or LT options at the same time are not compatible');
     if (options.includes('GT') && options.includes('LT'))
@@ -89,25 +89,25 @@ function persist(keyspace: Keyspace, [, key]: readonly string[]): Reply {
 
 // Names
 
-function rename(ifFree: boolean): Command {
+function rename(onlyIfAbsent: boolean): Command {
   return (keyspace, [, from, to]) => {
     const item = keyspace.get(from!);
     if (!item) return new Failure('ERR no such key');
-    if (ifFree && keyspace.get(to!)) return 0;
+    if (onlyIfAbsent && keyspace.get(to!)) return 0;
     if (from !== to) {
       keyspace.put(to!, item.value, item.deadline, item.type);
       keyspace.delete(from!);
       keyspace.notify('g', 'rename_from', from!);
       keyspace.notify('g', 'rename_to', to!);
     }
-    return ifFree ? 1 : ok;
+    return onlyIfAbsent ? 1 : ok;
   };
 }
 
 const sameObject = new Failure('ERR source and destination objects are the same');
 
 function move(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
-  const target = databaseIn(index!, keyspace.limits.databases);
+  const target = parseDatabase(index!, keyspace.limits.databases);
   if (target instanceof Failure) return target;
   if (target === keyspace.database) return sameObject;
   const item = keyspace.get(key!);
@@ -126,7 +126,7 @@ function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): 
     const option = options[i]!.toUpperCase();
     if (option === 'REPLACE') replaces = true;
     else if (option === 'DB' && i + 1 < options.length) {
-      const database = databaseIn(options[++i]!, keyspace.limits.databases);
+      const database = parseDatabase(options[++i]!, keyspace.limits.databases);
       if (database instanceof Failure) return database;
       target = database;
     } else return syntaxError;

@@ -38,7 +38,7 @@ export class Layer {
   bytes = 0;
   readonly below: Layer | undefined;
   /** A range [from, to) in which this layer overrides every lower key, as found by the last listing. */
-  hides: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
+  hiddenRange: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
   /** Sorted index of this layer's live keys, built on the first listing. */
   #sorted: SortedKeys | undefined;
   #itemCount = 0;

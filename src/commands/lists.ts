@@ -6,9 +6,9 @@ import type { Tree, TreeItem } from './collections/tree.js';
 import {
   collect,
   type End,
-  endNamed,
   integer,
   multiPop,
+  parseEnd,
   popCount,
   ReplyLimit,
   smallerCount,
@@ -17,12 +17,12 @@ import {
 } from './elements.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, nullArray, ok, type Reply } from './replies/reply.js';
-import { wrongNumber } from './table/lookup.js';
+import { wrongArgCount } from './table/lookup.js';
 
 const openList = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.list);
 const showValue = ({ value }: TreeItem, limit: ReplyLimit): string => limit.add(value);
 
-const listEnd = (arg: string): End => endNamed(arg, 'LEFT', 'RIGHT');
+const listEnd = (arg: string): End => parseEnd(arg, 'LEFT', 'RIGHT');
 
 // Pushing and popping
 
@@ -59,7 +59,7 @@ function popList(keyspace: Keyspace, key: string, end: End, count: number): stri
 
 function pop(end: End): Command {
   return (keyspace, args) => {
-    if (args.length > 3) return wrongNumber(args[0]!);
+    if (args.length > 3) return wrongArgCount(args[0]!);
     if (args.length === 2) return popList(keyspace, args[1]!, end, 1)?.[0] ?? null;
     return popList(keyspace, args[1]!, end, popCount(args[2]!)) ?? nullArray;
   };
@@ -131,7 +131,7 @@ const ranksOf = (tree: Tree, value: string, end: End, count = tree.size): Genera
   tree.ranksOf(value, ...spanAt(end, count, tree.size), end === 'last');
 
 function linsert(keyspace: Keyspace, [, key, where, pivot, value]: readonly string[]): Reply {
-  const offset = endNamed(where!, 'BEFORE', 'AFTER') === 'first' ? 0 : 1;
+  const offset = parseEnd(where!, 'BEFORE', 'AFTER') === 'first' ? 0 : 1;
   const list = openList(keyspace, key!);
   if (!list.exists) return 0;
   const [rank] = ranksOf(list.main, pivot!, 'first');

@@ -19,13 +19,13 @@ const encodings = {
 const maxEmbeddedBytes = 44;
 const defaultSamples = 5;
 
-const notCounted = new Failure('ERR An LFU maxmemory policy is not selected: uses are not counted for each key');
+const noLfuError = new Failure('ERR An LFU maxmemory policy is not selected: uses are not counted for each key');
 
 /** The size of an item's pages: exact from its head, or estimated once a trim has cut off subtrees. */
 function pageBytes(keyspace: Keyspace, { type, value }: Item, samples: number): number {
   if (type === ValueType.string) return 0;
   const { pages, main, side } = new Contents(keyspace, value);
-  return pages.isCounted ? pages.bytes : main.weigh(samples) + side.weigh(samples);
+  return pages.isCounted ? pages.bytes : main.estimateBytes(samples) + side.estimateBytes(samples);
 }
 
 function encoding(item: Item, keyspace: Keyspace): string {
@@ -55,9 +55,9 @@ function usage(keyspace: Keyspace, [, , key, ...options]: readonly string[]): Re
 }
 
 function withSubcommands(table: Family): Command {
-  return (keyspace, args, isHeard) => {
+  return (keyspace, args, isReplyUsed) => {
     const run = subcommandOf(table, args);
-    return run instanceof Failure ? run : run(keyspace, args, isHeard);
+    return run instanceof Failure ? run : run(keyspace, args, isReplyUsed);
   };
 }
 
@@ -66,7 +66,7 @@ export const objectCommands: Family = {
     encoding: describing(encoding),
     refcount: describing(() => 1),
     idletime: describing(() => 0),
-    freq: describing(() => notCounted),
+    freq: describing(() => noLfuError),
     help: () => helpOf('object'),
   }),
   memory: withSubcommands({ usage, stats: (keyspace, args) => keyspace.answer(args), help: () => helpOf('memory') }),

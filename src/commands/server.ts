@@ -4,37 +4,37 @@ import type { Command, Family } from './arguments.js';
 import type { Message } from './keyspace.js';
 import { valueTooLarge } from './limits.js';
 import { Failure, Status } from './replies/reply.js';
-import { wrongNumber } from './table/lookup.js';
+import { wrongArgCount } from './table/lookup.js';
 import { wait, waitForDisks } from './wait.js';
 
 /** A script may publish a message of this size in any cluster. */
 const minMessageBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
-  return (keyspace, [name, channel, text], isHeard) => {
+  return (keyspace, [name, channel, text], isReplyUsed) => {
     const reserved = reservedChannelError(channel!);
     if (reserved) return new Failure(reserved);
     const { limits } = keyspace;
     if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });
     // Counting subscribers takes a request to every node and another run, so skip it if the reply is unused.
-    return isHeard ? keyspace.answer([name!, channel!]) : 0;
+    return isReplyUsed ? keyspace.answer([name!, channel!]) : 0;
   };
 }
 
-const ask: Command = (keyspace, args) => keyspace.answer(args);
+const serverCall: Command = (keyspace, args) => keyspace.answer(args);
 
 export const serverCommands: Family = {
   publish: publish('channel'),
   spublish: publish('shard'),
-  ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongNumber('ping')),
+  ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongArgCount('ping')),
   echo: (_, [, text]) => text!,
   time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
   // These are not server calls, because the receiving node may run a release that cannot answer them.
   wait: ({ limits }, args) => wait(args, limits.replicas),
   waitaof: ({ limits }, args) => waitForDisks(args, limits.replicas),
-  info: ask,
-  command: ask,
-  cluster: ask,
-  pubsub: ask,
+  info: serverCall,
+  command: serverCall,
+  cluster: serverCall,
+  pubsub: serverCall,
 };

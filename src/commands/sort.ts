@@ -52,7 +52,7 @@ interface Options {
   destination: string | undefined;
 }
 
-const itself: Lookup = (element) => element;
+const identityLookup: Lookup = (element) => element;
 
 /** The key specification of STORE (src/protocol/redis-keys.ts) steps through the options in the same way. */
 function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolean): Options {
@@ -60,7 +60,7 @@ function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolea
     isDescending: false,
     isAlpha: false,
     sorts: true,
-    by: itself,
+    by: identityLookup,
     gets: [],
     offset: 0,
     count: -1,
@@ -113,7 +113,7 @@ function sorted(elements: Iterable<string>, { by, isAlpha, isDescending }: Optio
 }
 
 /** The elements that LIMIT selects, in their order. */
-function selected(keyspace: Keyspace, key: string, options: Options): Iterable<string> {
+function selectElements(keyspace: Keyspace, key: string, options: Options): Iterable<string> {
   const type = keyspace.get(key)?.type ?? ValueType.list;
   if (type !== ValueType.list && type !== ValueType.set && type !== ValueType.zset) throw wrongType;
   const { main } = open(keyspace, key, type);
@@ -130,8 +130,8 @@ function selected(keyspace: Keyspace, key: string, options: Options): Iterable<s
 
 /** What GET finds for each selected element. */
 function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator<string | null> {
-  const gets = options.gets.length > 0 ? options.gets : [itself];
-  for (const element of selected(keyspace, key, options)) {
+  const gets = options.gets.length > 0 ? options.gets : [identityLookup];
+  for (const element of selectElements(keyspace, key, options)) {
     addCost(2 * gets.length);
     for (const get of gets) yield get(element);
   }

@@ -13,15 +13,15 @@ import { minBulkItems, type Tree, type TreeItem } from './collections/tree.js';
 import {
   collect,
   type End,
-  endNamed,
   integer,
   multiPop,
+  parseEnd,
+  parseSampleArgs,
   popCount,
   ReplyLimit,
   randomEntry,
   type Span,
   sample,
-  sampleOf,
   scanPage,
   smallerCount,
   spanAt,
@@ -30,7 +30,7 @@ import {
 import type { Keyspace } from './keyspace.js';
 import { endOf } from './listing/scan.js';
 import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showDouble } from './numbers/scores.js';
-import { double, Failure, nullArray, Pairs, type Reply, type Typed } from './replies/reply.js';
+import { double, Failure, nullArray, Pairs, type Reply, type Resp3Scalar } from './replies/reply.js';
 import {
   type Aggregate,
   addMember,
@@ -45,7 +45,7 @@ import {
   union,
   zeroIfNaN,
 } from './sets.js';
-import { wrongNumber } from './table/lookup.js';
+import { wrongArgCount } from './table/lookup.js';
 
 export const openSorted = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.zset);
 
@@ -53,9 +53,9 @@ export const openSorted = (keyspace: Keyspace, key: string): Collection => open(
 const memberIn = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : key);
 const scoreAt = ({ key, value }: TreeItem): number => scoreIn(value === '' ? key : value);
 /** The key of the same member in the other tree. */
-const keyAcross = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : value + key);
+const keyInOtherTree = ({ key, value }: TreeItem): string => (value === '' ? key.slice(SCORE_BYTES) : value + key);
 
-type Scored = readonly [member: string, score: Typed];
+type Scored = readonly [member: string, score: Resp3Scalar];
 
 const showMember = (entry: TreeItem, limit: ReplyLimit): string => limit.add(memberIn(entry));
 const showPair = (entry: TreeItem, limit: ReplyLimit): Scored => [
@@ -98,7 +98,9 @@ function addOptionsOf(args: readonly string[], isIncrement: boolean) {
 function addNew({ main, side }: Collection, args: readonly string[], at: number, scores: readonly number[]): number[] {
   const items = scores.map((score, index) => ({ key: args[at + 2 * index + 1]!, value: scoreBytes(score), index }));
   const existing = new Set(side.addAll(items).map(({ index }) => index));
-  main.addAll(items.filter(({ index }) => !existing.has(index)).map((item) => ({ key: keyAcross(item), value: '' })));
+  main.addAll(
+    items.filter(({ index }) => !existing.has(index)).map((item) => ({ key: keyInOtherTree(item), value: '' })),
+  );
   return [...existing];
 }
 
@@ -152,7 +154,7 @@ function zadd(isIncrement: boolean): Command {
 function zrem(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSorted(keyspace, args[1]!);
   const removed = set.side.deleteAll(args.slice(2));
-  set.main.deleteAll(removed.map(keyAcross));
+  set.main.deleteAll(removed.map(keyInOtherTree));
   set.save('zrem');
   return removed.length;
 }
@@ -164,7 +166,7 @@ function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
 
 function zrank(isReverse: boolean): Command {
   return (keyspace, [name, key, member, option, excess]) => {
-    if (excess !== undefined) return wrongNumber(name!);
+    if (excess !== undefined) return wrongArgCount(name!);
     const hasScore = option !== undefined;
     if (hasScore && option.toUpperCase() !== 'WITHSCORE') return syntaxError;
     const { main, side } = openSorted(keyspace, key!);
@@ -178,9 +180,9 @@ function zrank(isReverse: boolean): Command {
 
 // Ranges
 
-type By = 'RANK' | 'BYSCORE' | 'BYLEX';
+type RangeKind = 'RANK' | 'BYSCORE' | 'BYLEX';
 
-const treeOf = (set: Collection, by: By): Tree => (by === 'BYLEX' ? set.side : set.main);
+const treeOf = (set: Collection, by: RangeKind): Tree => (by === 'BYLEX' ? set.side : set.main);
 
 /** A range bound, as the key before which it splits the tree. Undefined means after all keys. */
 type Cut = string | undefined;
@@ -199,7 +201,7 @@ function memberCut(arg: string, isMax: boolean): Cut {
 }
 
 /** Checks the bounds of a range, and returns how to find its ranks. */
-function rangeOf(by: By, min: string, max: string): (tree: Tree) => Span {
+function rangeOf(by: RangeKind, min: string, max: string): (tree: Tree) => Span {
   if (by === 'RANK') {
     const [first, last] = [integer(min), integer(max)];
     return ({ size }) => spanOf(first, last, size);
@@ -213,13 +215,13 @@ function rangeOf(by: By, min: string, max: string): (tree: Tree) => Span {
 }
 
 /** Range options implied by the command's name. ZRANGE takes both from its arguments. */
-interface Form {
-  readonly by?: By;
+interface ImpliedOptions {
+  readonly by?: RangeKind;
   readonly isReverse?: boolean;
 }
 
 /** Parses the range options, which start at `args[at]`. */
-function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: Form, isStore: boolean) {
+function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: ImpliedOptions, isStore: boolean) {
   let [hasScores, offset, count] = [false, 0, -1];
   for (let i = at; i < args.length; i++) {
     const name = args[i]!.toUpperCase();
@@ -238,7 +240,7 @@ function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: 
 }
 
 /** Selects the entries for ZRANGE and its variants. The key is `args[at]`. */
-function select(keyspace: Keyspace, args: readonly string[], at: number, form: Form) {
+function select(keyspace: Keyspace, args: readonly string[], at: number, form: ImpliedOptions) {
   const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(args, at + 3, form, at > 1);
   const swaps = isReverse && by !== 'RANK';
   const find = rangeOf(by, args[swaps ? at + 2 : at + 1]!, args[swaps ? at + 1 : at + 2]!);
@@ -255,7 +257,7 @@ function select(keyspace: Keyspace, args: readonly string[], at: number, form: F
   return { tree, span: [from, to] as Span, isReverse, hasScores };
 }
 
-function zrange(form: Form): Command {
+function zrange(form: ImpliedOptions): Command {
   return (keyspace, args) => {
     const { tree, span, isReverse, hasScores } = select(keyspace, args, 1, form);
     const remedy = 'use a shorter range, LIMIT or ZSCAN';
@@ -271,7 +273,7 @@ function zrangestore(keyspace: Keyspace, args: readonly string[]): Reply {
   return store(keyspace, args[1]!, result, 'zrangestore');
 }
 
-function zcount(by: By): Command {
+function zcount(by: RangeKind): Command {
   return (keyspace, [, key, min, max]) => {
     const find = rangeOf(by, min!, max!);
     const [from, to] = find(treeOf(openSorted(keyspace, key!), by));
@@ -287,11 +289,11 @@ const minSweptMembers = 100;
 function removeSpan(set: Collection, tree: Tree, [from, to]: Span, event: string): void {
   const other = tree === set.main ? set.side : set.main;
   if (to - from < Math.max(minSweptMembers, minSweptShare * tree.size))
-    other.deleteAll(Array.from(tree.entries(from, to), keyAcross));
+    other.deleteAll(Array.from(tree.entries(from, to), keyInOtherTree));
   else {
     const [first, last] = [tree.at(from).key, tree.at(to - 1).key];
     other.deleteWhere((entry) => {
-      const key = keyAcross(entry);
+      const key = keyInOtherTree(entry);
       return first <= key && key <= last;
     });
   }
@@ -299,7 +301,7 @@ function removeSpan(set: Collection, tree: Tree, [from, to]: Span, event: string
   set.save(event);
 }
 
-function zremrange(by: By): Command {
+function zremrange(by: RangeKind): Command {
   return (keyspace, [name, key, min, max]) => {
     const find = rangeOf(by, min!, max!);
     const set = openSorted(keyspace, key!);
@@ -337,7 +339,7 @@ function zpop(end: End): Command {
 
 function zrandmember(keyspace: Keyspace, args: readonly string[]): Reply {
   if (args.length === 2) return randomEntry(keyspace, openSorted(keyspace, args[1]!).side)?.key ?? null;
-  const { count, hasPairs } = sampleOf(args, 'WITHSCORES');
+  const { count, hasPairs } = parseSampleArgs(args, 'WITHSCORES');
   const { main } = openSorted(keyspace, args[1]!);
   const remedy = 'use a smaller count, or ZSCAN';
   if (hasPairs) return new Pairs(sample(keyspace, main, count, remedy, showPair));
@@ -350,7 +352,7 @@ function zscan(keyspace: Keyspace, args: readonly string[]): Reply {
     entries
       .sort((a, b) => Number(a.value > b.value) - Number(a.value < b.value))
       .flatMap(({ key, value }) => [key, showDouble(scoreIn(value))]);
-  return scanPage(keyspace, args, () => ({ tree: openSorted(keyspace, args[1]!).side, maxWhole: 128, show }));
+  return scanPage(keyspace, args, () => ({ tree: openSorted(keyspace, args[1]!).side, maxSinglePage: 128, show }));
 }
 
 // Several sets
@@ -467,7 +469,7 @@ export const sortedSetCommands: Family = {
   zremrangebylex: zremrange('BYLEX'),
   zpopmin: zpop('first'),
   zpopmax: zpop('last'),
-  zmpop: multiPop((arg) => endNamed(arg, 'MIN', 'MAX'), popSorted),
+  zmpop: multiPop((arg) => parseEnd(arg, 'MIN', 'MAX'), popSorted),
   zrandmember,
   zscan,
   zunion: combine(union, 'WEIGHTS', 'AGGREGATE'),

@@ -52,7 +52,7 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
 export const aloneReason = 'this is a server for tests, which keeps nothing and forms no cluster with other nodes';
 
 /** How long a stopping node may take to finish work in progress. */
-export const graceMs = 2_000;
+export const shutdownGraceMs = 2_000;
 
 /**
  * What an error means to the program that started the node:
@@ -88,7 +88,7 @@ export class WrongPortError extends NodeError {
  * The node bootstrapped a cluster by mistake, and has given it up. The caller must start it again on the same
  * directory.
  */
-export class StrayError extends NodeError {}
+export class StrayClusterError extends NodeError {}
 
 /** The node was removed from its cluster, and has therefore stopped. */
 export class RemovedError extends NodeError {}
@@ -97,7 +97,11 @@ export class RemovedError extends NodeError {}
  * Builds the error for a node that was removed, or whose id another data directory has `taken`. `more` says how the
  * node found out.
  */
-export function outError({ id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>, taken: boolean, more = ''): NodeError {
+export function notMemberError(
+  { id, dataDir }: Pick<NodeOptions, 'id' | 'dataDir'>,
+  taken: boolean,
+  more = '',
+): NodeError {
   if (!taken) return new RemovedError(`node ${id} stops: it was removed from the cluster${more}`, 'no-place');
   return new NodeError(`node ${id} stops: another data folder than ${dataDir} has taken its place${more}`, 'no-place');
 }
@@ -139,7 +143,12 @@ export function flagsToListenAt(address: string, requiresTls: boolean | undefine
  * seems to listen there already: a name may stand for any address, and a node that listens on more than the loopback
  * interface may have any.
  */
-export function flagsToBeAt(known: string, host: string, port: number, requiresTls?: boolean): string | undefined {
+export function flagsToMatchAddress(
+  known: string,
+  host: string,
+  port: number,
+  requiresTls?: boolean,
+): string | undefined {
   const there = parseAddress(known);
   const flags = there.port === port ? [] : [`--port ${there.port}`];
   const isName = there.host === 'localhost' || isHostName(there.host);

@@ -27,7 +27,7 @@ import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/
 import type { ReaderHandle } from '../reader/reader.js';
 import type { Metrics } from '../replica/metrics/table.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
-import { checkEach, checkedOptions, type EmbeddedOptions, withOptions } from './options.js';
+import { checkEachOption, checkedOptions, type EmbeddedOptions, flagsToOptionNames } from './options.js';
 import { PortStream } from './port-stream.js';
 import { maxReaderSlots } from './reader-slots.js';
 
@@ -41,18 +41,18 @@ export type { Metrics } from '../replica/metrics/table.js';
 export type { EmbeddedOptions } from './options.js';
 
 /** Listeners called with the thread id when a worker started by this thread exits. */
-const threadEnds = new Set<(thread: number) => void>();
+const threadExitListeners = new Set<(thread: number) => void>();
 process.on('worker', (worker: Worker) => {
   // The id is gone when the thread has ended.
   const thread = worker.threadId;
   worker.once('exit', () => {
-    for (const tell of threadEnds) tell(thread);
+    for (const listener of threadExitListeners) listener(thread);
   });
 });
 
 /** Starts a node. Resolves when it serves clients; rejects with the reason why it cannot. */
 export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode> {
-  checkEach(options);
+  checkEachOption(options);
   const { log: given = printLog, ...others } = options;
   // A function such as console.log would print a third argument.
   const log: NodeLog = given.length > 2 ? given : (level, text) => (given as typeof printLog)(level, text);
@@ -91,18 +91,18 @@ export class EmbeddedNode {
   readonly #ended: Promise<void>;
   readonly #requests = new Map<number, (slot: number) => void>();
   /** Callbacks that end the clients created by `db`. */
-  readonly #clientEnds = new Set<() => void>();
+  readonly #clientClosers = new Set<() => void>();
   #lastRequest = 0;
   /** Resolvers of pending `metrics` calls, in order. They get undefined if the node has ended. */
   readonly #metricsCalls: ((metrics?: Metrics) => void)[] = [];
   #address = '';
   /** The kernel shared with readers. Undefined until the node is ready, and with the JavaScript store. */
   #kernel: SharedKernel | undefined;
-  readonly #threadEnded = (thread: number): void => this.#tell({ type: 'gone', thread });
+  readonly #onThreadExit = (thread: number): void => this.#post({ type: 'gone', thread });
   #stopping = false;
   readonly #dataDir: string;
   /** The client that asks for revisions. */
-  #asker: Promise<Client> | undefined;
+  #revisionClient: Promise<Client> | undefined;
 
   constructor(workerData: ThreadOptions, log: NodeLog = printLog) {
     this.#dataDir = workerData.dataDir;
@@ -113,14 +113,14 @@ export class EmbeddedNode {
       // Like the CLI process, use a large young generation for fewer garbage collections.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
-    threadEnds.add(this.#threadEnded);
+    threadExitListeners.add(this.#onThreadExit);
     this.#ended = new Promise((resolve) =>
       this.#thread.once('exit', () => {
-        threadEnds.delete(this.#threadEnded);
+        threadExitListeners.delete(this.#onThreadExit);
         this.#stopping = true;
         for (const answer of this.#requests.values()) answer(0);
         for (const answer of this.#metricsCalls.splice(0)) answer();
-        for (const end of this.#clientEnds) end();
+        for (const end of this.#clientClosers) end();
         resolve();
       }),
     );
@@ -138,9 +138,10 @@ export class EmbeddedNode {
       this.#thread.on('error', end);
       this.#thread.on('message', (message: FromNode) => {
         if (message.type === 'log') log(message.level, message.text, message.event);
-        else if (message.type === 'ended') end(new NodeError(withOptions(message.reason ?? 'the node was stopped')));
+        else if (message.type === 'ended')
+          end(new NodeError(flagsToOptionNames(message.reason ?? 'the node was stopped')));
         else if (message.type === 'metrics') this.#metricsCalls.shift()!(message.metrics);
-        else if (message.type === 'slot') this.#answer(message.request, message.slot);
+        else if (message.type === 'slot') this.#resolveSlotRequest(message.request, message.slot);
         else {
           this.#address = message.address;
           this.#kernel = message.kernel;
@@ -170,15 +171,15 @@ export class EmbeddedNode {
     const platform = realPlatform(async () => Connection.over(address, this.#stream()));
     const engine = startEngine('db', { platform, addresses: [address], isAlone: true }, options);
     const end = (): void => engine.end(new DistributedError('closed', 'the node has stopped'));
-    this.#clientEnds.add(end);
-    void engine.closed.then(() => this.#clientEnds.delete(end));
+    this.#clientClosers.add(end);
+    void engine.closed.then(() => this.#clientClosers.delete(end));
     return new Db(engine);
   }
 
   #stream(): PortStream {
     this.#checkRunning();
     const { port1, port2 } = new MessageChannel();
-    this.#tell({ type: 'connect', port: port1 }, [port1]);
+    this.#post({ type: 'connect', port: port1 }, [port1]);
     return new PortStream(port2);
   }
 
@@ -193,7 +194,7 @@ export class EmbeddedNode {
     if (!kernel) throw new Error("only the store 'wasm' has readers; this node runs with the store 'js'");
     const request = ++this.#lastRequest;
     const answer = new Promise<number>((resolve) => this.#requests.set(request, resolve));
-    this.#tell({ type: 'slot', request });
+    this.#post({ type: 'slot', request });
     const slot = await answer;
     if (slot !== 0) return { kernel, desk: slot };
     this.#checkRunning();
@@ -205,13 +206,13 @@ export class EmbeddedNode {
    * after that see every write that this program knows of.
    */
   async revision(): Promise<number> {
-    this.#asker ??= this.#administrator();
-    const asker = this.#asker;
+    this.#revisionClient ??= this.#openAdminClient();
+    const revisionClient = this.#revisionClient;
     try {
-      return (await (await asker).range('', '', { limit: 1 })).revision;
+      return (await (await revisionClient).range('', '', { limit: 1 })).revision;
     } catch (error) {
       // A connection that was lost must not fail the next call too.
-      if (!(error instanceof ServerError) && this.#asker === asker) this.#asker = undefined;
+      if (!(error instanceof ServerError) && this.#revisionClient === revisionClient) this.#revisionClient = undefined;
       throw error;
     }
   }
@@ -219,7 +220,7 @@ export class EmbeddedNode {
   /** The values that `/metrics` and the METRICS command report, keyed by metric name. */
   async metrics(): Promise<Metrics> {
     this.#checkRunning();
-    this.#tell({ type: 'metrics' });
+    this.#post({ type: 'metrics' });
     const metrics = await new Promise<Metrics | undefined>((resolve) => this.#metricsCalls.push(resolve));
     if (!metrics) throw new NodeError('the node has stopped');
     return metrics;
@@ -239,7 +240,7 @@ export class EmbeddedNode {
   }
 
   /** A client with all permissions, even if `default` has none: this process owns the data directory. */
-  async #administrator(): Promise<Client> {
+  async #openAdminClient(): Promise<Client> {
     const client = this.client();
     const path = join(this.#dataDir, ADMIN_FILE);
     // The file is missing if the node started on a full disk.
@@ -252,7 +253,7 @@ export class EmbeddedNode {
 
   /** Finishes requests in flight, then stops the node and closes its connections. Its data stays in the directory. */
   async stop(): Promise<void> {
-    if (!this.#stopping) this.#tell({ type: 'stop' });
+    if (!this.#stopping) this.#post({ type: 'stop' });
     this.#stopping = true;
     await this.#ended;
   }
@@ -265,11 +266,11 @@ export class EmbeddedNode {
     if (this.#stopping) throw new NodeError('the node has stopped');
   }
 
-  #tell(message: ToNode, ports: MessagePort[] = []): void {
+  #post(message: ToNode, ports: MessagePort[] = []): void {
     this.#thread.postMessage(message, ports);
   }
 
-  #answer(request: number, slot: number): void {
+  #resolveSlotRequest(request: number, slot: number): void {
     this.#requests.get(request)?.(slot);
     this.#requests.delete(request);
   }

@@ -38,7 +38,7 @@ export const apiRows = new Map(Object.entries(optionTable).filter(([, row]) => r
 /** A description of the valid values, for errors and the docs, and the test for them. */
 type Check = readonly [form: string, isValid: (value: unknown) => boolean];
 
-const isWhole = (value: unknown, min: number, max: number): boolean =>
+const isIntegerBetween = (value: unknown, min: number, max: number): boolean =>
   Number.isInteger(value) && (value as number) >= min && (value as number) <= max;
 
 const isName = (value: unknown): value is string => typeof value === 'string' && value !== '';
@@ -53,7 +53,7 @@ function isAddress(value: unknown): boolean {
 
 function isPeer(peer: unknown): boolean {
   const { id, address } = (peer ?? {}) as Partial<Record<string, unknown>>;
-  return isWhole(id, 1, 65_535) && isAddress(address);
+  return isIntegerBetween(id, 1, 65_535) && isAddress(address);
 }
 
 /** No two members have the same id or address. */
@@ -95,7 +95,7 @@ export function checkOf(row: OptionRow): Check {
     return [row.choices.map((one) => `'${one}'`).join(' or '), (value) => row.choices.includes(value as string)];
   if (!('bounds' in row)) return plainChecks[row.type];
   const [min, max] = [row.bounds[0], row.apiMax ?? row.bounds[1]];
-  const isInBounds = (value: unknown) => isWhole(value, min, max);
+  const isInBounds = (value: unknown) => isIntegerBetween(value, min, max);
   if (row.type !== 'range') return [`a whole number from ${min} to ${max}`, isInBounds];
   return [
     'a range of milliseconds such as [400, 800]',
@@ -148,26 +148,26 @@ function resourceLimits({ memoryLimitBytes, memoryBytes, maxConnections }: Plain
 }
 
 /** Checks each option by itself. */
-export function checkEach(options: EmbeddedOptions): void {
+export function checkEachOption(options: EmbeddedOptions): void {
   for (const [name, value] of [['dataDir', options?.dataDir] as const, ...Object.entries(options ?? {})]) {
     const row = apiRows.get(name);
     if (!row) throw new TypeError(`startNode has no option '${name}'; it has ${[...apiRows.keys()].join(', ')}`);
     const [form, isValid] = checkOf(row);
     if (value === undefined ? !row.required : isValid(value)) continue;
     // `tls` may hold a private key, and errors end up in logs.
-    const found = name === 'tls' ? '' : `, not ${shown(value)}`;
+    const found = name === 'tls' ? '' : `, not ${describeValue(value)}`;
     throw new TypeError(`the option '${name}' of startNode is ${form}${found}`);
   }
 }
 
 /** Replaces the flags in a node's message with the equivalent options of `startNode`. */
-export const withOptions = (message: string): string =>
+export const flagsToOptionNames = (message: string): string =>
   message.replace(/(?<=^|[ (])--[a-z-]+/g, (flag) => {
     const [key, row] = Object.entries(optionTable).find(([, one]) => one.flag?.split(' ')[0] === flag) ?? [];
     return row === undefined || row.api === false ? flag : `'${row.api ?? key}'`;
   });
 
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   if (typeof value === 'number' || typeof value === 'bigint') return inspect(value);
   return typeof value === 'function' ? 'a function' : (JSON.stringify(value) ?? 'missing');
 }

@@ -11,7 +11,7 @@ export const maxReaderSlots = 100;
 export class ReaderSlots {
   readonly #store: WasmStore;
   /** For each slot, the atomic word that identifies its owner. */
-  readonly #users = new Map<number, Int32Array>();
+  readonly #owners = new Map<number, Int32Array>();
 
   constructor(store: WasmStore) {
     this.#store = store;
@@ -19,21 +19,21 @@ export class ReaderSlots {
 
   /** Returns an unused slot, or 0 if there is none and no further one can be created. */
   allocate(): number {
-    for (const [slot, user] of this.#users)
-      if (Atomics.compareExchange(user, 0, ReaderSlot.free, ReaderSlot.given) === ReaderSlot.free) return slot;
-    if (this.#users.size === maxReaderSlots) return 0;
+    for (const [slot, owner] of this.#owners)
+      if (Atomics.compareExchange(owner, 0, ReaderSlot.free, ReaderSlot.given) === ReaderSlot.free) return slot;
+    if (this.#owners.size === maxReaderSlots) return 0;
     const slot = this.#store.newReaderSlot();
-    if (slot !== 0) this.#users.set(slot, this.#store.userOfReaderSlot(slot));
+    if (slot !== 0) this.#owners.set(slot, this.#store.userOfReaderSlot(slot));
     return slot;
   }
 
   /** Tells all readers that the node has stopped. */
   end(): void {
-    for (const user of this.#users.values()) Atomics.store(user, 0, ReaderSlot.ended);
+    for (const owner of this.#owners.values()) Atomics.store(owner, 0, ReaderSlot.ended);
   }
 
   /** Frees the slots of a thread that has ended. */
   freeSlotsOf(thread: number): void {
-    for (const user of this.#users.values()) Atomics.compareExchange(user, 0, thread + 1, ReaderSlot.free);
+    for (const owner of this.#owners.values()) Atomics.compareExchange(owner, 0, thread + 1, ReaderSlot.free);
   }
 }

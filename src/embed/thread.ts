@@ -5,7 +5,7 @@ import type { NodeLog } from '../config/options.js';
 import { realEnv } from '../env/real.js';
 import { RealSocket } from '../env/real-socket.js';
 import { ProbeServer } from '../probes/probes.js';
-import { NodeError, type RunningNode, StrayError, startRuntime } from '../server/main.js';
+import { NodeError, type RunningNode, StrayClusterError, startRuntime } from '../server/main.js';
 import { makeTls } from '../server/tls.js';
 import type { Store, StoreOptions } from '../store/store.js';
 import { WasmStore } from '../store/wasm-store.js';
@@ -14,7 +14,7 @@ import { PortStream } from './port-stream.js';
 import { ReaderSlots } from './reader-slots.js';
 
 const { tls, insecure, ...options } = workerData as ThreadOptions;
-const tell = (message: FromNode): void => parentPort!.postMessage(message);
+const post = (message: FromNode): void => parentPort!.postMessage(message);
 
 /** For this long after its start, a node without data holds back the handles of readers. */
 const startupMs = 5_000;
@@ -27,7 +27,7 @@ let probes: ProbeServer | undefined;
 
 /** Runs the node, restarting it if it bootstrapped a cluster by mistake. Resolves with the reason why it ended. */
 async function serve(): Promise<Error> {
-  const log: NodeLog = (level, text, event) => tell({ type: 'log', level, text, event });
+  const log: NodeLog = (level, text, event) => post({ type: 'log', level, text, event });
   const env = realEnv(tls && makeTls(tls, options.id, log));
   const start = async () => {
     const runtime = await startRuntime(env, {
@@ -44,11 +44,11 @@ async function serve(): Promise<Error> {
     let reason = await Promise.race([node.failed, node.settled]);
     if (reason === undefined) {
       startupEnd = performance.now() + startupMs;
-      tell({ type: 'ready', address: node.listens, kernel: store?.shared });
+      post({ type: 'ready', address: node.listens, kernel: store?.shared });
       reason = await node.failed;
     }
     endReaders();
-    if (!(reason instanceof StrayError)) return reason;
+    if (!(reason instanceof StrayClusterError)) return reason;
     await node.stop();
   }
 }
@@ -64,7 +64,7 @@ function shareStore(storeOptions: StoreOptions): Store {
 function allocateReaderSlot(request: number): void {
   const isEarly = store?.applied === 0 && performance.now() < startupEnd;
   if (isEarly || node?.withholds) setTimeout(allocateReaderSlot, 5, request).unref();
-  else tell({ type: 'slot', request, slot: readerSlots?.allocate() ?? 0 });
+  else post({ type: 'slot', request, slot: readerSlots?.allocate() ?? 0 });
 }
 
 function endReaders(): void {
@@ -80,14 +80,14 @@ async function stop(): Promise<void> {
 
 async function end(reason: string | undefined): Promise<void> {
   await probes?.close();
-  tell({ type: 'ended', reason });
+  post({ type: 'ended', reason });
   parentPort!.close();
 }
 
 parentPort!.on('message', (message: ToNode) => {
   if (message.type === 'stop') void stop();
   else if (message.type === 'slot') allocateReaderSlot(message.request);
-  else if (message.type === 'metrics') tell({ type: 'metrics', metrics: node!.metrics() });
+  else if (message.type === 'metrics') post({ type: 'metrics', metrics: node!.metrics() });
   else if (message.type === 'gone') readerSlots?.freeSlotsOf(message.thread);
   else {
     const stream = new PortStream(message.port, { allowHalfOpen: true });

@@ -5,15 +5,15 @@
 const settleMs = 30_000;
 
 export class Alarm {
-  #logged = 0;
+  #loggedLevel = 0;
   /** When the level was last as bad as the logged one. */
   #confirmedAtMs = 0;
 
   /** Whether this level is to be logged. 0 is healthy, and a higher level is worse. To be called regularly. */
-  isNews(level: number, nowMs: number): boolean {
-    if (level < this.#logged && nowMs - this.#confirmedAtMs < settleMs) return false;
-    const isNew = level !== this.#logged;
-    this.#logged = level;
+  shouldLog(level: number, nowMs: number): boolean {
+    if (level < this.#loggedLevel && nowMs - this.#confirmedAtMs < settleMs) return false;
+    const isNew = level !== this.#loggedLevel;
+    this.#loggedLevel = level;
     this.#confirmedAtMs = nowMs;
     return isNew;
   }

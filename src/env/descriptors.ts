@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 
 /** Descriptors that a node reserves for its log, its peers, and the clients that it refuses because it is busy. */
-const ownDescriptors = 64;
+const reservedDescriptors = 64;
 
 interface ConnectionLimit {
   readonly maxConnections: number;
@@ -13,8 +13,8 @@ interface ConnectionLimit {
 /** Lowers `maxConnections` if the process's file descriptor limit requires it. */
 export function connectionLimit(maxConnections: number, limits = readLimits()): ConnectionLimit {
   const soft = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
-  if (soft - ownDescriptors >= maxConnections) return { maxConnections };
-  return { maxConnections: Math.max(1, soft - ownDescriptors), maxFiles: soft };
+  if (soft - reservedDescriptors >= maxConnections) return { maxConnections };
+  return { maxConnections: Math.max(1, soft - reservedDescriptors), maxFiles: soft };
 }
 
 /** Whether `ulimit -v` is set. */

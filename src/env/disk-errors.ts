@@ -18,7 +18,7 @@ export function diskError(action: string, path: string, error: unknown): DiskErr
 }
 
 /** Makes a system call, and turns its error into a DiskError. */
-export function attempt<T>(action: string, path: string, call: () => T): T {
+export function withDiskError<T>(action: string, path: string, call: () => T): T {
   try {
     return call();
   } catch (error) {
@@ -27,7 +27,7 @@ export function attempt<T>(action: string, path: string, call: () => T): T {
 }
 
 /** Runs `work` and returns its DiskError, if any. Other errors are rethrown. */
-export function diskFailure(work: () => void): DiskError | undefined {
+export function catchDiskError(work: () => void): DiskError | undefined {
   try {
     work();
     return undefined;

@@ -152,7 +152,7 @@ export interface Tls {
   /** The earliest expiry time in this node's certificate chain, in Unix milliseconds. */
   readonly expires: number;
   /** The CA's name, if a CA certificate expires before the node's own. */
-  readonly expiringCa?: string | undefined;
+  readonly expiringAuthority?: string | undefined;
   /** Checks this node's certificate as a peer would, now and whenever its files change, and logs what is wrong. */
   checkOwn?(validatePeer: PeerValidator): void;
   /** Is called with each connection that `accept` has encrypted. The node sets it. */

@@ -32,7 +32,7 @@ interface MemorySources {
 }
 
 /** The memory that this process may use, in bytes. */
-export function memoryOfProcess(sources: MemorySources = system()): number {
+export function memoryOfProcess(sources: MemorySources = systemMemorySources()): number {
   const limits = [sources.total, sources.constrained, ...groupLimits(sources)];
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
@@ -87,7 +87,7 @@ function withoutWarnings<T>(call: () => T): T {
   }
 }
 
-function system(): MemorySources {
+function systemMemorySources(): MemorySources {
   return {
     read: (path) => {
       try {
@@ -102,7 +102,7 @@ function system(): MemorySources {
 }
 
 /** On Linux, `process.memoryUsage` opens a file, which fails without /proc, or if no file descriptor is left. */
-function measured(read: () => number): number | undefined {
+function tryMeasure(read: () => number): number | undefined {
   try {
     return read();
   } catch {
@@ -110,8 +110,8 @@ function measured(read: () => number): number | undefined {
   }
 }
 
-export const residentBytes = (): number | undefined => measured(() => process.memoryUsage.rss());
-export const bufferBytes = (): number | undefined => measured(() => process.memoryUsage().arrayBuffers);
+export const residentBytes = (): number | undefined => tryMeasure(() => process.memoryUsage.rss());
+export const bufferBytes = (): number | undefined => tryMeasure(() => process.memoryUsage().arrayBuffers);
 
 const limitFiles = { cgroup: 'memory.limit_in_bytes', cgroup2: 'memory.max' } as const;
 type Hierarchy = keyof typeof limitFiles;

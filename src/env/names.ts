@@ -29,10 +29,10 @@ export interface NameService {
 /** A caller waits this long for the system's look-up if there is another source of addresses. */
 const LOOKUP_WAIT_MS = 50;
 
-export class Names {
+export class NameResolver {
   readonly #service: NameService;
   /** The last good addresses of each name. */
-  readonly #known = new Map<string, Addresses>();
+  readonly #cachedAddresses = new Map<string, Addresses>();
   /** Pending system lookups by name. One runs at a time, and the others wait. */
   readonly #lookups = new Map<string, Promise<Addresses>>();
   #lastLookup: Promise<unknown> = Promise.resolve();
@@ -62,11 +62,11 @@ export class Names {
     try {
       return (
         (await Promise.race([bySystem, timeout])) ??
-        this.#known.get(name) ??
-        (await this.#findOtherwise(name, bySystem))
+        this.#cachedAddresses.get(name) ??
+        (await this.#raceNameServers(name, bySystem))
       );
     } catch (error) {
-      const known = this.#known.get(name);
+      const known = this.#cachedAddresses.get(name);
       if (known) return known;
       throw error;
     } finally {
@@ -81,7 +81,7 @@ export class Names {
     const bySystem = this.#lastLookup
       .then(() => this.#service.system(name))
       .then((addresses) => {
-        this.#known.set(name, addresses);
+        this.#cachedAddresses.set(name, addresses);
         return addresses;
       })
       .finally(() => this.#lookups.delete(name));
@@ -90,10 +90,10 @@ export class Names {
     return bySystem;
   }
 
-  async #findOtherwise(name: string, bySystem: Promise<Addresses>): Promise<Addresses> {
+  async #raceNameServers(name: string, bySystem: Promise<Addresses>): Promise<Addresses> {
     const byServers = this.#service.servers(name).then(
       (addresses) => {
-        if (!this.#known.has(name)) this.#known.set(name, addresses);
+        if (!this.#cachedAddresses.has(name)) this.#cachedAddresses.set(name, addresses);
         return addresses;
       },
       () => bySystem,
@@ -103,7 +103,7 @@ export class Names {
 }
 
 /** The whole process shares one instance, so that its look-ups occupy only one thread. */
-export const systemNames = new Names({
+export const systemNames = new NameResolver({
   system: (name) => lookup(name, { all: true, hints: ADDRCONFIG }),
   async servers(name) {
     const resolver = new Resolver({ timeout: 1_000, tries: 2 });

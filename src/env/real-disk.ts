@@ -34,7 +34,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { attempt, diskError, diskFailure, errno } from './disk-errors.js';
+import { catchDiskError, diskError, errno, withDiskError } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
 import { lockDataDir } from './locks/directory-lock.js';
 import { withRetries, withRetriesSync } from './sharing-violations.js';
@@ -47,7 +47,7 @@ const NOTHING = new Uint8Array(0);
 const LARGE_BYTES = 128 * 1024 ** 2;
 
 /** Closes a descriptor. Closing an unlinked file frees its blocks, so large files are closed on another thread. */
-function release(fd: number): void {
+function closeDescriptor(fd: number): void {
   if (isLarge(() => fstatSync(fd))) close(fd, () => {});
   else closeSync(fd);
 }
@@ -62,10 +62,10 @@ function isLarge(status: () => { readonly size: number } | undefined): boolean {
 }
 
 /** Runs `work`, which unlinks or replaces `path`. A large file is held open, so that it is freed in the background. */
-function displacing(path: string, work: () => void): void {
+function withDeferredFree(path: string, work: () => void): void {
   let file: DiskFile | undefined;
   if (isLarge(() => statSync(path, { throwIfNoEntry: false })))
-    diskFailure(() => {
+    catchDiskError(() => {
       file = open(path, { readOnly: true });
     });
   try {
@@ -80,26 +80,26 @@ class RealFile implements DiskFile {
   readonly #fd: number;
   /** Whether each write needs an fdatasync to be durable. */
   readonly #syncAfter: boolean;
-  /** The write in flight. Its remaining bytes begin at `#from`. */
+  /** The write in flight. Its remaining bytes begin at `#writtenBytes`. */
   #writing:
     | { readonly bytes: Uint8Array; readonly position: number; readonly done: (error?: DiskError) => void }
     | undefined;
-  #from = 0;
+  #writtenBytes = 0;
   #closed = false;
   readonly #onWritten = (error: NodeJS.ErrnoException | null, written: number): void => {
     if (error) {
       this.#finish(error);
       return;
     }
-    this.#from += written;
-    if (this.#from < this.#writing!.bytes.length) this.#writeRest();
+    this.#writtenBytes += written;
+    if (this.#writtenBytes < this.#writing!.bytes.length) this.#writeRest();
     else if (this.#syncAfter) fdatasync(this.#fd, this.#finish);
     else this.#finish();
   };
   readonly #finish = (error?: NodeJS.ErrnoException | null): void => {
     const { done } = this.#writing!;
     this.#writing = undefined;
-    if (this.#closed) release(this.#fd);
+    if (this.#closed) closeDescriptor(this.#fd);
     else done(error ? diskError('write', this.path, error) : undefined);
   };
 
@@ -110,21 +110,28 @@ class RealFile implements DiskFile {
   }
 
   write(bytes: Uint8Array, position: number, done: (error?: DiskError) => void): void {
-    this.#check();
+    this.#assertOpen();
     if (this.#writing) throw new Error(`two writes at once to ${this.path}`);
     this.#writing = { bytes, position, done };
-    this.#from = 0;
+    this.#writtenBytes = 0;
     this.#writeRest();
   }
 
   #writeRest(): void {
     const { bytes, position } = this.#writing!;
-    write(this.#fd, bytes, this.#from, bytes.length - this.#from, position + this.#from, this.#onWritten);
+    write(
+      this.#fd,
+      bytes,
+      this.#writtenBytes,
+      bytes.length - this.#writtenBytes,
+      position + this.#writtenBytes,
+      this.#onWritten,
+    );
   }
 
   writeSync(bytes: Uint8Array, position: number): void {
-    this.#check();
-    attempt('write', this.path, () => {
+    this.#assertOpen();
+    withDiskError('write', this.path, () => {
       let from = 0;
       while (from < bytes.length) from += writeSync(this.#fd, bytes, from, bytes.length - from, position + from);
       if (this.#syncAfter) fdatasyncSync(this.#fd);
@@ -132,8 +139,8 @@ class RealFile implements DiskFile {
   }
 
   readSync(bytes: Uint8Array, position: number): number {
-    this.#check();
-    return attempt('read', this.path, () => {
+    this.#assertOpen();
+    return withDiskError('read', this.path, () => {
       let from = 0;
       while (from < bytes.length) {
         const read = readSync(this.#fd, bytes, from, bytes.length - from, position + from);
@@ -145,13 +152,13 @@ class RealFile implements DiskFile {
   }
 
   syncSync(): void {
-    this.#check();
-    attempt('sync', this.path, () => fdatasyncSync(this.#fd));
+    this.#assertOpen();
+    withDiskError('sync', this.path, () => fdatasyncSync(this.#fd));
   }
 
   size(): number {
-    this.#check();
-    return attempt('get the status of', this.path, () => fstatSync(this.#fd).size);
+    this.#assertOpen();
+    return withDiskError('get the status of', this.path, () => fstatSync(this.#fd).size);
   }
 
   /**
@@ -161,16 +168,16 @@ class RealFile implements DiskFile {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (!this.#writing) release(this.#fd);
+    if (!this.#writing) closeDescriptor(this.#fd);
   }
 
-  #check(): void {
+  #assertOpen(): void {
     if (this.#closed) throw new DiskError('io', `${this.path} is closed`);
   }
 }
 
 function exists(path: string): boolean {
-  return attempt('get the status of', path, () => statSync(path, { throwIfNoEntry: false }) !== undefined);
+  return withDiskError('get the status of', path, () => statSync(path, { throwIfNoEntry: false }) !== undefined);
 }
 
 function open(path: string, options: OpenOptions = {}): DiskFile {
@@ -179,13 +186,13 @@ function open(path: string, options: OpenOptions = {}): DiskFile {
   if (options.create) flags |= constants.O_CREAT;
   if (options.exclusive) flags |= constants.O_EXCL;
   if (options.dsync && byFlag) flags |= constants.O_DSYNC;
-  const fd = attempt('open', path, () => withRetriesSync(() => openSync(path, flags, 0o600)));
+  const fd = withDiskError('open', path, () => withRetriesSync(() => openSync(path, flags, 0o600)));
   return new RealFile(path, fd, options.dsync === true && !byFlag);
 }
 
 function syncDir(path: string): void {
   if (WINDOWS) return;
-  attempt('sync', path, () => {
+  withDiskError('sync', path, () => {
     const fd = openSync(path, constants.O_RDONLY);
     try {
       fsyncSync(fd);
@@ -251,26 +258,26 @@ export function freeBytes({ type, bsize, frsize, blocks, bavail }: FileSystemNum
 }
 
 function free(path: string): number {
-  return freeBytes(attempt('get the status of', path, () => statfsSync(path)));
+  return freeBytes(withDiskError('get the status of', path, () => statfsSync(path)));
 }
 
 /** The machine's disk. */
 export function realDisk(): Disk {
   return {
     mkdir,
-    list: (path) => attempt('list', path, () => readdirSync(path).sort()),
+    list: (path) => withDiskError('list', path, () => readdirSync(path).sort()),
     exists,
     open,
     read: (path, done) =>
       readFile(path, (error, bytes) => done(error ? diskError('read', path, error) : undefined, bytes ?? NOTHING)),
-    rename: (from, to) => attempt('rename', from, () => displacing(to, () => renameSync(from, to))),
-    unlink: (path) => attempt('remove', path, () => displacing(path, () => unlinkSync(path))),
+    rename: (from, to) => withDiskError('rename', from, () => withDeferredFree(to, () => renameSync(from, to))),
+    unlink: (path) => withDiskError('remove', path, () => withDeferredFree(path, () => unlinkSync(path))),
     remove: (path, done) =>
       withRetries(
         (tried) => unlink(path, tried),
         (error) => done(error ? diskError('remove', path, error) : undefined),
       ),
-    rmdir: (path) => attempt('remove', path, () => withRetriesSync(() => rmdirSync(path))),
+    rmdir: (path) => withDiskError('remove', path, () => withRetriesSync(() => rmdirSync(path))),
     free,
     syncDir,
     lock: (path) => lockDataDir(path),

@@ -2,7 +2,7 @@
 import { connect, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { ListenError, type Listener, type Network, type Socket } from './env.js';
-import { type Names, systemNames } from './names.js';
+import { type NameResolver, systemNames } from './names.js';
 import { RealSocket } from './real-socket.js';
 import type { RealTls } from './tls/real-tls.js';
 
@@ -41,7 +41,13 @@ function listen(host: string, port: number, accept: (socket: Socket) => void): P
   });
 }
 
-function dial(names: Names, tls: RealTls | undefined, host: string, port: number, connected: () => void): Socket {
+function dial(
+  names: NameResolver,
+  tls: RealTls | undefined,
+  host: string,
+  port: number,
+  connected: () => void,
+): Socket {
   const options = {
     host,
     port,

@@ -38,7 +38,7 @@ export class RealSocket implements Socket {
   /** Whether the last read filled the buffer. Only then does `pause` stop reading; otherwise it would miss a close. */
   #hasMoreInput = false;
   #isStopped = false;
-  readonly #written = (): void => {
+  readonly #onWritten = (): void => {
     if (this.#destroyed || !this.#awaitsDrain) return;
     const drained = this.queued === 0;
     // `end` has a callback of its own for the time when all bytes are written.
@@ -119,7 +119,7 @@ export class RealSocket implements Socket {
       return;
     }
     this.#awaitsDrain = true;
-    this.#socket.write(given, this.#written);
+    this.#socket.write(given, this.#onWritten);
   }
 
   writeLatin1(text: string): void {
@@ -131,7 +131,7 @@ export class RealSocket implements Socket {
   #awaitDrain(): void {
     if (this.#awaitsDrain || this.#ended || this.queued === 0) return;
     this.#awaitsDrain = true;
-    this.#socket.write(NOTHING, this.#written);
+    this.#socket.write(NOTHING, this.#onWritten);
   }
 
   pause(): void {
@@ -152,7 +152,7 @@ export class RealSocket implements Socket {
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
-    if (this.#awaitsDrain) this.#socket.end(this.#written);
+    if (this.#awaitsDrain) this.#socket.end(this.#onWritten);
     else this.#socket.end();
   }
 

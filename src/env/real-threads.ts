@@ -32,7 +32,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   readonly #data: ThreadData;
   #worker: Worker | undefined;
   /** Resolves when the workers before the present one have ended. Until then they may write to shared memory. */
-  #ended = Promise.resolve();
+  #previousWorkersEnded = Promise.resolve();
   #done: ((result: ThreadResult<Output>) => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -40,8 +40,8 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     { module, run, heapMb, stackMb }: ThreadTask<Input, Output>,
     shared: Pick<ThreadData, 'memoryBytes' | 'id' | 'largeOwner'>,
   ) {
-    const ofProcess = Math.max(Math.floor(shared.memoryBytes / 4 / MIB), 64);
-    this.#data = { module, name: run.name, heapMb: heapMb ?? ofProcess, stackMb, ...shared };
+    const defaultHeapMb = Math.max(Math.floor(shared.memoryBytes / 4 / MIB), 64);
+    this.#data = { module, name: run.name, heapMb: heapMb ?? defaultHeapMb, stackMb, ...shared };
   }
 
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
@@ -50,14 +50,14 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
       const startMs = this.#worker ? 0 : maxStartMs;
       this.#worker ??= this.#start(maxMs);
       const worker = this.#worker;
-      this.#ended.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
-      this.#limit(startMs + maxMs);
+      this.#previousWorkersEnded.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
+      this.#setTimeLimit(startMs + maxMs);
     } catch (error) {
       this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
     }
   }
 
-  #limit(ms: number): void {
+  #setTimeLimit(ms: number): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#finish({ end: 'time' }), ms);
   }
@@ -74,7 +74,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     });
     worker.on('message', (message: ThreadResult<Output> | 'started') => {
       if (worker !== this.#worker) return;
-      if (message === 'started') this.#limit(maxMs);
+      if (message === 'started') this.#setTimeLimit(maxMs);
       else this.#finish(message);
     });
     worker.on('error', (error) => this.#fail(worker, error));
@@ -101,7 +101,9 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   stop(): void {
     clearTimeout(this.#timer);
     if (this.#worker)
-      this.#ended = Promise.all([this.#ended, this.#worker.terminate()]).then(() => this.#releaseMemory());
+      this.#previousWorkersEnded = Promise.all([this.#previousWorkersEnded, this.#worker.terminate()]).then(() =>
+        this.#releaseMemory(),
+      );
     this.#releaseMemory();
     this.#worker = this.#done = undefined;
   }

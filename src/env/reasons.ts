@@ -16,19 +16,19 @@ const reasons: Readonly<Record<string, string>> = {
 };
 
 /** Whether the error means that no program was reached at all. */
-export const isAbsent = (error: NodeJS.ErrnoException | undefined): boolean =>
+export const isUnreachable = (error: NodeJS.ErrnoException | undefined): boolean =>
   /^(ECONNREFUSED|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/.test(error?.code ?? '');
 
-const foreign = 'comes from an authority that is not trusted here';
+const untrustedCaText = 'comes from an authority that is not trusted here';
 const faults: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired',
   CERT_NOT_YET_VALID: 'is not valid yet',
   DEPTH_ZERO_SELF_SIGNED_CERT: 'is signed by itself alone',
-  SELF_SIGNED_CERT_IN_CHAIN: foreign,
+  SELF_SIGNED_CERT_IN_CHAIN: untrustedCaText,
   UNABLE_TO_GET_ISSUER_CERT: 'comes from an intermediate authority whose root is missing from --tls-ca',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: foreign,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: foreign,
-  CERT_SIGNATURE_FAILURE: foreign,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrustedCaText,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: untrustedCaText,
+  CERT_SIGNATURE_FAILURE: untrustedCaText,
   INVALID_PURPOSE:
     'does not serve for this end of a connection (extended key usage); clients need clientAuth, nodes also serverAuth',
 };
@@ -38,7 +38,7 @@ export const faultOfCertificate = (code: string): string | undefined => faults[c
 
 /** Whether the error means that a certificate's CA, or its root, is not trusted. */
 export const lacksCa = ({ code = '' }: NodeJS.ErrnoException): boolean =>
-  faults[code] === foreign || code === 'UNABLE_TO_GET_ISSUER_CERT';
+  faults[code] === untrustedCaText || code === 'UNABLE_TO_GET_ISSUER_CERT';
 
 /** Describes why a socket closed, given its close error. */
 export function whyClosed(error: NodeJS.ErrnoException | undefined): string {

@@ -18,10 +18,10 @@ import { Failure, type Reply } from '../commands/replies/reply.js';
 import { type Args, blockingKeysOf } from './calls.js';
 import type { Client } from './client.js';
 import type { Executor } from './executor.js';
-import { failed } from './forwarder.js';
+import { failedProgress } from './forwarder.js';
 import { isStreamable } from './long/streamed-read.js';
-import { encodeReply, withoutEffects } from './replies.js';
-import { blockedIn, type Call, type Progress } from './request.js';
+import { encodeReply, replyWithoutEffects } from './replies.js';
+import { type Call, type Progress, parseBlocked } from './request.js';
 import { route } from './routing.js';
 import { type Wait, waitOf } from './wait.js';
 import { clientLeft } from './waiters.js';
@@ -42,7 +42,7 @@ type State =
 const sending: State = { name: 'sending' };
 
 /** The node has stopped reading, so it would miss a FIN, and a disconnected client must not pop an element. */
-const mayHaveLeft = new Failure(
+const pipelineTooLong = new Failure(
   'TRYAGAIN too many requests are pipelined behind this blocking command, so it took nothing; ' +
     'give blocking commands a connection of their own',
 );
@@ -78,7 +78,7 @@ export class CallQueue {
     this.#state = sending;
     switch (state.name) {
       case 'sending':
-        return this.#calls.length === 1 && this.#executor.streamedReads.prefers(call, this.#client)
+        return this.#calls.length === 1 && this.#executor.streamedReads.shouldStream(call, this.#client)
           ? this.#stream(call)
           : this.#send();
       case 'resolving':
@@ -107,11 +107,11 @@ export class CallQueue {
     if (client.isTracking) tracking.willRun(client, calls);
     const { toReply } = executor.internalErrors;
     const run = { identity: client.identity, client, encoding, tasks: calls, onWritten: tracking.onWritten(client) };
-    const progress = await route(executor, client, run).catch((error) => failed(run, toReply(error)));
+    const progress = await route(executor, client, run).catch((error) => failedProgress(run, toReply(error)));
     const { replies, messages, costs } = progress;
-    if (costs) for (let at = 0; at < replies.length; at++) executor.activity.ran(client, calls[at]!, costs[at]);
+    if (costs) for (let at = 0; at < replies.length; at++) executor.activity.recordCall(client, calls[at]!, costs[at]);
     for (let at = 0; at < replies.length; at++)
-      executor.audit.answered(client, calls[at]!, replies[at]!, progress.index);
+      executor.audit.logUnreportedFlushes(client, calls[at]!, replies[at]!, progress.index);
     if (messages.length > 0) await executor.dispatcher.publish(messages);
     calls.splice(0, replies.length);
     this.#state = this.#stateAfter(progress);
@@ -136,12 +136,12 @@ export class CallQueue {
         this.#client.isStreaming = isStreamable(call, this.#client);
         return { name: this.#client.isStreaming ? 'streaming' : 'long' };
       case 'blocks':
-        return { name: 'blocked', wait: waitOf(call.program as Args, blockedIn(details), call.database) };
+        return { name: 'blocked', wait: waitOf(call.program as Args, parseBlocked(details), call.database) };
     }
   }
 
   #decide(reply: Reply, isEncoded = false): Decided {
-    this.#executor.audit.answered(this.#client, this.#calls.shift()!, reply);
+    this.#executor.audit.logUnreportedFlushes(this.#client, this.#calls.shift()!, reply);
     return { replies: [reply], isEncoded };
   }
 
@@ -160,7 +160,7 @@ export class CallQueue {
   }
 
   async #awaitReservation(call: Call): Promise<Decided> {
-    await this.#executor.reservations.ended();
+    await this.#executor.reservations.waitForEnd();
     // A client that has disconnected must not pop an element.
     const keys = this.#client.hasLeft && blockingKeysOf(call);
     return keys ? this.#block(waitOf(call.program as Args, { keys, timeoutMs: 0 }, call.database)) : noneDecided;
@@ -202,7 +202,7 @@ export class CallQueue {
     try {
       for (;;) {
         last = await dispatcher.idleDuring(waiters.sleep(waiter));
-        if (last === undefined && executor.server.connections.hasStoppedReading(client)) last = mayHaveLeft;
+        if (last === undefined && executor.server.connections.hasStoppedReading(client)) last = pipelineTooLong;
         if (last !== undefined) break;
         const retry = new CallQueue(executor, client, [{ program: waiter.args, database, sequenced, sent }], client);
         const { replies, isEncoded } = await retry.complete();
@@ -217,6 +217,6 @@ export class CallQueue {
     }
     // A refusal by this node leaves the sequence number free for another node.
     const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
-    return this.#decide(await withoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
+    return this.#decide(await replyWithoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
   }
 }

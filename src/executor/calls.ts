@@ -1,7 +1,7 @@
 /** Parses arguments into executor calls. */
 
 import { Failure } from '../commands/replies/reply.js';
-import { headOf } from '../commands/scripts/head.js';
+import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
 import { type ArgStream, PackedArgs } from '../store/packed-args.js';
@@ -47,12 +47,12 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
 }
 
 /** Notes the source of a script that a command names by its digest. */
-export function noteSource(sources: Map<string, string>, args: Args, part: Part): void {
+export function recordSource(sources: Map<string, string>, args: Args, part: Part): void {
   if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
 /** The first of a packed command's `length` arguments. A script's source is never truncated. */
-export function beginningOf(name: string, stream: ArgStream, length: number): Args {
+export function leadingArgsOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
   return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, firstBytes)];
 }
@@ -65,11 +65,11 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
     return program instanceof Failure ? program : { program, database, sequenced, sent };
   }
   const stream = new PackedArgs(packed.blocks);
-  const first = beginningOf(stream.take(1)[0]!, stream, packed.count);
+  const first = leadingArgsOf(stream.take(1)[0]!, stream, packed.count);
   const program = partOf(first, scripts, packed.count);
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
-  noteSource(sources, first, program);
+  recordSource(sources, first, program);
   return { program, database, sequenced, sent, bulk: { packed: packed.blocks, count: packed.count, sources } };
 }
 
@@ -81,7 +81,7 @@ export function onlyReads({ program, sequenced }: Call): boolean {
 function isReading(part: Part): boolean {
   if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');
   if (part.isReadOnly || part.isFunction) return part.isReadOnly;
-  const head = headOf(part.source);
+  const head = parseShebang(part.source);
   return head instanceof Failure || head.isReadOnly === true;
 }
 

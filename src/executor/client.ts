@@ -1,7 +1,7 @@
 /** What the node knows of a client: its user, the settings of its connection, and its subscriptions. */
 
 import { categories } from '../protocol/needs.js';
-import { mayHear, mayRun, type Permissions } from '../protocol/permissions.js';
+import { mayReceive, mayRun, type Permissions } from '../protocol/permissions.js';
 import type { Identity } from '../replica/users/users.js';
 import type { Packed } from '../store/packed-args.js';
 import { OneShot, type Protocol, type Sequenced } from '../store/store.js';
@@ -80,10 +80,10 @@ const newSubscriptions = () => ({
   shard: new Set<string>(),
 });
 /** Line protocol clients cannot subscribe, so they share these empty sets. */
-const none = newSubscriptions();
+const noSubscriptions = newSubscriptions();
 
 export function newClient(id: number, remote: string, since: number, protocol: Protocol, identity: Identity): Client {
-  const subscriptions = protocol === 'line' ? none : newSubscriptions();
+  const subscriptions = protocol === 'line' ? noSubscriptions : newSubscriptions();
   return {
     id,
     remote,
@@ -129,7 +129,7 @@ export function keepsSubscriptions(client: Client, permissions: Permissions | 'a
   for (const [command, names] of Object.entries({ subscribe: channel, psubscribe: pattern, ssubscribe: shard }))
     if (names.size > 0 && !mayRun(permissions, command, categories.pubsub)) return false;
   const patterns = [...pattern].filter((name) => name !== '*' || !client.hasFilteredWildcard);
-  return [...channel, ...shard, ...patterns].every((name) => mayHear(permissions, name));
+  return [...channel, ...shard, ...patterns].every((name) => mayReceive(permissions, name));
 }
 
 /** Whether the client is in RESP2 subscriber mode, which allows only some commands. RESP3 allows all. */

@@ -31,7 +31,7 @@ export class RoundPages {
   readonly #writes = new Map<string, PageWrite>();
 
   /** Buffers the page effects, and returns the other effects. */
-  keep(effects: readonly Effect[]): Effect[] {
+  bufferPages(effects: readonly Effect[]): Effect[] {
     const others: Effect[] = [];
     for (const effect of effects) {
       if (effect.kind === 'wipe') this.take();

@@ -4,7 +4,7 @@ import { Failure } from '../commands/replies/reply.js';
 import type { MessageName } from '../protocol/commands.js';
 import { messageNames } from '../protocol/commands.js';
 import { respTexts } from '../protocol/resp.js';
-import { type GiveUp, MAX_RECORD_BYTES } from '../store/store.js';
+import { type GiveUpReason, MAX_RECORD_BYTES } from '../store/store.js';
 
 const texts = respTexts();
 
@@ -12,7 +12,7 @@ const textOf = (name: MessageName): string => texts[messageNames.indexOf(name)]!
 
 export const failure = (name: MessageName): Failure => new Failure(textOf(name));
 
-const refusals: Readonly<Record<GiveUp, MessageName>> = {
+const refusals: Readonly<Record<GiveUpReason, MessageName>> = {
   'no-leader': 'noLeader',
   timeout: 'readTimeout',
   stopping: 'stopping',
@@ -21,7 +21,7 @@ const refusals: Readonly<Record<GiveUp, MessageName>> = {
 };
 
 /** The error of a request that has had no effect, and never will. */
-export const refusedFor = (why: GiveUp): Failure => failure(refusals[why]);
+export const refusedFor = (why: GiveUpReason): Failure => failure(refusals[why]);
 
 /** The error for a request that needs a thread while the node is stopping. */
 export const threadsStopped = new Failure('TRYAGAIN this node is stopping; nothing was done');
@@ -34,7 +34,7 @@ export const isShutdownRefusal = (reply: string): boolean => shutdownRefusals.in
 /** The error of a request whose outcome this node has not learned. */
 export class Undecided extends Failure {}
 
-export const unknownFor = (why: GiveUp): Failure =>
+export const unknownFor = (why: GiveUpReason): Failure =>
   new Undecided(textOf(why === 'stopping' ? 'stoppingUnknown' : 'writeTimeout'));
 
 /** The outcome is unknown, because this node received the write as part of a snapshot. */

@@ -5,14 +5,14 @@
 
 import { assert } from '../base/assert.js';
 import { pad4 } from '../base/format.js';
-import { databaseIn } from '../commands/arguments.js';
+import { parseDatabase } from '../commands/arguments.js';
 import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
 import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
-import { type Args, beginningOf, noteSource, partOf } from './calls.js';
+import { type Args, leadingArgsOf, partOf, recordSource } from './calls.js';
 import type { Client, Submitted } from './client.js';
 import { type Bulk, queuedLength } from './long/bulk.js';
 import { isMessage } from './messages.js';
@@ -27,10 +27,10 @@ interface Dependencies {
 }
 
 /** The node's thread sees this many parts of a bulk request. */
-const firstParts = 300;
+const maxVisibleParts = 300;
 /** Other clients are served after this many arguments, or bytes. */
-const argsInRow = 8_192;
-const bytesInRow = 256 * 1024;
+const argsPerSlice = 8_192;
+const bytesPerSlice = 256 * 1024;
 
 type Pause = () => Promise<void>;
 
@@ -39,17 +39,17 @@ export interface Exec {
   /** Undefined if the EXEC has no key commands and watches no key. */
   readonly call: Call | undefined;
   /** Per command: its arguments if the node answers it, a ready reply, or undefined for the call's next part. */
-  readonly places: readonly Place[];
+  readonly places: readonly ReplySlot[];
   /** The selected database after the EXEC. */
   readonly database: number;
 }
 
-export type Place = Args | Status | Failure | number | undefined;
+export type ReplySlot = Args | Status | Failure | number | undefined;
 
 /** Whether a request with this command is a transaction. MULTI stands for a whole pipelined transaction. */
 export const isTransaction = (name: string): boolean => name === 'exec' || name === 'multi';
 
-function queueOf({ args }: Submitted): Args[] {
+function queuedCommandsOf({ args }: Submitted): Args[] {
   const stream = new ListedArgs(args);
   const commands: Args[] = [];
   for (stream.skip(2); !stream.isDone; ) commands.push(stream.take(queuedLength(stream)));
@@ -58,7 +58,7 @@ function queueOf({ args }: Submitted): Args[] {
 
 /** The replies to MULTI and the queued commands, if the front has left those to the host. */
 export const queueingReplies = (request: Submitted): string =>
-  request.args[0] === 'MULTI' ? `+OK\r\n${'+QUEUED\r\n'.repeat(queueOf(request).length)}` : '';
+  request.args[0] === 'MULTI' ? `+OK\r\n${'+QUEUED\r\n'.repeat(queuedCommandsOf(request).length)}` : '';
 
 /**
  * Parses a transaction that shares its run, and so is short, unwatched, and has only commands on keys and messages.
@@ -67,8 +67,8 @@ export const queueingReplies = (request: Submitted): string =>
 export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: number): Exec | Failure {
   assert(request.args[1] === '', 'exec: a transaction in a run is packed, or watches keys');
   const parts: Part[] = [];
-  const places: Place[] = [];
-  for (const command of queueOf(request)) {
+  const places: ReplySlot[] = [];
+  for (const command of queuedCommandsOf(request)) {
     const part = isMessage(command) ? undefined : partOf(command, scripts);
     if (part instanceof Failure) return part;
     if (part) parts.push(part);
@@ -80,7 +80,7 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
 /** Sorts the queued commands of an EXEC into the parts of its program and the places of its reply. */
 class ExecPlan {
   readonly parts: Part[] = [];
-  readonly places: Place[] = [];
+  readonly places: ReplySlot[] = [];
   readonly bulk: (Required<Bulk> & { readonly sources: Map<string, string> }) | undefined;
   #hasNewLibraries = false;
 
@@ -108,10 +108,11 @@ class ExecPlan {
     const { parts, places, bulk } = this;
     if (bulk) {
       bulk.isPart[places.length] = 1;
-      noteSource(bulk.sources, command, part);
+      recordSource(bulk.sources, command, part);
     }
     // SCRIPT KILL has to see that the queue has a script, however late that comes.
-    if (!bulk || parts.length < firstParts || ('source' in part && parts.length === firstParts)) parts.push(part);
+    if (!bulk || parts.length < maxVisibleParts || ('source' in part && parts.length === maxVisibleParts))
+      parts.push(part);
   }
 }
 
@@ -123,7 +124,7 @@ export async function execOf(
 ): Promise<Exec> {
   let { database } = client;
   const stream = packed ? new PackedArgs(packed.blocks) : new ListedArgs(args);
-  const watched = await watchedIn(stream.take(2)[1]!, pause);
+  const watched = await parseWatched(stream.take(2)[1]!, pause);
   const plan = new ExecPlan(packed);
   const { parts, places, bulk } = plan;
   for (let inRow = 0; !stream.isDone; ) {
@@ -133,14 +134,14 @@ export async function execOf(
       command = command.concat(await takeInSlices(stream, pause, length - 1));
       inRow += command.at(-1)!.length >> 10;
     } else if (bulk) {
-      command = beginningOf(command[0]!, stream, length);
+      command = leadingArgsOf(command[0]!, stream, length);
       stream.skip(length - command.length);
     }
     const selected =
-      commandNamed(command[0]!)!.name === 'select' ? await selectedBy(command, client, executor) : database;
+      commandNamed(command[0]!)!.name === 'select' ? await resolveSelect(command, client, executor) : database;
     if (typeof selected === 'number') database = selected;
     inRow += plan.add(command, length, selected, executor.scripts);
-    if (inRow < argsInRow) continue;
+    if (inRow < argsPerSlice) continue;
     await pause();
     inRow = 0;
   }
@@ -156,15 +157,15 @@ const staleFunction = new Failure(
 );
 
 /** This node decides about a queued SELECT, so that the connection and the run agree. */
-async function selectedBy([, index]: Args, client: Client, { server }: Dependencies): Promise<number | Failure> {
-  const database = databaseIn(index!, 'on');
+async function resolveSelect([, index]: Args, client: Client, { server }: Dependencies): Promise<number | Failure> {
+  const database = parseDatabase(index!, 'on');
   if (database === 0 || database instanceof Failure) return database;
   const refusal = await server.databases.refusalOf(client, database);
   if (refusal?.code === 'CLUSTERDOWN') throw refusal;
   return refusal ?? database;
 }
 
-function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: Place } {
+function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: ReplySlot } {
   const row = commandNamed(command[0]!)!;
   // The node answers SCRIPT LOAD after the others, but a later EVALSHA needs the script now.
   if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);
@@ -176,13 +177,13 @@ function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part
 }
 
 /** Parses the watched keys, which are encoded like the checks of a COMMIT (docs/internals/formats.md). */
-async function watchedIn(arg: string, pause: Pause): Promise<Watched> {
+async function parseWatched(arg: string, pause: Pause): Promise<Watched> {
   const bytes = Buffer.from(arg, 'latin1');
   let [count, checks] = [0, ''];
   for (let at = 0; at < bytes.length; ) {
     if (at > 0) await pause();
     const writer = new Writer();
-    for (const end = Math.min(at + bytesInRow, bytes.length); at < end; count++) {
+    for (const end = Math.min(at + bytesPerSlice, bytes.length); at < end; count++) {
       const length = bytes.readUInt32LE(at);
       writer.text(arg.slice(at + 12, at + 12 + length));
       writer.number(bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) * 2 ** 32);

@@ -20,9 +20,9 @@ export const internalFailure = (error: unknown): Failure =>
 
 export class InternalErrors {
   readonly #replica: ReplicaApi;
-  /** The messages that were logged since `#since`. */
+  /** The messages that were logged since `#windowStartedAt`. */
   readonly #logged = new Set<string>();
-  #since = 0;
+  #windowStartedAt = 0;
 
   constructor(replica: ReplicaApi) {
     this.#replica = replica;
@@ -31,9 +31,9 @@ export class InternalErrors {
   readonly report = (error: unknown): void => {
     const [message, now] = [messageOf(error), this.#replica.now()];
     this.#replica.meters.internalErrors++;
-    if (now - this.#since >= repeatMs) {
+    if (now - this.#windowStartedAt >= repeatMs) {
       this.#logged.clear();
-      this.#since = now;
+      this.#windowStartedAt = now;
     }
     if (this.#logged.has(message)) return;
     this.#logged.add(message);

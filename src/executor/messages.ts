@@ -6,7 +6,7 @@ import type { ReplicaApi } from '../replica/api.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import { pause } from './pause.js';
-import { revoked } from './run-request.js';
+import { permissionsRevoked } from './run-request.js';
 import type { Server } from './server.js';
 import { denialOfProgram } from './slice.js';
 
@@ -16,7 +16,7 @@ interface Dependencies {
 }
 
 /** Maximum messages that share a round trip to the other members. */
-export const publishedTogether = 256;
+export const publishBatchSize = 256;
 
 /** Whether a command is PUBLISH or SPUBLISH. */
 export const isMessage = (args: Args): boolean => commandNamed(args[0]!)!.needs === 'publish';
@@ -29,7 +29,7 @@ export async function publishInOrder<T>(
 ): Promise<void> {
   const sent: unknown[] = [];
   for (const message of messages) {
-    if (sent.length === publishedTogether) {
+    if (sent.length === publishBatchSize) {
       await Promise.all(sent.splice(0));
       // A node without peers waits for nothing else here.
       await pause(replica);
@@ -50,7 +50,10 @@ export async function publishFor(
   await publishInOrder(executor, commands, async (args) => {
     // The front has checked the permissions, but an earlier command may have blocked for any time since.
     const isRevoked = denialOfProgram(args, replica.users.permissionsOf(client.identity));
-    replies.set(args, isRevoked ? revoked : ((await server.executeRequest(client, args)) as number | Failure));
+    replies.set(
+      args,
+      isRevoked ? permissionsRevoked : ((await server.executeRequest(client, args)) as number | Failure),
+    );
   });
   return replies;
 }

@@ -3,7 +3,7 @@
 import type { Env } from '../env/env.js';
 
 /** A slice of this size takes a few milliseconds. */
-export const itemsInRow = 4_096;
+export const itemsPerSlice = 4_096;
 
 /** Lets the node's loop, and other clients, run. */
 export const pause = ({ env }: { readonly env: Env }): Promise<void> =>
@@ -16,9 +16,9 @@ export async function inSlices<T, R>(
   work: (some: readonly T[]) => readonly R[] | Promise<readonly R[]>,
 ): Promise<R[]> {
   const results: R[] = [];
-  for (let at = 0; at < items.length; at += itemsInRow) {
+  for (let at = 0; at < items.length; at += itemsPerSlice) {
     if (at > 0) await pause(node);
-    results.push(...(await work(items.slice(at, at + itemsInRow))));
+    results.push(...(await work(items.slice(at, at + itemsPerSlice))));
   }
   return results;
 }

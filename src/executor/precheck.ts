@@ -31,7 +31,7 @@ export class Precheck {
   readonly #store: State;
   readonly #untilTime: number;
   readonly #checks: string;
-  #length = 0;
+  #verifiedLength = 0;
   #isOver: boolean;
 
   constructor(store: State, record: Uint8Array, runs: readonly Run[]) {
@@ -54,13 +54,13 @@ export class Precheck {
     // The precheck does not restart after a write, so it cannot delay the round indefinitely.
     if (this.#isOver || !this.#isUnchanged) return false;
     const { logTime } = this.#store;
-    const reader = new Reader(this.#checks, this.#length);
+    const reader = new Reader(this.#checks, this.#verifiedLength);
     try {
       while (!slice.isOver && !this.#isOver) {
         const [key, revision] = [reader.text(), reader.number()];
         // An absent key stays absent, and a present one has to outlive the precheck.
         const holds = this.#store.revisionOf(key, revision === 0 ? logTime : this.#untilTime) === revision;
-        if (holds) this.#length = reader.at;
+        if (holds) this.#verifiedLength = reader.at;
         this.#isOver = !holds || reader.isDone;
         slice.spend(20 + (key.length >> 4));
       }
@@ -73,6 +73,8 @@ export class Precheck {
 
   /** What a round at this log time need not look up. */
   verifiedAt(logTime: number): Verified | undefined {
-    return this.#isUnchanged && logTime <= this.#untilTime ? { checks: this.#checks, length: this.#length } : undefined;
+    return this.#isUnchanged && logTime <= this.#untilTime
+      ? { checks: this.#checks, length: this.#verifiedLength }
+      : undefined;
   }
 }

@@ -10,13 +10,13 @@ import type { Sequenced } from '../store/store.js';
 import type { Args } from './calls.js';
 import type { Client } from './client.js';
 import { Undecided } from './errors.js';
-import type { Place } from './exec.js';
+import type { ReplySlot } from './exec.js';
 import type { Forwarder } from './forwarder.js';
 import type { InternalErrors } from './internal-errors.js';
 import { type Replies, splitReplies } from './long/bulk.js';
-import { isMessage, publishedTogether } from './messages.js';
+import { isMessage, publishBatchSize } from './messages.js';
 import { pause } from './pause.js';
-import { noWrites, Repeated } from './request.js';
+import { noWrites, RepeatedReply } from './request.js';
 import type { Server } from './server.js';
 
 interface Dependencies {
@@ -28,7 +28,7 @@ interface Dependencies {
 }
 
 /** The node yields after this many bytes of an EXEC reply. Each command counts as `commandBytes` extra. */
-const bytesInRow = 256 * 1024;
+const bytesPerSlice = 256 * 1024;
 const commandBytes = 64;
 
 /** The bytes of a reply. */
@@ -36,11 +36,11 @@ export type Bytes = string | LongReply;
 
 export function encodeReply(encoding: Encoding, reply: Reply): Bytes {
   if (reply instanceof LongReply) return reply;
-  return reply instanceof Repeated ? `${reply.text}\n` : encodeFor(encoding, reply);
+  return reply instanceof RepeatedReply ? `${reply.text}\n` : encodeFor(encoding, reply);
 }
 
 /** Encodes a reply that this node has decided. A retry session stores it, so that a late duplicate gets it too. */
-export async function withoutEffects(
+export async function replyWithoutEffects(
   executor: Dependencies,
   client: Client,
   reply: Reply,
@@ -63,21 +63,21 @@ export const hasTakenEffect = (reply: Reply): boolean =>
 export async function execReply(
   executor: Dependencies,
   client: Client,
-  places: readonly Place[],
+  places: readonly ReplySlot[],
   reply: Reply,
 ): Promise<Bytes> {
   // A worker thread returns the replies already encoded.
   if (typeof reply === 'string' || reply instanceof LongReply)
-    return withOwnAnswers(executor, client, places, splitReplies(reply));
-  if (Array.isArray(reply)) return withOwnAnswers(executor, client, places, listed(reply));
-  if (hasTakenEffect(reply)) await withOwnAnswers(executor, client, places, listed([]));
+    return mergeLocalReplies(executor, client, places, splitReplies(reply));
+  if (Array.isArray(reply)) return mergeLocalReplies(executor, client, places, toReplies(reply));
+  if (hasTakenEffect(reply)) await mergeLocalReplies(executor, client, places, toReplies([]));
   return encodeReply(client, reply);
 }
 
-async function withOwnAnswers(
+async function mergeLocalReplies(
   executor: Dependencies,
   client: Client,
-  places: readonly Place[],
+  places: readonly ReplySlot[],
   replies: Replies,
 ): Promise<Bytes> {
   const answer = (args: Args) => executor.server.executeRequest(client, args);
@@ -91,28 +91,28 @@ async function withOwnAnswers(
     const place = places[i];
     const isOwn = isArgs(place);
     // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
-    if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(together(places, i).map(answer))));
+    if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(commandGroupAt(places, i).map(answer))));
     const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
     const ownBytes = isOwn ? sizeOf(reply) : 0;
     bytes += ownBytes;
     // A queued HELLO may have changed the RESP version.
     if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
     inRow += commandBytes + ownBytes;
-    if (inRow < bytesInRow) continue;
+    if (inRow < bytesPerSlice) continue;
     await pause(executor.replica);
     inRow = 0;
   }
   return bytes > replyBytes ? encode(execTooLong(replyBytes), false) : writer.finish();
 }
 
-const listed = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
+const toReplies = (replies: readonly Reply[]): Replies => ({ bytes: sizeOf(replies), each: replies.values() });
 
-export const isArgs = (place: Place): place is Args => Array.isArray(place);
+export const isArgs = (place: ReplySlot): place is Args => Array.isArray(place);
 
 /** The command at `first` and, if it is a PUBLISH, the PUBLISH commands directly after it. */
-function together(places: readonly Place[], first: number): readonly Args[] {
-  const isPublish = (place: Place): boolean => isArgs(place) && isMessage(place);
+function commandGroupAt(places: readonly ReplySlot[], first: number): readonly Args[] {
+  const isPublish = (place: ReplySlot): boolean => isArgs(place) && isMessage(place);
   let end = first + 1;
-  while (end - first < publishedTogether && isPublish(places[end - 1]) && isPublish(places[end])) end++;
+  while (end - first < publishBatchSize && isPublish(places[end - 1]) && isPublish(places[end])) end++;
   return places.slice(first, end) as Args[];
 }

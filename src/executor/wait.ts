@@ -8,7 +8,7 @@
 import type { Blocked } from '../commands/keyspace.js';
 import { Reader, Writer } from '../commands/replies/wire.js';
 import { type Id, idOf, idText } from '../commands/streams/ids.js';
-import { waitingRead } from '../commands/streams/reading.js';
+import { describeBlockedRead } from '../commands/streams/reading.js';
 import { clientKey, storedKey } from '../protocol/databases.js';
 import { ValueType } from '../store/collections.js';
 
@@ -53,7 +53,7 @@ export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, da
   const stored = keys.map((key) => storedKey(database, key));
   const sources = sourcesOf(stored, name === 'xread' ? args.slice(-keys.length) : undefined);
   if (name.startsWith('x'))
-    return { ...waitingRead(args), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
+    return { ...describeBlockedRead(args), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
   const hasCount = name.endsWith('mpop');
   const [head, tail] = [args.slice(0, hasCount ? 2 : 1), args.slice((hasCount ? 3 : 1) + keys.length)];
   const type = name.startsWith('bz') ? ValueType.zset : ValueType.list;

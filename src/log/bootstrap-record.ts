@@ -15,7 +15,7 @@
  * Each member is `u32 id, u32 length of the address, 16 B directory identity`, then the address in UTF-8.
  */
 import { equalBytes, getU32, putU32 } from '../base/bytes.js';
-import { corrupt, type DataDir, join, readWhole, writeWhole } from './files.js';
+import { corrupt, type DataDir, join, readWhole, writeAtomically } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import type { BootstrapRecord, Crc32c } from './types.js';
 
@@ -106,5 +106,5 @@ export function readBootstrap({ disk, directory, identity, crc32c }: DataDir): B
 }
 
 export function writeBootstrap({ disk, directory, identity, crc32c }: DataDir, bootstrap: BootstrapRecord): void {
-  writeWhole(disk, directory, BOOTSTRAP_FILE, encodeBootstrap(bootstrap, identity, crc32c));
+  writeAtomically(disk, directory, BOOTSTRAP_FILE, encodeBootstrap(bootstrap, identity, crc32c));
 }

@@ -12,7 +12,7 @@ export interface DataDir {
 }
 
 /** Suffix of a file that is not finished. The next start removes such files. */
-export const TEMPORARY = '.tmp';
+export const TEMP_SUFFIX = '.tmp';
 
 export function join(directory: string, name: string): string {
   return `${directory}/${name}`;
@@ -57,9 +57,9 @@ export function readWhole(disk: Disk, path: string): Uint8Array | undefined {
  * Writes a small file atomically and durably: writes a temporary file, syncs it, renames it, and syncs the directory.
  * After a crash, either the old or the new file is there.
  */
-export function writeWhole(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {
+export function writeAtomically(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {
   const path = join(directory, name);
-  const temporary = path + TEMPORARY;
+  const temporary = path + TEMP_SUFFIX;
   if (disk.exists(temporary)) disk.unlink(temporary);
   const file = disk.open(temporary, { create: true, exclusive: true });
   try {

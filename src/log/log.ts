@@ -4,7 +4,7 @@
  * ## Concept
  *
  *     meta                                identity of the directory, and its node        meta.ts
- *     founding                            the cluster that the directory belongs to      bootstrap-record.ts
+ *     `founding`                          the cluster that the directory belongs to      bootstrap-record.ts
  *     vote-1, vote-2                      term, vote and start counter, in two copies    vote.ts
  *     wal-<generation>-<n>.seg            segments of the write-ahead log                segment.ts, sector.ts
  *     snapshot-<generation>-<index>.snap  the state after an entry                       snapshots.ts, snapshot-file.ts
@@ -55,14 +55,14 @@ import { MIB } from '../base/sizes.js';
 import type { Disk } from '../env/env.js';
 import type { Entry } from '../raft/types.js';
 import { readBootstrap } from './bootstrap-record.js';
-import { DiskLog, type Found, type OpenSettings, type Settings } from './disk-log.js';
-import { asLogError, corrupt, type DataDir, isCorrupt, join, TEMPORARY, unlessCorrupt } from './files.js';
+import { DiskLog, type OpenSettings, type RecoveredState, type Settings } from './disk-log.js';
+import { asLogError, corrupt, type DataDir, isCorrupt, join, TEMP_SUFFIX, unlessCorrupt } from './files.js';
 import { createMeta, META_FILE, readMeta } from './meta.js';
 import { belongsToIdentity, quarantineAbandoned } from './recovery/abandon.js';
-import { describeKeptFiles, readable } from './recovery/quarantine.js';
-import { type LogEnd, scan, settle } from './recovery/recovery.js';
+import { describeKeptFiles, readableSize } from './recovery/quarantine.js';
+import { type LogEnd, persistScanResult, scan } from './recovery/recovery.js';
 import { finishReplacement, stagingOf } from './recovery/replacement.js';
-import { DAMAGED_FILE, Evidence, isMarked, markDamaged, Salvage } from './recovery/salvage.js';
+import { DAMAGED_FILE, isMarkedDamaged, markDamaged, QuarantineDirectory, Salvage } from './recovery/salvage.js';
 import { EntryReader } from './segments/entry-reader.js';
 import { EntryTable } from './segments/entry-table.js';
 import { SECTOR } from './segments/sector.js';
@@ -112,10 +112,10 @@ function settings(options: LogOptions): Settings {
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
   const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
   if (free >= needed) return;
-  const has = `the disk of ${directory} has ${readable(free)} free`;
+  const has = `the disk of ${directory} has ${readableSize(free)} free`;
   throw new LogError(
     'full',
-    `${has}, and a new node needs at least ${readable(needed)}${describeKeptFiles(disk, directory)}`,
+    `${has}, and a new node needs at least ${readableSize(needed)}${describeKeptFiles(disk, directory)}`,
   );
 }
 
@@ -136,7 +136,7 @@ function identify(options: Settings): DataDirIdentity {
         'corrupt',
         `the restore of ${directory} was interrupted; run "distributed backup restore" again`,
       );
-    const leftover = disk.list(directory).find((name) => !name.endsWith(TEMPORARY) && belongsToIdentity(name));
+    const leftover = disk.list(directory).find((name) => !name.endsWith(TEMP_SUFFIX) && belongsToIdentity(name));
     if (leftover) throw corrupt(join(directory, META_FILE), 0, `it is missing, but ${leftover} exists`);
     checkFree(disk, directory, segmentBytes);
     return createMeta(options);
@@ -168,7 +168,7 @@ async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Pr
   return file?.isVerified ? file.path : undefined;
 }
 
-function read(options: DataDir, verified: string | undefined): Found {
+function read(options: DataDir, verified: string | undefined): RecoveredState {
   const { disk, directory } = options;
   const votes = readVotes(options);
   const bootstrap = readBootstrap(options);
@@ -179,16 +179,16 @@ function read(options: DataDir, verified: string | undefined): Found {
   if (!scanned.end && votes && votes.newest.starts > 0) {
     throw corrupt(join(directory, segmentName(FIRST_GENERATION, 1)), 0, 'it is missing');
   }
-  return { bootstrap, votes, snapshots, scan: scanned, table, damaged: isMarked(disk, directory) };
+  return { bootstrap, votes, snapshots, scan: scanned, table, damaged: isMarkedDamaged(disk, directory) };
 }
 
 /**
  * Reads the directory. If it is corrupt and `repair` allows it, marks the directory as damaged, salvages the valid
  * part, and reads it again.
  */
-async function readOrRepair(options: OpenSettings): Promise<Found> {
+async function readOrRepair(options: OpenSettings): Promise<RecoveredState> {
   const { disk, directory, onWarning } = options;
-  if (isMarked(disk, directory) && !mayRepair(options))
+  if (isMarkedDamaged(disk, directory) && !mayRepair(options))
     throw corrupt(join(directory, DAMAGED_FILE), 0, 'the folder is being repaired from the other members');
   const verified = await offerSnapshot(options, options.preload);
   try {
@@ -216,7 +216,7 @@ function mayRepair(options: OpenSettings): boolean {
 }
 
 /** Reads the segments. A corrupt snapshot does no harm if the log starts before it and ends after it. */
-function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<Found, 'table' | 'scan'> {
+function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<RecoveredState, 'table' | 'scan'> {
   const generation = newest?.generation ?? FIRST_GENERATION;
   const lost = bad.find((each) => each.generation > generation);
   if (lost) throw lost.error;
@@ -233,7 +233,7 @@ function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<Found,
 }
 
 /** Warns the operator about everything that recovery found damaged. */
-function warn({ onWarning }: Settings, found: Found): void {
+function warn({ onWarning }: Settings, found: RecoveredState): void {
   for (const path of found.votes?.bad ?? [])
     onWarning(`${path} was damaged and is restored from its other copy`, { event: 'vote.restored', path });
   for (const { error } of found.snapshots.bad)
@@ -248,7 +248,7 @@ function warn({ onWarning }: Settings, found: Found): void {
 
 function removeTemporary(disk: Disk, directory: string): void {
   for (const name of disk.list(directory)) {
-    if (name.endsWith(TEMPORARY)) disk.unlink(join(directory, name));
+    if (name.endsWith(TEMP_SUFFIX)) disk.unlink(join(directory, name));
   }
 }
 
@@ -257,11 +257,11 @@ async function recover(settings: Settings, release: () => void): Promise<DiskLog
   const { disk, directory } = options;
   const found = await readOrRepair(options);
   warn(options, found);
-  const evidence = new Evidence(options);
+  const evidence = new QuarantineDirectory(options);
   for (const { path } of found.snapshots.bad) evidence.move(path.slice(directory.length + 1));
   removeTemporary(disk, directory);
   for (const path of found.snapshots.older) disk.unlink(path);
-  await settle(disk, directory, found.scan);
+  await persistScanResult(disk, directory, found.scan);
   const votes = VoteFiles.open(options, found.votes);
   try {
     const end = found.scan.end ?? (await firstSegment(options));

@@ -15,7 +15,7 @@
 
 import { getU32, putU32 } from '../base/bytes.js';
 import type { Disk } from '../env/env.js';
-import { corrupt, join, readWhole, writeWhole } from './files.js';
+import { corrupt, join, readWhole, writeAtomically } from './files.js';
 import { type Crc32c, type DataDirIdentity, LogError, type LogOptions } from './types.js';
 
 export const META_FILE = 'meta';
@@ -60,6 +60,6 @@ export function createMeta({ disk, directory, nodeId, random, crc32c }: LogOptio
   putU32(bytes, MetaOffset.nodeId, nodeId);
   bytes.set(identity, MetaOffset.identity);
   putU32(bytes, MetaOffset.crc, crc32c(bytes.subarray(8)));
-  writeWhole(disk, directory, META_FILE, bytes);
+  writeAtomically(disk, directory, META_FILE, bytes);
   return { format: DATA_DIR_FORMAT, nodeId, identity };
 }

@@ -32,7 +32,7 @@
 
 import { equalBytes, getU32, getU64, putU32, putU64 } from '../base/bytes.js';
 import { type Disk, DiskError, type DiskFile, type Random } from '../env/env.js';
-import { corrupt, type DataDir, join, readWhole, writeWhole } from './files.js';
+import { corrupt, type DataDir, join, readWhole, writeAtomically } from './files.js';
 import { IDENTITY_BYTES } from './meta.js';
 import { SECTOR } from './segments/sector.js';
 import { type Crc32c, LogError, type VoteState } from './types.js';
@@ -125,11 +125,11 @@ export function readVotes({ disk, directory, identity, crc32c }: DataDir): Found
 /** Opens one file for durable writes. Creates it again if it is missing or has the wrong length. */
 function openCopy(disk: Disk, directory: string, name: string, bytes: Uint8Array): DiskFile {
   const path = join(directory, name);
-  if (readWhole(disk, path)?.length !== VOTE_BYTES) writeWhole(disk, directory, name, bytes);
+  if (readWhole(disk, path)?.length !== VOTE_BYTES) writeAtomically(disk, directory, name, bytes);
   return disk.open(path, { dsync: true });
 }
 
-function takenOver(directory: string, own: number, other: number): LogError {
+function takenOverError(directory: string, own: number, other: number): LogError {
   return new LogError(
     'locked',
     `another process uses ${directory} since (start ${other} of this folder; this process is start ${own}): this one stops. ` +
@@ -150,16 +150,16 @@ export class VoteFiles {
    * This process's start counter and nonce, even if a full disk let only one copy be written. Until the host increments
    * the counter, these are the previous start's.
    */
-  #own: Pick<VoteCopy, 'starts' | 'nonce'>;
+  #ownStart: Pick<VoteCopy, 'starts' | 'nonce'>;
   /** The number of copies that `watch` is reading. */
-  #reading = 0;
+  #pendingReads = 0;
   #closed = false;
 
   private constructor(options: VoteFilesOptions, files: DiskFile[], current: VoteCopy) {
     this.#options = options;
     this.#files = files;
     this.state = current;
-    this.#own = current;
+    this.#ownStart = current;
   }
 
   /** Writes both copies again through O_DSYNC and keeps the files open. `found` is the result of `readVotes`. */
@@ -189,12 +189,12 @@ export class VoteFiles {
    * Like `checkAlone`, but asynchronous: calls `found` with the error. Does nothing while the last call still reads.
    */
   watch(found: (error: LogError) => void): void {
-    if (this.#reading > 0) return;
+    if (this.#pendingReads > 0) return;
     const { disk, directory } = this.#options;
     for (const name of VOTE_FILES) {
-      this.#reading++;
+      this.#pendingReads++;
       disk.read(join(directory, name), (failed, bytes) => {
-        this.#reading--;
+        this.#pendingReads--;
         const error = failed || this.#closed ? undefined : this.#checkSoleWriter(bytes);
         if (error) found(error);
       });
@@ -205,9 +205,9 @@ export class VoteFiles {
   #checkSoleWriter(bytes: Uint8Array): LogError | undefined {
     const { directory, identity, crc32c } = this.#options;
     const copy = decodeVote(bytes, identity, crc32c);
-    const { starts, nonce } = this.#own;
+    const { starts, nonce } = this.#ownStart;
     const isOther = copy && (copy.starts > starts || (copy.starts === starts && copy.nonce !== nonce));
-    return isOther ? takenOver(directory, starts, copy.starts) : undefined;
+    return isOther ? takenOverError(directory, starts, copy.starts) : undefined;
   }
 
   /** Opens the file again by its name, because a network file system shows the writes of other machines only then. */
@@ -225,11 +225,11 @@ export class VoteFiles {
     // Check before the write: it would overwrite the counter of the other process, and then both would continue.
     this.checkAlone();
     const { identity, crc32c, random } = this.#options;
-    const isStart = state.starts > this.#own.starts;
-    const nonce = isStart ? getU32(random.bytes(4), 0) : this.#own.nonce;
+    const isStart = state.starts > this.#ownStart.starts;
+    const nonce = isStart ? getU32(random.bytes(4), 0) : this.#ownStart.nonce;
     const next = { ...state, bootstrapped, nonce, generation: this.state.generation + 1 };
     const bytes = encodeVote(next, identity, crc32c);
-    this.#own = next;
+    this.#ownStart = next;
     for (const file of this.#files) file.writeSync(bytes, 0);
     this.state = next;
   }

@@ -14,7 +14,7 @@ export interface OwnThread {
   /** Maximum length of a string, if that is more than on the node's thread. */
   readonly stringBytes?: number;
   /** Polled every few milliseconds, with the steps so far. */
-  mayGoOn(steps: number): boolean;
+  mayContinue(steps: number): boolean;
 }
 
 const stepsPerCheck = 50_000;
@@ -67,7 +67,7 @@ export class Budget {
 
   #check(): void {
     this.checkClock();
-    if (!(this.steps <= this.#maxSteps) || this.thread?.mayGoOn(this.steps) === false) throw new Overrun();
+    if (!(this.steps <= this.#maxSteps) || this.thread?.mayContinue(this.steps) === false) throw new Overrun();
     this.#nextCheck = Math.min(this.steps + stepsPerCheck, this.#maxSteps);
   }
 }

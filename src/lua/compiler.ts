@@ -63,9 +63,9 @@ class Compiler {
   readonly #firstPlace: number;
   #at = 0;
   #scope = new Scope(undefined, true);
-  #nested = 0;
+  #nestingDepth = 0;
   /** How often the name `arg` has occurred. */
-  #args = 0;
+  #argNameCount = 0;
 
   constructor(source: string, machine: Machine, chunk: string) {
     this.#machine = machine;
@@ -90,20 +90,20 @@ class Compiler {
     throw new LuaError(`${this.#machine.placeOf(this.#token.line)}${what} near '${this.#token.shown}'`, true);
   }
 
-  #takes(kind: string): boolean {
+  #accept(kind: string): boolean {
     if (this.#token.kind !== kind) return false;
     this.#at++;
     return true;
   }
 
   #expect(kind: string): void {
-    if (!this.#takes(kind)) this.#fail(`'${kind}' expected`);
+    if (!this.#accept(kind)) this.#fail(`'${kind}' expected`);
   }
 
   /** Expects the token that closes an opening token. */
   #close(kind: string, opener: Token): void {
     if (this.#token.line === opener.line) this.#expect(kind);
-    else if (!this.#takes(kind))
+    else if (!this.#accept(kind))
       this.#fail(`'${kind}' expected (to close '${opener.kind}' at line ${opener.line - this.#firstPlace})`);
   }
 
@@ -123,22 +123,22 @@ class Compiler {
 
   /** The statements up to the end of a block, with variables of their own. */
   #block(): Statement {
-    const outside = this.#scope.locals.length;
+    const outerLocalCount = this.#scope.locals.length;
     const statements = this.#statements();
-    this.#scope.locals.length = outside;
+    this.#scope.locals.length = outerLocalCount;
     return statements;
   }
 
   #statements(): Statement {
-    if (++this.#nested > maxNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nestingDepth > maxNested) this.#fail('chunk has too many syntax levels');
     const statements: Statement[] = [];
     while (!blockEnds.has(this.#token.kind)) {
       const isLast = this.#token.kind === 'return' || this.#token.kind === 'break';
       statements.push(this.#statement());
-      this.#takes(';');
+      this.#accept(';');
       if (isLast) break;
     }
-    this.#nested--;
+    this.#nestingDepth--;
     const machine = this.#machine;
     return (frame) => {
       for (let i = 0; i < statements.length; i++) {
@@ -152,15 +152,15 @@ class Compiler {
 
   #statement(): Statement {
     const { kind } = this.#token;
-    if (this.#takes('if')) return this.#if();
-    if (this.#takes('while')) return this.#while();
-    if (this.#takes('do')) return this.#blockOf(this.#last);
-    if (this.#takes('for')) return this.#for();
-    if (this.#takes('repeat')) return this.#repeat();
-    if (this.#takes('function')) return this.#functionStatement();
-    if (this.#takes('local')) return this.#takes('function') ? this.#localFunction() : this.#local();
-    if (this.#takes('return')) return this.#return();
-    if (this.#takes('break')) return this.#scope.loops > 0 ? () => BREAK : this.#fail('no loop to break');
+    if (this.#accept('if')) return this.#if();
+    if (this.#accept('while')) return this.#while();
+    if (this.#accept('do')) return this.#blockOf(this.#last);
+    if (this.#accept('for')) return this.#for();
+    if (this.#accept('repeat')) return this.#repeat();
+    if (this.#accept('function')) return this.#functionStatement();
+    if (this.#accept('local')) return this.#accept('function') ? this.#localFunction() : this.#local();
+    if (this.#accept('return')) return this.#return();
+    if (this.#accept('break')) return this.#scope.loops > 0 ? () => BREAK : this.#fail('no loop to break');
     if (kind === ';') this.#fail('unexpected symbol');
     return this.#expressionStatement();
   }
@@ -186,8 +186,8 @@ class Compiler {
       conditions.push(this.#expression().one);
       this.#expect('then');
       blocks.push(this.#block());
-    } while (this.#takes('elseif'));
-    const otherwise = this.#takes('else') ? this.#block() : undefined;
+    } while (this.#accept('elseif'));
+    const otherwise = this.#accept('else') ? this.#block() : undefined;
     this.#close('end', opener);
     return (frame) => {
       for (let i = 0; i < conditions.length; i++) if (isTrue(conditions[i]!(frame))) return blocks[i]!(frame);
@@ -215,13 +215,13 @@ class Compiler {
   /** The condition sees the variables of the block. */
   #repeat(): Statement {
     const opener = this.#last;
-    const outside = this.#scope.locals.length;
+    const outerLocalCount = this.#scope.locals.length;
     this.#scope.loops++;
     const block = this.#statements();
     this.#scope.loops--;
     this.#close('until', opener);
     const condition = this.#expression();
-    this.#scope.locals.length = outside;
+    this.#scope.locals.length = outerLocalCount;
     const machine = this.#machine;
     return (frame) => {
       do {
@@ -237,17 +237,17 @@ class Compiler {
   #for(): Statement {
     const opener = this.#last;
     const names = [this.#name()];
-    if (this.#takes('=')) return this.#numericFor(names[0]!, opener);
+    if (this.#accept('=')) return this.#numericFor(names[0]!, opener);
     if (this.#token.kind !== ',' && this.#token.kind !== 'in') this.#fail("'=' or 'in' expected");
-    while (this.#takes(',')) names.push(this.#name());
+    while (this.#accept(',')) names.push(this.#name());
     this.#expect('in');
     const list = this.#expressions();
     const { line } = this.#token;
     this.#expect('do');
-    const outside = this.#scope.locals.length;
+    const outerLocalCount = this.#scope.locals.length;
     const slots = names.map((name) => this.#scope.declare(name));
     const block = this.#loopOf(opener);
-    this.#scope.locals.length = outside;
+    this.#scope.locals.length = outerLocalCount;
     const machine = this.#machine;
     return (frame) => {
       let [iterate, state, control] = list(frame);
@@ -270,7 +270,7 @@ class Compiler {
     const parts = [this.#expression()];
     this.#expect(',');
     parts.push(this.#expression());
-    if (this.#takes(',')) parts.push(this.#expression());
+    if (this.#accept(',')) parts.push(this.#expression());
     this.#expect('do');
     const slot = this.#scope.declare(name);
     const block = this.#loopOf(opener);
@@ -299,27 +299,27 @@ class Compiler {
     while (!isMethod && (this.#token.kind === '.' || this.#token.kind === ':')) {
       isMethod = this.#token.kind === ':';
       this.#at++;
-      target = this.#named(target);
+      target = this.#namedField(target);
     }
-    const made = this.#function(isMethod);
-    return (frame) => target.assign!(frame, made.one(frame)) as undefined;
+    const functionValue = this.#function(isMethod);
+    return (frame) => target.assign!(frame, functionValue.one(frame)) as undefined;
   }
 
   #localFunction(): Statement {
     const slot = this.#scope.declare(this.#name());
-    const made = this.#function(false);
+    const functionValue = this.#function(false);
     return (frame) => {
       const box = new Box(undefined);
       frame.slots[slot] = box;
-      box.value = made.one(frame);
+      box.value = functionValue.one(frame);
       return undefined;
     };
   }
 
   #local(): Statement {
     const names = [this.#name()];
-    while (this.#takes(',')) names.push(this.#name());
-    const list = this.#takes('=') ? this.#list() : [constant(undefined)];
+    while (this.#accept(',')) names.push(this.#name());
+    const list = this.#accept('=') ? this.#list() : [constant(undefined)];
     const slots = names.map((name) => this.#scope.declare(name));
     return declaration(slots, list, this.#machine);
   }
@@ -340,7 +340,7 @@ class Compiler {
     for (let target = first; ; target = this.#suffixed()) {
       if (!target.assign) this.#fail('syntax error');
       targets.push(target);
-      if (!this.#takes(',')) break;
+      if (!this.#accept(',')) break;
     }
     this.#expect('=');
     const list = this.#list();
@@ -366,12 +366,12 @@ class Compiler {
 
   #list(): readonly Expression[] {
     const list = [this.#expression()];
-    while (this.#takes(',')) list.push(this.#expression());
+    while (this.#accept(',')) list.push(this.#expression());
     return list;
   }
 
   #expression(limit = 0): Expression {
-    if (++this.#nested > maxNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nestingDepth > maxNested) this.#fail('chunk has too many syntax levels');
     let left = this.#operand();
     for (;;) {
       const operator = this.#token.kind;
@@ -381,7 +381,7 @@ class Compiler {
       this.#at++;
       left = this.#binary(operator, left, this.#expression(priority[1]), line);
     }
-    this.#nested--;
+    this.#nestingDepth--;
     return left;
   }
 
@@ -439,7 +439,7 @@ class Compiler {
       this.#at++;
       return constant(constants[kind]);
     }
-    if (this.#takes('function')) return this.#function(false);
+    if (this.#accept('function')) return this.#function(false);
     if (kind !== '...') return this.#suffixed();
     if (!this.#scope.hasRest) this.#fail("cannot use '...' outside a vararg function");
     this.#at++;
@@ -452,7 +452,7 @@ class Compiler {
     const fields: Field[] = [];
     const opener = this.#last;
     while (this.#token.kind !== '}') {
-      if (this.#takes('[')) {
+      if (this.#accept('[')) {
         const key = this.#expression();
         this.#expect(']');
         this.#expect('=');
@@ -462,7 +462,7 @@ class Compiler {
         this.#at++;
         fields.push({ key, value: this.#expression() });
       } else fields.push({ key: undefined, value: this.#expression() });
-      if (!this.#takes(',') && !this.#takes(';')) break;
+      if (!this.#accept(',') && !this.#accept(';')) break;
     }
     this.#close('}', opener);
     return tableOf(fields, this.#machine, opener.line);
@@ -475,20 +475,20 @@ class Compiler {
     let hasRest = false;
     this.#expect('(');
     while (this.#token.kind !== ')') {
-      hasRest = this.#takes('...');
+      hasRest = this.#accept('...');
       if (hasRest) break;
       if (this.#token.kind !== 'name') this.#fail("<name> or '...' expected");
       parameters.push(this.#name());
-      if (!this.#takes(',')) break;
+      if (!this.#accept(',')) break;
     }
     this.#expect(')');
     const scope = new Scope(this.#scope, hasRest);
     for (const name of parameters) scope.declare(name);
     if (hasRest) scope.declare('arg');
     this.#scope = scope;
-    const argsBefore = this.#args;
+    const argsBefore = this.#argNameCount;
     const body = this.#blockOf(opener);
-    const needsArg = this.#args > argsBefore && !scope.usesRest;
+    const needsArg = this.#argNameCount > argsBefore && !scope.usesRest;
     this.#scope = scope.outer!;
     const count = parameters.length;
     return {
@@ -509,7 +509,7 @@ class Compiler {
   /** Parses a variable or parenthesized expression, followed by any field accesses and calls. */
   #suffixed(): Expression {
     let left: Expression;
-    if (this.#takes('(')) {
+    if (this.#accept('(')) {
       // Brackets leave one value, to which nothing can be assigned.
       const opener = this.#last;
       const { one, name = '', isLocal = false } = this.#expression();
@@ -519,14 +519,14 @@ class Compiler {
     else this.#fail('unexpected symbol');
     for (;;) {
       const { kind, line } = this.#token;
-      if (this.#takes('.')) left = this.#named(left);
-      else if (this.#takes('[')) {
+      if (this.#accept('.')) left = this.#namedField(left);
+      else if (this.#accept('[')) {
         const { kind: first, text } = this.#token;
         const key = this.#expression();
         const isName = first === 'string' && key.constant !== undefined;
         left = { ...this.#field(left, key, line), name: `field '${isName ? text : '?'}'` };
         this.#expect(']');
-      } else if (this.#takes(':')) left = this.#method(left, this.#name(), line);
+      } else if (this.#accept(':')) left = this.#method(left, this.#name(), line);
       else if (kind === '(' || kind === 'string' || kind === '{') left = this.#call(left, line);
       else return left;
     }
@@ -534,7 +534,7 @@ class Compiler {
 
   #variable(name: string): Expression {
     this.#machine.step(this.#scope.locals.length + this.#scope.upvalues.length);
-    if (name === 'arg') this.#args++;
+    if (name === 'arg') this.#argNameCount++;
     const slot = this.#scope.locals.lastIndexOf(name);
     if (slot >= 0) {
       const assign = (frame: Frame, value: Value) => {
@@ -560,7 +560,7 @@ class Compiler {
   }
 
   /** Parses the field name that follows, and returns an access to that field. */
-  #named(of: Expression): Expression {
+  #namedField(of: Expression): Expression {
     const { line } = this.#token;
     const key = this.#name();
     return { ...this.#field(of, constant(key), line), name: `field '${key}'` };
@@ -591,11 +591,11 @@ class Compiler {
 
   #arguments(): (frame: Frame) => Value[] {
     const { kind, text } = this.#token;
-    if (this.#takes('string')) return () => [text];
+    if (this.#accept('string')) return () => [text];
     if (kind === '{') return valuesOf([this.#table()]);
-    if (!this.#takes('(')) this.#fail('function arguments expected');
+    if (!this.#accept('(')) this.#fail('function arguments expected');
     const opener = this.#last;
-    if (this.#takes(')')) return () => [];
+    if (this.#accept(')')) return () => [];
     const list = this.#expressions();
     this.#close(')', opener);
     return list;

@@ -43,25 +43,25 @@ export function takeDeferredCost(): number {
  * Counts unread concatenations by length. V8 concatenates lazily and copies on first read, without exposing which
  * strings are still unflattened.
  */
-const unread = new Map<number, number>();
+const unflattenedByLength = new Map<number, number>();
 /** Below this length, the cost of the copy is included in the steps for concatenation. */
-const long = 256;
+const minTrackedLength = 256;
 
 export function noteJoined(length: number): void {
-  if (length < long) return;
+  if (length < minTrackedLength) return;
   addCost(6);
-  unread.set(length, (unread.get(length) ?? 0) + 1);
+  unflattenedByLength.set(length, (unflattenedByLength.get(length) ?? 0) + 1);
 }
 
 /** Call before reading a string's characters, to charge for flattening it. Returns the string. */
 export function read(text: string): string {
-  if (text.length < long) return text;
+  if (text.length < minTrackedLength) return text;
   // Even a string that is already charged for may allocate its memory only now.
   bytesRead += text.length;
   if (bytesRead > maxBytesRead) settle();
-  const count = unread.get(text.length);
+  const count = unflattenedByLength.get(text.length);
   if (!count) return text;
-  unread.set(text.length, count - 1);
+  unflattenedByLength.set(text.length, count - 1);
   addCost(text.length >> 4);
   return text;
 }
@@ -69,5 +69,5 @@ export function read(text: string): string {
 /** Resets the deferred cost, so that a script is not charged for earlier ones. */
 export function forgetCost(): void {
   deferredCost = bytesRead = 0;
-  if (unread.size > 0) unread.clear();
+  if (unflattenedByLength.size > 0) unflattenedByLength.clear();
 }

@@ -47,14 +47,17 @@ function integerParts(letter: string, n: number, flags: string, minDigits = 1): 
 }
 
 function numberText(letter: string, n: number, flags: string, width: number, precision: number | undefined): string {
-  const small = letter.toLowerCase();
-  const isFloat = 'efg'.includes(small);
+  const lowerLetter = letter.toLowerCase();
+  const isFloat = 'efg'.includes(lowerLetter);
   const [prefix, rest] = isFloat
-    ? [signOf(!(n >= 0) || Object.is(n, -0), flags), floatText(small, Math.abs(n), precision ?? 6, flags.includes('#'))]
-    : integerParts(small, n, flags, precision);
+    ? [
+        signOf(!(n >= 0) || Object.is(n, -0), flags),
+        floatText(lowerLetter, Math.abs(n), precision ?? 6, flags.includes('#')),
+      ]
+    : integerParts(lowerLetter, n, flags, precision);
   const isZeroed = /^[^-]*0[^-]*$/.test(flags) && (isFloat ? Number.isFinite(n) : precision === undefined);
   const text = prefix + (isZeroed ? rest.padStart(width - prefix.length, '0') : rest);
-  return small === letter ? text : text.toUpperCase();
+  return lowerLetter === letter ? text : text.toUpperCase();
 }
 
 /** What `%q` adds for each byte. */
@@ -74,11 +77,11 @@ function quoted(text: string, machine: Machine): string {
 }
 
 /** A zero byte ends a C string. Lua bypasses C for a long string without a precision. */
-function cut(text: string, precision: number | undefined): string {
+function truncateAsC(text: string, precision: number | undefined): string {
   return precision === undefined && text.length >= 100 ? text : text.slice(0, precision).split('\0', 1)[0]!;
 }
 
-function converted(spec: string, args: readonly Value[], at: number, machine: Machine): string {
+function formatOne(spec: string, args: readonly Value[], at: number, machine: Machine): string {
   const [, flags = '', width, places, letter = ''] = /^%([-+ #0]*)(\d{0,2})(?:\.(\d{0,2}))?(.?)/s.exec(spec)!;
   if (at > args.length) throw new BadArgument(at, 'no value');
   if (flags.length > 5) throw new LuaError('invalid format (repeated flags)');
@@ -87,8 +90,8 @@ function converted(spec: string, args: readonly Value[], at: number, machine: Ma
   if (letter === 'q') return quoted(textAt(args, at), machine);
   const precision = places === undefined ? undefined : Number(places);
   let text: string;
-  if (letter === 's') text = cut(textAt(args, at), precision);
-  else if (letter === 'c') text = cut(String.fromCharCode(integerAt(args, at) & 0xff), 1);
+  if (letter === 's') text = truncateAsC(textAt(args, at), precision);
+  else if (letter === 'c') text = truncateAsC(String.fromCharCode(integerAt(args, at) & 0xff), 1);
   else text = numberText(letter, numberAt(args, at), flags, Number(width), precision);
   return flags.includes('-') ? text.padEnd(Number(width)) : text.padStart(Number(width));
 }
@@ -97,7 +100,7 @@ export function format(args: readonly Value[], machine: Machine): string {
   let [at, bytes] = [1, textAt(args, 1).length];
   machine.step(textAt(args, 1).length);
   return textAt(args, 1).replace(/%[-+ #0]*\d{0,2}(?:\.\d{0,2})?.?/gs, (spec) => {
-    const part = spec === '%%' ? '%' : converted(spec, args, ++at, machine);
+    const part = spec === '%%' ? '%' : formatOne(spec, args, ++at, machine);
     machine.step(30 + (part.length >> 3));
     bytes += part.length - spec.length;
     machine.checkStringLength(bytes);

@@ -3,7 +3,7 @@ import type { Machine } from './machine.js';
 import { LuaError, LuaTable, toNumber, type Value } from './values.js';
 
 /** Token names for error messages. */
-const marks: Readonly<Record<string, string>> = {
+const punctuationTokens: Readonly<Record<string, string>> = {
   '{': 'T_OBJ_BEGIN',
   '}': 'T_OBJ_END',
   '[': 'T_ARR_BEGIN',
@@ -49,7 +49,7 @@ export class JsonReader {
     if (/^(\0.|.\0)/s.test(this.#text)) throw new LuaError('JSON parser does not support UTF-16 or UTF-32');
     this.#machine.step(this.#text.length >> 4);
     this.#next();
-    const value = this.#any(1);
+    const value = this.#readValue(1);
     if (this.#next() !== 'T_END') this.#fail('the end');
     return value;
   }
@@ -59,7 +59,7 @@ export class JsonReader {
   }
 
   /** The value that begins with the last token. */
-  #any(depth: number): Value {
+  #readValue(depth: number): Value {
     if (scalars.has(this.#token)) return this.#value;
     const isArray = this.#token === 'T_ARR_BEGIN';
     if (!isArray && this.#token !== 'T_OBJ_BEGIN') this.#fail('value');
@@ -68,10 +68,10 @@ export class JsonReader {
     const [table, end] = [new LuaTable(), isArray ? 'T_ARR_END' : 'T_OBJ_END'];
     if (this.#next() === end) return table;
     for (let index = 1; ; index++, this.#next()) {
-      table.set(isArray ? index : this.#key(), this.#any(depth + 1));
+      table.set(isArray ? index : this.#key(), this.#readValue(depth + 1));
       this.#machine.chargeDeferredCost();
       if (this.#next() === end) return table;
-      if (this.#token !== marks[',']) this.#fail(`comma or ${isArray ? 'array' : 'object'} end`);
+      if (this.#token !== punctuationTokens[',']) this.#fail(`comma or ${isArray ? 'array' : 'object'} end`);
     }
   }
 
@@ -95,7 +95,7 @@ export class JsonReader {
     if (this.#text.charCodeAt(this.#at) <= 32) this.#take(/[ \t\r\n]+/y);
     this.#from = this.#at;
     const first = this.#text[this.#at] ?? '\0';
-    const mark = marks[first];
+    const mark = punctuationTokens[first];
     if (mark || first === '"') this.#at++;
     this.#token = mark ?? (first === '"' ? this.#string() : this.#word(first));
     return this.#token;
@@ -122,7 +122,7 @@ export class JsonReader {
         return 'T_STRING';
       }
       const escaped = char === '\\' ? this.#escaped() : undefined;
-      if (escaped === undefined) return this.#faultInString();
+      if (escaped === undefined) return this.#stringError();
       text += escaped;
     }
   }
@@ -138,7 +138,7 @@ export class JsonReader {
     return code === '' ? undefined : Buffer.from(JSON.parse(`"${code}"`) as string).toString('latin1');
   }
 
-  #faultInString(): string {
+  #stringError(): string {
     this.#from = this.#at;
     if (this.#text[this.#at] !== '\\') return 'unexpected end of string';
     return this.#text[this.#at + 1] === 'u' ? 'invalid unicode escape code' : 'invalid escape code';

@@ -5,7 +5,7 @@ import { type Functions, functionAt, integerAt, tableAt, textAt, valueAt } from 
 import { compile } from './compiler.js';
 import { addCost } from './deferred-cost.js';
 import { jsonLibrary } from './json.js';
-import { changeableAt, tableFunctions } from './lists.js';
+import { tableFunctions, writableTableAt } from './lists.js';
 import { type Machine, maxResults } from './machine.js';
 import { messagePackFunctions } from './message-pack.js';
 import { bitFunctions, mathLibrary } from './numbers.js';
@@ -88,7 +88,7 @@ function loadFunctions(machine: Machine): Functions {
 
 const next: LuaFunction = (args) => {
   const table = tableAt(args, 1);
-  if (!table.knows(args[1])) throw new LuaError("invalid key to 'next'", true);
+  if (!table.canIterateFrom(args[1])) throw new LuaError("invalid key to 'next'", true);
   return table.next(args[1])?.slice() ?? [undefined];
 };
 
@@ -134,13 +134,13 @@ const plainFunctions: Functions = {
   rawequal: (args) => [valueAt(args, 1) === valueAt(args, 2)],
   rawget: (args) => [tableAt(args, 1).get(valueAt(args, 2))],
   rawset: (args) => {
-    const [table, key, value] = [changeableAt(args, 1), valueAt(args, 2), valueAt(args, 3)];
+    const [table, key, value] = [writableTableAt(args, 1), valueAt(args, 2), valueAt(args, 3)];
     if (key === undefined || Number.isNaN(key)) throw new LuaError(`table index is ${key ?? 'nil'}`, true);
     table.set(key, value);
     return [table];
   },
   setmetatable: (args) => {
-    const [table, meta] = [changeableAt(args, 1), args[1]];
+    const [table, meta] = [writableTableAt(args, 1), args[1]];
     if (args.length < 2 || !(meta === undefined || meta instanceof LuaTable))
       throw new BadArgument(2, 'nil or table expected');
     if (table.meta?.get('__metatable') !== undefined) throw new LuaError('cannot change a protected metatable');

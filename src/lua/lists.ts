@@ -3,7 +3,7 @@ import { type Functions, functionAt, integerAt, tableAt, textAt } from './argume
 import type { Machine } from './machine.js';
 import { isText, isTrue, LuaError, type LuaTable, toText, typeOf, type Value } from './values.js';
 
-export function changeableAt(args: readonly Value[], at: number): LuaTable {
+export function writableTableAt(args: readonly Value[], at: number): LuaTable {
   const table = tableAt(args, at);
   if (table.isReadOnly) throw new LuaError('Attempt to modify a readonly table', true);
   return table;
@@ -27,7 +27,7 @@ class Sorter {
       if (last - first >= 1) this.#order(first, last);
       if (last - first >= 2 && !this.#order(first, middle)) this.#order(middle, last);
       if (last - first < 3) continue;
-      const at = this.#divide(first, middle, last);
+      const at = this.#partition(first, middle, last);
       parts.push([first, at - 1], [at + 1, last]);
     }
   }
@@ -46,23 +46,23 @@ class Sorter {
   }
 
   /** Partitions around the pivot, and returns its index. */
-  #divide(first: number, middle: number, last: number): number {
+  #partition(first: number, middle: number, last: number): number {
     const pivot = this.#table.get(middle);
     this.#swap(middle, last - 1);
     let [up, down] = [first, last - 1];
     while (up <= down) {
-      while (this.#isLess(this.#table.get(++up), pivot)) if (up > last) throw noOrder();
-      while (this.#isLess(pivot, this.#table.get(--down))) if (down < first) throw noOrder();
+      while (this.#isLess(this.#table.get(++up), pivot)) if (up > last) throw invalidOrderError();
+      while (this.#isLess(pivot, this.#table.get(--down))) if (down < first) throw invalidOrderError();
       this.#swap(up, up <= down ? down : last - 1);
     }
     return up;
   }
 }
 
-const noOrder = () => new LuaError('invalid order function for sorting');
+const invalidOrderError = () => new LuaError('invalid order function for sorting');
 
 function concat(machine: Machine, args: readonly Value[]): string {
-  const [between, table] = [textAt(args, 2, ''), tableAt(args, 1)];
+  const [separator, table] = [textAt(args, 2, ''), tableAt(args, 1)];
   const parts: string[] = [];
   let bytes = 0;
   for (let at = integerAt(args, 3, 1), last = integerAt(args, 4, table.length); at <= last; at++) {
@@ -70,15 +70,15 @@ function concat(machine: Machine, args: readonly Value[]): string {
     if (!isText(value)) throw new LuaError(`invalid value (${typeOf(value)}) at index ${at} in table for 'concat'`);
     parts.push(toText(value));
     machine.chargeDeferredCost();
-    bytes += parts.at(-1)!.length + between.length;
+    bytes += parts.at(-1)!.length + separator.length;
   }
   machine.checkStringLength(bytes);
   machine.step(2 * parts.length + (bytes >> 4));
-  return parts.join(between);
+  return parts.join(separator);
 }
 
 function insert(machine: Machine, args: readonly Value[]): Value[] {
-  const table = changeableAt(args, 1);
+  const table = writableTableAt(args, 1);
   if (args.length < 2 || args.length > 3) throw new LuaError("wrong number of arguments to 'insert'");
   const end = table.length + 1;
   const at = args.length === 3 ? integerAt(args, 2) : end;
@@ -90,7 +90,7 @@ function insert(machine: Machine, args: readonly Value[]): Value[] {
 }
 
 function remove(machine: Machine, args: readonly Value[]): Value[] {
-  const table = changeableAt(args, 1);
+  const table = writableTableAt(args, 1);
   const last = table.length;
   const at = integerAt(args, 2, last);
   if (at < 1 || at > last) return [];
@@ -101,7 +101,7 @@ function remove(machine: Machine, args: readonly Value[]): Value[] {
 }
 
 function sort(machine: Machine, args: readonly Value[]): Value[] {
-  const table = changeableAt(args, 1);
+  const table = writableTableAt(args, 1);
   const isBefore = args[1] === undefined ? undefined : functionAt(args, 2);
   new Sorter(table, (a, b) => {
     machine.step();

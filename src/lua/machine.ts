@@ -53,14 +53,14 @@ function sharedMetamethod(a: Value, b: Value, event: string): Value {
 /** How an error message names a value, such as `local 'x'`. Empty if it has no name. */
 export type Name = string;
 
-function named(name: Name, value: Value): string {
+function describeValue(name: Name, value: Value): string {
   return name === '' ? `a ${typeOf(value)} value` : `${name} (a ${typeOf(value)} value)`;
 }
 
 /** A location is one number: chunk index * `linesPerChunk` + line. 0 means inside a library function. */
 const linesPerChunk = 2 ** 24;
 
-function refusalOf({ at, value }: BadArgument, name: Name): string {
+function badArgumentText({ at, value }: BadArgument, name: Name): string {
   const called = name.split("'")[1] ?? '?';
   const isMethod = name.startsWith('method');
   if (isMethod && at === 1) return `calling '${called}' on bad self (${toText(value)})`;
@@ -82,7 +82,7 @@ export class Machine {
   #budget: Budget;
   #state: Map<() => object, object> | undefined;
   /** The function whose result is discarded because it is called as a statement. Reset by the next call. */
-  unheard: Value;
+  discardedCallee: Value;
   #chunks: string[] = [];
   /** The location of the last call or error. */
   #line = 0;
@@ -99,7 +99,7 @@ export class Machine {
   /** Clears all state of the last run, however it ended. Compiled functions stay valid. */
   reset(budget: Budget): void {
     this.#budget = budget;
-    this.#state = this.#tail = this.unheard = undefined;
+    this.#state = this.#tail = this.discardedCallee = undefined;
     this.#chunks = [];
     this.#calls = [];
     this.#line = 0;
@@ -179,7 +179,7 @@ export class Machine {
       this.#tail = { callee, args, line, name };
       return [];
     }
-    this.unheard = use === 'used' ? undefined : callee;
+    this.discardedCallee = use === 'used' ? undefined : callee;
     for (;;) {
       const called = typeof callee === 'function' ? callee : this.#handlerOfCall(callee, args, line, name);
       if (this.#calls.push(line) > safeDepth) this.#checkDepth(line);
@@ -191,11 +191,11 @@ export class Machine {
         if (!this.#tail) return result;
       } catch (error) {
         this.#budget.steps += 200;
-        if (error instanceof LuaError && !error.isPlaced) this.#place(error, line, name);
+        if (error instanceof LuaError && !error.hasLocation) this.#addLocation(error, line, name);
         throw error;
       }
       ({ callee, args, line, name } = this.#tail);
-      this.#tail = this.unheard = undefined;
+      this.#tail = this.discardedCallee = undefined;
     }
   }
 
@@ -206,10 +206,10 @@ export class Machine {
   }
 
   /** Prefixes a library's error with the location of the call. */
-  #place(error: LuaError, line: number, name: Name): void {
-    error.isPlaced = true;
+  #addLocation(error: LuaError, line: number, name: Name): void {
+    error.hasLocation = true;
     if (line > 0) this.#line = line;
-    if (error instanceof BadArgument) error.value = refusalOf(error, name);
+    if (error instanceof BadArgument) error.value = badArgumentText(error, name);
     if (isText(error.value)) error.value = this.placeOf(line) + toText(error.value);
   }
 
@@ -228,14 +228,14 @@ export class Machine {
 
   #handlerOfCall(callee: Value, args: Value[], line: number, name: Name): LuaFunction {
     const handler = metamethod(callee, '__call');
-    if (typeof handler !== 'function') this.fail(line, `attempt to call ${named(name, callee)}`);
+    if (typeof handler !== 'function') this.fail(line, `attempt to call ${describeValue(name, callee)}`);
     args.unshift(callee);
     return handler;
   }
 
   index(of: Value, key: Value, line: number, name: Name = '', hops = 1): Value {
     if (typeof of === 'string') return this.index(this.global('string'), key, line);
-    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${named(name, of)}`);
+    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, of)}`);
     this.step();
     const value = of.get(key);
     if (value !== undefined || of.meta === undefined) return value;
@@ -249,7 +249,7 @@ export class Machine {
   }
 
   setIndex(of: Value, key: Value, value: Value, line: number, name: Name = '', hops = 1): void {
-    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${named(name, of)}`);
+    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, of)}`);
     if (of.isReadOnly) this.fail(line, 'Attempt to modify a readonly table');
     if (key === undefined) this.fail(line, 'table index is nil');
     if (Number.isNaN(key)) this.fail(line, 'table index is NaN');
@@ -273,10 +273,10 @@ export class Machine {
     const x = toNumber(a);
     const y = toNumber(b);
     if (x === undefined || y === undefined) {
-      const made = this.#byMetamethod(events[operator]!, a, b, line);
-      if (made) return made[0];
+      const metaResult = this.#byMetamethod(events[operator]!, a, b, line);
+      if (metaResult) return metaResult[0];
       const [name, value] = x === undefined ? [names[0], a] : [names[1], b];
-      this.fail(line, `attempt to perform arithmetic on ${named(name, value)}`);
+      this.fail(line, `attempt to perform arithmetic on ${describeValue(name, value)}`);
     }
     switch (operator) {
       case '+':
@@ -298,10 +298,10 @@ export class Machine {
 
   concat(a: Value, b: Value, line: number, names: readonly [Name, Name]): Value {
     if (!isText(a) || !isText(b)) {
-      const made = this.#byMetamethod('__concat', a, b, line);
-      if (made) return made[0];
+      const metaResult = this.#byMetamethod('__concat', a, b, line);
+      if (metaResult) return metaResult[0];
       const [name, value] = isText(a) ? [names[1], b] : [names[0], a];
-      this.fail(line, `attempt to concatenate ${named(name, value)}`);
+      this.fail(line, `attempt to concatenate ${describeValue(name, value)}`);
     }
     const x = toText(a);
     const y = toText(b);
@@ -336,7 +336,7 @@ export class Machine {
 
   lengthOf(value: Value, line: number, name: Name): number {
     if (typeof value === 'string') return value.length;
-    if (!(value instanceof LuaTable)) this.fail(line, `attempt to get length of ${named(name, value)}`);
+    if (!(value instanceof LuaTable)) this.fail(line, `attempt to get length of ${describeValue(name, value)}`);
     this.step(3);
     return value.length;
   }

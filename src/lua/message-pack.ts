@@ -20,7 +20,7 @@ function packedNumber(n: number): string {
 const longHead = (type: number, length: number): string =>
   length < 2 ** 16 ? byte(type) + integerBytes(length, 2) : byte(type + 1) + integerBytes(length, 4);
 
-function packed(value: Value, machine: Machine, depth: number): string {
+function packValue(value: Value, machine: Machine, depth: number): string {
   machine.step(12);
   if (typeof value === 'number') return packedNumber(value);
   if (typeof value === 'boolean') return value ? '\xc3' : '\xc2';
@@ -38,7 +38,7 @@ function packedTable(table: LuaTable, machine: Machine, depth: number): string {
   const values = keys.flatMap((key, i) => (isArray ? [table.get(i + 1)] : [key, table.get(key)]));
   const [short, long] = isArray ? [0x90, 0xdc] : [0x80, 0xde];
   const head = keys.length < 16 ? byte(short + keys.length) : longHead(long, keys.length);
-  return values.reduce<string>((bytes, one) => machine.joined(bytes, packed(one, machine, depth)), head);
+  return values.reduce<string>((bytes, one) => machine.joined(bytes, packValue(one, machine, depth)), head);
 }
 
 class Unpacker {
@@ -53,37 +53,37 @@ class Unpacker {
   }
 
   /** Skips `count` bytes and returns their start offset. */
-  #pass(count: number): number {
+  #skip(count: number): number {
     if (this.at + count > this.#bytes.length) throw new LuaError('Missing bytes in input.');
     this.at += count;
     return this.at - count;
   }
 
   #take(count: number): string {
-    return this.#bytes.slice(this.#pass(count), this.at);
+    return this.#bytes.slice(this.#skip(count), this.at);
   }
 
   /** Reads a big-endian unsigned integer of up to 4 bytes. */
-  #natural(size: number): number {
+  #readUnsigned(size: number): number {
     let n = 0;
-    for (let at = this.#pass(size); at < this.at; at++) n = 256 * n + this.#bytes.charCodeAt(at);
+    for (let at = this.#skip(size); at < this.at; at++) n = 256 * n + this.#bytes.charCodeAt(at);
     return n;
   }
 
   value(): Value {
     this.#machine.step(8);
-    const type = this.#natural(1);
+    const type = this.#readUnsigned(1);
     if (type < 0x80 || type >= 0xe0) return (type << 24) >> 24;
     if (type < 0xa0) return this.#table(type & 15, type >= 0x90);
     if (type < 0xc0) return this.#take(type & 31);
     if (type === 0xc0) return undefined;
     if (type === 0xc2 || type === 0xc3) return type === 0xc3;
     if (type === 0xca || type === 0xcb) return floatIn(this.#take(4 << (type & 1)));
-    if (type >= 0xcc && type <= 0xce) return this.#natural(1 << (type & 3));
+    if (type >= 0xcc && type <= 0xce) return this.#readUnsigned(1 << (type & 3));
     // Redis treats all 64-bit integers as signed.
     if (type >= 0xcf && type <= 0xd3) return integerIn(this.#take(1 << (type & 3)), true);
-    if (type >= 0xdc) return this.#table(this.#natural(2 << (type & 1)), type < 0xde);
-    if (type >= 0xd9) return this.#take(this.#natural(1 << (type - 0xd9)));
+    if (type >= 0xdc) return this.#table(this.#readUnsigned(2 << (type & 1)), type < 0xde);
+    if (type >= 0xd9) return this.#take(this.#readUnsigned(1 << (type - 0xd9)));
     throw new LuaError('Bad data format in input.');
   }
 
@@ -95,7 +95,7 @@ class Unpacker {
 }
 
 /** Returns the next offset (-1 at the end) and up to `limit` values; only the values if `limit` and `offset` are 0. */
-function unpacked(bytes: string, limit: number, offset: number, machine: Machine): Value[] {
+function unpackValues(bytes: string, limit: number, offset: number, machine: Machine): Value[] {
   if (offset < 0 || limit < 0)
     throw new LuaError(`Invalid request to unpack with offset of ${offset} and limit of ${bytes.length}.`);
   if (offset > bytes.length) throw new LuaError(`Start offset ${offset} greater than input length ${bytes.length}.`);
@@ -112,10 +112,10 @@ export function messagePackFunctions(machine: Machine): Functions {
   return {
     pack: (args) => {
       if (args.length === 0) throw new BadArgument(0, 'MessagePack pack needs input.');
-      return [args.reduce<string>((bytes, value) => machine.joined(bytes, packed(value, machine, 0)), '')];
+      return [args.reduce<string>((bytes, value) => machine.joined(bytes, packValue(value, machine, 0)), '')];
     },
-    unpack: (args) => unpacked(textAt(args, 1), 0, 0, machine),
-    unpack_one: (args) => unpacked(textAt(args, 1), 1, longAt(args, 2, 0), machine),
-    unpack_limit: (args) => unpacked(textAt(args, 1), longAt(args, 2), longAt(args, 3, 0), machine),
+    unpack: (args) => unpackValues(textAt(args, 1), 0, 0, machine),
+    unpack_one: (args) => unpackValues(textAt(args, 1), 1, longAt(args, 2, 0), machine),
+    unpack_limit: (args) => unpackValues(textAt(args, 1), longAt(args, 2), longAt(args, 3, 0), machine),
   };
 }

@@ -3,7 +3,7 @@ import { type Functions, integerAt, numberAt } from './arguments.js';
 import type { Machine } from './machine.js';
 import { BadArgument, LuaError, type LuaFunction, LuaTable, raise, type Value } from './values.js';
 
-const largest = 2 ** 31 - 1;
+const maxInt32 = 2 ** 31 - 1;
 
 /** `lrand48` of POSIX, which Redis gives to scripts: the same seed leads to the same numbers. */
 class Rand48 {
@@ -15,7 +15,7 @@ class Rand48 {
 
   float(): number {
     this.#state = BigInt.asUintN(48, this.#state * 0x5deece66dn + 11n);
-    return (Number(this.#state >> 17n) % largest) / largest;
+    return (Number(this.#state >> 17n) % maxInt32) / maxInt32;
   }
 }
 
@@ -49,13 +49,13 @@ function fractionAndPower(n: number): Value[] {
   return [scaled(n, -power), power];
 }
 
-const ofOne =
+const unary =
   (work: (n: number) => number): LuaFunction =>
   (args) => [work(numberAt(args, 1))];
-const ofTwo =
+const binary =
   (work: (a: number, b: number) => number): LuaFunction =>
   (args) => [work(numberAt(args, 1), numberAt(args, 2))];
-const ofAll =
+const variadic =
   (work: (a: number, b: number) => number, at = numberAt): LuaFunction =>
   (args) => {
     let result = at(args, 1);
@@ -63,18 +63,20 @@ const ofAll =
     return [result];
   };
 
-const plain = 'abs ceil floor sqrt exp log log10 sin cos tan asin acos atan sinh cosh tanh'.split(' ') as 'abs'[];
+const plainMathNames = 'abs ceil floor sqrt exp log log10 sin cos tan asin acos atan sinh cosh tanh'.split(
+  ' ',
+) as 'abs'[];
 const mathFunctions: Functions = {
-  ...Object.fromEntries(plain.map((name) => [name, ofOne(Math[name])])),
-  atan2: ofTwo(Math.atan2),
-  deg: ofOne((n) => n / (Math.PI / 180)),
-  rad: ofOne((n) => n * (Math.PI / 180)),
-  fmod: ofTwo((a, b) => a % b),
-  mod: ofTwo((a, b) => a % b),
-  pow: ofTwo(raise),
-  ldexp: ofTwo((n, power) => scaled(n, power | 0)),
-  max: ofAll((a, b) => (b > a ? b : a)),
-  min: ofAll((a, b) => (b < a ? b : a)),
+  ...Object.fromEntries(plainMathNames.map((name) => [name, unary(Math[name])])),
+  atan2: binary(Math.atan2),
+  deg: unary((n) => n / (Math.PI / 180)),
+  rad: unary((n) => n * (Math.PI / 180)),
+  fmod: binary((a, b) => a % b),
+  mod: binary((a, b) => a % b),
+  pow: binary(raise),
+  ldexp: binary((n, power) => scaled(n, power | 0)),
+  max: variadic((a, b) => (b > a ? b : a)),
+  min: variadic((a, b) => (b < a ? b : a)),
   frexp: (args) => fractionAndPower(numberAt(args, 1)),
   modf: (args) => {
     const n = numberAt(args, 1);
@@ -99,9 +101,9 @@ const shift =
   (args) => [work(bitsAt(args, 1), bitsAt(args, 2)) | 0];
 
 export const bitFunctions: Functions = {
-  band: ofAll((a, b) => a & b, bitsAt),
-  bor: ofAll((a, b) => a | b, bitsAt),
-  bxor: ofAll((a, b) => a ^ b, bitsAt),
+  band: variadic((a, b) => a & b, bitsAt),
+  bor: variadic((a, b) => a | b, bitsAt),
+  bxor: variadic((a, b) => a ^ b, bitsAt),
   lshift: shift((n, by) => n << by),
   rshift: shift((n, by) => n >>> by),
   arshift: shift((n, by) => n >> by),

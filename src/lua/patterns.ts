@@ -63,26 +63,26 @@ class Matcher {
     if (char === '$' && p + 1 === pattern.length) return s === this.#text.length ? s : -1;
     if (char === '%' && pattern[p + 1] === 'b') return this.#balance(s, p + 2);
     if (char === '%' && pattern[p + 1] === 'f') return this.#frontier(s, p + 2);
-    if (char === '%' && /\d/.test(pattern[p + 1] ?? '')) return this.#back(s, p);
-    return this.#repeated(s, p);
+    if (char === '%' && /\d/.test(pattern[p + 1] ?? '')) return this.#matchBackReference(s, p);
+    return this.#matchItem(s, p);
   }
 
-  #repeated(s: number, p: number): number {
+  #matchItem(s: number, p: number): number {
     const end = this.#itemEnd(p);
     const mark = this.#pattern[end];
     if (mark === '?') {
-      const found = this.#one(s, p, end) ? this.match(s + 1, end + 1) : -1;
+      const found = this.#matchesChar(s, p, end) ? this.match(s + 1, end + 1) : -1;
       return found >= 0 ? found : this.match(s, end + 1);
     }
     if (mark === '*') return this.#matchGreedy(s, p, end, 0);
     if (mark === '+') return this.#matchGreedy(s, p, end, 1);
-    if (mark === '-') return this.#fewest(s, p, end);
-    return this.#one(s, p, end) ? this.match(s + 1, end) : -1;
+    if (mark === '-') return this.#matchLazy(s, p, end);
+    return this.#matchesChar(s, p, end) ? this.match(s + 1, end) : -1;
   }
 
   #matchGreedy(s: number, p: number, end: number, minCount: number): number {
     let count = 0;
-    for (; this.#one(s + count, p, end); count++) this.#machine.step();
+    for (; this.#matchesChar(s + count, p, end); count++) this.#machine.step();
     for (; count >= minCount; count--) {
       const found = this.match(s + count, end + 1);
       if (found >= 0) return found;
@@ -90,11 +90,11 @@ class Matcher {
     return -1;
   }
 
-  #fewest(s: number, p: number, end: number): number {
+  #matchLazy(s: number, p: number, end: number): number {
     for (let at = s; ; at++) {
       const found = this.match(at, end + 1);
       if (found >= 0) return found;
-      if (!this.#one(at, p, end)) return -1;
+      if (!this.#matchesChar(at, p, end)) return -1;
     }
   }
 
@@ -116,7 +116,7 @@ class Matcher {
     return end + 1;
   }
 
-  #one(s: number, p: number, end: number): boolean {
+  #matchesChar(s: number, p: number, end: number): boolean {
     const char = this.#text[s];
     if (char === undefined) return false;
     const first = this.#pattern[p]!;
@@ -177,7 +177,7 @@ class Matcher {
   }
 
   /** `%1`: a back-reference. */
-  #back(s: number, p: number): number {
+  #matchBackReference(s: number, p: number): number {
     const capture = this.captures[Number(this.#pattern[p + 1]) - 1];
     if (!capture || capture.length === -1) throw new LuaError('invalid capture index');
     const text = this.#text.slice(capture.from, capture.from + capture.length);

@@ -80,13 +80,14 @@ function* fieldsOf(format: string, machine: Machine): Generator<Field> {
   }
 }
 
-const gapBefore = ({ alignment }: Field, at: number): number => (alignment - (at & (alignment - 1))) & (alignment - 1);
-const ordered = ({ isLittle }: Field, bytes: string): string => (isLittle ? [...bytes].reverse().join('') : bytes);
+const paddingBefore = ({ alignment }: Field, at: number): number =>
+  (alignment - (at & (alignment - 1))) & (alignment - 1);
+const inByteOrder = ({ isLittle }: Field, bytes: string): string => (isLittle ? [...bytes].reverse().join('') : bytes);
 
-function packed(field: Field, args: readonly Value[], at: number): string {
+function packField(field: Field, args: readonly Value[], at: number): string {
   const { letter, size } = field;
   if (!'cs'.includes(letter))
-    return ordered(field, ('fd'.includes(letter) ? floatBytes : integerBytes)(numberAt(args, at), size));
+    return inByteOrder(field, ('fd'.includes(letter) ? floatBytes : integerBytes)(numberAt(args, at), size));
   const text = textAt(args, at);
   // Redis reports the next argument's position here, so we do too.
   if (text.length < size) throw new BadArgument(at + 1, 'string too short');
@@ -99,7 +100,7 @@ function pack(args: readonly Value[], machine: Machine): string {
   let [bytes, at] = ['', 2];
   for (const field of fieldsOf(textAt(args, 1), machine)) {
     const part =
-      '\0'.repeat(gapBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packed(field, given, at++));
+      '\0'.repeat(paddingBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packField(field, given, at++));
     bytes = machine.joined(bytes, part);
   }
   noteJoined(bytes.length);
@@ -120,10 +121,12 @@ function lengthAt({ letter, size }: Field, bytes: string, at: number, values: Va
   return Math.trunc(length);
 }
 
-function unpacked(field: Field, bytes: string): Value {
+function unpackField(field: Field, bytes: string): Value {
   const { letter } = field;
   if ('cs'.includes(letter)) return letter === 's' ? bytes.slice(0, -1) : bytes;
-  return 'fd'.includes(letter) ? floatIn(ordered(field, bytes)) : integerIn(ordered(field, bytes), letter >= 'a');
+  return 'fd'.includes(letter)
+    ? floatIn(inByteOrder(field, bytes))
+    : integerIn(inByteOrder(field, bytes), letter >= 'a');
 }
 
 function unpack(args: readonly Value[], machine: Machine): Value[] {
@@ -132,10 +135,10 @@ function unpack(args: readonly Value[], machine: Machine): Value[] {
   if (at < 0) throw new BadArgument(3, 'offset must be 1 or greater');
   const values: Value[] = [];
   for (const field of fieldsOf(format, machine)) {
-    at += gapBefore(field, at);
+    at += paddingBefore(field, at);
     const length = lengthAt(field, bytes, at, values);
     machine.step(length >> 6);
-    if (field.letter !== 'x') values.push(unpacked(field, bytes.slice(at, at + length)));
+    if (field.letter !== 'x') values.push(unpackField(field, bytes.slice(at, at + length)));
     at += length;
   }
   return [...values, at + 1];
@@ -145,7 +148,7 @@ function totalSize(format: string, machine: Machine): number {
   let total = 0;
   for (const field of fieldsOf(format, machine)) {
     if (field.size === 0) throw new BadArgument(1, `option '${field.letter === 's' ? 's' : 'c0'}' has no fixed size`);
-    total += gapBefore(field, total) + field.size;
+    total += paddingBefore(field, total) + field.size;
   }
   return total;
 }

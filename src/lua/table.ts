@@ -58,7 +58,7 @@ export class LuaTable {
   #slots: (Slot | undefined)[];
   #byKey: Map<Value, Slot> | undefined;
   /** All slots from this index on are in use. */
-  #taken: number;
+  #lastFree: number;
   meta: LuaTable | undefined;
   /** True if scripts may not modify the table. */
   isReadOnly = false;
@@ -66,8 +66,8 @@ export class LuaTable {
   /** Preallocates the array part and the hash part. */
   constructor(elements = 0, others = 0) {
     this.#array = new Array(elements);
-    this.#taken = spaceFor(others);
-    this.#slots = new Array(this.#taken);
+    this.#lastFree = spaceFor(others);
+    this.#slots = new Array(this.#lastFree);
     addCost(16 + elements);
   }
 
@@ -149,7 +149,7 @@ export class LuaTable {
     else this.#add(slot);
   }
 
-  #homeOf({ key, hash }: Slot): number {
+  #mainPositionOf({ key, hash }: Slot): number {
     const last = this.#slots.length - 1;
     return typeof key === 'number' ? hash % (last | 1) : hash & last;
   }
@@ -157,17 +157,17 @@ export class LuaTable {
   /** Inserts as Lua does. On a collision, the newcomer or a displaced occupant takes a free slot. False if full. */
   #place(slot: Slot): boolean {
     if (this.#slots.length === 0) return false;
-    const home = this.#homeOf(slot);
+    const home = this.#mainPositionOf(slot);
     const other = this.#slots[home];
     if (other?.value === undefined) {
       if (other) this.#byKey!.delete(other.key);
       this.#put(slot, home);
       return true;
     }
-    while (this.#taken > 0 && this.#slots[this.#taken - 1]) this.#taken--;
-    if (this.#taken === 0) return false;
-    const stays = this.#homeOf(other) === home;
-    this.#put(stays ? slot : other, --this.#taken);
+    while (this.#lastFree > 0 && this.#slots[this.#lastFree - 1]) this.#lastFree--;
+    if (this.#lastFree === 0) return false;
+    const stays = this.#mainPositionOf(other) === home;
+    this.#put(stays ? slot : other, --this.#lastFree);
     if (!stays) this.#put(slot, home);
     return true;
   }
@@ -182,8 +182,8 @@ export class LuaTable {
     const cut = elements < this.#array.length ? this.#array.splice(elements) : [];
     addCost(8 + 2 * old.length + (elements >> 1));
     while (this.#array.length < elements) this.#array.push(undefined);
-    this.#taken = spaceFor(others);
-    this.#slots = new Array(this.#taken);
+    this.#lastFree = spaceFor(others);
+    this.#slots = new Array(this.#lastFree);
     for (let i = 0; i < cut.length; i++) if (cut[i] !== undefined) this.set(elements + i + 1, cut[i]);
     for (let i = old.length - 1; i >= 0; i--) if (old[i]) this.#move(old[i]!);
   }
@@ -196,7 +196,7 @@ export class LuaTable {
   }
 
   /** Whether `next` can go on from a key. */
-  knows(key: Value): boolean {
+  canIterateFrom(key: Value): boolean {
     return key === undefined || isIndex(key, this.#array.length) || this.#byKey?.has(key) === true;
   }
 

@@ -14,10 +14,10 @@ export { type LuaFunction, LuaTable, type Value } from './table.js';
 export class LuaError {
   value: Value;
   /** True if the message already has its location prefix, or must not get one. */
-  isPlaced: boolean;
-  constructor(value: Value, isPlaced = false) {
+  hasLocation: boolean;
+  constructor(value: Value, hasLocation = false) {
     this.value = value;
-    this.isPlaced = isPlaced;
+    this.hasLocation = hasLocation;
   }
 }
 

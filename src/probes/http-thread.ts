@@ -14,23 +14,23 @@ const maxConnections = 16;
 const maxUnanswered = 16;
 
 const { host, port } = workerData as ListenerData;
-const tell = (message: FromListener): void => parentPort!.postMessage(message);
-const node = new NodeLink({ clock: realClock, timers: realTimers }, (question) => tell({ type: 'question', question }));
+const post = (message: FromListener): void => parentPort!.postMessage(message);
+const node = new NodeLink({ clock: realClock, timers: realTimers }, (question) => post({ type: 'question', question }));
 parentPort!.on('message', (message: ToListener) => node.receive(message));
 
 type Reply = readonly [status: number, body: string, headers?: Readonly<Record<string, string>>];
 
-const verdict = ({ obstacle }: Answer): Reply => (obstacle === undefined ? [200, 'ok\n'] : [503, `${obstacle}\n`]);
+const toReply = ({ obstacle }: Answer): Reply => (obstacle === undefined ? [200, 'ok\n'] : [503, `${obstacle}\n`]);
 
 async function metrics(): Promise<Reply> {
   const answer = await node.ask('metrics');
-  return answer.metrics ? [200, await exposition(answer.metrics), { 'content-type': contentType }] : verdict(answer);
+  return answer.metrics ? [200, await exposition(answer.metrics), { 'content-type': contentType }] : toReply(answer);
 }
 
 const paths = new Map<string, () => Promise<Reply>>([
-  ['/livez', async () => verdict(node.alive())],
-  ['/readyz', async () => verdict(await node.ask('ready'))],
-  ['/leaderz', async () => verdict(await node.ask('leader'))],
+  ['/livez', async () => toReply(node.alive())],
+  ['/readyz', async () => toReply(await node.ask('ready'))],
+  ['/leaderz', async () => toReply(await node.ask('leader'))],
   ['/metrics', metrics],
 ]);
 
@@ -68,6 +68,6 @@ server.on('error', ({ code, message }: NodeJS.ErrnoException) => {
     code === 'EADDRINUSE'
       ? `port ${port} on ${host} is in use by another process; choose another with --http-port`
       : `cannot listen for HTTP on port ${port} of ${host} (${code ?? message}); check --http-host and --http-port`;
-  tell({ type: 'opened', refusal });
+  post({ type: 'opened', refusal });
 });
-server.listen({ host: bindAddress(host), port }, () => tell({ type: 'opened' }));
+server.listen({ host: bindAddress(host), port }, () => post({ type: 'opened' }));

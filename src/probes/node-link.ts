@@ -12,7 +12,7 @@ interface Time {
   readonly timers: Pick<Timers, 'after'>;
 }
 
-interface Open {
+interface PendingQuestion {
   readonly question: Question;
   since: number;
   readonly waiting: Set<(answer: Answer) => void>;
@@ -22,7 +22,7 @@ export class NodeLink {
   readonly #env: Time;
   readonly #send: (question: Question) => void;
   /** Unanswered questions, at most one per kind, so that requests to a blocked node do not pile up. */
-  readonly #open: Open[] = [];
+  readonly #pendingQuestions: PendingQuestion[] = [];
   #isStarting = true;
 
   constructor(env: Time, send: (question: Question) => void) {
@@ -31,17 +31,18 @@ export class NodeLink {
   }
 
   receive(message: ToListener): void {
-    if (message.type === 'answer') for (const resolve of this.#open.shift()!.waiting) resolve(message.answer);
+    if (message.type === 'answer')
+      for (const resolve of this.#pendingQuestions.shift()!.waiting) resolve(message.answer);
     else {
       this.#isStarting = message.isStarting;
-      for (const open of this.#open) open.since = this.#env.clock.monotonic();
+      for (const open of this.#pendingQuestions) open.since = this.#env.clock.monotonic();
     }
   }
 
   /** Reports liveness without waiting, from how long an earlier liveness question has gone unanswered. */
   alive(): Answer {
     if (this.#isStarting) return {};
-    const unresponsiveMs = this.#env.clock.monotonic() - this.#pose('alive').since;
+    const unresponsiveMs = this.#env.clock.monotonic() - this.#sendOnce('alive').since;
     return unresponsiveMs < hungMs
       ? {}
       : { obstacle: `this node has not answered for ${Math.floor(unresponsiveMs / 1000)} s` };
@@ -49,7 +50,7 @@ export class NodeLink {
 
   ask(question: Question): Promise<Answer> {
     if (this.#isStarting) return Promise.resolve({ obstacle: 'this node is starting' });
-    const { waiting } = this.#pose(question);
+    const { waiting } = this.#sendOnce(question);
     return new Promise((resolve) => {
       const end = (answer: Answer): void => {
         timer.cancel();
@@ -62,11 +63,11 @@ export class NodeLink {
     });
   }
 
-  #pose(question: Question): Open {
-    const found = this.#open.find((open) => open.question === question);
+  #sendOnce(question: Question): PendingQuestion {
+    const found = this.#pendingQuestions.find((open) => open.question === question);
     if (found) return found;
-    const open: Open = { question, since: this.#env.clock.monotonic(), waiting: new Set() };
-    this.#open.push(open);
+    const open: PendingQuestion = { question, since: this.#env.clock.monotonic(), waiting: new Set() };
+    this.#pendingQuestions.push(open);
     this.#send(question);
     return open;
   }

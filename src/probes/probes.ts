@@ -14,11 +14,11 @@ import { packageFile } from '../env/package-files.js';
 import type { RunningNode } from '../server/main.js';
 import type { Answer, FromListener, ListenerData, Question, ToListener } from './messages.js';
 
-type Watched = Pick<RunningNode, 'obstacle' | 'leads' | 'metrics'>;
+type ProbedNode = Pick<RunningNode, 'obstacle' | 'leads' | 'metrics'>;
 
 export class ProbeServer {
   readonly #thread: Worker;
-  #node: Watched | undefined;
+  #node: ProbedNode | undefined;
 
   private constructor(workerData: ListenerData) {
     // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
@@ -45,7 +45,7 @@ export class ProbeServer {
       // Only for the start: a later error of the thread is a bug, and ends the process like any other.
       this.#thread.once('error', reject);
       this.#thread.on('message', (message: FromListener) => {
-        if (message.type === 'question') this.#tell({ type: 'answer', answer: this.#answer(message.question) });
+        if (message.type === 'question') this.#post({ type: 'answer', answer: this.#answer(message.question) });
         else {
           this.#thread.off('error', reject);
           resolve(message.refusal);
@@ -55,12 +55,12 @@ export class ProbeServer {
   }
 
   /** Runs the start of a node, which may block this thread for any time, and reports on that node from then on. */
-  async watch<T extends Watched>(start: () => Promise<T>): Promise<T> {
+  async watch<T extends ProbedNode>(start: () => Promise<T>): Promise<T> {
     this.#node = undefined;
-    this.#tell({ type: 'starting', isStarting: true });
+    this.#post({ type: 'starting', isStarting: true });
     const node = await start();
     this.#node = node;
-    this.#tell({ type: 'starting', isStarting: false });
+    this.#post({ type: 'starting', isStarting: false });
     return node;
   }
 
@@ -76,7 +76,7 @@ export class ProbeServer {
     return { obstacle: obstacle ?? (question === 'leader' && !leads ? 'this node does not lead' : undefined) };
   }
 
-  #tell(message: ToListener): void {
+  #post(message: ToListener): void {
     this.#thread.postMessage(message);
   }
 }

@@ -48,18 +48,18 @@ export function bitsOfRule(rule: string): number | undefined {
 /** The basic categories that each command needs. */
 const neededBits = new Map<string, number>([[BACKUP, categories.admin]]);
 /** The commands that each name in a rule stands for. */
-const members = new Map<string, string[]>([[BACKUP, [BACKUP]]]);
+const commandsByRuleName = new Map<string, string[]>([[BACKUP, [BACKUP]]]);
 
 for (const parent of redisCommands)
   for (const row of [parent, ...parent.subcommands]) {
     neededBits.set(row.name, demands[parent.needs].category | demands[row.needs].category);
     const groups = redisCategoriesOf(row).map((name) => `@${name}`);
     for (const name of new Set([row.name, parent.name, ...groups]))
-      if (!members.get(name)?.push(row.name)) members.set(name, [row.name]);
+      if (!commandsByRuleName.get(name)?.push(row.name)) commandsByRuleName.set(name, [row.name]);
   }
 
 /** The commands and subcommands that a name such as `client` or `@hash` stands for; undefined: it is unknown. */
-export const commandsNamed = (name: string): readonly string[] | undefined => members.get(name);
+export const commandsNamed = (name: string): readonly string[] | undefined => commandsByRuleName.get(name);
 
 /** Whether Redis puts the command in a category such as `@read`. Always true for BACKUP, which Redis lacks. */
 const isInCategory = (name: string, category: string): boolean =>

@@ -26,14 +26,15 @@ export const MAX_STORED_KEY_BYTES = MAX_KEY_BYTES + DATABASE_PREFIX_BYTES;
 
 const prefixes = Array.from({ length: DATABASE_COUNT + 1 }, (_, n) => databaseMark + String.fromCharCode(n));
 
-export const isMarked = (key: string): boolean => key.charCodeAt(0) === 0xff && key.startsWith(databaseMark);
+export const hasDatabaseMark = (key: string): boolean => key.charCodeAt(0) === 0xff && key.startsWith(databaseMark);
 
 export const storedKey = (database: number, key: string): string =>
-  database === 0 && !isMarked(key) ? key : prefixes[database] + key;
+  database === 0 && !hasDatabaseMark(key) ? key : prefixes[database] + key;
 
-export const clientKey = (stored: string): string => (isMarked(stored) ? stored.slice(DATABASE_PREFIX_BYTES) : stored);
+export const clientKey = (stored: string): string =>
+  hasDatabaseMark(stored) ? stored.slice(DATABASE_PREFIX_BYTES) : stored;
 
-export const databaseOf = (stored: string): number => (isMarked(stored) ? stored.charCodeAt(7) : 0);
+export const databaseOf = (stored: string): number => (hasDatabaseMark(stored) ? stored.charCodeAt(7) : 0);
 
 /** Maps a database's key range [from, to) to stored keys. An empty `to` means the end of the database. */
 export const storedRange = (database: number, from = '', to = ''): readonly [from: string, to: string] => [
@@ -42,4 +43,4 @@ export const storedRange = (database: number, from = '', to = ''): readonly [fro
 ];
 
 /** No key of database 0 is stored at or after this one. */
-export const otherDatabases = storedKey(1, '');
+export const databaseZeroEnd = storedKey(1, '');

@@ -10,7 +10,7 @@ import { argumentsIn, argumentText } from './redis-usage.js';
 const ownNames = new Set(commands.map(({ name }) => name.toLowerCase()));
 
 /** Subscriptions, MULTI, HELLO and MONITOR change how later commands are answered, so only RESP has them. */
-function isOnLine({ name, forSubscribers, group }: RedisCommand): boolean {
+function isInLineProtocol({ name, forSubscribers, group }: RedisCommand): boolean {
   return !ownNames.has(name) && !forSubscribers && group !== 'transactions' && name !== 'hello' && name !== 'monitor';
 }
 
@@ -52,17 +52,17 @@ function asCommand(row: RedisCommand): Command {
 }
 
 /** The commands of the Redis table that the line protocol takes, by their names there. */
-export const redisOnLine: ReadonlyMap<string, Command> = new Map(
-  redisCommands.filter(isOnLine).map((row) => [row.name, asCommand(row)]),
+export const redisLineCommands: ReadonlyMap<string, Command> = new Map(
+  redisCommands.filter(isInLineProtocol).map((row) => [row.name, asCommand(row)]),
 );
 
-export const lineCommands: readonly Command[] = [...commands, ...redisOnLine.values()];
+export const lineCommands: readonly Command[] = [...commands, ...redisLineCommands.values()];
 
 /** The lines of `HELP command`, or of `HELP`. */
 export function helpLines(command?: Command): string[] {
   if (command) return [signature(command), command.summary, `Replies: ${command.replies}`];
   const width = Math.max(...commands.map((c) => signature(c).length));
-  const names = [...redisOnLine.values()].map(({ name }) => name).sort();
+  const names = [...redisLineCommands.values()].map(({ name }) => name).sort();
   return [
     ...commands.map((c) => `${signature(c).padEnd(width)}  ${c.summary}`),
     `${'As in Redis (HELP name explains one)'.padEnd(width)}  ${names.join(' ')}`,

@@ -21,7 +21,7 @@ export const EVERY_CATEGORY = 255;
 /** The access that a rule grants to the names with its prefix, a bit each. */
 export const Access = { read: 1, write: 2, channel: 4 } as const;
 
-export interface Demand {
+export interface RequiredPermission {
   /** 0: the command works before a login. */
   readonly category: number;
   /** The access needed for each key specification, in order. The last element applies to any further ones. */
@@ -29,7 +29,10 @@ export interface Demand {
 }
 
 const { read, write, channel } = Access;
-const of = (category: Category, ...access: readonly number[]): Demand => ({ category: categories[category], access });
+const of = (category: Category, ...access: readonly number[]): RequiredPermission => ({
+  category: categories[category],
+  access,
+});
 
 /** The values of the column `needs` of the command table. */
 export const demands = {
@@ -72,5 +75,5 @@ export const demands = {
   admin: of('admin'),
   /** The command deletes all keys. */
   flush: of('dangerous', write),
-} as const satisfies Readonly<Record<string, Demand>>;
+} as const satisfies Readonly<Record<string, RequiredPermission>>;
 export type Need = keyof typeof demands;

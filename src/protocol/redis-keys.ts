@@ -98,7 +98,7 @@ export function lastKey<W>({ kind, last, step }: KeyPlace, reader: ArgReader<W>,
   return first + (keys - 1) * step;
 }
 
-const ofTexts: ArgReader<readonly string[]> = {
+const stringArgReader: ArgReader<readonly string[]> = {
   count: (args) => args.length,
   length: (args, i) => args[i]!.length,
   byte: (args, i, at) => args[i]!.charCodeAt(at),
@@ -108,8 +108,8 @@ const ofTexts: ArgReader<readonly string[]> = {
 export function keysIn(specs: readonly KeySpec[], args: readonly string[]): string[] {
   const keys: string[] = [];
   for (const { place } of specs) {
-    const first = firstKey(place, ofTexts, args);
-    const last = lastKey(place, ofTexts, args, first);
+    const first = firstKey(place, stringArgReader, args);
+    const last = lastKey(place, stringArgReader, args, first);
     for (let i = first; i <= last; i += place.step) keys.push(args[i]!);
   }
   return keys;

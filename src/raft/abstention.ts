@@ -31,12 +31,12 @@ export class Abstention {
   }
 
   /** Records that the leader committed `index` without this member. The repair ends once that index is durable here. */
-  cleared(index: number): void {
+  setClearedIndex(index: number): void {
     this.#clearedIndex = index;
   }
 
   /** Called when the leader changes. The new leader sets its own cleared index, and accepts no response below it. */
-  renew(): void {
+  resetClearedIndex(): void {
     this.#clearedIndex = Number.POSITIVE_INFINITY;
   }
 

@@ -18,7 +18,7 @@ export class CatchUp {
   }
 
   /** Records that the learner has all entries up to `match`. `now` and `electionTimeout` are in ticks. */
-  reached(match: number, lastIndex: number, now: number, electionTimeout: number): void {
+  recordMatch(match: number, lastIndex: number, now: number, electionTimeout: number): void {
     if (match < this.#target) return;
     if (this.#target > 0) this.#lastRoundWasShort = now - this.#roundStart < electionTimeout;
     this.#begin(match, lastIndex, now);
@@ -33,7 +33,7 @@ export class CatchUp {
    * Whether the learner keeps up: it lacks nothing, or its last round was short enough and the present one has not yet
    * taken too long.
    */
-  done(match: number, lastIndex: number, now: number, electionTimeout: number): boolean {
+  isCaughtUp(match: number, lastIndex: number, now: number, electionTimeout: number): boolean {
     if (this.#target === 0) this.#begin(match, lastIndex, now);
     if (this.#target === 0) return true;
     return this.#lastRoundWasShort && now - this.#roundStart < electionTimeout;

@@ -3,7 +3,7 @@
  * itself (§5.1, §5.2, dissertation §9.6).
  */
 import { assert } from '../base/assert.js';
-import { broken } from './invariant.js';
+import { failInvariant } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { Memberships } from './membership.js';
 import type { Quorum, VoteResult } from './quorum.js';
@@ -47,7 +47,7 @@ export class Election {
   tick(late: boolean): void {
     const due = this.#timer.tick(late);
     // A sole voter campaigns at once, unless it still hears from the leader that is making it the sole voter.
-    const alone = this.#memberships.quorum.alone(this.#config.id) && !this.#hasLeader();
+    const alone = this.#memberships.quorum.isSoleVoter(this.#config.id) && !this.#hasLeader();
     if (due || alone) this.campaign();
   }
 
@@ -76,17 +76,19 @@ export class Election {
   /** Called for a message from this term's leader: follows it, and resets the election timer. */
   onLeaderContact(from: NodeId): void {
     if (this.role === 'leader' || (this.leader !== 0 && this.leader !== from)) {
-      broken(`nodes ${this.leader} and ${from} both lead term ${this.term}`);
+      failInvariant(`nodes ${this.leader} and ${from} both lead term ${this.term}`);
     }
     if (this.role !== 'follower' || this.leader === 0) this.becomeFollower(this.term, from);
-    this.#timer.heard();
+    this.#timer.recordLeaderContact();
   }
 
   /** The only place that changes term and vote: the term rises, or the node gives its first vote in it (figure 2). */
   #setTermAndVote(term: number, vote: NodeId): void {
     const falls = term < this.term || (term === this.term && this.vote !== 0 && vote !== this.vote);
     if (falls)
-      broken(`term ${this.term} with a vote for ${this.vote} was followed by term ${term} with a vote for ${vote}`);
+      failInvariant(
+        `term ${this.term} with a vote for ${this.vote} was followed by term ${term} with a vote for ${vote}`,
+      );
     const isNew = term !== this.term;
     this.term = term;
     this.vote = vote;
@@ -135,7 +137,7 @@ export class Election {
   /** Called when the link to `id` comes up. Requests its vote again if it has not answered. */
   reachable(id: NodeId): void {
     const campaign = this.#campaign;
-    if (campaign?.answered(id) === false && this.#memberships.quorum.has(id)) this.#requestVote(campaign, id);
+    if (campaign?.hasAnswered(id) === false && this.#memberships.quorum.has(id)) this.#requestVote(campaign, id);
   }
 
   #countVote(campaign: Campaign, from: NodeId, granted: boolean): void {
@@ -147,7 +149,7 @@ export class Election {
 
   #becomeLeader(): void {
     if (this.vote !== this.#config.id)
-      broken(`node ${this.#config.id} leads term ${this.term} but voted for ${this.vote}`);
+      failInvariant(`node ${this.#config.id} leads term ${this.term} but voted for ${this.vote}`);
     assert(this.role === 'candidate', 'raft: a node leads without a campaign');
     assert(!this.#host.abstaining(), 'raft: a node leads while it repairs its log');
     this.role = 'leader';
@@ -237,7 +239,7 @@ class ElectionTimer {
    * Resets the timer after a message from the leader. With leases, the leader may answer reads for an election timeout
    * because of this node's answer, so the promise holds even if the node learns of a higher term.
    */
-  heard(): void {
+  recordLeaderContact(): void {
     this.renew();
     if (this.#config.lease !== undefined) this.#leaseTicks = this.#config.electionTicks[0];
   }
@@ -281,7 +283,7 @@ class Campaign {
     this.transfer = transfer;
   }
 
-  answered(id: NodeId): boolean {
+  hasAnswered(id: NodeId): boolean {
     return this.#votes.has(id);
   }
 

@@ -7,44 +7,44 @@
  * have.
  */
 import { assert } from '../base/assert.js';
-import { broken } from './invariant.js';
+import { failInvariant } from './invariant.js';
 import type { LogView } from './log-view.js';
 import type { AppendRequest } from './types.js';
 
 export class Following {
   readonly #log: LogView;
   /** The log matches this leader's up to here. */
-  verified: number;
+  verifiedIndex: number;
   /** The index of the last answer to this leader, and whether another answer is due. */
-  #answered: number;
-  #due = false;
+  #lastAckIndex: number;
+  #isAckDue = false;
 
   constructor(log: LogView, commit: number) {
     this.#log = log;
-    this.verified = commit;
-    this.#answered = commit;
+    this.verifiedIndex = commit;
+    this.#lastAckIndex = commit;
   }
 
   /** Resets after a leader change. Only committed entries are certain to be in the next leader's log. */
   begin(commit: number): void {
-    this.verified = commit;
-    this.#answered = commit;
-    this.#due = false;
+    this.verifiedIndex = commit;
+    this.#lastAckIndex = commit;
+    this.#isAckDue = false;
   }
 
   /** Schedules another response, because the leader does not know what this node has. */
   answerAgain(): void {
-    this.#due = true;
+    this.#isAckDue = true;
   }
 
   /** What this node may acknowledge: entries on its disk that this leader's appends have verified. */
-  get durable(): number {
-    return Math.min(this.#log.persisted, this.verified);
+  get durableIndex(): number {
+    return Math.min(this.#log.persisted, this.verifiedIndex);
   }
 
   /** Called when more entries are durable. Acknowledges those that this leader's appends have verified. */
   persisted(): void {
-    if (this.durable > this.#answered) this.#due = true;
+    if (this.durableIndex > this.#lastAckIndex) this.#isAckDue = true;
   }
 
   /**
@@ -52,8 +52,8 @@ export class Following {
    * answer tells the leader that they are here.
    */
   installed(index: number): void {
-    this.verified = Math.max(index, Math.min(this.verified, this.#log.lastIndex));
-    this.#due = true;
+    this.verifiedIndex = Math.max(index, Math.min(this.verifiedIndex, this.#log.lastIndex));
+    this.#isAckDue = true;
   }
 
   /**
@@ -65,12 +65,14 @@ export class Following {
     const prevTerm = this.#log.term(prevIndex);
     const skipped = prevIndex - request.prevIndex;
     if (request.entries.length < skipped) {
-      this.#due = true;
+      this.#isAckDue = true;
       return undefined;
     }
     const { term } = request.entries[skipped - 1]!;
     if (term !== prevTerm)
-      broken(`leader ${request.from} has term ${term} at ${prevIndex}, but this node's snapshot has term ${prevTerm}`);
+      failInvariant(
+        `leader ${request.from} has term ${term} at ${prevIndex}, but this node's snapshot has term ${prevTerm}`,
+      );
     return { ...request, prevIndex, prevTerm, entries: request.entries.slice(skipped) };
   }
 
@@ -80,11 +82,11 @@ export class Following {
    */
   accept({ prevIndex, entries }: AppendRequest, commit: number): number {
     const last = prevIndex + entries.length;
-    this.#log.merge(entries, Math.max(commit, this.verified));
+    this.#log.merge(entries, Math.max(commit, this.verifiedIndex));
     assert(last <= this.#log.lastIndex, 'raft: a follower verified entries that its log lacks');
-    this.verified = Math.max(this.verified, last);
+    this.verifiedIndex = Math.max(this.verifiedIndex, last);
     // Entries that are not on disk yet are acknowledged later, by `persisted`.
-    if (this.durable >= last) this.#due = true;
+    if (this.durableIndex >= last) this.#isAckDue = true;
     return last;
   }
 
@@ -92,9 +94,9 @@ export class Following {
    * Called when the log has no entry (prevIndex, prevTerm). Returns the last index at which it may match, which skips
    * all entries of terms that the leader does not have there.
    */
-  hint({ from, prevIndex, prevTerm }: AppendRequest, commit: number): number {
+  conflictHint({ from, prevIndex, prevTerm }: AppendRequest, commit: number): number {
     if (prevIndex <= commit) {
-      broken(
+      failInvariant(
         `leader ${from} has term ${prevTerm} at ${prevIndex}, but this node has that entry committed with term ${this.#log.term(prevIndex)}`,
       );
     }
@@ -102,11 +104,11 @@ export class Following {
   }
 
   /** The index to acknowledge now; undefined: no answer is due. */
-  answer(): number | undefined {
-    if (!this.#due) return undefined;
-    this.#due = false;
-    this.#answered = this.durable;
-    return this.#answered;
+  takeAckIndex(): number | undefined {
+    if (!this.#isAckDue) return undefined;
+    this.#isAckDue = false;
+    this.#lastAckIndex = this.durableIndex;
+    return this.#lastAckIndex;
   }
 }
 
@@ -117,7 +119,7 @@ export function checkEntries({ from, term, prevIndex, prevTerm, entries }: Appen
   for (const entry of entries) {
     index++;
     if (entry.index !== index || entry.term < minTerm || entry.term > term) {
-      broken(
+      failInvariant(
         `node ${from} of term ${term} sent entry ${entry.index} of term ${entry.term}, but entry ${index} of a term from ${minTerm} to ${term} must follow`,
       );
     }

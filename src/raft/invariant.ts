@@ -12,11 +12,11 @@ class RaftInvariantError extends InvariantError {
  * The leader counts on entries that this node acknowledged, but its log does not have them. Its disk has lost them, or
  * the directory is an old copy.
  */
-export class ForgottenError extends RaftInvariantError {}
+export class LostEntriesError extends RaftInvariantError {}
 
 /**
  * Stops the node with a message for its operator. `text` says what is wrong and, where that helps, what would be right.
  */
-export function broken(text: string): never {
+export function failInvariant(text: string): never {
   throw new RaftInvariantError(`raft invariant: ${text}`);
 }

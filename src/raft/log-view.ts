@@ -18,7 +18,7 @@
  * would vouch for the third entry, while a crash would leave the second one on disk.
  */
 import { assert } from '../base/assert.js';
-import { broken } from './invariant.js';
+import { failInvariant } from './invariant.js';
 import type { Memberships } from './membership.js';
 import type { Entry, LogReader } from './types.js';
 
@@ -28,16 +28,17 @@ export class LogView {
   #pending: Entry[] = [];
   persisted: number;
   /** Index of the last entry that the host must have by now. */
-  #handedOut: number;
+  #hostLastIndex: number;
 
   constructor(log: LogReader, persisted: number, memberships: Memberships) {
     this.#log = log;
     this.#memberships = memberships;
-    this.#handedOut = log.lastIndex();
+    this.#hostLastIndex = log.lastIndex();
     this.persisted = persisted;
     if (persisted < this.firstIndex - 1)
-      broken(`persisted ${persisted} is before the log, which begins with ${this.firstIndex}`);
-    if (persisted > this.#handedOut) broken(`persisted ${persisted} is beyond the last entry ${this.#handedOut}`);
+      failInvariant(`persisted ${persisted} is before the log, which begins with ${this.firstIndex}`);
+    if (persisted > this.#hostLastIndex)
+      failInvariant(`persisted ${persisted} is beyond the last entry ${this.#hostLastIndex}`);
   }
 
   /** Index of the first entry after the snapshot. The term of the entry before it is known as well. */
@@ -47,7 +48,7 @@ export class LogView {
 
   get lastIndex(): number {
     const pending = this.#pending;
-    return pending.length > 0 ? pending[pending.length - 1]!.index : this.#handedOut;
+    return pending.length > 0 ? pending[pending.length - 1]!.index : this.#hostLastIndex;
   }
 
   get lastTerm(): number {
@@ -56,19 +57,19 @@ export class LogView {
 
   /** Index of the first entry that no Ready has handed out yet. */
   get #firstPending(): number {
-    return this.#pending.length > 0 ? this.#pending[0]!.index : this.#handedOut + 1;
+    return this.#pending.length > 0 ? this.#pending[0]!.index : this.#hostLastIndex + 1;
   }
 
   term(index: number): number {
     if (index === 0) return 0;
     const offset = this.#firstPending;
-    if (index < offset) return index >= this.firstIndex - 1 ? this.#log.term(index) : this.#dropped(index);
+    if (index < offset) return index >= this.firstIndex - 1 ? this.#log.term(index) : this.#failCompacted(index);
     const entry = this.#pending[index - offset];
-    return entry !== undefined ? entry.term : broken(`no entry ${index}: the log ends at ${this.lastIndex}`);
+    return entry !== undefined ? entry.term : failInvariant(`no entry ${index}: the log ends at ${this.lastIndex}`);
   }
 
-  #dropped(index: number): never {
-    return broken(`entry ${index} is no longer in the log, which begins with ${this.firstIndex}`);
+  #failCompacted(index: number): never {
+    return failInvariant(`entry ${index} is no longer in the log, which begins with ${this.firstIndex}`);
   }
 
   /** Whether the log has an entry of this term at this index (the consistency check of §5.3). */
@@ -115,9 +116,9 @@ export class LogView {
   /** Adds an entry at the end. A leader's log changes in no other way (Leader Append-Only, §5.3). */
   append(entry: Entry): void {
     if (entry.index !== this.lastIndex + 1)
-      broken(`entry ${entry.index} appended to a log that ends at ${this.lastIndex}`);
+      failInvariant(`entry ${entry.index} appended to a log that ends at ${this.lastIndex}`);
     if (entry.term < this.lastTerm)
-      broken(`entry ${entry.index} has term ${entry.term}, the one before it ${this.lastTerm}`);
+      failInvariant(`entry ${entry.index} has term ${entry.term}, the one before it ${this.lastTerm}`);
     // `[entry]` has a capacity of one element; `push` on an empty array allocates seventeen.
     if (this.#pending.length === 0) this.#pending = [entry];
     else this.#pending.push(entry);
@@ -136,7 +137,7 @@ export class LogView {
     if (at === entries.length) return;
     const first = entries[at]!.index;
     if (first <= fixed) {
-      broken(
+      failInvariant(
         `the leader replaces entry ${first} by one of term ${entries[at]!.term}, but entries up to ${fixed} must not change`,
       );
     }
@@ -152,7 +153,7 @@ export class LogView {
       this.#pending = this.#pending.slice(0, first - offset);
     } else {
       this.#pending = [];
-      this.#handedOut = first - 1;
+      this.#hostLastIndex = first - 1;
     }
     this.persisted = Math.min(this.persisted, first - 1);
     this.#memberships.truncate(first);
@@ -176,11 +177,11 @@ export class LogView {
   restart(index: number, term: number): void {
     const last = this.#log.lastIndex();
     if (this.#pending.length > 0)
-      broken(`a snapshot up to ${index} was installed before the host had received all entries`);
+      failInvariant(`a snapshot up to ${index} was installed before the host had received all entries`);
     if (last < index || this.#log.term(index) !== term) {
-      broken(`a snapshot up to ${index} of term ${term} was installed, but the log does not follow it`);
+      failInvariant(`a snapshot up to ${index} of term ${term} was installed, but the log does not follow it`);
     }
-    this.#handedOut = last;
+    this.#hostLastIndex = last;
     this.persisted = Math.max(index, Math.min(this.persisted, last));
     this.#memberships.truncate(last + 1);
   }
@@ -189,9 +190,9 @@ export class LogView {
   take(): Entry[] {
     const taken = this.#pending;
     if (taken.length === 0) {
-      if (this.#log.lastIndex() !== this.#handedOut) {
-        broken(
-          `the host's log ends at ${this.#log.lastIndex()}, but the core has handed it entries up to ${this.#handedOut}`,
+      if (this.#log.lastIndex() !== this.#hostLastIndex) {
+        failInvariant(
+          `the host's log ends at ${this.#log.lastIndex()}, but the core has handed it entries up to ${this.#hostLastIndex}`,
         );
       }
       return taken;
@@ -199,8 +200,8 @@ export class LogView {
     const first = taken[0]!.index;
     assert(first <= this.#log.lastIndex() + 1, "raft: pending entries leave a gap after the host's log");
     assert(first > this.persisted, 'raft: an entry counts as persisted before the host has it');
-    this.#handedOut = taken[taken.length - 1]!.index;
-    assert(this.#handedOut === first + taken.length - 1, 'raft: pending entries have a gap');
+    this.#hostLastIndex = taken[taken.length - 1]!.index;
+    assert(this.#hostLastIndex === first + taken.length - 1, 'raft: pending entries have a gap');
     this.#pending = [];
     return taken;
   }

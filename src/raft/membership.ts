@@ -11,7 +11,7 @@
  * Each node follows the newest membership in its own log, committed or not (dissertation §4.1). A membership takes
  * effect when its entry is appended, and loses effect when that entry is truncated.
  */
-import { broken } from './invariant.js';
+import { failInvariant } from './invariant.js';
 import { Quorum } from './quorum.js';
 import type { Membership, MembershipAt, NodeId } from './types.js';
 
@@ -49,12 +49,12 @@ export function memberIds(membership: Membership | undefined): readonly NodeId[]
 export function isSingleStep(current: Membership, next: Membership): boolean {
   if (membershipProblem(next) !== undefined || next.voters.length === 0) return false;
   if (isJoint(current)) {
-    return !isJoint(next) && same(next.voters, current.voters) && same(next.learners, current.learners);
+    return !isJoint(next) && sameIds(next.voters, current.voters) && sameIds(next.learners, current.learners);
   }
-  return same(isJoint(next) ? next.outgoing : next.voters, current.voters);
+  return sameIds(isJoint(next) ? next.outgoing : next.voters, current.voters);
 }
 
-function same(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+function sameIds(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((id) => b.includes(id));
 }
 
@@ -66,7 +66,7 @@ function describe({ voters, outgoing, learners }: Membership): string {
 /** Throws an invariant error unless an entry or a snapshot may set this membership. */
 function check(source: string, membership: Membership): void {
   const wrong = membership.voters.length === 0 ? 'there are no voters' : membershipProblem(membership);
-  if (wrong !== undefined) broken(`${source} sets ${describe(membership)}: ${wrong}`);
+  if (wrong !== undefined) failInvariant(`${source} sets ${describe(membership)}: ${wrong}`);
 }
 
 /** The memberships that matter in one log: the newest committed one, and all after it. */
@@ -81,13 +81,13 @@ export class Memberships {
 
   constructor(base: Membership, changes: readonly MembershipAt[], commit: number) {
     const wrong = membershipProblem(base);
-    if (wrong !== undefined) broken(`${describe(base)}: ${wrong}`);
+    if (wrong !== undefined) failInvariant(`${describe(base)}: ${wrong}`);
     this.newest = { index: 0, membership: base };
     this.#list = [this.newest];
     this.quorum = new Quorum(base);
     this.current = { ...this.newest, committed: true };
     for (const { index, membership } of changes) this.add(index, membership);
-    this.settle(commit);
+    this.dropSuperseded(commit);
   }
 
   /** Whether the newest membership is known to be committed. */
@@ -120,7 +120,7 @@ export class Memberships {
   add(index: number, membership: Membership): void {
     check(`entry ${index}`, membership);
     if (index <= this.newest.index)
-      broken(`entry ${index} sets a membership, but entry ${this.newest.index} has set a newer one`);
+      failInvariant(`entry ${index} sets a membership, but entry ${this.newest.index} has set a newer one`);
     this.#list.push({ index, membership });
     this.#update();
   }
@@ -133,7 +133,7 @@ export class Memberships {
   }
 
   /** Called when the commit index advances. Drops memberships that no truncation can restore. */
-  settle(commit: number): void {
+  dropSuperseded(commit: number): void {
     if (this.committed) return;
     let superseded = 0;
     while (superseded + 1 < this.#list.length && this.#list[superseded + 1]!.index <= commit) superseded++;

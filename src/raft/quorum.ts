@@ -5,7 +5,7 @@
  * joint, every decision takes a majority of each (§6, dissertation §4.3), so neither can decide without the other. No
  * other file needs to know this.
  */
-import { broken } from './invariant.js';
+import { failInvariant } from './invariant.js';
 import type { Membership, NodeId } from './types.js';
 
 /** The election result so far. `lost` means that the outstanding votes can no longer make a majority. */
@@ -19,7 +19,7 @@ export class Voters {
 
   constructor(ids: readonly NodeId[]) {
     if (new Set(ids).size !== ids.length || ids.includes(0)) {
-      broken(`voters are [${ids.join(', ')}]; ids must be unique and not 0`);
+      failInvariant(`voters are [${ids.join(', ')}]; ids must be unique and not 0`);
     }
     this.ids = [...ids];
     this.#majority = Math.floor(ids.length / 2) + 1;
@@ -33,7 +33,7 @@ export class Voters {
   }
 
   /** The largest index that a majority has reached (§5.3, §5.4: matchIndex[i] ≥ N). */
-  reached(indexOf: (id: NodeId) => number): number {
+  majorityIndex(indexOf: (id: NodeId) => number): number {
     const scratch = this.#scratch;
     for (let i = 0; i < this.ids.length; i++) scratch[i] = indexOf(this.ids[i]!);
     // Insertion sort, descending: the numbers are few, this runs every loop iteration, and it allocates nothing.
@@ -65,7 +65,7 @@ export class Quorum {
   }
 
   /** Whether `id` is the only voter. */
-  alone(id: NodeId): boolean {
+  isSoleVoter(id: NodeId): boolean {
     return this.ids.length === 1 && this.ids[0] === id;
   }
 
@@ -73,9 +73,11 @@ export class Quorum {
     return this.#incoming.majority(test) && (this.#outgoing === undefined || this.#outgoing.majority(test));
   }
 
-  reached(indexOf: (id: NodeId) => number): number {
-    const reached = this.#incoming.reached(indexOf);
-    return this.#outgoing === undefined ? reached : Math.min(reached, this.#outgoing.reached(indexOf));
+  majorityIndex(indexOf: (id: NodeId) => number): number {
+    const majorityIndex = this.#incoming.majorityIndex(indexOf);
+    return this.#outgoing === undefined
+      ? majorityIndex
+      : Math.min(majorityIndex, this.#outgoing.majorityIndex(indexOf));
   }
 
   voteResult(votes: ReadonlyMap<NodeId, boolean>): VoteResult {

@@ -11,19 +11,19 @@ import type { NodeId } from './types.js';
  */
 export class Transfer {
   readonly to: NodeId;
-  readonly #since: number;
+  readonly #startTick: number;
   #sent = false;
 
   constructor(to: NodeId, now: number) {
     this.to = to;
-    this.#since = now;
+    this.#startTick = now;
   }
 
   /** Whether the successor must be told to campaign now. Returns true once, and again after `repeat`. */
-  due(): boolean {
-    const due = !this.#sent;
+  shouldSendTimeoutNow(): boolean {
+    const shouldSendTimeoutNow = !this.#sent;
     this.#sent = true;
-    return due;
+    return shouldSendTimeoutNow;
   }
 
   /** Messages can be lost, so the leader repeats this one with the next heartbeat. */
@@ -32,6 +32,6 @@ export class Transfer {
   }
 
   expired(now: number, electionTimeout: number): boolean {
-    return now - this.#since >= electionTimeout;
+    return now - this.#startTick >= electionTimeout;
   }
 }

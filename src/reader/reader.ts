@@ -22,8 +22,8 @@ import {
   type DatabaseMode,
   databaseForm,
   databaseMark,
+  hasDatabaseMark,
   isDatabase,
-  isMarked,
   MAX_KEY_BYTES,
   noDatabases,
   storedRange,
@@ -94,7 +94,9 @@ function tooLarge(key: Bytes): RangeError {
 
 /** Whether a key begins with the database mark. A string cannot, because UTF-8 has no byte 0xff. */
 const hasMark = (key: Bytes): boolean =>
-  typeof key !== 'string' && key[0] === 0xff && isMarked(String.fromCharCode(...key.subarray(0, databaseMark.length)));
+  typeof key !== 'string' &&
+  key[0] === 0xff &&
+  hasDatabaseMark(String.fromCharCode(...key.subarray(0, databaseMark.length)));
 
 export class Reader {
   readonly #kernel: Kernel;
@@ -103,8 +105,8 @@ export class Reader {
   readonly #timeoutMs: number | undefined;
   readonly #bytes: Buffer;
   readonly #words: DataView;
-  readonly #keys: number;
-  readonly #values: number;
+  readonly #keysOffset: number;
+  readonly #valuesOffset: number;
   readonly #foundType: number;
   /** The same memory, to copy short values from: a loop takes half the time of Buffer.copy. */
   readonly #ints: Int32Array;
@@ -112,7 +114,7 @@ export class Reader {
   #poolInts = new Int32Array(0);
   #poolUsed = 0;
   /** The thread that uses the reader slot. */
-  readonly #user: Int32Array;
+  readonly #slotOwner: Int32Array;
   /** A cell for sleeping with `Atomics.wait`. It is never notified. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
   #isOpen = true;
@@ -133,16 +135,16 @@ export class Reader {
     this.#read = this.#kernel.exports.read!;
     this.#slot = slot;
     this.#timeoutMs = timeoutMs;
-    this.#keys = this.#kernel.constant('READER_KEYS');
-    this.#values = this.#kernel.constant('READER_RESULTS');
+    this.#keysOffset = this.#kernel.constant('READER_KEYS');
+    this.#valuesOffset = this.#kernel.constant('READER_RESULTS');
     this.#foundType = this.#kernel.constant('READER_FOUND') + 16;
     const end = this.#kernel.constant('READER_SLOT_SIZE');
     const { buffer } = this.#kernel.bytesTo(slot + end);
     this.#bytes = Buffer.from(buffer, slot, end);
     this.#words = new DataView(buffer, slot, end);
     this.#ints = new Int32Array(buffer, slot, end >> 2);
-    this.#user = new Int32Array(buffer, slot + this.#kernel.constant('READER_THREAD'), 1);
-    if (Atomics.compareExchange(this.#user, 0, ReaderSlot.given, threadId + 1) !== ReaderSlot.given) {
+    this.#slotOwner = new Int32Array(buffer, slot + this.#kernel.constant('READER_THREAD'), 1);
+    if (Atomics.compareExchange(this.#slotOwner, 0, ReaderSlot.given, threadId + 1) !== ReaderSlot.given) {
       this.#checkRunning();
       throw new Error('this handle was used before; each reader needs a handle of its own from node.reader()');
     }
@@ -150,7 +152,7 @@ export class Reader {
 
   /** Releases the handle. The reader must not be used after that. */
   close(): void {
-    if (this.#isOpen) Atomics.store(this.#user, 0, ReaderSlot.free);
+    if (this.#isOpen) Atomics.store(this.#slotOwner, 0, ReaderSlot.free);
     this.#isOpen = false;
   }
 
@@ -162,12 +164,12 @@ export class Reader {
   /** The value of a key; undefined if there is no such key. Throws WrongTypeError if it holds no string. */
   get(key: Bytes): Buffer | undefined {
     if (key?.length > MAX_KEY_BYTES) return undefined;
-    this.#put(key, this.#keys);
+    this.#writeKey(key, this.#keysOffset);
     this.#run(1);
-    if (this.#learnsOfDatabases()) return this.get(key);
-    const length = this.#words.getUint32(this.#values, true);
+    if (this.#detectsDatabases()) return this.get(key);
+    const length = this.#words.getUint32(this.#valuesOffset, true);
     if (length === LARGE_VALUE) throw tooLarge(key);
-    if (length !== NO_VALUE) return this.#take(this.#values + 4, length);
+    if (length !== NO_VALUE) return this.#copyValue(this.#valuesOffset + 4, length);
     if (this.#words.getFloat64(this.#foundType, true) === 0) return undefined;
     throw new WrongTypeError('the key holds a collection, not a string; read it with a command of its type');
   }
@@ -175,22 +177,22 @@ export class Reader {
   /** The values of several keys at one revision; undefined for a key that does not exist or holds no string. */
   getMany(keys: readonly Bytes[]): (Buffer | undefined)[] {
     if (!Array.isArray(keys)) throw new TypeError(`getMany takes a list of keys, not ${String(keys)}`);
-    let end = this.#keys;
+    let end = this.#keysOffset;
     for (const key of keys) {
-      if (end + 4 + DATABASE_PREFIX_BYTES + 3 * key.length > this.#values)
+      if (end + 4 + DATABASE_PREFIX_BYTES + 3 * key.length > this.#valuesOffset)
         throw new RangeError('these keys have more than 1 MiB together; ask for fewer at once');
-      end = this.#put(key, end);
+      end = this.#writeKey(key, end);
     }
     this.#run(keys.length);
-    if (this.#learnsOfDatabases()) return this.getMany(keys);
-    let at = this.#values;
+    if (this.#detectsDatabases()) return this.getMany(keys);
+    let at = this.#valuesOffset;
     return keys.map((key) => {
       const length = this.#words.getUint32(at, true);
       at += 4;
       if (length === NO_VALUE) return undefined;
       if (length === LARGE_VALUE) throw tooLarge(key);
       at += length;
-      return this.#take(at - length, length);
+      return this.#copyValue(at - length, length);
     });
   }
 
@@ -208,14 +210,14 @@ export class Reader {
     if (!(Number.isInteger(limit) && limit > 0))
       throw new TypeError(`the limit is a whole number above 0, not ${limit}`);
     if (from?.length + to?.length > 4 * MAX_KEY_BYTES) throw new RangeError('a key has at most 65,536 bytes');
-    this.#putEnd(to, this.#put(from, this.#keys));
+    this.#putEnd(to, this.#writeKey(from, this.#keysOffset));
     this.#run(Math.min(limit, maxEntries), this.#kernel.exports.readRange!);
-    if (this.#learnsOfDatabases()) return this.range(from, to, options);
-    let at = this.#values;
+    if (this.#detectsDatabases()) return this.range(from, to, options);
+    let at = this.#valuesOffset;
     const take = (): Buffer => {
       const length = this.#words.getUint32(at, true);
       at += 4 + length;
-      return this.#take(at - length, length);
+      return this.#copyValue(at - length, length);
     };
     const takeKey = (): Buffer => {
       const key = take();
@@ -243,7 +245,7 @@ export class Reader {
     if (typeof revision !== 'number')
       throw new TypeError(`atLeast takes a number, such as that of await node.revision(), not ${String(revision)}`);
     const until = performance.now() + timeoutMs;
-    while (this.#published() < revision) {
+    while (this.#publishedRevision() < revision) {
       if (performance.now() >= until) {
         const reason = this.#awaitsLeader ? `: ${noData}` : '';
         throw new NotReadyError(`the node has not reached revision ${revision} within ${timeoutMs} ms${reason}`);
@@ -253,7 +255,7 @@ export class Reader {
   }
 
   /** The newest revision that can be read; 0 while there is none. */
-  #published(): number {
+  #publishedRevision(): number {
     this.#checkOpen();
     if (this.#read(this.#slot, 0) === Outcome.read) return this.revision;
     this.#checkRunning();
@@ -265,7 +267,7 @@ export class Reader {
   }
 
   #checkRunning(): void {
-    if (Atomics.load(this.#user, 0) === ReaderSlot.ended) throw new NotReadyError('the node has stopped');
+    if (Atomics.load(this.#slotOwner, 0) === ReaderSlot.ended) throw new NotReadyError('the node has stopped');
   }
 
   /** After `close`, another reader may use the reader slot. */
@@ -274,11 +276,11 @@ export class Reader {
   }
 
   /** Whether the last read must be repeated because databases are enabled, which can happen at any moment. */
-  #learnsOfDatabases(): boolean {
+  #detectsDatabases(): boolean {
     if (!this.#assumesNoDatabases) return false;
     this.#assumesNoDatabases = false;
-    this.#run(this.#bytes.write(SETTINGS_KEY, this.#keys), this.#kernel.exports.readSystem!);
-    const at = this.#keys + SETTINGS_KEY.length + 4;
+    this.#run(this.#bytes.write(SETTINGS_KEY, this.#keysOffset), this.#kernel.exports.readSystem!);
+    const at = this.#keysOffset + SETTINGS_KEY.length + 4;
     const settings = this.#bytes.toString('utf8', at, at + this.#words.getUint32(at - 4, true));
     this.#hasDatabases = (JSON.parse(settings || '{}') as { databases?: DatabaseMode }).databases === 'on';
     if (!this.#hasDatabases && this.#database !== 0) throw new NotReadyError(noDatabases);
@@ -293,13 +295,13 @@ export class Reader {
 
   /** Writes the end of a range. An open end becomes the start of the next database. */
   #putEnd(to: Bytes, at: number): void {
-    this.#put(to, at);
+    this.#writeKey(to, at);
     if (to.length > 0 || !this.#mapsKeys()) return;
     this.#words.setUint32(at, this.#bytes.write(storedRange(this.#database)[1], at + 4, 'latin1'), true);
   }
 
   /** Writes the stored form of a key to the reader slot. Returns the end. */
-  #put(key: Bytes, at: number): number {
+  #writeKey(key: Bytes, at: number): number {
     if (typeof key !== 'string' && !isUint8Array(key))
       throw new TypeError(`a key is a string or bytes, not ${String(key)}`);
     this.#checkOpen();
@@ -315,7 +317,7 @@ export class Reader {
     return start + length;
   }
 
-  #take(at: number, length: number): Buffer {
+  #copyValue(at: number, length: number): Buffer {
     if (length <= SHORT_BYTES && at % 4 === 0) return this.#takeShort(at >> 2, length);
     const value = Buffer.allocUnsafe(length);
     this.#bytes.copy(value, 0, at, at + length);
@@ -343,12 +345,12 @@ export class Reader {
   #run(count: number, read = this.#read): void {
     this.#checkOpen();
     let outcome = read(this.#slot, count);
-    if (outcome === Outcome.again) outcome = this.#runLater(count, read);
+    if (outcome === Outcome.again) outcome = this.#retryRead(count, read);
     if (outcome === Outcome.tooLarge)
       throw new RangeError('the values of these keys have more than 2 MiB together; ask for fewer');
   }
 
-  #runLater(count: number, read: (slot: number, count: number) => number): number {
+  #retryRead(count: number, read: (slot: number, count: number) => number): number {
     // Decided once: at the end of its first snapshot the node looks for a moment as if it awaited a leader.
     const timeoutMs = this.#timeoutMs ?? (this.#awaitsLeader ? 0 : defaultTimeoutMs);
     const until = performance.now() + timeoutMs;

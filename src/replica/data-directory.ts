@@ -7,13 +7,13 @@
  */
 
 import {
-  flagsToBeAt,
-  graceMs,
+  flagsToMatchAddress,
   hostFlags,
   isHostName,
   isWildcard,
   NodeError,
   type NodeOptions,
+  shutdownGraceMs,
   WrongPortError,
 } from '../config/options.js';
 import type { Env } from '../env/env.js';
@@ -22,13 +22,13 @@ import { type BootstrapRecord, type Crc32c, LogError, type LogOptions } from '..
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
 import { EntryType } from '../store/store.js';
 import { logCacheBytes } from './health/memory.js';
-import { describe, samePeers } from './membership/bootstrap.js';
+import { formatPeers, samePeers } from './membership/bootstrap.js';
 import { pendingAddress, takesPart } from './membership/members.js';
 import { hasNote, readNote } from './membership/notes.js';
 import type { Roster } from './membership/roster.js';
 
 /** A restarted process waits this long for the previous one to release the lock on the data directory. */
-const lockedMs = 2 * graceMs;
+const lockTimeoutMs = 2 * shutdownGraceMs;
 const retryMs = 50;
 /** After a snapshot, this share of the log stays for followers that are a little behind. */
 const tailShare = 1 / 4;
@@ -54,7 +54,7 @@ export async function openDataDir(
       defer: (callback) => env.timers.defer(callback),
       crc32c: checksum,
       directory: dataDir,
-      repair: (bootstrap) => hasNote(env.disk, dataDir, 'others') || hasOthers(options, bootstrap),
+      repair: (bootstrap) => hasNote(env.disk, dataDir, 'others') || hasOtherMembers(options, bootstrap),
       onWarning: (message, event) => options.log('warn', message, event),
       nodeId: id,
       configType: EntryType.config,
@@ -78,7 +78,7 @@ export async function openDataDir(
 
 function openWhenFree(env: Env, options: LogOptions): Promise<Log> {
   const isLocked = (error: unknown) => error instanceof LogError && error.code === 'locked';
-  return whenFree(env, lockedMs, () => openLog(options), isLocked);
+  return acquireWithRetry(env, lockTimeoutMs, () => openLog(options), isLocked);
 }
 
 /** Whether another process holds the lock on the directory. False if the directory cannot be locked at all. */
@@ -93,7 +93,7 @@ export async function isInUse({ disk }: Env, dataDir: string): Promise<boolean> 
 }
 
 /** Acquires something that the node's previous process may still hold: tries again for `maxMs` while it `isHeld`. */
-export async function whenFree<T>(
+export async function acquireWithRetry<T>(
   env: Env,
   maxMs: number,
   acquire: () => Promise<T>,
@@ -115,7 +115,7 @@ export async function whenFree<T>(
  * takes precedence over --join, which a directory that belongs to a cluster ignores: a cluster of one would otherwise
  * wait for members that it never had. Without that record the flags decide.
  */
-function hasOthers({ id, peers, join }: NodeOptions, bootstrap: BootstrapRecord | undefined): boolean {
+function hasOtherMembers({ id, peers, join }: NodeOptions, bootstrap: BootstrapRecord | undefined): boolean {
   if (join && !bootstrap) return true;
   const members = bootstrap?.members ?? peers ?? [];
   return members.some((member) => member.id !== id);
@@ -167,8 +167,8 @@ export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Ros
   const listed = peers?.find((peer) => peer.id === id);
   // A restored node is alone only until the others in --peers have joined.
   const isRestored = [pendingAddress, listed?.address].includes(roster.own?.address);
-  const told = !log.bootstrap || moved || isRestored || peers?.length === 1 ? listed : undefined;
-  return known ?? advertise ?? told?.address ?? formatAddress({ host: publicHost ?? host, port });
+  const configured = !log.bootstrap || moved || isRestored || peers?.length === 1 ? listed : undefined;
+  return known ?? advertise ?? configured?.address ?? formatAddress({ host: publicHost ?? host, port });
 }
 
 /** This node's address in the record. A damaged log may have lost the entry that recorded its move. */
@@ -186,62 +186,67 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     return;
   }
   const { peers, join, advertise } = options;
-  const here = roster.members.filter(takesPart);
+  const activeMembers = roster.members.filter(takesPart);
   const [stray] = readNote(env.disk, options.dataDir, 'stray');
   if (stray !== undefined) throw new NodeError(stray);
   // A restored node finds the others by its flags.
-  if (here.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
+  if (activeMembers.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
   if (options.moved) {
-    if (peers || join || here.length <= 1) return;
+    if (peers || join || activeMembers.length <= 1) return;
     throw new NodeError('--moved needs --peers or --join with the present addresses of the other members');
   }
   // With --advertise, all nodes of a cluster that has grown may still have the list of its initial members.
-  const named = advertise === undefined ? here : here.filter(({ id }) => peers?.some((peer) => peer.id === id));
-  if (peers && !samePeers(peers, named) && Math.max(peers.length, here.length) > 1)
-    options.log('warn', `--peers is ignored: the data folder says ${describe(here)}`, { event: 'flag.peers-ignored' });
+  const named =
+    advertise === undefined ? activeMembers : activeMembers.filter(({ id }) => peers?.some((peer) => peer.id === id));
+  if (peers && !samePeers(peers, named) && Math.max(peers.length, activeMembers.length) > 1)
+    options.log('warn', `--peers is ignored: the data folder says ${formatPeers(activeMembers)}`, {
+      event: 'flag.peers-ignored',
+    });
   if (join)
     options.log('warn', '--join is ignored: the data folder belongs to a cluster already', {
       event: 'flag.join-ignored',
     });
   const known = knownAddress(env, options, log, roster);
-  if (here.length > 1 && known) checkPlace(options, known, port, env.network.tls?.isRequired);
+  if (activeMembers.length > 1 && known) checkListenAddress(options, known, port, env.network.tls?.isRequired);
 }
 
-const ifMoved = 'with --moved if it has moved and its old process is gone';
+const movedHint = 'with --moved if it has moved and its old process is gone';
 
 /** Throws NodeError if the node does not listen at `known`, where the other members expect it. */
-function checkPlace(options: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
+function checkListenAddress(options: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
   const { id, host, peers, advertise, log } = options;
   if (advertise === known) return;
   if (advertise !== undefined)
     throw new NodeError(
-      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${ifMoved}`,
+      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${movedHint}`,
     );
   // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
   // mapping. The CLI warns about that.
-  const isMeant = peers?.some((peer) => peer.id === id && peer.address === known);
-  const there = parseAddress(known);
-  if (!isMeant && isLoopback(host) && isHostName(there.host)) {
-    const hint = `unless ${there.host} is this machine's own loopback, start it with ${hostFlags(there.host, requiresTls)}`;
+  const isIntentional = peers?.some((peer) => peer.id === id && peer.address === known);
+  const knownEndpoint = parseAddress(known);
+  if (!isIntentional && isLoopback(host) && isHostName(knownEndpoint.host)) {
+    const hint = `unless ${knownEndpoint.host} is this machine's own loopback, start it with ${hostFlags(knownEndpoint.host, requiresTls)}`;
     log('warn', `the cluster knows node ${id} at ${known}, and it listens on ${host} alone: ${hint}`, {
       event: 'address.differs',
       address: known,
     });
   }
-  const flags = flagsToBeAt(known, isMeant ? there.host : host, port, requiresTls);
+  const flags = flagsToMatchAddress(known, isIntentional ? knownEndpoint.host : host, port, requiresTls);
   const fact = `the cluster knows node ${id} at ${known}, not at ${formatAddress({ host, port })}`;
   if (flags === undefined) {
     // The known address may still lead here, through address translation. So this is no error.
-    const told = peers?.find((peer) => peer.id === id)?.address;
-    const isElsewhere = told ? told !== known : !isWildcard(host) && !isLoopback(host) && host !== there.host;
+    const configured = peers?.find((peer) => peer.id === id)?.address;
+    const isElsewhere = configured
+      ? configured !== known
+      : !isWildcard(host) && !isLoopback(host) && host !== knownEndpoint.host;
     if (isElsewhere)
-      log('warn', `the cluster knows node ${id} at ${known}, and dials it only there; start it ${ifMoved}`, {
+      log('warn', `the cluster knows node ${id} at ${known}, and dials it only there; start it ${movedHint}`, {
         event: 'address.not-dialled',
         address: known,
       });
     return;
   }
-  const advice = `start it with ${flags}, or ${ifMoved}`;
-  if (flags === `--port ${there.port}`) throw new WrongPortError(fact, advice);
+  const advice = `start it with ${flags}, or ${movedHint}`;
+  if (flags === `--port ${knownEndpoint.port}`) throw new WrongPortError(fact, advice);
   throw new NodeError(`${fact}; ${advice}`);
 }

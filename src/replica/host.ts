@@ -5,7 +5,7 @@ import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Store } from '../store/store.js';
 import type { Links } from './links.js';
-import type { Arrival } from './membership/arrival.js';
+import type { MovedNodeStartup } from './membership/arrival.js';
 import type { ClusterChoice } from './membership/cluster-choice.js';
 import type { Moves } from './membership/moves.js';
 import type { Roster } from './membership/roster.js';
@@ -32,7 +32,7 @@ export interface ReplicaHost extends BaseHost {
   readonly moves: Moves;
   readonly links: Links;
   /** Undefined without `--moved`. */
-  readonly arrival: Arrival | undefined;
+  readonly arrival: MovedNodeStartup | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
   /** The newest entry that declared caches in the log at the start; 0: none. */
   readonly cachesIndex: number;

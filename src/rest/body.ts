@@ -13,10 +13,10 @@ const copies = 2;
 
 /** Resolves with Latin-1 text. Never settles if the connection closes first. */
 export function readBody(client: HttpConnection, request: IncomingMessage, maxBytes: number): string | Promise<string> {
-  const announced = Number(request.headers['content-length'] ?? 0);
-  if (announced > maxBytes) throw tooLarge('body', maxBytes);
-  if (announced === 0 && request.headers['transfer-encoding'] === undefined) return '';
-  const lease = announced > 0 && announced <= largeBytes ? client.lease : client.largeLease;
+  const contentLength = Number(request.headers['content-length'] ?? 0);
+  if (contentLength > maxBytes) throw tooLarge('body', maxBytes);
+  if (contentLength === 0 && request.headers['transfer-encoding'] === undefined) return '';
+  const lease = contentLength > 0 && contentLength <= largeBytes ? client.lease : client.largeLease;
   return new Promise((resolve, reject) => {
     let body = '';
     let cost = 0;
@@ -34,18 +34,18 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
       resolve(body);
       body = '';
     });
-    reserve(client, lease, request, copies * announced);
+    reserve(client, lease, request, copies * contentLength);
   });
 }
 
 function reserve(client: HttpConnection, lease: Lease, request: IncomingMessage, bytes: number): void {
   if (bytes <= lease.bytes || client.phase === 'closing') return;
   if (bytes <= copies * smallBytes) return void lease.resize(bytes);
-  const granted = (): void => {
+  const onGranted = (): void => {
     client.setAwaitsMemory(false);
     request.resume();
   };
-  const waits = !lease.pool.reserve(lease, bytes, granted);
+  const waits = !lease.pool.reserve(lease, bytes, onGranted);
   client.setAwaitsMemory(waits);
   if (waits) request.pause();
 }

@@ -9,7 +9,7 @@ import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from 
 import type { Session } from './session.js';
 
 /** The seconds that each phase may take. The node's own timeouts bound a running request. */
-const phases = {
+const phaseSeconds = {
   idle: keepAliveSeconds + transferSeconds,
   receiving: transferSeconds,
   running: Number.POSITIVE_INFINITY,
@@ -20,7 +20,7 @@ const phases = {
 export class HttpConnection extends Duplex {
   socket: Socket;
   session: Session | undefined;
-  phase: keyof typeof phases = 'receiving';
+  phase: keyof typeof phaseSeconds = 'receiving';
   /** Start functions of the pipelined requests, in order. The first request is in progress. */
   readonly requests: (() => void)[] = [];
   /** Called every second while the connection serves a subscription. */
@@ -31,7 +31,7 @@ export class HttpConnection extends Duplex {
   #awaitsMemory = false;
   #transferredBytes = 0;
   #secondsLeft = transferSeconds;
-  #isSecuring = false;
+  #isInHandshake = false;
   #onDrain: (() => void) | undefined;
 
   constructor(socket: Socket, tls: Tls | undefined, { pools }: ClientMemory) {
@@ -50,14 +50,14 @@ export class HttpConnection extends Duplex {
   /** With `tls`, the first bytes may begin a handshake. */
   #attach(socket: Socket, tls?: Tls): void {
     this.socket = socket;
-    this.#isSecuring = false;
+    this.#isInHandshake = false;
     let isFirst = true;
     const close = (): void => void this.destroy();
     const data = (bytes: Uint8Array): void => {
-      this.#isSecuring = isFirst && tls !== undefined && bytes[0] === TLS_HANDSHAKE;
+      this.#isInHandshake = isFirst && tls !== undefined && bytes[0] === TLS_HANDSHAKE;
       isFirst = false;
       if (this.phase === 'idle') this.enter('receiving');
-      if (this.#isSecuring) tls!.accept(socket, bytes, (encrypted) => this.#attach(encrypted), close);
+      if (this.#isInHandshake) tls!.accept(socket, bytes, (encrypted) => this.#attach(encrypted), close);
       else if (this.phase !== 'closing' && !this.push(bytes)) socket.pause();
     };
     const drain = (): void => {
@@ -68,10 +68,10 @@ export class HttpConnection extends Duplex {
     socket.on({ data, drain, close, end: () => (this.phase === 'closing' ? close() : this.push(null)) });
   }
 
-  enter(phase: keyof typeof phases): void {
+  enter(phase: keyof typeof phaseSeconds): void {
     if (this.phase === 'closing') return;
     this.phase = phase;
-    this.#secondsLeft = phases[phase];
+    this.#secondsLeft = phaseSeconds[phase];
   }
 
   allowTimeFor(bytes: number): void {
@@ -112,14 +112,14 @@ export class HttpConnection extends Duplex {
   /** Closes the connection, with this answer if a request is arriving. */
   refuse({ status, json }: HttpError): void {
     this.releaseBody();
-    if (this.phase !== 'receiving' || this.#isSecuring || !this.writable) return void this.destroy();
+    if (this.phase !== 'receiving' || this.#isInHandshake || !this.writable) return void this.destroy();
     const headers = `Content-Type: application/json\r\nContent-Length: ${json.length}\r\nConnection: close`;
     this.enter('closing');
     this.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${json}`);
   }
 
   override _read(): void {
-    if (!this.#isSecuring && !this.#awaitsMemory) this.socket.resume();
+    if (!this.#isInHandshake && !this.#awaitsMemory) this.socket.resume();
   }
 
   /** Strings are written as Latin-1, the encoding used throughout src/rest. */

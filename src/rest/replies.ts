@@ -42,11 +42,11 @@ export class ReplyEncoder {
   readonly #format: Format;
   readonly #depth: 0 | 1;
   /** The elements left in each open array. */
-  readonly #open: number[] = [];
+  readonly #openArrays: number[] = [];
   /** Bytes still expected for the current bulk string, including its line end. */
   #missingBytes = 0;
   /** Trailing bytes held for the next piece: an incomplete UTF-8 character or base64 group. */
-  #carried = '';
+  #carryOver = '';
 
   /** The values at `depth` are the outcomes of commands. */
   constructor(format: Format, depth: 0 | 1) {
@@ -67,7 +67,7 @@ export class ReplyEncoder {
 
   #line(mark: string, line: string): string {
     const { isBase64, quote, brackets, nil, outcome } = this.#format;
-    const isOutcome = this.#open.length === this.#depth;
+    const isOutcome = this.#openArrays.length === this.#depth;
     const head = !isOutcome ? '' : mark === '-' ? outcome.error : outcome.result;
     if (mark === ':') return head + line + this.#afterValue();
     if (mark === '+' || mark === '-') {
@@ -76,19 +76,19 @@ export class ReplyEncoder {
     }
     if (line === '-1') return head + nil + this.#afterValue();
     if (mark === '*' && line === '0') return head + brackets.join('') + this.#afterValue();
-    if (mark === '*') this.#open.push(Number(line));
+    if (mark === '*') this.#openArrays.push(Number(line));
     else this.#missingBytes = Number(line) + 2;
     return head + (mark === '*' ? brackets[0] : quote);
   }
 
   #bulk(piece: string): string {
     const { isBase64, quote } = this.#format;
-    const bytes = this.#carried + piece.slice(0, Math.max(this.#missingBytes - 2, 0));
+    const bytes = this.#carryOver + piece.slice(0, Math.max(this.#missingBytes - 2, 0));
     this.#missingBytes -= piece.length;
-    this.#carried = '';
+    this.#carryOver = '';
     if (this.#missingBytes === 0) return this.#string(bytes, isBase64) + quote + this.#afterValue();
     const kept = isBase64 ? bytes.length % 3 : (/[\xc0-\xff][\x80-\xbf]*$/.exec(bytes.slice(-3))?.[0].length ?? 0);
-    this.#carried = bytes.slice(bytes.length - kept);
+    this.#carryOver = bytes.slice(bytes.length - kept);
     return this.#string(bytes.slice(0, bytes.length - kept), isBase64);
   }
 
@@ -98,7 +98,7 @@ export class ReplyEncoder {
 
   /** Closes the outcomes and arrays that end with a value. */
   #afterValue(): string {
-    const open = this.#open;
+    const open = this.#openArrays;
     for (let text = ''; ; text += this.#format.brackets[1]) {
       if (open.length === this.#depth) text += this.#format.outcome.end;
       if (open.length === 0) return text;

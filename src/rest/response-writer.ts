@@ -7,7 +7,7 @@ import { pieceBytes } from './reply-queue.js';
 
 const json = 'application/json; charset=utf-8';
 /** The writer yields to the event loop after this many bytes, so that a long response delays no heartbeat. */
-const bytesInRow = 4 * pieceBytes;
+const yieldAfterBytes = 4 * pieceBytes;
 
 export function respond(client: HttpConnection, response: ServerResponse, status: number, body: string, type = json) {
   if (client.phase === 'closing') return;
@@ -24,7 +24,7 @@ export class ResponseWriter {
   readonly #status: number;
   readonly #type: string;
   #text = '';
-  #inRow = 0;
+  #bytesSinceYield = 0;
 
   /** Without an encoder, the replies stay RESP. */
   constructor(client: HttpConnection, response: ServerResponse, encoder: ReplyEncoder | undefined, status = 200) {
@@ -57,10 +57,10 @@ export class ResponseWriter {
       this.#client.enter('sending');
       this.#response.writeHead(this.#status, ['Content-Type', this.#type, 'Cache-Control', 'no-store']);
     }
-    this.#inRow += this.#text.length;
+    this.#bytesSinceYield += this.#text.length;
     await new Promise((resolve) => this.#response.write(this.#takeText(), 'latin1', resolve));
-    if (this.#inRow < bytesInRow) return;
-    this.#inRow = 0;
+    if (this.#bytesSinceYield < yieldAfterBytes) return;
+    this.#bytesSinceYield = 0;
     await setImmediate();
   }
 

@@ -40,7 +40,7 @@ export class RestServer {
   /** Used only as an HTTP parser: it is handed connections and never listens. */
   readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
   readonly #clients = new Set<HttpConnection>();
-  readonly #excess = new Set<HttpConnection>();
+  readonly #excessClients = new Set<HttpConnection>();
   /** Runs while there are clients. */
   #ticker: Timer | undefined;
 
@@ -73,12 +73,12 @@ export class RestServer {
   #accept(socket: Socket): void {
     const { env, node } = this.#runtime;
     const isAdmitted = node.connections.admitExternal();
-    if (!isAdmitted && this.#excess.size >= maxExcess) return void socket.destroy();
+    if (!isAdmitted && this.#excessClients.size >= maxExcess) return void socket.destroy();
     const client = new HttpConnection(socket, env.network.tls, node.connections.memory);
-    if (!isAdmitted) this.#excess.add(client);
+    if (!isAdmitted) this.#excessClients.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
     client.on('close', () => {
-      if (!this.#excess.delete(client)) node.connections.releaseExternal();
+      if (!this.#excessClients.delete(client)) node.connections.releaseExternal();
       this.#clients.delete(client);
       if (this.#clients.size === 0) this.#ticker!.cancel();
     });
@@ -106,7 +106,8 @@ export class RestServer {
   async #serve(client: HttpConnection, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!client.writable) return;
     try {
-      if (this.#excess.has(client)) throw new HttpError(503, 'ERR max number of clients reached; try another node');
+      if (this.#excessClients.has(client))
+        throw new HttpError(503, 'ERR max number of clients reached; try another node');
       if (!methods.includes(request.method!)) throw new HttpError(405, `ERR the methods are ${methods.join(', ')}`);
       if (!client.session?.serves(request.headers)) await this.#logIn(client, request);
       client.enter('receiving');

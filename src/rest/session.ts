@@ -5,7 +5,7 @@ import { isLoopback } from '../protocol/address.js';
 import { LOCAL_USER } from '../protocol/local-admin.js';
 import { respRequest } from '../protocol/resp-client.js';
 import { digestOf, isToken } from '../replica/users/secrets.js';
-import { stranger } from '../replica/users/users.js';
+import { anonymousIdentity } from '../replica/users/users.js';
 import { faultOfClient } from '../server/clients/encryption.js';
 import type { NodeRuntime } from '../server/main.js';
 import type { Node } from '../server/node.js';
@@ -21,7 +21,7 @@ const wrongToken = (): HttpError =>
 function tlsRefusal({ env, replica, journal }: Node, socket: Socket): HttpError | undefined {
   const fault = faultOfClient(socket, env.network.tls, replica.users.isOpen);
   if (fault === undefined) return undefined;
-  journal.noteFault(hostOf(socket.remote), fault);
+  journal.logTlsRefusal(hostOf(socket.remote), fault);
   return new HttpError(403, socket.encryption ? fault : 'ERR this node takes connections with TLS only; use https://');
 }
 
@@ -50,7 +50,7 @@ export class Session {
     if (!token) throw new HttpError(401, "NOAUTH send the header 'Authorization: Bearer TOKEN'");
     this.#node.connections.accept(this.link, true);
     const colon = token.lastIndexOf(':');
-    if (colon >= 0) await this.#prove(token.slice(0, colon), token.slice(colon + 1));
+    if (colon >= 0) await this.#authenticate(token.slice(0, colon), token.slice(colon + 1));
     this.check();
     // A page can make its own name resolve to loopback (DNS rebinding), but the certificate would not fit that name.
     if (this.#login || takesAnyHost || this.#socket.encryption) return;
@@ -58,11 +58,11 @@ export class Session {
       throw new HttpError(403, "NOAUTH use localhost or 127.0.0.1 in the URL, or a user's token");
   }
 
-  async #prove(name: string, secret: string): Promise<void> {
+  async #authenticate(name: string, secret: string): Promise<void> {
     const bytes = Buffer.from(secret, 'latin1');
     const user = Buffer.from(name, 'latin1').toString();
     if (name === LOCAL_USER || !isToken(bytes)) {
-      this.#node.denials.addFailedLogin({ remote: this.#socket.remote, identity: stranger }, user);
+      this.#node.denials.addFailedLogin({ remote: this.#socket.remote, identity: anonymousIdentity }, user);
       throw wrongToken();
     }
     this.link.send(respRequest(['AUTH', name, secret]));
@@ -79,7 +79,7 @@ export class Session {
 
   /** The error if the token is no longer valid. Checked on each use, as a revocation does not log the link out. */
   get refusal(): HttpError | undefined {
-    const user = this.#node.replica.users.find((this.#login ?? stranger).user);
+    const user = this.#node.replica.users.find((this.#login ?? anonymousIdentity).user);
     const isValid = user?.isOn && (this.#login ? user.secrets.includes(this.#login.digest) : user.isOpen);
     return isValid ? tlsRefusal(this.#node, this.#socket) : wrongToken();
   }

@@ -14,13 +14,13 @@ import { ListenError } from '../env/env.js';
 import type { Log } from '../log/log.js';
 import type { Crc32c } from '../log/types.js';
 import { formatAddress } from '../protocol/address.js';
-import { ForgottenError } from '../raft/invariant.js';
-import { checkFlags, isInUse, openDataDir, ownAddress, whenFree, withJoin } from '../replica/data-directory.js';
+import { LostEntriesError } from '../raft/invariant.js';
+import { acquireWithRetry, checkFlags, isInUse, openDataDir, ownAddress, withJoin } from '../replica/data-directory.js';
 import { arenaBytes, ringBytes, softHeapBytes } from '../replica/health/memory.js';
 import type { ReplicaHost } from '../replica/host.js';
 import { Links } from '../replica/links.js';
-import { Arrival } from '../replica/membership/arrival.js';
-import { describe } from '../replica/membership/bootstrap.js';
+import { MovedNodeStartup } from '../replica/membership/arrival.js';
+import { formatPeers } from '../replica/membership/bootstrap.js';
 import { validateCertificate } from '../replica/membership/certificates.js';
 import { ClusterChoice } from '../replica/membership/cluster-choice.js';
 import { isOutgoing, isVoter } from '../replica/membership/members.js';
@@ -36,7 +36,7 @@ import type { Store, StoreOptions } from '../store/store.js';
 import { Node } from './node.js';
 
 export type { NodeOptions } from '../config/options.js';
-export { defaultNodeOptions, NodeError, RemovedError, StrayError, WrongPortError } from '../config/options.js';
+export { defaultNodeOptions, NodeError, RemovedError, StrayClusterError, WrongPortError } from '../config/options.js';
 
 export type RunningNode = Pick<
   NodeRuntime,
@@ -67,7 +67,8 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
     const now = env.clock.monotonic();
     socket.pause();
     waiting.push({ socket, since: now });
-    while (waiting.length > keptSockets && now - waiting[0]!.since > keptSocketMs) waiting.shift()!.socket.destroy();
+    while (waiting.length > maxWaitingSockets && now - waiting[0]!.since > maxSocketWaitMs)
+      waiting.shift()!.socket.destroy();
   };
   const listener = await listen(env, options, (socket) => accept(socket));
   let log: Log | undefined;
@@ -90,16 +91,16 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
 }
 
 /**
- * If more connections than this wait for startup, those older than `keptSocketMs` are closed. Clients that give up and
- * dial again for minutes would otherwise take all file descriptors.
+ * If more connections than this wait for startup, those older than `maxSocketWaitMs` are closed. Clients that give up
+ * and dial again for minutes would otherwise take all file descriptors.
  */
-const keptSockets = 128;
-const keptSocketMs = 10_000;
+const maxWaitingSockets = 128;
+const maxSocketWaitMs = 10_000;
 
 /** Opens the data directory, and fills a store with its snapshot. */
 async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntime, 'log' | 'store' | 'nonce'>> {
   const progress = new LoadProgress(env.clock, options.log);
-  let made: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
+  let prepared: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
   // The log begins with this slower checksum, because the store needs data from it. Then the store's own takes over.
   let checksum: Crc32c = crc32c;
   const make = async (identity: Uint8Array, starts: number) => {
@@ -119,16 +120,16 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
   };
   const log = await openDataDir(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to), {
     preload: async (snapshot, { identity, starts }) => {
-      made = await make(identity, starts + 1);
-      if (snapshot) await made.first.load(snapshot);
+      prepared = await make(identity, starts + 1);
+      if (snapshot) await prepared.first.load(snapshot);
     },
     onScan: (share) => progress.report('log', share),
   });
   try {
     // A new directory has no start counter before recovery, and one that has lost its vote gets another.
-    if (made?.starts !== log.vote.starts) made = await make(log.dataDir.identity, log.vote.starts);
-    await made.first.finish(log);
-    return { log, store: made.first.store, nonce: made.nonce };
+    if (prepared?.starts !== log.vote.starts) prepared = await make(log.dataDir.identity, log.vote.starts);
+    await prepared.first.finish(log);
+    return { log, store: prepared.first.store, nonce: prepared.nonce };
   } catch (error) {
     await log.close();
     throw error;
@@ -138,7 +139,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
 function checkPeers(options: NodeOptions): void {
   const { id, peers, advertise } = options;
   if (peers && advertise === undefined && peers.every((peer) => peer.id !== id))
-    throw new NodeError(`--peers ${describe(peers)} does not list this node's id, ${id}`);
+    throw new NodeError(`--peers ${formatPeers(peers)} does not list this node's id, ${id}`);
   const conflict = addressConflict(options);
   if (conflict) throw new NodeError(conflict);
 }
@@ -156,7 +157,7 @@ async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) =
     return await open().catch(async (error: unknown) => {
       if (!isTaken(error)) throw error;
       // A free directory gets one more attempt, because the predecessor may have ended just now.
-      return (await isInUse(env, options.dataDir)) ? whenFree(env, portWaitMs, open, isTaken) : open();
+      return (await isInUse(env, options.dataDir)) ? acquireWithRetry(env, portWaitMs, open, isTaken) : open();
     });
   } catch (error) {
     if (isTaken(error))
@@ -189,7 +190,7 @@ export class NodeRuntime implements ReplicaHost {
   readonly links: Links;
   readonly moves: Moves;
   /** Undefined without `--moved`. */
-  readonly arrival: Arrival | undefined;
+  readonly arrival: MovedNodeStartup | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
   readonly cachesIndex: number;
   readonly node: Node;
@@ -225,7 +226,7 @@ export class NodeRuntime implements ReplicaHost {
     this.replica = this.node.replica;
     if (tls) tls.onAccept = (socket) => this.replica.clientCertificates.check(socket);
     this.node.localAdmin.begin();
-    if (options.moved) this.arrival = new Arrival(this, () => this.#beginMoved());
+    if (options.moved) this.arrival = new MovedNodeStartup(this, () => this.#beginMoved());
     else this.choice.begin();
   }
 
@@ -249,7 +250,7 @@ export class NodeRuntime implements ReplicaHost {
   get obstacle(): string | undefined {
     if (this.arrival?.isCleared === false && !this.stopping)
       return 'this node has moved, and waits for the other members';
-    return this.replica.readiness.obstacle;
+    return this.replica.readiness.notReadyReason;
   }
 
   get leads(): boolean {
@@ -276,7 +277,7 @@ export class NodeRuntime implements ReplicaHost {
 
   /** Called when an error has stopped the node. */
   #fail(error: Error): void {
-    if (!(error instanceof ForgottenError)) {
+    if (!(error instanceof LostEntriesError)) {
       this.#end(error);
       return;
     }
@@ -295,15 +296,15 @@ export class NodeRuntime implements ReplicaHost {
 
   /**
    * The directory seems to be an old copy, because it lacks entries that this node has acknowledged. The node does no
-   * harm if it does not vote until it has all entries again (`doubt`). With two voters the cluster needs both: this
-   * node can do no harm there, and the cluster cannot go on without its vote. It can rejoin once the other node no
+   * harm if it does not vote until it has all entries again (`markVotesLost`). With two voters the cluster needs both:
+   * this node can do no harm there, and the cluster cannot go on without its vote. It can rejoin once the other node no
    * longer leads.
    */
-  #markOldCopy(error: ForgottenError, voters: number): Error {
+  #markOldCopy(error: LostEntriesError, voters: number): Error {
     const { id, dataDir } = this.options;
     const why = `${dataDir} lacks entries that node ${id} had acknowledged: an old copy, or its disk has lost them`;
     try {
-      if (voters > 2) this.log.doubt(why);
+      if (voters > 2) this.log.markVotesLost(why);
     } catch {
       return error;
     }

@@ -1,9 +1,9 @@
 /**
- * A graceful stop. The node hands over the leadership, accepts no new work, and finishes the rest within `graceMs`, or
- * answers it without an outcome.
+ * A graceful stop. The node hands over the leadership, accepts no new work, and finishes the rest within
+ * `shutdownGraceMs`, or answers it without an outcome.
  */
 
-import { graceMs } from '../config/options.js';
+import { shutdownGraceMs } from '../config/options.js';
 import { handOver } from '../replica/health/handover.js';
 import type { Replica } from '../replica/replica.js';
 import type { Node } from './node.js';
@@ -23,10 +23,14 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   if (replica.isStopped) return;
   executor.interrupt();
   connections.stop();
-  const deadline = replica.now() + graceMs;
+  const deadline = replica.now() + shutdownGraceMs;
   replica.wake();
   await recordTime(replica);
-  await until(replica, () => replica.isStopped || (replica.isIdle && replica.store.aside === 0), deadline);
+  await until(
+    replica,
+    () => replica.isStopped || (replica.isIdle && replica.store.deferredConnections === 0),
+    deadline,
+  );
   replica.guard(() => {
     for (const part of [replica.outbox, replica.reads, executor.forwarder, executor.reading]) part.stop();
   });
@@ -36,7 +40,7 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
     connections.end();
   });
   replica.halt();
-  await until(replica, () => connections.size === 0, deadline + graceMs);
+  await until(replica, () => connections.size === 0, deadline + shutdownGraceMs);
   connections.destroy();
 }
 

@@ -28,17 +28,17 @@ export class BackupClient {
   readonly #name: string;
   readonly #decoder: FrameDecoder;
   readonly #pieces: Uint8Array[] = [];
-  readonly #done: () => void;
+  readonly #onDone: () => void;
   #line = Buffer.alloc(0);
 
-  /** Calls `done` once, when the backup is complete or the connection has ended. */
+  /** Calls `onDone` once, when the backup is complete or the connection has ended. */
   constructor(cluster: SimCluster, node: SimNode, done: () => void = () => {}, login?: Login) {
     this.#name = `node ${node.id}`;
     this.#decoder = new FrameDecoder(this.#name);
-    this.#done = done;
+    this.#onDone = done;
     this.socket = cluster.dial(node);
     const close = (): void => this.close();
-    this.socket.on({ data: (bytes) => this.#data(bytes), end: close, drain: () => {}, close });
+    this.socket.on({ data: (bytes) => this.#onData(bytes), end: close, drain: () => {}, close });
     this.socket.write(Buffer.from(encodeRequest({ request: 'backup' }, login)));
   }
 
@@ -47,7 +47,7 @@ export class BackupClient {
     this.isOver = true;
     if (this.isComplete) this.socket.end();
     else this.socket.destroy();
-    this.#done();
+    this.#onDone();
   }
 
   /** Decodes what has arrived. Rejects with NodeError if that is not a complete and correct backup. */
@@ -76,13 +76,13 @@ export class BackupClient {
     return { header, values, pages, isFromLog };
   }
 
-  #data(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     if (this.answer === undefined) {
       this.#line = Buffer.concat([this.#line, bytes]);
       const end = this.#line.indexOf('\n');
       if (end < 0) return;
       this.answer = this.#line.toString('utf8', 0, end);
-      this.#data(this.#line.subarray(end + 1));
+      this.#onData(this.#line.subarray(end + 1));
       return;
     }
     this.#pieces.push(bytes);

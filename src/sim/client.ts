@@ -4,7 +4,7 @@ import { Fifo } from '../base/fifo.js';
 import type { Env, Socket } from '../env/env.js';
 import { Failure, type RespValue, respRequest, respValue } from '../protocol/resp-client.js';
 
-type Answered = (reply: string | undefined) => void;
+type ReplyCallback = (reply: string | undefined) => void;
 
 /** Runs the world until a condition holds: `World.play`. */
 export type Play = (condition: () => boolean, deadlineMs: number) => Promise<boolean>;
@@ -25,10 +25,10 @@ export class SimClient {
   readonly #env: Env;
   readonly #play: Play;
   readonly #socket: Socket;
-  readonly #waiting = new Fifo<{ readonly answered: Answered; readonly deadline: number }>();
+  readonly #waiting = new Fifo<{ readonly answered: ReplyCallback; readonly deadline: number }>();
   readonly #protocol: Protocol;
-  #rest = '';
-  #watching = false;
+  #unparsed = '';
+  #hasTimer = false;
   closed = false;
   /** Reply timeout. It exceeds a node's request timeout, so only dead connections and blocking commands hit it. */
   patienceMs = 7_000;
@@ -43,10 +43,10 @@ export class SimClient {
     const decode = (bytes: Uint8Array) =>
       protocol === 'line' ? utf8.decode(bytes, { stream: true }) : Buffer.from(bytes).toString('latin1');
     this.#socket.on({
-      data: (bytes) => this.#data(decode(bytes)),
+      data: (bytes) => this.#onData(decode(bytes)),
       end: () => this.close(),
       drain: () => {},
-      close: () => this.#lost(),
+      close: () => this.#onClose(),
     });
   }
 
@@ -55,21 +55,21 @@ export class SimClient {
     return this.#waiting.length;
   }
 
-  #data(text: string): void {
+  #onData(text: string): void {
     if (this.#protocol === 'resp') {
-      this.#rest += text;
-      for (let found = respValue(this.#rest); found; found = respValue(this.#rest)) {
-        this.#rest = this.#rest.slice(found.end);
+      this.#unparsed += text;
+      for (let found = respValue(this.#unparsed); found; found = respValue(this.#unparsed)) {
+        this.#unparsed = this.#unparsed.slice(found.end);
         this.#waiting.shift()?.answered(asLine(found.value));
       }
       return;
     }
-    const lines = (this.#rest + text).split('\n');
-    this.#rest = lines.pop()!;
+    const lines = (this.#unparsed + text).split('\n');
+    this.#unparsed = lines.pop()!;
     for (const line of lines) this.#waiting.shift()?.answered(line);
   }
 
-  #lost(): void {
+  #onClose(): void {
     this.closed = true;
     for (const { answered } of this.#waiting.takeAll()) answered(undefined);
   }
@@ -78,28 +78,28 @@ export class SimClient {
    * Starts a timer for the oldest command without a reply. A machine that lost power does not close its connections, so
    * the client has to give up by itself.
    */
-  #watch(): void {
-    if (this.#watching || this.closed) return;
+  #startReplyTimer(): void {
+    if (this.#hasTimer || this.closed) return;
     const first = this.#waiting.first;
     if (first === undefined) return;
-    this.#watching = true;
+    this.#hasTimer = true;
     const { clock, timers } = this.#env;
     timers.after(Math.max(0, first.deadline - clock.monotonic()), () => {
-      this.#watching = false;
+      this.#hasTimer = false;
       const oldest = this.#waiting.first;
       if (oldest !== undefined && oldest.deadline <= clock.monotonic()) this.close();
-      else this.#watch();
+      else this.#startReplyTimer();
     });
   }
 
   /** Sends a command line, split at spaces for RESP. Calls `answered` exactly once. */
-  send(line: string, answered: Answered): void {
+  send(line: string, answered: ReplyCallback): void {
     if (this.closed) {
       answered(undefined);
       return;
     }
     this.#waiting.push({ answered, deadline: this.#env.clock.monotonic() + this.patienceMs });
-    this.#watch();
+    this.#startReplyTimer();
     this.#socket.write(Buffer.from(this.#protocol === 'line' ? `${line}\n` : respRequest(line.split(' '))));
   }
 
@@ -135,6 +135,6 @@ export class SimClient {
 
   close(): void {
     this.#socket.destroy();
-    this.#lost();
+    this.#onClose();
   }
 }

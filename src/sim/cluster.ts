@@ -6,7 +6,7 @@ import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import type { NodeObserver } from '../config/observer.js';
 import { defaultNodeOptions, type NodeOptions } from '../config/options.js';
 import type { Env, Socket } from '../env/env.js';
-import { type RunningNode, StrayError, startNode } from '../server/main.js';
+import { type RunningNode, StrayClusterError, startNode } from '../server/main.js';
 import { JsStore } from '../store/twin/js-store.js';
 import { WasmStore } from '../store/wasm-store.js';
 import { type Protocol, SimClient } from './client.js';
@@ -76,7 +76,7 @@ export class SimNode {
   }
 }
 
-const encrypted = (env: Env, tls: SimTls | undefined): Env =>
+const withOptionalTls = (env: Env, tls: SimTls | undefined): Env =>
   tls ? { ...env, network: withTls(env.network, tls) } : env;
 
 const noDisk = (): SimDisk => new SimDisk({ schedule: () => {}, random: () => 0 });
@@ -174,8 +174,8 @@ export class SimCluster {
       started();
       if (node.host.life !== life) return;
       // src/cli/serve/node.ts does the same: the node has left a cluster that it began by mistake, and starts again.
-      if (error instanceof StrayError) {
-        this.#line(node, life, 'warn', error.message);
+      if (error instanceof StrayClusterError) {
+        this.#logLine(node, life, 'warn', error.message);
         await node.running?.stop();
         if (node.host.life === life) this.start(node, options);
         return;
@@ -191,7 +191,7 @@ export class SimCluster {
     };
     this.world.unsettled++;
     this.#endStart.set(node, started);
-    const env = encrypted(node.host.env(node.disk), node.tls ?? this.tlsOf(node));
+    const env = withOptionalTls(node.host.env(node.disk), node.tls ?? this.tlsOf(node));
     const all: NodeOptions = {
       ...defaultNodeOptions,
       id: node.id,
@@ -200,7 +200,7 @@ export class SimCluster {
       peers: this.nodes.length > 1 ? this.peers : undefined,
       store: node.store,
       segmentBytes: 1_048_576,
-      log: (level, text) => this.#line(node, life, level, text),
+      log: (level, text) => this.#logLine(node, life, level, text),
       ...(observer ? { observer } : {}),
       ...this.#options,
       ...this.optionsOf(node),
@@ -215,7 +215,7 @@ export class SimCluster {
     }, failed);
   }
 
-  #line(node: SimNode, life: number, level: string, text: string): void {
+  #logLine(node: SimNode, life: number, level: string, text: string): void {
     if (node.host.life !== life) return;
     node.lines.push(`${this.world.now.toFixed(1)} ${level} ${text}`);
     this.onLine(node, level, text);
@@ -287,7 +287,7 @@ export class SimCluster {
     if (host !== undefined && host?.world !== this.world)
       throw new TypeError("host must be a host, such as cluster.world.addHost('app')");
     const env = host?.env(noDisk()) ?? this.#clientEnv;
-    const platform = clientPlatform(this.world, () => encrypted(env, this.clientTls));
+    const platform = clientPlatform(this.world, () => withOptionalTls(env, this.clientTls));
     const addresses = nodes.map((node) => ({ host: node.host.name, port }));
     return new Db(startEngine('db', { platform, addresses }, options));
   }
@@ -299,7 +299,7 @@ export class SimCluster {
 
   /** Opens a connection to a node, for a client that speaks neither the line protocol nor RESP. */
   dial({ host }: SimNode): Socket {
-    return encrypted(this.#clientEnv, this.clientTls).network.dial(host.name, port, () => {});
+    return withOptionalTls(this.#clientEnv, this.clientTls).network.dial(host.name, port, () => {});
   }
 
   /** Opens a client connection from the node's own machine. */
@@ -310,7 +310,7 @@ export class SimCluster {
   /** Opens a client connection to a host by its name. `from`: the machine of the client. */
   connect(host: string, protocol?: Protocol, from = this.#clientEnv): SimClient {
     return new SimClient(
-      encrypted(from, this.clientTls),
+      withOptionalTls(from, this.clientTls),
       (condition, deadlineMs) => this.world.play(condition, deadlineMs),
       host,
       port,

@@ -35,7 +35,7 @@
  * There is only one write at a time in a file. The bytes of a write do not change before its callback. No callback runs
  * within `write`. The same calls with the same `random` and `schedule` give the same disk.
  */
-import { diskFailure } from '../env/disk-errors.js';
+import { catchDiskError } from '../env/disk-errors.js';
 import { type DataDirLock, type Disk, DiskError, type DiskFile, type OpenOptions } from '../env/env.js';
 
 export const SIM_SECTOR = 512;
@@ -100,7 +100,7 @@ function directoryOf(path: string): string {
   return end <= 0 ? (end === 0 ? '/' : '.') : path.slice(0, end);
 }
 
-function plain(path: string): string {
+function trimTrailingSlash(path: string): string {
   return path.length > 1 && path.endsWith('/') ? path.slice(0, -1) : path;
 }
 
@@ -138,7 +138,7 @@ function copyOf(content: Content): Content {
 }
 
 /** Makes one seen sector durable. */
-function settle(inode: Inode, number: number): void {
+function persistSector(inode: Inode, number: number): void {
   const { durable, seen } = inode;
   while (durable.sectors.length <= number) durable.sectors.push(ZEROS);
   durable.sectors[number] = seen.sectors[number]!;
@@ -189,39 +189,39 @@ export class SimDisk implements Disk {
   readonly #schedule: SimDiskOptions['schedule'];
   readonly #random: SimDiskOptions['random'];
   readonly #after: SimDiskOptions['after'];
-  readonly #struck: NonNullable<SimDiskOptions['struck']>;
+  readonly #onFault: NonNullable<SimDiskOptions['struck']>;
   #renamesToLose: { remaining: number; readonly path: (path: string) => boolean }[] = [];
   readonly #directories = new Set<string>(['/', '.']);
   #seenNames = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
   /** Directory changes that are not durable yet, in order. */
   #changes: NameChange[] = [];
-  #unfinished = new Set<UnfinishedWrite>();
+  #unfinishedWrites = new Set<UnfinishedWrite>();
   #faults: Fault[] = [];
   #locks = new Set<string>();
   /** How often each file is open. A file that was removed keeps its space until it is closed. */
   #openFiles = new Map<Inode, number>();
   /** Write completions delayed until `letGo`. Undefined if `hold` is not in effect. */
-  #held: (() => void)[] | undefined;
+  #heldCompletions: (() => void)[] | undefined;
   #life = 1;
 
   constructor(options: SimDiskOptions) {
     this.#schedule = options.schedule;
     this.#random = options.random;
     this.#after = options.after;
-    this.#struck = options.struck ?? (() => {});
+    this.#onFault = options.struck ?? (() => {});
     this.capacity = options.capacity ?? Number.POSITIVE_INFINITY;
   }
 
   mkdir(path: string): void {
-    const whole = plain(path);
+    const whole = trimTrailingSlash(path);
     if (this.#seenNames.has(whole)) throw new DiskError('io', `${whole} is not a folder`);
     for (let directory = whole; !this.#directories.has(directory); directory = directoryOf(directory))
       this.#directories.add(directory);
   }
 
   list(path: string): string[] {
-    const directory = plain(path);
+    const directory = trimTrailingSlash(path);
     this.#checkDirectory(directory);
     const all = [...this.#seenNames.keys(), ...this.#directories];
     const inside = all.filter((name) => name !== directory && directoryOf(name) === directory);
@@ -229,7 +229,7 @@ export class SimDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    return this.#seenNames.has(plain(path)) || this.#directories.has(plain(path));
+    return this.#seenNames.has(trimTrailingSlash(path)) || this.#directories.has(trimTrailingSlash(path));
   }
 
   open(path: string, options: OpenOptions = {}): DiskFile {
@@ -253,7 +253,7 @@ export class SimDisk implements Disk {
     this.#step('rename', from);
     this.#seenNames.delete(from);
     this.#seenNames.set(to, inode);
-    this.#changes.push({ kind: 'rename', path: from, to, lost: this.#loses(from) });
+    this.#changes.push({ kind: 'rename', path: from, to, lost: this.#shouldLoseRename(from) });
   }
 
   unlink(path: string): void {
@@ -264,7 +264,7 @@ export class SimDisk implements Disk {
   }
 
   remove(path: string, done: (error?: DiskError) => void): void {
-    this.#later(() => this.unlink(path), done);
+    this.#runLater(() => this.unlink(path), done);
   }
 
   read(path: string, done: (error: DiskError | undefined, bytes: Uint8Array) => void): void {
@@ -275,38 +275,38 @@ export class SimDisk implements Disk {
       file.readSync(bytes, 0);
       file.close();
     };
-    this.#later(work, (error) => done(error, bytes));
+    this.#runLater(work, (error) => done(error, bytes));
   }
 
   /** Does the work at a later moment, unless the process or the machine crashes before. */
-  #later(work: () => void, done: (error?: DiskError) => void): void {
+  #runLater(work: () => void, done: (error?: DiskError) => void): void {
     const life = this.#life;
     this.#schedule(() => {
       if (life !== this.#life) return;
-      done(diskFailure(work));
+      done(catchDiskError(work));
     });
   }
 
   rmdir(path: string): void {
-    const directory = plain(path);
+    const directory = trimTrailingSlash(path);
     this.#checkDirectory(directory);
     if (this.list(directory).length > 0) throw new DiskError('io', `cannot remove ${directory}: it is not empty`);
     this.#directories.delete(directory);
   }
 
   free(path: string): number {
-    this.#checkDirectory(plain(path));
-    if (this.capacity !== Number.POSITIVE_INFINITY) this.#struck('full');
-    return Math.max(0, this.capacity - this.#used());
+    this.#checkDirectory(trimTrailingSlash(path));
+    if (this.capacity !== Number.POSITIVE_INFINITY) this.#onFault('full');
+    return Math.max(0, this.capacity - this.#usedBytes());
   }
 
   syncDir(path: string): void {
-    const directory = plain(path);
+    const directory = trimTrailingSlash(path);
     this.#checkDirectory(directory);
     this.#step('syncDir', directory);
     const rest: NameChange[] = [];
     for (const change of this.#changes) {
-      const durable = directoryOf(change.path) === directory && !this.#lies(directory) && !isLost(change);
+      const durable = directoryOf(change.path) === directory && !this.#fakesSync(directory) && !isLost(change);
       if (durable) this.#changeDurable(change);
       else rest.push(change);
     }
@@ -314,7 +314,7 @@ export class SimDisk implements Disk {
   }
 
   lock(path: string): Promise<DataDirLock | undefined> {
-    const directory = plain(path);
+    const directory = trimTrailingSlash(path);
     if (this.#locks.has(directory)) return Promise.resolve(undefined);
     this.#locks.add(directory);
     const life = this.#life;
@@ -327,20 +327,20 @@ export class SimDisk implements Disk {
   /** Crashes the machine or, with `kill`, only the process. The disk can be used again at once. */
   crash(mode: CrashMode): void {
     if (mode === 'kill') {
-      for (const { inode, bytes, position } of this.#unfinished) {
+      for (const { inode, bytes, position } of this.#unfinishedWrites) {
         const arrived = Math.floor(this.#random() * (Math.ceil(bytes.length / SIM_SECTOR) + 1)) * SIM_SECTOR;
-        this.#see(inode, bytes.subarray(0, arrived), position);
+        this.#writeToCache(inode, bytes.subarray(0, arrived), position);
       }
     } else {
       this.#powerOff(mode === 'tear' ? () => this.#random() < 0.5 : () => false);
     }
     this.#life++;
-    this.#unfinished = new Set();
+    this.#unfinishedWrites = new Set();
     this.#locks = new Set();
     this.#openFiles = new Map();
     this.#faults = [];
     this.#renamesToLose = [];
-    if (this.#held) this.#held = [];
+    if (this.#heldCompletions) this.#heldCompletions = [];
   }
 
   /**
@@ -365,7 +365,8 @@ export class SimDisk implements Disk {
     copy.#changes = this.#changes.map((change) =>
       change.kind === 'create' ? { ...change, inode: inodeCopy(change.inode) } : change,
     );
-    for (const flight of this.#unfinished) copy.#unfinished.add({ ...flight, inode: inodeCopy(flight.inode) });
+    for (const pending of this.#unfinishedWrites)
+      copy.#unfinishedWrites.add({ ...pending, inode: inodeCopy(pending.inode) });
     return copy;
   }
 
@@ -392,13 +393,13 @@ export class SimDisk implements Disk {
 
   /** Delays the completion of all writes until `letGo`. */
   hold(): void {
-    this.#held ??= [];
+    this.#heldCompletions ??= [];
   }
 
   /** Completes the delayed writes in order, and ends `hold`. */
   letGo(): void {
-    const held = this.#held ?? [];
-    this.#held = undefined;
+    const held = this.#heldCompletions ?? [];
+    this.#heldCompletions = undefined;
     for (const complete of held) this.#schedule(complete);
   }
 
@@ -451,50 +452,50 @@ export class SimDisk implements Disk {
 
   /** Reports a step, and throws if `fail` has selected it. */
   #step(step: DiskStep, path: string): void {
-    const fault = this.#fault(step, path);
+    const fault = this.#takeFault(step, path);
     if (fault) throw fault;
   }
 
-  #fault(step: DiskStep, path: string): DiskError | undefined {
+  #takeFault(step: DiskStep, path: string): DiskError | undefined {
     if (step !== 'read') this.onStep(step, path);
     for (const fault of this.#faults) {
       if (fault.step !== step || !fault.path(path) || --fault.remaining > 0) continue;
       this.#faults = this.#faults.filter((other) => other !== fault);
-      this.#struck(step);
+      this.#onFault(step);
       return new DiskError(fault.code, `cannot ${step} ${path}: ordered to fail (${fault.code})`);
     }
     return undefined;
   }
 
-  #used(): number {
+  #usedBytes(): number {
     let used = 0;
     for (const inode of new Set([...this.#seenNames.values(), ...this.#openFiles.keys()])) used += inode.seen.size;
     return used;
   }
 
-  #full(inode: Inode, position: number, end: number): boolean {
+  #lacksSpace(inode: Inode, position: number, end: number): boolean {
     if (this.capacity === Number.POSITIVE_INFINITY) return false;
     const more = end - (this.copies ? position : inode.seen.size);
-    return more > 0 && this.#used() + more > this.capacity;
+    return more > 0 && this.#usedBytes() + more > this.capacity;
   }
 
-  #loses(path: string): boolean {
+  #shouldLoseRename(path: string): boolean {
     const order = this.#renamesToLose.find((each) => each.path(path) && --each.remaining === 0);
     if (order) {
       this.#renamesToLose = this.#renamesToLose.filter((each) => each !== order);
-      this.#struck('lost rename');
+      this.#onFault('lost rename');
     }
     return order !== undefined;
   }
 
   /** Whether the disk only pretends to make this path durable. */
-  #lies(path: string): boolean {
+  #fakesSync(path: string): boolean {
     const lies = this.lying(path);
-    if (lies) this.#struck('lie');
+    if (lies) this.#onFault('lie');
     return lies;
   }
 
-  #see(inode: Inode, bytes: Uint8Array, position: number): number[] {
+  #writeToCache(inode: Inode, bytes: Uint8Array, position: number): number[] {
     const touched = bytes.length === 0 ? [] : overwrite(inode.seen, bytes, position);
     for (const number of touched) inode.dirty.add(number);
     return touched;
@@ -504,14 +505,14 @@ export class SimDisk implements Disk {
   #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
     const isNew = position + bytes.length > inode.seen.size;
     if (error && error.code !== 'io' && (error.code !== 'full' || isNew)) return;
-    for (const number of this.#see(inode, bytes, position)) {
-      if (error ? this.#random() < 0.5 : dsync) settle(inode, number);
+    for (const number of this.#writeToCache(inode, bytes, position)) {
+      if (error ? this.#random() < 0.5 : dsync) persistSector(inode, number);
       if (error || dsync) inode.dirty.delete(number);
     }
   }
 
   #sync(inode: Inode, error: DiskError | undefined): void {
-    for (const number of inode.dirty) if (!error || this.#random() < 0.5) settle(inode, number);
+    for (const number of inode.dirty) if (!error || this.#random() < 0.5) persistSector(inode, number);
     inode.dirty.clear();
     if (!error) inode.durable.size = inode.seen.size;
   }
@@ -528,9 +529,9 @@ export class SimDisk implements Disk {
   }
 
   #powerOff(survives: () => boolean): void {
-    for (const { inode, bytes, position } of this.#unfinished) this.#see(inode, bytes, position);
-    for (const inode of new Set([...this.#inodes(), ...[...this.#unfinished].map((flight) => flight.inode)])) {
-      for (const number of inode.dirty) if (survives()) settle(inode, number);
+    for (const { inode, bytes, position } of this.#unfinishedWrites) this.#writeToCache(inode, bytes, position);
+    for (const inode of new Set([...this.#inodes(), ...[...this.#unfinishedWrites].map((pending) => pending.inode)])) {
+      for (const number of inode.dirty) if (survives()) persistSector(inode, number);
       inode.dirty.clear();
     }
     for (const change of this.#changes) if (survives() && !isLost(change)) this.#changeDurable(change);
@@ -562,8 +563,8 @@ export class SimDisk implements Disk {
       },
       writeSync: (bytes, position) => {
         check();
-        const error = this.#begin(path, inode, position, position + bytes.length);
-        this.#execute(inode, bytes.slice(), position, dsync && !this.#lies(path), error);
+        const error = this.#beginWrite(path, inode, position, position + bytes.length);
+        this.#execute(inode, bytes.slice(), position, dsync && !this.#fakesSync(path), error);
         if (error) throw error;
       },
       readSync: (bytes, position) => {
@@ -573,8 +574,8 @@ export class SimDisk implements Disk {
       },
       syncSync: () => {
         check();
-        const error = this.#fault('sync', path);
-        if (error || !this.#lies(path)) this.#sync(inode, error);
+        const error = this.#takeFault('sync', path);
+        if (error || !this.#fakesSync(path)) this.#sync(inode, error);
         if (error) throw error;
       },
       size: () => {
@@ -582,56 +583,56 @@ export class SimDisk implements Disk {
         return inode.seen.size;
       },
       close: () => {
-        if (!closed && life === this.#life) this.#released(inode);
+        if (!closed && life === this.#life) this.#closeInode(inode);
         closed = true;
       },
     };
   }
 
-  #released(inode: Inode): void {
+  #closeInode(inode: Inode): void {
     const left = this.#openFiles.get(inode)! - 1;
     if (left > 0) this.#openFiles.set(inode, left);
     else this.#openFiles.delete(inode);
   }
 
-  #note(path: string, position: number, bytes: number): void {
+  #recordLastWrite(path: string, position: number, bytes: number): void {
     this.lastWrites.delete(path);
     this.lastWrites.set(path, { position, bytes });
   }
 
-  #begin(path: string, inode: Inode, position: number, end: number): DiskError | undefined {
+  #beginWrite(path: string, inode: Inode, position: number, end: number): DiskError | undefined {
     this.writes++;
-    const error = this.#fault('write', path);
-    if (error || !this.#full(inode, position, end)) return error;
-    this.#struck('full');
+    const error = this.#takeFault('write', path);
+    if (error || !this.#lacksSpace(inode, position, end)) return error;
+    this.#onFault('full');
     return new DiskError('full', `cannot write ${path}: no space left`);
   }
 
   #submit(
     path: string,
-    flight: UnfinishedWrite,
+    pending: UnfinishedWrite,
     given: Uint8Array,
     dsync: boolean,
     done: (error?: DiskError) => void,
   ): void {
-    const { inode, bytes, position } = flight;
-    const error = this.#begin(path, inode, position, position + bytes.length);
+    const { inode, bytes, position } = pending;
+    const error = this.#beginWrite(path, inode, position, position + bytes.length);
     const life = this.#life;
-    this.#unfinished.add(flight);
+    this.#unfinishedWrites.add(pending);
     const complete = (): void => {
       if (life !== this.#life) return;
       if (Buffer.compare(bytes, given) !== 0) throw new Error(`bytes of a write to ${path} changed under way`);
-      const late = this.#fault('complete', path) ?? error;
-      this.#unfinished.delete(flight);
-      const durable = dsync && !this.#lies(path);
-      this.#execute(inode, bytes, position, durable, late);
-      if (!late && durable) this.#note(path, position, bytes.length);
-      done(late);
+      const failure = this.#takeFault('complete', path) ?? error;
+      this.#unfinishedWrites.delete(pending);
+      const durable = dsync && !this.#fakesSync(path);
+      this.#execute(inode, bytes, position, durable, failure);
+      if (!failure && durable) this.#recordLastWrite(path, position, bytes.length);
+      done(failure);
     };
     const ms = this.latency(path);
-    if (this.#held) {
-      this.#struck('stuck');
-      this.#held.push(complete);
+    if (this.#heldCompletions) {
+      this.#onFault('stuck');
+      this.#heldCompletions.push(complete);
     } else if (ms > 0 && this.#after) this.#after(ms, complete);
     else this.#schedule(complete);
   }

@@ -30,7 +30,7 @@ export class FeedClient {
     this.#options = options;
     this.socket = cluster.dial(node);
     const close = (): void => this.close();
-    this.socket.on({ data: (bytes) => this.#data(bytes), end: close, drain: () => {}, close });
+    this.socket.on({ data: (bytes) => this.#onData(bytes), end: close, drain: () => {}, close });
     this.socket.write(Buffer.from(encodeRequest({ request: 'log', ...options.from }, options.login)));
   }
 
@@ -41,13 +41,13 @@ export class FeedClient {
     this.#options.onClose?.();
   }
 
-  #data(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     if (this.answer === undefined) {
       this.#line = Buffer.concat([this.#line, bytes]);
       const end = this.#line.indexOf('\n');
       if (end < 0) return;
       this.answer = JSON.parse(this.#line.toString('utf8', 0, end));
-      this.#data(this.#line.subarray(end + 1));
+      this.#onData(this.#line.subarray(end + 1));
       return;
     }
     for (const { kind, body } of this.#decoder.push(bytes)) {

@@ -53,7 +53,7 @@ const RETRANSMIT_MS = [200, 400] as const;
 const CONNECT_TIMEOUT_MS = 30_000;
 const FIRST_EPHEMERAL_PORT = 40_000;
 
-interface Bound extends Listener {
+interface BoundListener extends Listener {
   readonly accept: (socket: Socket) => void;
 }
 
@@ -63,17 +63,17 @@ export class Pipe {
   readonly to: SimHost;
   readonly #network: SimNetwork;
   readonly #packets = new Fifo<{ readonly arrive: () => void; readonly bytes: number }>();
-  readonly #what: string;
+  readonly #eventName: string;
   readonly #arriveNow = (): void => this.#arrive();
   #lastArrival = 0;
   /** The number of packets that are due but cannot arrive. */
-  #waiting = 0;
+  #blockedPackets = 0;
 
   constructor(network: SimNetwork, from: SimHost, to: SimHost) {
     this.#network = network;
     this.from = from;
     this.to = to;
-    this.#what = `packet ${from.name} ${to.name}`;
+    this.#eventName = `packet ${from.name} ${to.name}`;
   }
 
   send(packet: () => void, bytes = 0): void {
@@ -83,8 +83,8 @@ export class Pipe {
 
   /** Tries again to deliver the packets that wait. */
   retry(): void {
-    const waiting = this.#waiting;
-    this.#waiting = 0;
+    const waiting = this.#blockedPackets;
+    this.#blockedPackets = 0;
     for (let i = 0; i < waiting; i++) this.#schedule();
   }
 
@@ -93,7 +93,7 @@ export class Pipe {
     const { transfer, delay } = this.#network.time(this.from, this.to, bytes);
     const arrival = Math.max(this.#lastArrival, world.now + delay) + transfer;
     this.#lastArrival = arrival;
-    world.schedule(arrival - world.now, undefined, this.#what, this.#arriveNow);
+    world.schedule(arrival - world.now, undefined, this.#eventName, this.#arriveNow);
   }
 
   #arrive(): void {
@@ -101,7 +101,7 @@ export class Pipe {
     const isCut = this.#network.isCut(this.from, this.to, this.#packets.first!.bytes);
     if (isCut || !this.to.reachable) {
       if (isCut) this.#network.world.strike('cut');
-      this.#waiting++;
+      this.#blockedPackets++;
       this.#network.held.add(this);
     } else this.#packets.shift()!.arrive();
   }
@@ -113,12 +113,12 @@ export class SimNetwork {
   conditions: Conditions = calm;
   /** Additional host names. May be changed at any time. */
   readonly aliases = new Map<string, SimHost>();
-  readonly #pairs = new Map<string, Conditions>();
+  readonly #routeConditions = new Map<string, Conditions>();
   readonly #cuts = new Set<string>();
   readonly #sockets = new Set<SimSocket>();
   /** The pipes in which packets wait. */
   readonly held = new Set<Pipe>();
-  readonly #listeners = new Map<SimHost, Map<number, Bound>>();
+  readonly #listeners = new Map<SimHost, Map<number, BoundListener>>();
   #nextPort = FIRST_EPHEMERAL_PORT;
 
   constructor(world: World) {
@@ -127,8 +127,8 @@ export class SimNetwork {
 
   /** Sets the conditions for packets from `from` to `to`; undefined restores the default. */
   between(from: SimHost, to: SimHost, conditions: Conditions | undefined): void {
-    if (conditions === undefined) this.#pairs.delete(routeOf(from, to));
-    else this.#pairs.set(routeOf(from, to), conditions);
+    if (conditions === undefined) this.#routeConditions.delete(routeOf(from, to));
+    else this.#routeConditions.set(routeOf(from, to), conditions);
   }
 
   /** Cuts the route from `from` to `to`, but not the other direction. */
@@ -186,8 +186,8 @@ export class SimNetwork {
   }
 
   conditionsOf(from: SimHost, to: SimHost): Conditions {
-    if (this.#pairs.size === 0) return this.conditions;
-    return this.#pairs.get(routeOf(from, to)) ?? this.conditions;
+    if (this.#routeConditions.size === 0) return this.conditions;
+    return this.#routeConditions.get(routeOf(from, to)) ?? this.conditions;
   }
 
   /** The time of a packet in ms: the delay of the route, and the transfer time that the bandwidth allows. */
@@ -196,8 +196,8 @@ export class SimNetwork {
     const { random } = this.world;
     const lost = lossChance > 0 && random.chance(lossChance);
     if (lost) this.world.strike('loss');
-    const again = lost ? random.between(...RETRANSMIT_MS) : 0;
-    return { delay: random.between(...delayMs) + again, transfer: bytes / bytesPerMs };
+    const retransmitMs = lost ? random.between(...RETRANSMIT_MS) : 0;
+    return { delay: random.between(...delayMs) + retransmitMs, transfer: bytes / bytesPerMs };
   }
 
   /** Tries again to deliver all packets that wait. */
@@ -240,13 +240,13 @@ export class SimNetwork {
   }
 
   #listen(host: SimHost, wanted: number, accept: (socket: Socket) => void): Promise<Listener> {
-    const bound = this.#listeners.get(host) ?? new Map<number, Bound>();
+    const bound = this.#listeners.get(host) ?? new Map<number, BoundListener>();
     this.#listeners.set(host, bound);
     const port = wanted === 0 ? this.#nextPort++ : wanted;
     if (bound.has(port)) {
       return Promise.reject(new ListenError('taken', `${host.name}:${port} is in use already; choose another port`));
     }
-    const listener: Bound = {
+    const listener: BoundListener = {
       port,
       accept,
       close: () => {
@@ -270,13 +270,13 @@ export class SimNetwork {
       return socket;
     }
     const ownPort = this.#nextPort++;
-    there.send(() => this.#arrived(socket, back, `${host.name}:${ownPort}`, port));
+    there.send(() => this.#onSyn(socket, back, `${host.name}:${ownPort}`, port));
     this.world.schedule(CONNECT_TIMEOUT_MS, undefined, 'connect timeout', () => socket.giveUpConnecting());
     return socket;
   }
 
   /** Handles a SYN at the dialled machine. Its operating system accepts or refuses, even if the process is paused. */
-  #arrived(client: SimSocket, back: Pipe, remote: string, port: number): void {
+  #onSyn(client: SimSocket, back: Pipe, remote: string, port: number): void {
     const host = back.from;
     const listener = host.up ? this.#listeners.get(host)?.get(port) : undefined;
     if (listener === undefined) {

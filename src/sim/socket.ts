@@ -34,12 +34,12 @@ export class SimSocket implements Socket {
   readonly outgoing: Pipe;
   encryption: Encryption | undefined;
   /** Receives incoming data instead of the handlers during the TLS handshake (tls.ts). */
-  #greet: ((bytes: Uint8Array) => void) | undefined;
+  #onHandshakeData: ((bytes: Uint8Array) => void) | undefined;
   readonly #network: SimNetwork;
   readonly #life: number;
   /** The other end, once connected. */
   #peer: SimSocket | undefined;
-  #connected: (() => void) | undefined;
+  #onConnected: (() => void) | undefined;
   #handlers: SocketHandlers | undefined;
 
   #queue: Uint8Array[] = [];
@@ -47,7 +47,7 @@ export class SimSocket implements Socket {
   /** Whether the process must get a `drain` event when the queue is empty. */
   #needsDrain = false;
   /** The number of sent bytes that the other process has not read, as far as this end knows. */
-  #unread = 0;
+  #unreadBytes = 0;
   /** Whether the window is closed and this end has asked the other one to open it. */
   #probing = false;
   #ended = false;
@@ -55,11 +55,11 @@ export class SimSocket implements Socket {
 
   #inbox: Uint8Array[] = [];
   /** The number of bytes that the process has read and this end has not acknowledged. */
-  #unacknowledged = 0;
+  #unacknowledgedBytes = 0;
   /** Whether the other end has asked for its window to open. */
   #isProbed = false;
   #paused = false;
-  #reading = false;
+  #isReadScheduled = false;
   #finArrived = false;
   #finSeen = false;
 
@@ -74,7 +74,7 @@ export class SimSocket implements Socket {
     this.host = outgoing.from;
     this.#life = this.host.life;
     this.remote = remote;
-    this.#connected = connected;
+    this.#onConnected = connected;
   }
 
   get peerHost(): SimHost {
@@ -136,8 +136,8 @@ export class SimSocket implements Socket {
       this.#sendReset();
       return;
     }
-    const connected = this.#connected;
-    if (connected !== undefined) this.#later(0, 'connected', () => this.#closed || connected());
+    const connected = this.#onConnected;
+    if (connected !== undefined) this.#scheduleEvent(0, 'connected', () => this.#closed || connected());
     this.#transmit();
     this.#drainIfNeeded();
   }
@@ -146,15 +146,15 @@ export class SimSocket implements Socket {
   greet(hello: Uint8Array, read: (bytes: Uint8Array) => void): void {
     this.write(hello);
     this.#needsDrain = false;
-    this.#greet = read;
+    this.#onHandshakeData = read;
   }
 
   /** Completes the TLS handshake. `rest`, the data after the peer's hello, goes to the handlers. */
   secure(encryption: Encryption, rest: Uint8Array): void {
     this.encryption = encryption;
-    this.#greet = undefined;
+    this.#onHandshakeData = undefined;
     if (rest.length > 0) this.#inbox.unshift(rest);
-    this.#unacknowledged -= rest.length;
+    this.#unacknowledgedBytes -= rest.length;
     this.#read();
   }
 
@@ -213,7 +213,7 @@ export class SimSocket implements Socket {
   #sendFin(): void {
     if (this.#finSent) return;
     this.#finSent = true;
-    this.#send((peer) => peer.#fin());
+    this.#send((peer) => peer.#onFin());
   }
 
   #sendReset(): void {
@@ -225,13 +225,13 @@ export class SimSocket implements Socket {
     if (this.#peer === undefined) return;
     const { windowBytes, splitChance, resetChance } = this.#network.conditionsOf(this.host, this.peerHost);
     const { random } = this.#network.world;
-    while (this.queued > 0 && this.#unread < windowBytes) {
-      let length = Math.min(this.queued, windowBytes - this.#unread, MAX_CHUNK_BYTES);
+    while (this.queued > 0 && this.#unreadBytes < windowBytes) {
+      let length = Math.min(this.queued, windowBytes - this.#unreadBytes, MAX_CHUNK_BYTES);
       if (length > 1 && random.chance(splitChance)) length = random.integer(1, length - 1);
       const bytes = takeFrom(this.#queue, length);
       this.queued -= length;
-      this.#unread += length;
-      this.#send((peer) => peer.#arrive(bytes), length);
+      this.#unreadBytes += length;
+      this.#send((peer) => peer.#onData(bytes), length);
       if (random.chance(resetChance)) {
         this.#network.world.strike('reset');
         this.#network.world.schedule(0, undefined, 'break', () => this.break());
@@ -240,7 +240,7 @@ export class SimSocket implements Socket {
     if (this.queued > 0 && !this.#probing) {
       // The window is closed, so this end asks the other one to acknowledge what it has read.
       this.#probing = true;
-      this.#send((peer) => peer.#probed());
+      this.#send((peer) => peer.#onWindowProbe());
     }
     if (this.#ended && this.queued === 0) {
       this.#sendFin();
@@ -248,7 +248,7 @@ export class SimSocket implements Socket {
     }
   }
 
-  #arrive(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     if (this.#closed) {
       this.#sendReset();
       return;
@@ -257,7 +257,7 @@ export class SimSocket implements Socket {
     this.#read(true);
   }
 
-  #fin(): void {
+  #onFin(): void {
     if (this.#closed) {
       // After a loss of power, the machine does not know the connection.
       if (this.#vanished) this.#sendReset();
@@ -273,8 +273,8 @@ export class SimSocket implements Socket {
     this.#close(new NetworkError('ECONNRESET', why));
   }
 
-  #acknowledged(bytes: number): void {
-    this.#unread -= bytes;
+  #onAcknowledgement(bytes: number): void {
+    this.#unreadBytes -= bytes;
     this.#probing = false;
     if (this.#closed) return;
     this.#transmit();
@@ -284,7 +284,7 @@ export class SimSocket implements Socket {
   #drainIfNeeded(): void {
     if (!this.#needsDrain || this.queued > 0) return;
     this.#needsDrain = false;
-    this.#later(0, 'drain', () => this.#closed || this.#handlers?.drain());
+    this.#scheduleEvent(0, 'drain', () => this.#closed || this.#handlers?.drain());
   }
 
   /**
@@ -292,7 +292,7 @@ export class SimSocket implements Socket {
    * has just arrived (`byPacket`), and else in an event of its own.
    */
   #read(byPacket = false): void {
-    if (this.#reading || this.#paused || this.#closed || this.#handlers === undefined) return;
+    if (this.#isReadScheduled || this.#paused || this.#closed || this.#handlers === undefined) return;
     if (this.#inbox.length === 0 && (!this.#finArrived || this.#finSeen)) return;
     const { random } = this.#network.world;
     const late = random.chance(this.#network.conditionsOf(this.peerHost, this.host).joinChance);
@@ -300,9 +300,9 @@ export class SimSocket implements Socket {
       this.#deliver();
       return;
     }
-    this.#reading = true;
-    this.#later(late ? random.between(0, MAX_LATE_MS) : 0, 'read', () => {
-      this.#reading = false;
+    this.#isReadScheduled = true;
+    this.#scheduleEvent(late ? random.between(0, MAX_LATE_MS) : 0, 'read', () => {
+      this.#isReadScheduled = false;
       this.#deliver();
     });
   }
@@ -314,11 +314,11 @@ export class SimSocket implements Socket {
       this.#network.world.note(`read ${this.host.name}`, bytes);
       this.#acknowledge(bytes.length);
       this.#read();
-      if (this.#greet) this.#greet(bytes);
+      if (this.#onHandshakeData) this.#onHandshakeData(bytes);
       else handOver(bytes, this.#handlers);
     } else if (this.#finArrived && !this.#finSeen) {
       this.#finSeen = true;
-      if (this.#greet) this.destroy();
+      if (this.#onHandshakeData) this.destroy();
       else this.#handlers.end();
       this.#closeIfDone();
     }
@@ -329,21 +329,21 @@ export class SimSocket implements Socket {
    * window.
    */
   #acknowledge(bytes: number): void {
-    this.#unacknowledged += bytes;
+    this.#unacknowledgedBytes += bytes;
     const { windowBytes } = this.#network.conditionsOf(this.peerHost, this.host);
-    if (this.#isProbed || this.#unacknowledged * 4 >= windowBytes) this.#sendAcknowledgement();
+    if (this.#isProbed || this.#unacknowledgedBytes * 4 >= windowBytes) this.#sendAcknowledgement();
   }
 
   #sendAcknowledgement(): void {
-    const opened = this.#unacknowledged;
-    this.#unacknowledged = 0;
+    const opened = this.#unacknowledgedBytes;
+    this.#unacknowledgedBytes = 0;
     this.#isProbed = false;
-    this.#send((peer) => peer.#acknowledged(opened));
+    this.#send((peer) => peer.#onAcknowledgement(opened));
   }
 
-  #probed(): void {
+  #onWindowProbe(): void {
     if (this.#closed) return;
-    if (this.#unacknowledged > 0) this.#sendAcknowledgement();
+    if (this.#unacknowledgedBytes > 0) this.#sendAcknowledgement();
     else this.#isProbed = true;
   }
 
@@ -366,11 +366,11 @@ export class SimSocket implements Socket {
     this.#queue = [];
     this.queued = 0;
     this.#network.forget(this);
-    this.#later(0, 'close', () => this.#handlers?.close(error));
+    this.#scheduleEvent(0, 'close', () => this.#handlers?.close(error));
   }
 
   /** Schedules an event of the process that owns the socket, unless that process has died. */
-  #later(ms: number, what: string, callback: () => void): void {
+  #scheduleEvent(ms: number, what: string, callback: () => void): void {
     if (this.host.life === this.#life) this.#network.world.schedule(ms, this.host, what, callback);
   }
 }

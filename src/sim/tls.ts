@@ -31,15 +31,15 @@ function helloOf(certificate: SimCertificate | undefined): Uint8Array {
   return Buffer.concat([Buffer.from([0x16, 0x03, text.length >> 8, text.length & 0xff]), text]);
 }
 
-function encryptionOf(shown: SimCertificate | null): Encryption {
-  if (!shown || shown.fault) return { certificate: undefined, fault: shown?.fault };
-  const { holder, uris, hosts, expires = Date.UTC(2100, 0) } = shown;
+function encryptionOf(presented: SimCertificate | null): Encryption {
+  if (!presented || presented.fault) return { certificate: undefined, fault: presented?.fault };
+  const { holder, uris, hosts, expires = Date.UTC(2100, 0) } = presented;
   const isFor = (host: string): boolean => hosts.includes(host);
   return { certificate: { holder, uris, begins: 0, expires, isOfNodes: true, isFor }, fault: undefined };
 }
 
 /** Reads the other end's hello, and then calls `done`. */
-function greeting(socket: SimSocket, done: () => void): (bytes: Uint8Array) => void {
+function helloReader(socket: SimSocket, done: () => void): (bytes: Uint8Array) => void {
   let read = Buffer.alloc(0);
   return (bytes) => {
     read = Buffer.concat([read, bytes]);
@@ -50,8 +50,8 @@ function greeting(socket: SimSocket, done: () => void): (bytes: Uint8Array) => v
     if (read.length < HEAD) return;
     const end = HEAD + read.readUInt16BE(2);
     if (read.length < end) return;
-    const shown = JSON.parse(read.subarray(HEAD, end).toString()) as SimCertificate | null;
-    socket.secure(encryptionOf(shown), read.subarray(end));
+    const presented = JSON.parse(read.subarray(HEAD, end).toString()) as SimCertificate | null;
+    socket.secure(encryptionOf(presented), read.subarray(end));
     done();
   };
 }
@@ -60,20 +60,20 @@ function greeting(socket: SimSocket, done: () => void): (bytes: Uint8Array) => v
 export function withTls(network: Network, { certificate, ...policy }: SimTls): Network {
   const accept: Tls['accept'] = (accepted, first, ready, failed) => {
     const socket = accepted as SimSocket;
-    const receive = greeting(socket, () => {
+    const receive = helloReader(socket, () => {
       socket.on(undefined);
       socket.write(helloOf(certificate));
       tls.onAccept?.(socket);
       ready(socket);
     });
-    const gone = (): void => failed('the client closed the connection');
-    socket.on({ data: receive, end: () => socket.destroy(), drain: () => {}, close: gone });
+    const onClose = (): void => failed('the client closed the connection');
+    socket.on({ data: receive, end: () => socket.destroy(), drain: () => {}, close: onClose });
     receive(first);
   };
   const dial: Network['dial'] = (host, port, connected) => {
     if (!policy.dials) return network.dial(host, port, connected);
     const socket = network.dial(host, port, () => {}) as SimSocket;
-    socket.greet(helloOf(certificate), greeting(socket, connected));
+    socket.greet(helloOf(certificate), helloReader(socket, connected));
     return socket;
   };
   const tls: Tls = { ...policy, fingerprint: '', accept };

@@ -6,12 +6,12 @@
  */
 
 import { pad4 } from '../base/format.js';
-import { isLarge, largeBuffer, mapped } from '../base/large-buffer.js';
+import { allocateMapped, isLarge, largeBuffer } from '../base/large-buffer.js';
 
 /** A round's step budget covers a script with 2^17 arguments. Such a short script must not wait for a thread. */
 export const maxArgs = 132_000;
 /** Arguments decoded per slice, which takes a few milliseconds. */
-const argsInRow = 16_384;
+const argsPerSlice = 16_384;
 /** Blocks for short arguments start small, and grow with the request. */
 const firstBlockBytes = 4 * 1024;
 const fullBlockBytes = 256 * 1024;
@@ -51,7 +51,7 @@ export class PackedArgs implements ArgStream {
   take(count: number, maxBytes = Number.POSITIVE_INFINITY): string[] {
     const args: string[] = [];
     while (args.length < count && !this.isDone) {
-      const length = Math.min(this.#pass(), maxBytes);
+      const length = Math.min(this.#advance(), maxBytes);
       args.push(this.#bytes.toString('latin1', this.#start, this.#start + length));
     }
     return args;
@@ -59,7 +59,7 @@ export class PackedArgs implements ArgStream {
 
   skip(count: number): number {
     let passed = 0;
-    for (; passed < count && !this.isDone; passed++) this.#pass();
+    for (; passed < count && !this.isDone; passed++) this.#advance();
     return passed;
   }
 
@@ -69,7 +69,7 @@ export class PackedArgs implements ArgStream {
   }
 
   /** Advances over the next argument, and returns its length. */
-  #pass(): number {
+  #advance(): number {
     if (this.#at >= this.#bytes.length) {
       const { buffer, byteOffset, length } = this.#blocks[this.#nextBlock++]!;
       this.#bytes = Buffer.from(buffer, byteOffset, length);
@@ -90,8 +90,8 @@ export class PackedArgs implements ArgStream {
 const ballast = new WeakMap<SharedArrayBuffer, ArrayBuffer>();
 
 function sharedBlock(bytes: number): Buffer {
-  const memory = isLarge(bytes) ? mapped(SharedArrayBuffer, bytes) : new SharedArrayBuffer(bytes);
-  ballast.set(memory, mapped(ArrayBuffer, bytes));
+  const memory = isLarge(bytes) ? allocateMapped(SharedArrayBuffer, bytes) : new SharedArrayBuffer(bytes);
+  ballast.set(memory, allocateMapped(ArrayBuffer, bytes));
   return Buffer.from(memory, 0, bytes);
 }
 
@@ -198,7 +198,7 @@ export class ListedArgs implements ArgStream {
 export async function takeInSlices(stream: ArgStream, pause: () => Promise<void>, count = Infinity) {
   const args: string[] = [];
   for (;;) {
-    for (const arg of stream.take(Math.min(argsInRow, count - args.length))) args.push(arg);
+    for (const arg of stream.take(Math.min(argsPerSlice, count - args.length))) args.push(arg);
     if (stream.isDone || args.length === count) return args;
     await pause();
   }

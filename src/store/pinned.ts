@@ -54,7 +54,7 @@ export class PinnedReader {
   readonly #slot: number;
   readonly #bytes: Latin1Buffer;
   readonly #view: DataView;
-  readonly #at: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
+  readonly #offsets: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
   /** A cell for sleeping with `Atomics.wait`. It is never notified. */
   readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
 
@@ -66,7 +66,7 @@ export class PinnedReader {
     this.#slot = slot;
     this.#view = new DataView(kernel.bytesTo(slot + size).buffer, slot, size);
     this.#bytes = Buffer.from(this.#view.buffer, slot, size) as Latin1Buffer;
-    this.#at = {
+    this.#offsets = {
       keys: kernel.constant('READER_KEYS'),
       results: kernel.constant('READER_RESULTS'),
       found: kernel.constant('READER_FOUND'),
@@ -80,7 +80,7 @@ export class PinnedReader {
     const value = key.length > MAX_STORED_KEY_BYTES ? undefined : this.#value(key, 0);
     if (value === undefined) return undefined;
     const view = this.#view;
-    const { found } = this.#at;
+    const { found } = this.#offsets;
     const type = view.getFloat64(found + 16, true) as ValueType;
     return { type, value, revision: view.getFloat64(found, true), deadline: view.getFloat64(found + 8, true) };
   }
@@ -91,8 +91,8 @@ export class PinnedReader {
   }
 
   #value(key: string, flags: number): string | undefined {
-    const { keys, results } = this.#at;
-    this.#put(key, keys);
+    const { keys, results } = this.#offsets;
+    this.#writeKey(key, keys);
     this.#view.setUint32(keys, key.length | flags, true);
     this.#run(this.#exports.read!, 1);
     return this.#view.getUint32(results, true) === noValue ? undefined : this.#text(results);
@@ -101,10 +101,13 @@ export class PinnedReader {
   /** Returns the first `limit` keys in [from, to), in order. An empty `to` means no upper bound. */
   keys(from: string, to: string, limit: number): string[] {
     const found: string[] = [];
-    const { keys, results, entries, more } = this.#at;
+    const { keys, results, entries, more } = this.#offsets;
     for (let next = from; found.length < limit; ) {
       // Truncating a bound to one byte more than the longest key does not change how it compares.
-      this.#put(to.slice(0, MAX_STORED_KEY_BYTES + 1), this.#put(next.slice(0, MAX_STORED_KEY_BYTES + 1), keys));
+      this.#writeKey(
+        to.slice(0, MAX_STORED_KEY_BYTES + 1),
+        this.#writeKey(next.slice(0, MAX_STORED_KEY_BYTES + 1), keys),
+      );
       this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
       let at = results;
       for (let left = this.#view.getUint32(entries, true); left > 0; left--) {
@@ -119,7 +122,7 @@ export class PinnedReader {
   }
 
   /** Writes a length and a key. Returns the end. */
-  #put(key: string, at: number): number {
+  #writeKey(key: string, at: number): number {
     this.#view.setUint32(at, key.length, true);
     return at + 4 + this.#bytes.latin1Write(key, at + 4, key.length);
   }

@@ -178,7 +178,7 @@ export class SnapshotGuard {
 }
 
 /** Validates a state from an untrusted source: numbers in range, hashes of 16 hex digits. */
-export function isState(state: SnapshotState): boolean {
+export function isValidState(state: SnapshotState): boolean {
   const { applied, revision, stateHash, keys, logicalBytes, limitBytes, logTimeMs, checkpoint } = state;
   const numbers = [applied, revision, keys, logicalBytes, limitBytes, logTimeMs, checkpoint.index];
   const hashes = [stateHash, checkpoint.stateHash];

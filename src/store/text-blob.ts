@@ -3,7 +3,7 @@
  * layout that assembly/front/text.ts draws. Messages that name a limit contain its number.
  */
 import { type Command, commands, messageNames, messages, usageError } from '../protocol/commands.js';
-import { helpLines, redisOnLine } from '../protocol/line-commands.js';
+import { helpLines, redisLineCommands } from '../protocol/line-commands.js';
 import { redisCommands } from '../protocol/redis-commands.js';
 import { isExecutable, type RedisCommand } from '../protocol/redis-row.js';
 import { respTexts } from '../protocol/resp.js';
@@ -54,7 +54,7 @@ class Texts {
 }
 
 /** Replaces the names of limits in a message by their numbers. Throws when a limit does not exist. */
-export function fillIn(text: string, limits: StoreLimits): string {
+export function insertLimits(text: string, limits: StoreLimits): string {
   return text.replace(/\{(\w+)\}/g, (_, name: string) => {
     const value = (limits as unknown as Readonly<Record<string, number>>)[name];
     if (value === undefined) throw new Error(`text blob: a message names the limit ${name}, which does not exist`);
@@ -68,13 +68,13 @@ function helpReply(command?: Command): string {
 }
 
 /** The blob that was built last. A simulation starts thousands of kernels with the same limits. */
-let last: { readonly limits: string; readonly blob: Uint8Array } | undefined;
+let cachedBlob: { readonly limits: string; readonly blob: Uint8Array } | undefined;
 
 /** The blob for a kernel with these limits. The caller must not change it. */
 export function textBlob(limits: StoreLimits): Uint8Array {
   const key = JSON.stringify(limits);
-  if (last?.limits !== key) last = { limits: key, blob: buildBlob(limits) };
-  return last.blob;
+  if (cachedBlob?.limits !== key) cachedBlob = { limits: key, blob: buildBlob(limits) };
+  return cachedBlob.blob;
 }
 
 function buildBlob(limits: StoreLimits): Uint8Array {
@@ -91,10 +91,10 @@ function buildBlob(limits: StoreLimits): Uint8Array {
     putCommand(head, BlobOffset.table + i * COMMAND_BYTES, command, texts);
   });
   messageNames.forEach((name, i) => {
-    putText(head, messagesAt + i * MESSAGE_BYTES, texts.add(fillIn(messages[name], limits)));
+    putText(head, messagesAt + i * MESSAGE_BYTES, texts.add(insertLimits(messages[name], limits)));
   });
   respAll.forEach((text, i) => {
-    putText(head, respAt + i * MESSAGE_BYTES, texts.add(fillIn(text, limits)));
+    putText(head, respAt + i * MESSAGE_BYTES, texts.add(insertLimits(text, limits)));
   });
   head.setUint32(redisAt, redisCommands.length, true);
   redisCommands.forEach((command, i) => {
@@ -142,7 +142,7 @@ function putRedisCommand(head: DataView, at: number, command: RedisCommand, text
   head.setUint8(at + 29, command.flags.includes('write') ? 1 : 0);
   head.setUint8(at + 30, runOf(command));
   head.setUint8(at + 31, subcommands.length > 0 ? 1 : 0);
-  const onLine = redisOnLine.get(name);
+  const onLine = redisLineCommands.get(name);
   if (!onLine) return;
   putText(head, at + 32, texts.add(usageError(onLine)));
   putText(head, at + 40, texts.add(helpReply(onLine)));

@@ -9,8 +9,8 @@ import type { Kernel } from '../kernel/kernel.js';
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
 import {
-  type Found,
   type KeyRange,
+  type LiveRecord,
   type OnLookup,
   type OnSkip,
   type RangeSize,
@@ -46,7 +46,7 @@ export class WasmKeys {
   }
 
   /** See `Store.read`. `kind`: 0 for a user's record of any type, or else one of `Kind`. */
-  read(key: string, kind: number, timeMs: number, pinnedRevision = 0): Found | undefined {
+  read(key: string, kind: number, timeMs: number, pinnedRevision = 0): LiveRecord | undefined {
     if (key.length > MAX_STORED_KEY_BYTES) return undefined;
     const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs, pinnedRevision, 0);
     if (length < 0) return undefined;
@@ -142,7 +142,7 @@ export class WasmKeys {
   }
 
   /** See `Store.typeOf`. */
-  typeOf(key: string, timeMs: number): Found['type'] | undefined {
+  typeOf(key: string, timeMs: number): LiveRecord['type'] | undefined {
     return this.revisionOf(key, timeMs) === 0 ? undefined : (this.u32[this.argsAt / 4 + 1] as ValueType);
   }
 

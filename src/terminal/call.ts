@@ -1,8 +1,8 @@
 /**
  * Rewrites the commands in messages to match how the user invoked this program. Messages and help texts write commands
  * as `distributed …`. In a clone, and with a package that is not installed globally, a shell does not find that name.
- * So before such a text is printed, `asCalled` replaces the name by what the user typed: `npx distributed` or `node
- * dist/cli/main.js`.
+ * So before such a text is printed, `withInvocation` replaces the name by what the user typed: `npx distributed` or
+ * `node dist/cli/main.js`.
  *
  * A command for a cluster also needs the address of a node, unless one is at a default address. Often the author of the
  * message does not know an address that the reader can use, but this process does.
@@ -15,7 +15,7 @@ import { basename, delimiter, isAbsolute, join, relative, sep } from 'node:path'
 import { type Address, defaultAddress, formatAddress } from '../client/address.js';
 
 /** The nodes that a command asks if the user names none: those of `distributed up`. */
-export const usualNodes: readonly Address[] = [8080, 8081, 8082].map((port) => ({ ...defaultAddress, port }));
+export const defaultNodes: readonly Address[] = [8080, 8081, 8082].map((port) => ({ ...defaultAddress, port }));
 
 const name = 'distributed';
 const npx = `npx ${name}`;
@@ -32,14 +32,14 @@ export interface Caller {
   readonly exists: (path: string) => boolean;
 }
 
-let call = name;
+let invocation = name;
 /** The `--at` flag to append to suggested cluster commands; empty if the default addresses work. */
-let at = '';
+let atFlag = '';
 
 /** Finds out how this process was called. Before this, and under a supervisor, the call is `distributed`. */
-export function noteCall(): void {
+export function detectInvocation(): void {
   if (process.channel) return;
-  call = callOf({
+  invocation = invocationOf({
     argv0: process.argv0,
     script: process.argv[1] ?? '',
     cwd: process.cwd(),
@@ -51,11 +51,11 @@ export function noteCall(): void {
 
 /** Records the cluster's addresses, for the commands that this process suggests in its messages. */
 export function noteCluster(addresses: readonly string[]): void {
-  const isUsual = usualNodes.some((node) => addresses.includes(formatAddress(node)));
-  at = isUsual || addresses.length === 0 ? '' : ` --at ${quoted(addresses.join(','))}`;
+  const isDefault = defaultNodes.some((node) => addresses.includes(formatAddress(node)));
+  atFlag = isDefault || addresses.length === 0 ? '' : ` --at ${quoted(addresses.join(','))}`;
 }
 
-export function callOf({ argv0, script, cwd, path, npmScript, exists }: Caller): string {
+export function invocationOf({ argv0, script, cwd, path, npmScript, exists }: Caller): string {
   const isInstalled = script.includes(`${sep}node_modules${sep}`);
   if (isInstalled || basename(script) === name) {
     // npx and npm put directories of their own in the path, which the user's shell does not have.
@@ -83,13 +83,15 @@ const clusterCommand =
   /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
 
 /** Completes the commands of a text, so that the user can paste them. */
-export const asCalled = (text: string): string =>
-  text.replace(clusterCommand, (found) => found + at).replace(command, () => call);
+export const withInvocation = (text: string): string =>
+  text.replace(clusterCommand, (found) => found + atFlag).replace(command, () => invocation);
 
-/** Like `asCalled`, for lines that explain a command in a second column, which stays aligned if the command fits. */
-export function helpAsCalled(text: string): string {
+/**
+ * Like `withInvocation`, for lines that explain a command in a second column, which stays aligned if the command fits.
+ */
+export function helpWithInvocation(text: string): string {
   const lines = text.split('\n').map((line) => {
-    const changed = asCalled(line);
+    const changed = withInvocation(line);
     const longer = changed.length - line.length;
     return changed.replace(/ {3,}/, (blanks) => ' '.repeat(Math.max(2, blanks.length - longer)));
   });

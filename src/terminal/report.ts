@@ -11,7 +11,7 @@ import type { ErrorReply } from '../client/error-reply.js';
 import { logLevels } from '../config/option-table.js';
 import type { LogLevel, NodeLog } from '../config/options.js';
 import type { LogEvent } from '../env/log-event.js';
-import { asCalled, usualNodes } from './call.js';
+import { defaultNodes, withInvocation } from './call.js';
 
 /** An error that ends the program with one line on standard error. `exitCode`: 2 for wrong usage, else 1. */
 export class CliError extends Error {
@@ -38,16 +38,16 @@ export const logInFirst = 'log in first: pass --user and the name of a user';
 export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === 'no-login' ? logInFirst : line);
 
 /** Why no node could be used. `failures`: one for each address. A node that refuses the user has answered. */
-export function noNode(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
+export function noNodeMessage(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
   const isRefused = failures.some((one) => one.refusal?.code === 'denied');
   const reasons = failures.map(({ text }) => text).join('; ');
   if (failures.some((one) => one.refusal?.code === 'unsupported')) return reasons;
   return `${isRefused ? 'no node serves this user' : 'no node answers'}: ${reasons}`;
 }
 
-/** Like `noNode`, with the remedy for a missing login. */
+/** Like `noNodeMessage`, with the remedy for a missing login. */
 export const reasonOf = (failures: readonly Failure[]): string =>
-  noNode(
+  noNodeMessage(
     failures.map((one) =>
       one.refusal ? { ...one, text: `${formatAddress(one.address)}: ${refusal(one.refusal)}` } : one,
     ),
@@ -63,8 +63,8 @@ export const printable = (text: string): string =>
     (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
-/** Collapses a text to one line, so that it cannot forge log lines, and applies `asCalled`. */
-const oneLine = (text: string): string => printable(asCalled(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
+/** Collapses a text to one line, so that it cannot forge log lines, and applies `withInvocation`. */
+const oneLine = (text: string): string => printable(withInvocation(text.replace(/(?<!\s)\s*\n\s*/g, ' ').trim()));
 
 /** Begins each line that is meant for the user, in contrast to the log. */
 const userPrefix = 'distributed: ';
@@ -73,7 +73,7 @@ const userPrefix = 'distributed: ';
 let jsonNode: number | undefined;
 
 /** From now on every line is JSON, on both outputs, because a collector of logs reads them as one. */
-export function printJson(node: number): void {
+export function enableJsonOutput(node: number): void {
   jsonNode = node;
 }
 
@@ -85,18 +85,18 @@ function jsonLine(level: LogLevel, text: string, { event, ...fields }: LogEvent)
 }
 
 /** The error when nothing listens on the default ports. Only this one gets advice on starting a cluster. */
-const noCluster = noNode(usualNodes.map((node) => ({ text: `${formatAddress(node)}: connection refused` })));
+const noCluster = noNodeMessage(defaultNodes.map((node) => ({ text: `${formatAddress(node)}: connection refused` })));
 const withRemedy = (text: string): string =>
   text === noCluster ? `${text}; name a cluster with --at, or start one with distributed up` : text;
 
 /** Prints a line for the user on standard error. A node does that only when it ends. */
-export function tell(text: string, event: LogEvent = { event: 'node.ended' }): void {
+export function printNotice(text: string, event: LogEvent = { event: 'node.ended' }): void {
   const stack = event.stack === undefined ? '' : `\n${event.stack}`;
   process.stderr.write(`${jsonLine('error', text, event) ?? `${userPrefix}${oneLine(withRemedy(text))}${stack}`}\n`);
 }
 
-/** The text in a line that `tell` printed; undefined for any other line. */
-export function toldIn(line: string): string | undefined {
+/** The text in a line that `printNotice` printed; undefined for any other line. */
+export function noticeIn(line: string): string | undefined {
   return line.startsWith(userPrefix) ? line.slice(userPrefix.length) : undefined;
 }
 
@@ -125,7 +125,7 @@ export const cannotWrite = (error: Error): string => `cannot write the output: $
 let outputError: Error | undefined;
 let printsResult = true;
 
-/** The program goes on when an output fails. `withOutput` reports that at the end. */
+/** The program goes on when an output fails. `flushOutput` reports that at the end. */
 export function watchOutputs(): void {
   process.stderr.on('error', () => {});
   process.stdout.on('error', (error) => {
@@ -140,13 +140,13 @@ export function announce(line: string, address?: string): void {
 }
 
 /** Waits until the result of a command is written. Resolves with its exit code, or that of an error if it was lost. */
-export async function withOutput(exitCode: number): Promise<number> {
+export async function flushOutput(exitCode: number): Promise<number> {
   if (!printsResult) return exitCode;
   if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
   // A stream reports its error some ticks after the write.
   await new Promise((resolve) => setImmediate(resolve));
   if (exitCode !== 0 || outputError === undefined) return exitCode;
-  tell(cannotWrite(outputError));
+  printNotice(cannotWrite(outputError));
   return errorCode;
 }
 

@@ -1,6 +1,6 @@
 /** Input that a shell on Windows has redirected may be UTF-16. */
 import { TextDecoder } from 'node:util';
-import { utf16Of } from '../base/secret-text.js';
+import { detectUtf16 } from '../base/secret-text.js';
 
 /** Converts UTF-16 to UTF-8, and leaves any other text unchanged. The first two bytes show the encoding. */
 export class Utf8 {
@@ -18,7 +18,7 @@ export class Utf8 {
   end(): Buffer {
     const start = this.#first ?? Buffer.alloc(0);
     this.#first = undefined;
-    const encoding = utf16Of(start);
+    const encoding = detectUtf16(start);
     this.#decoder = encoding && new TextDecoder(encoding);
     return this.#decode(start);
   }

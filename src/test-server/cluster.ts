@@ -47,7 +47,7 @@ export class TestCluster {
   }
 
   get hasRedisClients(): boolean {
-    return this.#running.some(({ node }) =>
+    return this.#runningNodes.some(({ node }) =>
       [...node.connections.clients()].some(({ protocol }) => protocol !== 'line'),
     );
   }
@@ -58,10 +58,10 @@ export class TestCluster {
       for (let id = 1; id <= nodes; id++) await this.#addMachine(id, rest);
       for (const machine of this.#machines) await this.#boot(machine, caches);
       await this.#until(() =>
-        this.#running.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
+        this.#runningNodes.every(({ replica, links }) => replica.raft && links.up.length === nodes - 1),
       );
       // Campaign at once instead of waiting for the first election timeout.
-      const { replica } = this.#running[0]!;
+      const { replica } = this.#runningNodes[0]!;
       if (replica.raft!.term === 0) replica.consensus.raftForInput()!.campaign();
       replica.wake();
       await this.#commit(({ node }) => node.caches.list.length === new Set(caches).size);
@@ -163,28 +163,28 @@ export class TestCluster {
     }
   }
 
-  get #running(): NodeRuntime[] {
+  get #runningNodes(): NodeRuntime[] {
     return this.#machines.flatMap(({ process, runtime }) => (process?.state === 'running' ? runtime! : []));
   }
 
   /** The leader, if all running nodes follow it. */
-  get #leading(): NodeRuntime | undefined {
-    const running = this.#running;
+  get #agreedLeader(): NodeRuntime | undefined {
+    const running = this.#runningNodes;
     return running.find(({ options }) => running.every(({ replica }) => replica.raft?.leader === options.id));
   }
 
   #leader(): Promise<NodeRuntime> {
-    return this.#until(() => this.#leading);
+    return this.#until(() => this.#agreedLeader);
   }
 
   /** Resolves when all running nodes have applied a new entry, which a leader appends once `prepare` returns true. */
   async #commit(prepare = (_leader: NodeRuntime) => true): Promise<void> {
     let [term, index] = [0, 0];
     await this.#until(() => {
-      const leader = this.#leading;
+      const leader = this.#agreedLeader;
       if (!leader) return false;
       const { consensus, raft } = leader.replica;
-      if (raft!.term === term) return this.#running.every(({ store }) => store.applied >= index);
+      if (raft!.term === term) return this.#runningNodes.every(({ store }) => store.applied >= index);
       const proposed = prepare(leader) ? consensus.proposeEmpty() : undefined;
       if (proposed !== undefined) [term, index] = [raft!.term, proposed];
       return false;
@@ -193,7 +193,7 @@ export class TestCluster {
 
   /** Polls `find` until it has a result. Fails at once if no majority is running. */
   async #until<T>(find: () => T | false | undefined): Promise<T> {
-    const [running, all] = [this.#running, this.#machines.length];
+    const [running, all] = [this.#runningNodes, this.#machines.length];
     if (2 * running.length <= all)
       throw new Error(
         `the test server has no leader with ${running.length} of ${all} nodes running; call restart() first`,

@@ -12,9 +12,9 @@ export class NodeProcess {
   readonly env: Env;
   readonly sockets = new Set<ProcessSocket>();
   /** The timers and threads to cancel at the end. */
-  readonly #owned = new Set<Timer>();
+  readonly #cancelOnKill = new Set<Timer>();
   /** Callbacks deferred while frozen. It is a set, so that an interval fires only once on resume. */
-  readonly #held = new Set<() => void>();
+  readonly #deferredCallbacks = new Set<() => void>();
   #state: 'running' | 'frozen' | 'killed' = 'running';
   /** The node's accept callbacks, by port. */
   readonly #listeners = new Map<number, (socket: Socket) => void>();
@@ -50,21 +50,21 @@ export class NodeProcess {
 
   freeze(): void {
     this.#state = 'frozen';
-    for (const socket of this.sockets) socket.regulate();
+    for (const socket of this.sockets) socket.updateFlowControl();
   }
 
   resume(): void {
     this.#state = 'running';
-    for (const callback of this.#held) callback();
-    this.#held.clear();
-    for (const socket of this.sockets) socket.regulate();
+    for (const callback of this.#deferredCallbacks) callback();
+    this.#deferredCallbacks.clear();
+    for (const socket of this.sockets) socket.updateFlowControl();
   }
 
   kill(): void {
     this.#state = 'killed';
     this.#listeners.clear();
-    this.#held.clear();
-    for (const owned of this.#owned) owned.cancel();
+    this.#deferredCallbacks.clear();
+    for (const owned of this.#cancelOnKill) owned.cancel();
     for (const socket of this.sockets) socket.destroy();
   }
 
@@ -75,21 +75,21 @@ export class NodeProcess {
 
   #deliver(callback: () => void): void {
     if (this.#state === 'running') callback();
-    else if (this.#state === 'frozen') this.#held.add(callback);
+    else if (this.#state === 'frozen') this.#deferredCallbacks.add(callback);
   }
 
   #timer(start: (fire: () => void) => Timer, callback: () => void, isOnce: boolean): Timer {
     const fire = (): void => {
-      if (isOnce) this.#owned.delete(timer);
+      if (isOnce) this.#cancelOnKill.delete(timer);
       callback();
     };
     const timer = start(() => this.#deliver(fire));
-    this.#owned.add(timer);
+    this.#cancelOnKill.add(timer);
     return {
       cancel: () => {
         timer.cancel();
-        this.#owned.delete(timer);
-        this.#held.delete(fire);
+        this.#cancelOnKill.delete(timer);
+        this.#deferredCallbacks.delete(fire);
       },
     };
   }
@@ -118,7 +118,7 @@ export class NodeProcess {
           stops++;
           thread.stop();
         };
-        this.#owned.add({ cancel: stop });
+        this.#cancelOnKill.add({ cancel: stop });
         return {
           stop,
           call: (input, maxMs, done) => {
@@ -156,10 +156,10 @@ class ProcessSocket implements Socket {
         this.#handlers?.close(error);
       }),
     });
-    this.regulate();
+    this.updateFlowControl();
   }
 
-  regulate(isPaused = this.#isPaused): void {
+  updateFlowControl(isPaused = this.#isPaused): void {
     this.#isPaused = isPaused;
     if (isPaused || this.#process.state !== 'running') this.#socket.pause();
     else this.#socket.resume();
@@ -176,8 +176,8 @@ class ProcessSocket implements Socket {
   readonly write: Socket['write'] = (bytes) => this.#socket.write(bytes);
   readonly writeCopy: Socket['writeCopy'] = (bytes, start, end) => this.#socket.writeCopy(bytes, start, end);
   readonly writeLatin1: Socket['writeLatin1'] = (text) => this.#socket.writeLatin1(text);
-  readonly pause = (): void => this.regulate(true);
-  readonly resume = (): void => this.regulate(false);
+  readonly pause = (): void => this.updateFlowControl(true);
+  readonly resume = (): void => this.updateFlowControl(false);
   readonly end = (): void => this.#socket.end();
 
   destroy(): void {

@@ -7,10 +7,10 @@ import type { Action, FromThread, ToThread } from './messages.js';
 const idleMs = 3_000;
 
 const servers = new Map<number, { readonly cluster: TestCluster; lastCall: Promise<void> }>();
-const tell = (message: FromThread): void => parentPort!.postMessage(message);
-const idle = setTimeout(() => servers.size === 0 && tell({ type: 'idle' }), idleMs);
+const post = (message: FromThread): void => parentPort!.postMessage(message);
+const idleTimer = setTimeout(() => servers.size === 0 && post({ type: 'idle' }), idleMs);
 
-async function act(cluster: TestCluster, action: Action): Promise<readonly string[]> {
+async function runAction(cluster: TestCluster, action: Action): Promise<readonly string[]> {
   if (action.type === 'kill' || action.type === 'freeze') return [await cluster.haltLeader(action.type)];
   if (action.type === 'rest-urls') return cluster.restUrls;
   if (action.type === 'start') await cluster.start(action.settings);
@@ -21,7 +21,7 @@ async function act(cluster: TestCluster, action: Action): Promise<readonly strin
 
 /** Ends the thread only without Redis clients. A leaked one would keep reconnecting and disturb later tests. */
 function endWithoutClients(): void {
-  if (![...servers.values()].some(({ cluster }) => cluster.hasRedisClients)) tell({ type: 'idle' });
+  if (![...servers.values()].some(({ cluster }) => cluster.hasRedisClients)) post({ type: 'idle' });
   setTimeout(endWithoutClients, idleMs);
 }
 
@@ -32,12 +32,12 @@ parentPort!.on('message', (message: ToThread) => {
   const server = servers.get(id)!;
   server.lastCall = server.lastCall.then(async () => {
     try {
-      tell({ type: 'done', call, addresses: await act(server.cluster, action) });
+      post({ type: 'done', call, addresses: await runAction(server.cluster, action) });
     } catch (error) {
-      tell({ type: 'failed', call, reason: (error as Error).message });
+      post({ type: 'failed', call, reason: (error as Error).message });
     }
     if (!server.cluster.isStopped) return;
     servers.delete(id);
-    idle.refresh();
+    idleTimer.refresh();
   });
 });

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
-import { CliError, logInFirst, noNode } from '../terminal/report.js';
-import { gathering, Redis } from './redis.js';
+import { CliError, logInFirst, noNodeMessage } from '../terminal/report.js';
+import { autoPipeline, Redis } from './redis.js';
 import type { Args } from './source.js';
 
 const timeoutMs = 30_000;
@@ -24,7 +24,7 @@ export class ClusterReader {
     this.#addresses = addresses;
   }
 
-  readonly askOne = gathering((commands) => this.#ask(commands));
+  readonly askOne = autoPipeline((commands) => this.#ask(commands));
 
   /** Selects a database, or returns false if it does not exist. No other command may be in flight. */
   async select(database: number): Promise<boolean> {
@@ -63,7 +63,7 @@ export class ClusterReader {
       }
       this.close();
       const isLate = this.#wasReached ? performance.now() > deadline : this.#failures + 1 >= this.#addresses.length;
-      if (isLate) throw new CliError(noNode([...reasons.values()]));
+      if (isLate) throw new CliError(noNodeMessage([...reasons.values()]));
       if (this.#wasReached) await sleep(pauseMs);
     }
   }

@@ -47,7 +47,7 @@ export const lengthCommands = { hash: 'HLEN', list: 'LLEN', set: 'SCARD', zset: 
 const noSuchKey = new Failure('ERR no such key');
 
 /** The reason to skip a key, if the reply is an error that concerns only this key. */
-export function skippedFor(reply: unknown): string | undefined {
+export function skipReasonFor(reply: unknown): string | undefined {
   if (!(reply instanceof Failure)) return undefined;
   if (/^(WRONGTYPE|NOGROUP|ERR no such key)/.test(reply.text)) return reasons.gone;
   return /^NOPERM .*permissions to access/.test(reply.text) ? reasons.denied : undefined;
@@ -63,20 +63,20 @@ export async function* partsOf(
   fieldTtls?: FieldTtls,
 ): AsyncGenerator<Part | Skip, void> {
   const reader = new CollectionReader(ask, about.key, fieldTtls);
-  let held: Omit<Part, 'isLast'> | undefined;
+  let pendingPart: Omit<Part, 'isLast'> | undefined;
   let skipped: string | undefined;
   try {
     for await (const [section, page] of reader.read(about.type))
       for (const rows of split(page)) {
-        if (held) yield { ...held, isLast: false };
-        held = { ...about, section, rows, isFirst: !held };
+        if (pendingPart) yield { ...pendingPart, isLast: false };
+        pendingPart = { ...about, section, rows, isFirst: !pendingPart };
       }
   } catch (error) {
-    skipped = skippedFor(error);
+    skipped = skipReasonFor(error);
     if (skipped === undefined) throw error;
     if (skipped === reasons.gone && (await ask(['TYPE', about.key])) !== 'none') skipped = reasons.replaced;
   }
-  if (held && skipped === undefined) yield { ...held, isLast: true, hasChanged: reader.hasChanged };
+  if (pendingPart && skipped === undefined) yield { ...pendingPart, isLast: true, hasChanged: reader.hasChanged };
   else yield { key: about.key, skipped: skipped ?? reasons.gone };
 }
 
@@ -111,7 +111,7 @@ class CollectionReader {
   readonly #fieldTtls: FieldTtls | undefined;
   /** The page size for the next request, and the size used for the last one. */
   #count = firstCount;
-  #asked = 0;
+  #lastCount = 0;
   #hasFieldTtls = false;
 
   constructor(ask: Ask, key: string, fieldTtls: FieldTtls | undefined) {
@@ -159,7 +159,7 @@ class CollectionReader {
   /** Fetches a page, sized from the last one to fill a part. Retries with fewer elements if the reply is too long. */
   async #page<T extends readonly RespValue[]>(argsFor: (count: number) => Args): Promise<T> {
     for (; ; this.#count = Math.ceil(this.#count / 4)) {
-      this.#asked = this.#count;
+      this.#lastCount = this.#count;
       try {
         const reply = await this.#call<T>(...argsFor(this.#count));
         this.#count = Math.min(Math.ceil((this.#count * partBytes) / sizeOf(reply)), 4 * this.#count, partRows);
@@ -191,10 +191,10 @@ class CollectionReader {
   }
 
   async *#list(): AsyncGenerator<Rows> {
-    for (let from = 0; ; from += this.#asked) {
+    for (let from = 0; ; from += this.#lastCount) {
       const args = await this.#page<Args>((n) => ['LRANGE', this.#key, `${from}`, `${from + n - 1}`]);
       yield ['value', rowsOf(args, 1)];
-      if (args.length < this.#asked) return;
+      if (args.length < this.#lastCount) return;
     }
   }
 
@@ -206,7 +206,7 @@ class CollectionReader {
       const start: string = from;
       const page = await this.#page<readonly T[]>((n) => argsFor(start, n));
       yield page;
-      from = page.length < this.#asked ? undefined : idAfter(page.at(-1)![0]);
+      from = page.length < this.#lastCount ? undefined : idAfter(page.at(-1)![0]);
     }
   }
 

@@ -5,20 +5,20 @@
  */
 import { sameCounters } from '../commands/hyperloglog.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
-import { type Ask, type FieldTtls, lengthCommands, partsOf, skippedFor } from './collections.js';
-import { shown } from './import-stats.js';
+import { type Ask, type FieldTtls, lengthCommands, partsOf, skipReasonFor } from './collections.js';
+import { displayKey } from './import-stats.js';
 import { MAX_TTL_MS, SHIFT_MS, shiftedAfter } from './position.js';
 import { type Args, isCollectionType, type Part, type Row, reasons, type Section } from './source.js';
 import { StreamIds } from './stream-ids.js';
 
 /** What one side has where the two differ: a text, or a date in ms. */
-export type Seen = string | number;
+export type ObservedValue = string | number;
 
 export interface Mismatch {
   readonly kind: 'missing' | 'extra' | 'different';
   /** A description of the first difference. */
   readonly what: string;
-  readonly seen: readonly [source: Seen, copy: Seen];
+  readonly seen: readonly [source: ObservedValue, copy: ObservedValue];
 }
 
 /** Differences to tolerate, because a correctly replicated copy can have them. */
@@ -52,7 +52,7 @@ const never = Number.POSITIVE_INFINITY;
 /** Imports cut the longest TTLs, so all above this count as equal. */
 const longestMs = 0.95 * MAX_TTL_MS;
 /** The key was deleted or replaced between two commands. */
-const changed = new Failure('ERR no such key');
+const keyChanged = new Failure('ERR no such key');
 
 const differs = (what: string, ...seen: Mismatch['seen']): Mismatch => ({ kind: 'different', what, seen });
 const dateOf = (ttlMs: number): number => (ttlMs < 0 ? never : Date.now() + ttlMs);
@@ -64,12 +64,12 @@ async function call<T extends RespValue>(ask: Ask, ...args: Args): Promise<T> {
   return reply as T;
 }
 
-const both = <T extends RespValue>({ source, copy }: Pair, ...args: Args): Promise<[T, T]> =>
+const askBoth = <T extends RespValue>({ source, copy }: Pair, ...args: Args): Promise<[T, T]> =>
   Promise.all([call<T>(source, ...args), call<T>(copy, ...args)]);
 
 /** Resolves to undefined if both sides agree. Rejects with the Failure of a side that refuses a command. */
 export async function compareKey(pair: Pair, key: string): Promise<Mismatch | undefined> {
-  const [types, ttls] = await Promise.all([both<string>(pair, 'TYPE', key), both<number>(pair, 'PTTL', key)]);
+  const [types, ttls] = await Promise.all([askBoth<string>(pair, 'TYPE', key), askBoth<number>(pair, 'PTTL', key)]);
   const [type, copyType] = types;
   if (type !== copyType) {
     if (copyType === 'none') return { kind: 'missing', what: type, seen: types };
@@ -78,11 +78,11 @@ export async function compareKey(pair: Pair, key: string): Promise<Mismatch | un
     if (type === 'none') return { kind: 'extra', what: copyType, seen: types };
     return differs(`the type: ${type} in Redis, ${copyType} here`, ...types);
   }
-  const ofDates = compareDates(pair, 'the TTL', dateOf(ttls[0]), dateOf(ttls[1]));
+  const ttlMismatch = compareDates(pair, 'the TTL', dateOf(ttls[0]), dateOf(ttls[1]));
   try {
-    return (await compareValues(pair, key, type)) ?? ofDates;
+    return (await compareValues(pair, key, type)) ?? ttlMismatch;
   } catch (error) {
-    if (skippedFor(error) !== reasons.gone) throw error;
+    if (skipReasonFor(error) !== reasons.gone) throw error;
     return differs('it was deleted or replaced while being read', '', '');
   }
 }
@@ -91,11 +91,11 @@ async function compareValues(pair: Pair, key: string, type: string): Promise<Mis
   if (type === 'string') return compareStrings(pair, key);
   if (!isCollectionType(type)) return undefined;
   if (type === 'list' || type === 'stream') return compareInOrder(pair, key, type);
-  const [ofElements, lengths] = await Promise.all([
+  const [elementMismatch, lengths] = await Promise.all([
     lookUpAll(pair, key, type),
-    both<number>(pair, lengthCommands[type], key),
+    askBoth<number>(pair, lengthCommands[type], key),
   ]);
-  if (ofElements || lengths[0] === lengths[1]) return ofElements;
+  if (elementMismatch || lengths[0] === lengths[1]) return elementMismatch;
   return differs(`the length: ${lengths[0]} in Redis, ${lengths[1]} here`, `${lengths[0]}`, `${lengths[1]}`);
 }
 
@@ -115,7 +115,7 @@ function compareDates(pair: Pair, what: string, date: number, stored: number): M
 
 async function compareStrings(pair: Pair, key: string): Promise<Mismatch | undefined> {
   for (let at = 0; ; at += chunkBytes) {
-    const [one, copy] = await both<string>(pair, 'GETRANGE', key, `${at}`, `${at + chunkBytes - 1}`);
+    const [one, copy] = await askBoth<string>(pair, 'GETRANGE', key, `${at}`, `${at + chunkBytes - 1}`);
     if (one !== copy && !(at === 0 && sameCounters(one, copy))) return differs('the value', one, copy);
     if (one.length < chunkBytes) return undefined;
   }
@@ -123,7 +123,8 @@ async function compareStrings(pair: Pair, key: string): Promise<Mismatch | undef
 
 async function* partsIn(ask: Ask, key: string, type: Part['type'], dates?: FieldTtls): AsyncGenerator<Part> {
   for await (const part of partsOf(ask, { key, type, expiresMs: undefined }, dates)) {
-    if ('skipped' in part) throw part.skipped === reasons.denied ? new Failure(`NOPERM for ${shown(key)}`) : changed;
+    if ('skipped' in part)
+      throw part.skipped === reasons.denied ? new Failure(`NOPERM for ${displayKey(key)}`) : keyChanged;
     yield part;
   }
 }
@@ -138,20 +139,21 @@ async function lookUpAll(pair: Pair, key: string, type: 'hash' | 'set' | 'zset')
 }
 
 const namesOf = (rows: readonly Row[]): Args => rows.map(([name]) => name!);
-const lacks = (noun: string, name: string): Mismatch => differs(`the ${noun} ${shown(name)} is missing`, name, name);
+const missingElement = (noun: string, name: string): Mismatch =>
+  differs(`the ${noun} ${displayKey(name)} is missing`, name, name);
 
 async function lookUpMembers({ copy }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
   const at = (await call<number[]>(copy, 'SMISMEMBER', key, ...namesOf(rows))).indexOf(0);
-  return at < 0 ? undefined : lacks('member', rows[at]![0]!);
+  return at < 0 ? undefined : missingElement('member', rows[at]![0]!);
 }
 
 async function lookUpScores({ copy, allows }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
   for (const [i, found] of (await call<(string | null)[]>(copy, 'ZMSCORE', key, ...namesOf(rows))).entries()) {
     const [member, score] = rows[i] as [string, string];
-    if (found === null) return lacks('member', member);
+    if (found === null) return missingElement('member', member);
     const [one, other] = [scoreOf(score), scoreOf(found)];
     if (one !== other && !(allows?.roundedDistances && Math.abs(one - other) <= maxRounding))
-      return differs(`the score of ${shown(member)}: ${score} in Redis, ${found} here`, score, found);
+      return differs(`the score of ${displayKey(member)}: ${score} in Redis, ${found} here`, score, found);
   }
   return undefined;
 }
@@ -165,10 +167,10 @@ async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Prom
   if (ttls instanceof Failure && ttls.code !== 'ERR') throw ttls;
   for (const [i, found] of values.entries()) {
     const [field, value, date] = rows[i] as [string, string, string?];
-    if (found === null) return lacks('field', field);
-    if (found !== value) return differs(`the value of the field ${shown(field)}`, value, found);
+    if (found === null) return missingElement('field', field);
+    if (found !== value) return differs(`the value of the field ${displayKey(field)}`, value, found);
     const [one, copy] = [Number(date ?? never), dateOf(Array.isArray(ttls) ? ttls[i] : -1)];
-    const mismatch = one !== copy && compareDates(pair, `the TTL of the field ${shown(field)}`, one, copy);
+    const mismatch = one !== copy && compareDates(pair, `the TTL of the field ${displayKey(field)}`, one, copy);
     if (mismatch) return mismatch;
   }
   return undefined;
@@ -178,9 +180,9 @@ async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Prom
 const streamRows: Readonly<Record<Section, (row: Row) => readonly [name: string, words: Row]>> = {
   value: (row) => [`the entry ${row[0]}`, row],
   ids: (row) => ['the last id, or the counts of the stream', row],
-  groups: (row) => [`the group ${shown(row[0]!)}`, row.slice(0, 2)],
-  consumers: (row) => [`the consumer ${shown(row[1]!)} of the group ${shown(row[0]!)}`, row],
-  pending: (row) => [`the pending entry ${row[2]} of the group ${shown(row[0]!)}`, row.slice(0, 3)],
+  groups: (row) => [`the group ${displayKey(row[0]!)}`, row.slice(0, 2)],
+  consumers: (row) => [`the consumer ${displayKey(row[1]!)} of the group ${displayKey(row[0]!)}`, row],
+  pending: (row) => [`the pending entry ${row[2]} of the group ${displayKey(row[0]!)}`, row.slice(0, 3)],
 };
 
 async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: Allowances = {}) {

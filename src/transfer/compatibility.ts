@@ -4,12 +4,12 @@ import { redisRows } from '../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { newUser } from '../replica/users/record.js';
 import { applyRules } from '../replica/users/rules.js';
-import { asCalled } from '../terminal/call.js';
+import { withInvocation } from '../terminal/call.js';
 import { printable } from '../terminal/report.js';
-import { shown } from './import-stats.js';
+import { displayKey } from './import-stats.js';
 import { Redis } from './redis.js';
 import type { Args } from './source.js';
-import { counted } from './streams.js';
+import { pluralize } from './streams.js';
 
 /** Only replicas and the nodes of a Redis Cluster send these. */
 const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
@@ -26,13 +26,15 @@ export async function compatibilityOf(url: Address): Promise<string> {
     ])
     .finally(() => redis.close());
   const lines = [
-    ...(typeof info === 'string' ? aboutServer(info) : [unchecked('commands, modules and eviction', '+info', info)]),
-    ...(Array.isArray(users) ? users.flatMap(aboutUser) : [unchecked('users', '+acl|list', users)]),
+    ...(typeof info === 'string'
+      ? serverFindings(info)
+      : [cannotCheck('commands, modules and eviction', '+info', info)]),
+    ...(Array.isArray(users) ? users.flatMap(userFindings) : [cannotCheck('users', '+acl|list', users)]),
   ];
   return lines.map((line) => `${printable(line)}\n`).join('');
 }
 
-function unchecked(what: string, permission: string, reply: RespValue | undefined): string {
+function cannotCheck(what: string, permission: string, reply: RespValue | undefined): string {
   const isDenied = reply instanceof Failure && reply.code === 'NOPERM';
   return `cannot check ${what}: ${isDenied ? `the user of Redis needs ${permission}` : 'Redis does not tell'}`;
 }
@@ -45,19 +47,19 @@ function isBuiltIn(module: string, info: string): boolean {
   );
 }
 
-export function aboutServer(info: string): Args {
+export function serverFindings(info: string): Args {
   const used = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
     .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
     .filter(({ name }) => !internalCommands.test(name));
   const lacking = used
     .filter(({ name }) => !redisRows.has(name))
     .sort((a, b) => b.calls - a.calls)
-    .map(({ name, calls }) => `${name.toUpperCase().replace('|', ' ')} (${counted(calls, 'call')})`);
+    .map(({ name, calls }) => `${name.toUpperCase().replace('|', ' ')} (${pluralize(calls, 'call')})`);
   const modules = [...info.matchAll(/^module:name=([^,]+)/gm)]
     .map(([, name]) => name!)
     .filter((name) => !isBuiltIn(name, info));
   const policy = /^maxmemory:[1-9]/m.test(info) ? /^maxmemory_policy:(?!noeviction)(\S+)/m.exec(info)?.[1] : undefined;
-  const remedy = asCalled('declare them with distributed cache add PREFIX, or a full cluster refuses writes');
+  const remedy = withInvocation('declare them with distributed cache add PREFIX, or a full cluster refuses writes');
   return [
     used.length === 0 ? 'cannot check commands: Redis has no statistics of them' : '',
     used.length > 0 && lacking.length === 0 ? 'Distributed has every command in the statistics of Redis' : '',
@@ -68,7 +70,7 @@ export function aboutServer(info: string): Args {
 }
 
 /** Reports the unsupported rules in one ACL LIST line. Password hashes are never printed. */
-function aboutUser(line: string): Args {
+function userFindings(line: string): Args {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
   const refused = rules.filter(
     (rule) =>
@@ -76,5 +78,5 @@ function aboutUser(line: string): Args {
   );
   if (refused.length === 0) return [];
   const reason = 'it accepts only its own commands, key prefixes and exact keys';
-  return [`the user ${shown(name)} has rules that Distributed refuses, because ${reason}: ${refused.join(' ')}`];
+  return [`the user ${displayKey(name)} has rules that Distributed refuses, because ${reason}: ${refused.join(' ')}`];
 }

@@ -3,8 +3,8 @@
  * (extra-keys.ts), and asks before it trusts a new identity (follow/identity.ts). On a terminal it also says how many
  * keys it will delete. Scripts get no question, because they could not answer it.
  */
-import { CliError, tell } from '../terminal/report.js';
-import { counted } from './streams.js';
+import { CliError, printNotice } from '../terminal/report.js';
+import { pluralize } from './streams.js';
 
 export interface Consent {
   /** Skips the question, and trusts the server that answers now. */
@@ -16,6 +16,6 @@ export interface Consent {
 /** Throws if the user declines. `total`: the keys within the scope. */
 export async function confirmDeletion(flag: string, count: number, total: number, { yes, ask }: Consent) {
   if (!ask || count === 0) return;
-  tell(`${flag} will delete ${count.toLocaleString('en')} of ${counted(total, 'key')}`);
+  printNotice(`${flag} will delete ${count.toLocaleString('en')} of ${pluralize(total, 'key')}`);
   if (!yes && count > total / 2 && !(await ask('Delete them?'))) throw new CliError('no key was deleted');
 }

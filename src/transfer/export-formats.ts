@@ -28,14 +28,14 @@ export interface ExportedKey {
 /** Formats keys as text. Every piece then passes through `output`, in order. */
 export interface ExportFormat {
   readonly start: string;
-  string(about: ExportedKey, value: Buffer): string;
+  string(keyInfo: ExportedKey, value: Buffer): string;
   /** `open` gives a keyspace in which the key's database is selected. */
-  collection(about: ExportedKey, open: () => Keyspace): AsyncIterable<string> | Iterable<string>;
+  collection(keyInfo: ExportedKey, open: () => Keyspace): AsyncIterable<string> | Iterable<string>;
   libraries?(libraries: readonly Library[]): string;
   output(text: string, isLast: boolean): Buffer | string;
 }
 
-export interface Wanted {
+export interface ExportFilter {
   readonly prefix: Buffer;
   /** Undefined selects all databases. */
   readonly database?: number | undefined;
@@ -51,7 +51,7 @@ export class RdbFormat implements ExportFormat {
   readonly #crc = new Crc64();
   #database: number | undefined;
 
-  constructor(dialect: Dialect, { prefix, database }: Wanted) {
+  constructor(dialect: Dialect, { prefix, database }: ExportFilter) {
     this.#dialect = dialect;
     this.start =
       `${dialect === 'valkey-9' ? 'VALKEY0' : 'REDIS00'}${writtenVersions[dialect]}` +
@@ -59,14 +59,14 @@ export class RdbFormat implements ExportFormat {
       auxiliary(scopeFields.database, `${database ?? ''}`);
   }
 
-  string(about: ExportedKey, value: Buffer): string {
-    return this.#record(about, Encoding.string) + rdbString(value.toString('latin1'));
+  string(keyInfo: ExportedKey, value: Buffer): string {
+    return this.#record(keyInfo, Encoding.string) + rdbString(value.toString('latin1'));
   }
 
-  *collection(about: ExportedKey, open: () => Keyspace): Generator<string> {
-    const [keyspace, key] = [open(), about.key.toString('latin1')];
+  *collection(keyInfo: ExportedKey, open: () => Keyspace): Generator<string> {
+    const [keyspace, key] = [open(), keyInfo.key.toString('latin1')];
     const [encoding, pieces] = encodeValue(keyspace, key, keyspace.get(key)!, this.#dialect);
-    yield this.#record(about, encoding);
+    yield this.#record(keyInfo, encoding);
     yield* pieces;
   }
 
@@ -87,9 +87,9 @@ export class RdbFormat implements ExportFormat {
 
 export const jsonFormat: ExportFormat = {
   start: '',
-  string: (about, value) => `{${keyFields(about)},${field('value', value)}${expires(about.expiresMs)}}\n`,
-  async *collection(about, open) {
-    const key = about.key.toString('latin1');
+  string: (keyInfo, value) => `{${keyFields(keyInfo)},${field('value', value)}${expires(keyInfo.expiresMs)}}\n`,
+  async *collection(keyInfo, open) {
+    const key = keyInfo.key.toString('latin1');
     const type = typeNames[open().get(key)!.type] as Part['type'];
     const ask: Ask = async (args) => respValue(encode(callCommand(open(), args, true), false))!.value;
     const unreadable = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
@@ -98,9 +98,9 @@ export const jsonFormat: ExportFormat = {
         ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
         : undefined;
     try {
-      for await (const part of partsOf(ask, { key, type, expiresMs: about.expiresMs }, dates)) {
+      for await (const part of partsOf(ask, { key, type, expiresMs: keyInfo.expiresMs }, dates)) {
         if ('skipped' in part) throw unreadable('it has no elements');
-        yield lineOf(keyFields(about), part);
+        yield lineOf(keyFields(keyInfo), part);
       }
     } catch (error) {
       throw error instanceof Failure ? unreadable(printable(error.text)) : error;

@@ -19,17 +19,17 @@ import { Cursors } from '../commands/listing/cursors.js';
 import type { Dialect } from '../commands/rdb/format.js';
 import { limitReply } from '../commands/replies/limit.js';
 import { libraryStateIn } from '../commands/scripts/library-records.js';
-import { DATABASE_PREFIX_BYTES, databaseOf, isMarked } from '../protocol/databases.js';
+import { DATABASE_PREFIX_BYTES, databaseOf, hasDatabaseMark } from '../protocol/databases.js';
 import type { Backup, BackupHeader } from '../replica/backup/file.js';
 import { isLiveKey, recordsIn } from '../replica/backup/records.js';
 import { settingsIn } from '../replica/settings.js';
 import { Kind, ValueType } from '../store/collections.js';
-import { isOfNode, SETTINGS_KEY } from '../store/config.js';
-import { CliError, tell } from '../terminal/report.js';
-import { type ExportedKey, type ExportFormat, jsonFormat, RdbFormat, type Wanted } from './export-formats.js';
+import { isNodeInterpreted, SETTINGS_KEY } from '../store/config.js';
+import { CliError, printNotice } from '../terminal/report.js';
+import { type ExportedKey, type ExportFilter, type ExportFormat, jsonFormat, RdbFormat } from './export-formats.js';
 import { Spool } from './spool.js';
-import { counted, interruptible, print, withProgress } from './streams.js';
-import { warningOfImport } from './unfinished.js';
+import { interruptible, pluralize, print, withProgress } from './streams.js';
+import { withImportWarning } from './unfinished.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
@@ -48,7 +48,7 @@ export async function exportKeys(
   rdb?: Dialect,
 ): Promise<void> {
   if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
-  const backup = warningOfImport(await open());
+  const backup = withImportWarning(await open());
   const wanted = { prefix: Buffer.from(prefix), database };
   const format = rdb ? new RdbFormat(rdb, wanted) : jsonFormat;
   const exporter = new Exporter(backup, format, wanted);
@@ -66,14 +66,14 @@ export async function exportKeys(
     if (rest.length > 0) await print(rest);
   };
   await interruptible(
-    () => (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${counted(exporter.keys, 'key')}`, work)),
+    () => (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${pluralize(exporter.keys, 'key')}`, work)),
     () => 'interrupted; the output is incomplete',
   );
   const advice = exporter.keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
-  tell(`exported ${counted(exporter.keys, 'key')} at revision ${backup.header.state.revision}${advice}`);
+  printNotice(`exported ${pluralize(exporter.keys, 'key')} at revision ${backup.header.state.revision}${advice}`);
   if (rdb !== 'redis-7.0' || exporter.expiringFields === 0) return;
-  const fields = counted(exporter.expiringFields, 'hash field');
-  tell(`dropped the lifetime of ${fields}; to keep lifetimes, pass --rdb-format redis-7.4 or valkey-9`);
+  const fields = pluralize(exporter.expiringFields, 'hash field');
+  printNotice(`dropped the lifetime of ${fields}; to keep lifetimes, pass --rdb-format redis-7.4 or valkey-9`);
 }
 
 export class Exporter {
@@ -81,13 +81,13 @@ export class Exporter {
   expiringFields = 0;
   readonly #backup: ExportSource;
   readonly #format: ExportFormat;
-  readonly #wanted: Wanted;
-  readonly #kept = new Kept();
+  readonly #wanted: ExportFilter;
+  readonly #spooled = new SpooledRecords();
   readonly #nodeRecords = new Map<string, Buffer>();
   /** Undefined until it is known whether databases are enabled. */
   #hasDatabases: boolean | undefined;
 
-  constructor(backup: ExportSource, format: ExportFormat, wanted: Wanted) {
+  constructor(backup: ExportSource, format: ExportFormat, wanted: ExportFilter) {
     this.#backup = backup;
     this.#format = format;
     this.#wanted = wanted;
@@ -98,31 +98,31 @@ export class Exporter {
   async *texts(): AsyncGenerator<string> {
     for await (const bytes of this.#backup.chunks)
       yield this.#stringsIn(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
-    yield* this.#keptTexts();
+    yield* this.#spooledTexts();
     if (this.#format.libraries && this.#wanted.prefix.length === 0)
       yield this.#format.libraries(libraryStateIn((key) => this.#nodeRecords.get(key)).libraries);
   }
 
   #stringsIn(chunk: Buffer): string {
-    const { heads, pages, spool } = this.#kept;
+    const { heads, pages, spool } = this.#spooled;
     let text = '';
     for (const record of recordsIn(chunk)) {
       const { at, keyLength, valueLength, deadline, kind } = record;
       const key = chunk.subarray(at, at + keyLength);
       const value = chunk.subarray(at + keyLength, at + keyLength + valueLength);
       if (kind === Kind.page) pages.set(key.toString('latin1'), spool.add(value, keyLength));
-      if (kind === Kind.system && isOfNode(key.toString('latin1')))
+      if (kind === Kind.system && isNodeInterpreted(key.toString('latin1')))
         this.#nodeRecords.set(key.toString('latin1'), Buffer.from(value));
       if (kind === Kind.system && key.toString('latin1') === SETTINGS_KEY)
         this.#hasDatabases = settingsIn({ system: () => value }).databases === 'on';
       if (!isLiveKey(record, this.#backup.header.state)) continue;
       const type = (kind / 2) as ValueType;
-      const isAmbiguous = this.#hasDatabases === undefined && isMarked(startOf(key));
-      const about = this.#ifWanted(key, deadline);
-      if (isAmbiguous || (about && type !== ValueType.string))
+      const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
+      const keyInfo = this.#ifWanted(key, deadline);
+      if (isAmbiguous || (keyInfo && type !== ValueType.string))
         heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
-      else if (about) {
-        text += this.#format.string(about, value);
+      else if (keyInfo) {
+        text += this.#format.string(keyInfo, value);
         this.keys++;
       }
     }
@@ -131,35 +131,35 @@ export class Exporter {
 
   #ifWanted(stored: Buffer, deadline: number): ExportedKey | undefined {
     const start = this.#hasDatabases ? startOf(stored) : '';
-    const [database, key] = [databaseOf(start), isMarked(start) ? stored.subarray(start.length) : stored];
+    const [database, key] = [databaseOf(start), hasDatabaseMark(start) ? stored.subarray(start.length) : stored];
     const { prefix } = this.#wanted;
     if (key.length < prefix.length || database !== (this.#wanted.database ?? database)) return undefined;
     if (prefix.length > 0 && prefix.compare(key, 0, prefix.length) !== 0) return undefined;
     return { database, key, expiresMs: dateOf(deadline, this.#backup.header) };
   }
 
-  async *#keptTexts(): AsyncGenerator<string> {
+  async *#spooledTexts(): AsyncGenerator<string> {
     const { header } = this.#backup;
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
     const limits = { ...maxLimits, databases: this.#hasDatabases ? 'on' : 'off' } as const;
     const context = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
     // One element may exceed the limit of a short reply.
     limitReply(maxLimits, true);
-    for (const [stored, { type, deadline }] of this.#kept.heads) {
-      const about = this.#ifWanted(Buffer.from(stored, 'latin1'), deadline);
-      if (!about) continue;
+    for (const [stored, { type, deadline }] of this.#spooled.heads) {
+      const keyInfo = this.#ifWanted(Buffer.from(stored, 'latin1'), deadline);
+      if (!keyInfo) continue;
       const open = (): Keyspace => {
-        const keyspace = new Keyspace(this.#kept, context);
-        keyspace.select(about.database);
+        const keyspace = new Keyspace(this.#spooled, context);
+        keyspace.select(keyInfo.database);
         return keyspace;
       };
       if (type === ValueType.hash) {
-        const hash = openHash(open(), about.key.toString('latin1'));
+        const hash = openHash(open(), keyInfo.key.toString('latin1'));
         if (expiredCount(hash, times.logTime) === hash.main.size) continue;
         this.expiringFields += pendingCount(hash, times.logTime);
       }
-      if (type !== ValueType.string && type !== ValueType.largeString) yield* this.#format.collection(about, open);
-      else yield this.#format.string(about, Buffer.from(stringAt(open(), about.key.toString('latin1'))!, 'latin1'));
+      if (type !== ValueType.string && type !== ValueType.largeString) yield* this.#format.collection(keyInfo, open);
+      else yield this.#format.string(keyInfo, Buffer.from(stringAt(open(), keyInfo.key.toString('latin1'))!, 'latin1'));
       this.keys++;
     }
   }
@@ -173,7 +173,7 @@ const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | und
   deadline === 0 ? undefined : Math.min(dateMs + deadline - state.logTimeMs, maxDateMs);
 
 /** The spooled heads and pages, exposed as a `Source` for commands that read one key. */
-class Kept implements Source {
+class SpooledRecords implements Source {
   readonly heads = new Map<
     string,
     { readonly type: ValueType; readonly deadline: number; readonly position: number }

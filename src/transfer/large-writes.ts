@@ -13,7 +13,7 @@ import { whyClosed } from '../env/reasons.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
-import { opened } from './download.js';
+import { waitForOpen } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import type { Args } from './source.js';
 
@@ -67,7 +67,7 @@ async function ask(address: Address, args: Args): Promise<RespValue> {
   };
   let code = 'TRYAGAIN';
   try {
-    await opened(socket, opens);
+    await waitForOpen(socket, opens);
     const login = loginFor(address);
     const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
     const refusal = login && (await exchange(['AUTH', asBytes(login.user), asBytes(login.password)]));

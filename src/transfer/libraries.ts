@@ -1,7 +1,7 @@
 /** Loads the function libraries that an import found, replacing those of the same name unless `--if-absent`. */
 import type { Address } from '../client/address.js';
-import { printable, tell } from '../terminal/report.js';
-import { shown } from './import-stats.js';
+import { printable, printNotice } from '../terminal/report.js';
+import { displayKey } from './import-stats.js';
 import { writeLarge } from './large-writes.js';
 
 /** A refused library is only reported, because the keys are still useful without it. */
@@ -12,12 +12,12 @@ export async function loadLibraries(
   ifAbsent = false,
 ): Promise<void> {
   for (const source of sources) {
-    const library = `the function library ${shown(/name=\W?(\w*)/i.exec(source)?.[1] ?? '')}`;
+    const library = `the function library ${displayKey(/name=\W?(\w*)/i.exec(source)?.[1] ?? '')}`;
     try {
       if (!isDryRun) await writeLarge(addresses, ['FUNCTION', 'LOAD', ...(ifAbsent ? [] : ['REPLACE']), source]);
-      tell(`${isDryRun ? 'would load' : 'loaded'} ${library}`);
+      printNotice(`${isDryRun ? 'would load' : 'loaded'} ${library}`);
     } catch (error) {
-      tell(`${library} is left out: ${printable((error as Error).message)}`);
+      printNotice(`${library} is left out: ${printable((error as Error).message)}`);
     }
   }
 }

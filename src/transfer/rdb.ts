@@ -15,7 +15,7 @@ import { type CollectionFormat, collectionFormat } from '../commands/rdb/values.
 import { isDatabase } from '../protocol/databases.js';
 import { CliError } from '../terminal/report.js';
 import { bytesIn, partBytes, partRows } from './collections.js';
-import { shown } from './import-stats.js';
+import { displayKey } from './import-stats.js';
 import {
   type Findings,
   type Item,
@@ -29,7 +29,7 @@ import {
 } from './source.js';
 import { BadGzip } from './streams.js';
 
-type Found = Item | Part | Skip;
+type SourceItem = Item | Part | Skip;
 
 export interface RdbOptions extends Partial<Findings> {
   /** Rejects a second database, because its keys could overwrite those of the first. */
@@ -43,14 +43,14 @@ export interface RdbOptions extends Partial<Findings> {
 const { valueBytes } = maxLimits;
 /** A piece fills about one batch of the import. */
 const [pieceRows, pieceBytes] = [4_096, 1024 ** 2];
-export const useAofServer = 'start Redis on its append-only files, and import redis://HOST:PORT';
+export const useAofServerAdvice = 'start Redis on its append-only files, and import redis://HOST:PORT';
 const reasonOfShard = 'the file is from one node of a Redis Cluster';
-const useServer = 'load it into its server, and import redis://HOST:PORT';
+const useServerAdvice = 'load it into its server, and import redis://HOST:PORT';
 
 export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, options: RdbOptions = {}): Source {
   const input = new Input(valueBytes);
   const file = new RdbFile(input, options);
-  let piece: Found[] = [];
+  let piece: SourceItem[] = [];
   let [rows, size] = [0, 0];
   try {
     for (const found of file.read()) {
@@ -70,19 +70,19 @@ export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, optio
   } catch (error) {
     if (!(error instanceof BadRdb || error instanceof BadGzip)) throw error;
     yield piece;
-    const place = `offset ${input.offset}${file.key === undefined ? '' : `, key ${shown(file.key)}`}`;
+    const place = `offset ${input.offset}${file.key === undefined ? '' : `, key ${displayKey(file.key)}`}`;
     throw new CliError(`${name}, ${place}: ${error instanceof BadGzip ? error.reason : error.message}`);
   }
   yield piece;
 }
 
-function sizeOf(found: Found): number {
+function sizeOf(found: SourceItem): number {
   if ('rows' in found) return found.rows.reduce((sum, row) => sum + bytesIn(row), found.key.length);
   return found.key.length + ('value' in found ? found.value.length : 0);
 }
 
 /** Record types that cannot be skipped because their length is unknown, so nothing after them can be read. */
-const unreadable: Readonly<Record<number, string>> = {
+const unskippableRecords: Readonly<Record<number, string>> = {
   6: "a module's value from a release candidate of Redis 4.0",
   22: 'a hash from a release candidate of Redis 7.4',
   23: 'a hash from a release candidate of Redis 7.4',
@@ -106,7 +106,7 @@ class RdbFile {
     this.#options = options;
   }
 
-  *read(): Parser<void, Found> {
+  *read(): Parser<void, SourceItem> {
     const input = this.#input;
     yield* this.#header();
     for (let code = yield* input.byte(); code !== Opcode.end; code = yield* input.byte())
@@ -123,7 +123,7 @@ class RdbFile {
     if (/^[0-9a-f]{40}/.test(yield* input.peek(40))) yield* input.bytes(40);
     for (let rest = yield* input.peek(pieceBytes); rest !== ''; rest = yield* input.peek(pieceBytes)) {
       if (/[^\0]/.test(rest))
-        throw new BadRdb(`more follows the end of the dump; if this is an append-only file, ${useServer}`);
+        throw new BadRdb(`more follows the end of the dump; if this is an append-only file, ${useServerAdvice}`);
       yield* input.bytes(rest.length);
     }
   }
@@ -134,7 +134,7 @@ class RdbFile {
     this.#version = Number(digits);
     if (isKnownVersion(this.#version)) return;
     const known = `this program reads up to ${MAX_REDIS_VERSION}, and Valkey's ${VALKEY_VERSION}`;
-    throw new BadRdb(`RDB version ${this.#version} is too new: ${known}; ${useServer}`);
+    throw new BadRdb(`RDB version ${this.#version} is too new: ${known}; ${useServerAdvice}`);
   }
 
   *#operation(code: number): Parser<void> {
@@ -164,11 +164,11 @@ class RdbFile {
     if (name === 'slot-info') this.#options.refusePartial?.(reasonOfShard);
     if (name !== 'aof-base' || value === '0') return;
     this.#options.refusePartial?.('the file is only the base of an appendonlydir');
-    const details = `it lacks the writes in the .incr.aof files; ${useAofServer}`;
+    const details = `it lacks the writes in the .incr.aof files; ${useAofServerAdvice}`;
     this.#options.reportProblem?.('the file is only the base of an appendonlydir', details);
   }
 
-  *#record(encoding: number): Parser<void, Found> {
+  *#record(encoding: number): Parser<void, SourceItem> {
     const input = this.#input;
     const format = collectionFormat(encoding, this.#version);
     const skip = encoding === Encoding.module ? skipModule : encoding === Encoding.array ? skipArray : undefined;
@@ -194,14 +194,16 @@ class RdbFile {
         `it has keys in databases ${this.#firstDatabase} and ${database}; import without a target database`,
       );
     if (!this.#options.hasOneTarget && !isDatabase(database))
-      throw new BadRdb(`it has keys in database ${database}, and a cluster has 0 to 15; ${useServer}/N with --db`);
+      throw new BadRdb(
+        `it has keys in database ${database}, and a cluster has 0 to 15; ${useServerAdvice}/N with --db`,
+      );
     return database;
   }
 }
 
 const unknownRecord = (code: number): BadRdb =>
-  code in unreadable
-    ? new BadRdb(`it has ${unreadable[code]}, which cannot be skipped; ${useServer}`)
+  code in unskippableRecords
+    ? new BadRdb(`it has ${unskippableRecords[code]}, which cannot be skipped; ${useServerAdvice}`)
     : damaged(`a record has the unknown type ${code}`);
 
 function* partsIn(
@@ -209,7 +211,7 @@ function* partsIn(
   [type, read]: CollectionFormat,
   about: Required<Omit<Item, 'value'>>,
   { keepsExpired }: RdbOptions,
-): Parser<void, Found> {
+): Parser<void, SourceItem> {
   const { database, key, expiresMs } = about;
   const nowMs = Date.now();
   let section: Section = 'value';

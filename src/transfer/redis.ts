@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { passwordsIn } from '../base/secret-text.js';
+import { passwordVariants } from '../base/secret-text.js';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
 import { encodeLine } from '../client/line-codec.js';
 import { loginFor } from '../client/login.js';
@@ -16,9 +16,9 @@ import { maxLimits } from '../commands/limits.js';
 import { lacksCa, whyClosed } from '../env/reasons.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
 import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
-import { CliError, printable, tell } from '../terminal/report.js';
-import { type Ask, partsOf, skippedFor } from './collections.js';
-import { opened, type Read, readerOf } from './download.js';
+import { CliError, printable, printNotice } from '../terminal/report.js';
+import { type Ask, partsOf, skipReasonFor } from './collections.js';
+import { type Read, readerOf, waitForOpen } from './download.js';
 import { ReplyDecoder } from './replies.js';
 import {
   type Args,
@@ -50,7 +50,8 @@ export function parseUrl(text: string, tls: TlsOptions): Address {
  * needs none. The password comes first, because Redis logs the name of a user that it refuses.
  */
 function loginsOf({ user, password }: Address): Args[] {
-  if (password !== undefined) return passwordsIn(password).map((one) => (user === undefined ? [one] : [user, one]));
+  if (password !== undefined)
+    return passwordVariants(password).map((one) => (user === undefined ? [one] : [user, one]));
   return user === undefined ? [] : [[user], [user, '']];
 }
 
@@ -67,7 +68,7 @@ export async function clusterIdOf(url: Address): Promise<string | undefined> {
   const lines = [...loginsOf(url).map((login) => ['AUTH', ...login]), ['STATUS']];
   let text = '';
   try {
-    await opened(socket, opens);
+    await waitForOpen(socket, opens);
     socket.write(Buffer.concat(lines.map((line) => encodeLine(line))));
     for (let bytes = await read(); bytes; bytes = await read()) {
       text += bytes.toString('latin1');
@@ -82,7 +83,7 @@ export async function clusterIdOf(url: Address): Promise<string | undefined> {
 
 export const clusterIdIn = (status: string): string | undefined => /"cluster":"(\w+)"/.exec(status)?.[1];
 
-export const intoItself =
+export const selfImportMessage =
   'the source is this cluster itself, whose keys the import would damage; check the URL and --at';
 
 /** Advice for Redis errors, by error code. */
@@ -92,7 +93,7 @@ const remedies: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Pipelines the commands of one event loop turn as a batch, sent after the previous batch's replies. */
-export function gathering(send: (commands: readonly Args[]) => Promise<RespValue[]>): Ask {
+export function autoPipeline(send: (commands: readonly Args[]) => Promise<RespValue[]>): Ask {
   const gathered: Args[] = [];
   let replies = Promise.resolve<RespValue[]>([]);
   return async (args) => {
@@ -110,8 +111,8 @@ export class Redis {
   readonly #socket: Socket;
   readonly #read: Read;
   readonly #decoder = new ReplyDecoder();
-  #tellsFieldTtls = true;
-  readonly askOne = gathering((commands) => this.ask(commands));
+  #supportsFieldTtls = true;
+  readonly askOne = autoPipeline((commands) => this.ask(commands));
 
   private constructor(name: string, socket: Socket) {
     this.#name = name;
@@ -122,9 +123,9 @@ export class Redis {
   static async open(url: Address): Promise<Redis> {
     const { socket, opens } = dialSource(url);
     const redis = new Redis(`Redis at ${formatAddress(url)}`, socket.setNoDelay());
-    await opened(socket, opens).catch((error: Error) => {
-      if (lacksCa(error)) throw redis.#failed(`${whyClosed(error)}; pass --redis-ca`);
-      throw redis.#failed(whyClosed(error), Unreachable);
+    await waitForOpen(socket, opens).catch((error: Error) => {
+      if (lacksCa(error)) throw redis.#readError(`${whyClosed(error)}; pass --redis-ca`);
+      throw redis.#readError(whyClosed(error), Unreachable);
     });
     const ask = (commands: readonly Args[]) =>
       redis.ask(commands).catch((error: Error) => {
@@ -147,8 +148,8 @@ export class Redis {
   static async openNode(address: Address): Promise<Redis> {
     const { socket, opens } = dial(address, { noDelay: true });
     const node = new Redis(formatAddress(address), socket);
-    await opened(socket, opens).catch((error: Error) => {
-      throw node.#failed(whyClosed(error));
+    await waitForOpen(socket, opens).catch((error: Error) => {
+      throw node.#readError(whyClosed(error));
     });
     const login = loginFor(address);
     const [answer] = await node.ask(login ? [['AUTH', asBytes(login.user), asBytes(login.password)]] : []);
@@ -156,7 +157,7 @@ export class Redis {
     const refusal = [login?.isOptional ? undefined : answer, selected].find((one) => one instanceof Failure);
     if (!refusal) return node;
     node.close();
-    throw node.#failed(refusal.text);
+    throw node.#readError(refusal.text);
   }
 
   /** Sends the commands together, and resolves with their replies. */
@@ -165,9 +166,9 @@ export class Redis {
     const replies: RespValue[] = [];
     while (replies.length < commands.length) {
       const bytes = await this.#read().catch((error: Error) => error);
-      if (bytes === undefined || bytes instanceof Error) throw this.#failed(whyClosed(bytes), Unreachable);
+      if (bytes === undefined || bytes instanceof Error) throw this.#readError(whyClosed(bytes), Unreachable);
       const decoded = this.#decoder.push(bytes.toString('latin1'));
-      if (!decoded) throw this.#failed('it does not answer as Redis does');
+      if (!decoded) throw this.#readError('it does not answer as Redis does');
       replies.push(...decoded);
     }
     return replies;
@@ -175,14 +176,14 @@ export class Redis {
 
   /** See `FieldTtls`. A server without HPTTL has no such TTLs. */
   async fieldTtls(key: string, fields: Args): Promise<readonly number[] | undefined> {
-    if (!this.#tellsFieldTtls) return undefined;
+    if (!this.#supportsFieldTtls) return undefined;
     const askedMs = Date.now();
     const reply = await this.askOne(['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
     if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : askedMs + ms));
-    if (skippedFor(reply)) throw reply;
-    if (this.#tellsFieldTtls && !/^ERR unknown command/i.test(reply.text))
-      tell(`cannot copy the lifetimes of hash fields, which needs HPTTL: ${reply.text}`);
-    this.#tellsFieldTtls = false;
+    if (skipReasonFor(reply)) throw reply;
+    if (this.#supportsFieldTtls && !/^ERR unknown command/i.test(reply.text))
+      printNotice(`cannot copy the lifetimes of hash fields, which needs HPTTL: ${reply.text}`);
+    this.#supportsFieldTtls = false;
     return undefined;
   }
 
@@ -190,7 +191,7 @@ export class Redis {
   expect(reply: RespValue | undefined): RespValue {
     if (!(reply instanceof Failure)) return reply ?? null;
     const remedy = remedies.find(([error]) => error.test(reply.text));
-    throw this.#failed(`${reply.text.replace(/\.$/, '')}${remedy ? `; ${remedy[1]}` : ''}`);
+    throw this.#readError(`${reply.text.replace(/\.$/, '')}${remedy ? `; ${remedy[1]}` : ''}`);
   }
 
   /** Hands the connection over, for a command whose answer is a stream. */
@@ -202,7 +203,7 @@ export class Redis {
     this.#socket.destroy();
   }
 
-  #failed(reason: string, kind = CliError): CliError {
+  #readError(reason: string, kind = CliError): CliError {
     return new kind(`cannot read ${this.#name}: ${reason}`);
   }
 }
@@ -217,7 +218,7 @@ export const databasesIn = (info: string): number[] =>
 
 /** Tests for `~*` by probing a random key. SCAN cannot tell, because some servers hide unreadable keys. */
 export const readsAllKeys = async (ask: Ask): Promise<boolean> =>
-  skippedFor(await ask(['EXISTS', `\x01${randomUUID()}`])) !== reasons.denied;
+  skipReasonFor(await ask(['EXISTS', `\x01${randomUUID()}`])) !== reasons.denied;
 
 /** The keys of a database, page by page. Throws the Failure of a refused SCAN. */
 export async function* keyPages(ask: Ask): AsyncGenerator<Args> {
@@ -251,7 +252,7 @@ export async function redisKeys(
   if (reply instanceof Failure) refusePartial?.('without INFO (+info), Redis may be one node of a Redis Cluster');
   if (isCluster) refusePartial?.('this is one node of a Redis Cluster');
   if (refusePartial && !(await readsAllKeys(redis.askOne))) refusePartial('the user of Redis may read only some');
-  if (isCluster) tell('this is one node of a Redis Cluster; import each of its masters');
+  if (isCluster) printNotice('this is one node of a Redis Cluster; import each of its masters');
   const used = databasesIn(info);
   if (allDatabases) {
     if (reply instanceof Failure)
@@ -262,7 +263,7 @@ export async function redisKeys(
   }
   const { database = 0 } = url;
   const others = used.filter((number) => number !== database);
-  if (others.length > 0) tell(`this copies database ${database}; Redis also has keys in ${others.join(', ')}`);
+  if (others.length > 0) printNotice(`this copies database ${database}; Redis also has keys in ${others.join(', ')}`);
   return scan(redis, isCluster);
 }
 
@@ -285,29 +286,29 @@ async function* scan(redis: Redis, isCluster: boolean): Source {
 
 /** Reads these keys of the selected database. An absent key is skipped as gone. */
 export async function* fetchKeys(redis: Redis, keys: Args, isCluster = false): Source {
-  const { groups, collections, skips } = await sortOut(redis, keys);
+  const { groups, collections, skips } = await classifyKeys(redis, keys);
   yield skips;
   for (const group of groups) yield await fetchGroup(redis, group, isCluster);
   for (let at = 0; at < collections.length; at += groupCollections)
     yield* fetchCollections(redis, collections.slice(at, at + groupCollections));
 }
 
-type Typed = Pick<Part, 'key' | 'type'>;
+type TypedKey = Pick<Part, 'key' | 'type'>;
 
-interface Sorted {
+interface ClassifiedKeys {
   /** The string keys, in groups of bounded size. */
   readonly groups: readonly Args[];
-  readonly collections: readonly Typed[];
+  readonly collections: readonly TypedKey[];
   readonly skips: readonly Skip[];
 }
 
-async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
+async function classifyKeys(redis: Redis, keys: Args): Promise<ClassifiedKeys> {
   const lengths = await redis.ask(keys.map((key) => ['STRLEN', key]));
   const others = keys.filter((_, i) => isWrongType(lengths[i]));
   const types = (await redis.ask(others.map((key) => ['TYPE', key]))).map((type) => String(redis.expect(type)));
   const reasonFor = (type: string): string =>
     type === 'none' ? reasons.gone : type === 'string' ? reasons.replaced : reasons.type(printable(type));
-  const collections: Typed[] = [];
+  const collections: TypedKey[] = [];
   const skips: Skip[] = [];
   for (const [i, key] of others.entries()) {
     const type = types[i]!;
@@ -318,7 +319,7 @@ async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
   let bytes = groupBytes;
   for (const [i, key] of keys.entries()) {
     if (isWrongType(lengths[i])) continue;
-    const denied = skippedFor(lengths[i]);
+    const denied = skipReasonFor(lengths[i]);
     const length = denied ? 0 : Number(redis.expect(lengths[i]));
     if (denied || length > valueBytes) skips.push({ key, skipped: denied ?? reasons.longValue(valueBytes) });
     else if (bytes + length < groupBytes) {
@@ -333,11 +334,11 @@ async function sortOut(redis: Redis, keys: Args): Promise<Sorted> {
 }
 
 /** Reads the first parts of all collections in one pipeline, and then the rest of each. */
-async function* fetchCollections(redis: Redis, collections: readonly Typed[]): Source {
+async function* fetchCollections(redis: Redis, collections: readonly TypedKey[]): Source {
   const askedMs = Date.now();
   const ttls = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
   const readers = collections.map(async function* ({ key, type }, i): AsyncGenerator<Part | Skip, void> {
-    const skipped = skippedFor(ttls[i]);
+    const skipped = skipReasonFor(ttls[i]);
     if (skipped) return yield { key, skipped };
     const ttlMs = Number(redis.expect(ttls[i]));
     const about = { key, type, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
@@ -372,7 +373,7 @@ async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(I
   if (!singly && replies[0] instanceof Failure) return fetchGroup(redis, keys, true);
   const values = replies.slice(0, reads.length).flat();
   return keys.map((key, i) => {
-    const skipped = skippedFor(values[i]);
+    const skipped = skipReasonFor(values[i]);
     if (skipped) return { key, skipped };
     const [value, ttlMs] = [redis.expect(values[i]), Number(redis.expect(replies[reads.length + i]))];
     if (ttlMs === -2) return { key, skipped: reasons.gone };

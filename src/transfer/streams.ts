@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { constants } from 'node:os';
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
-import { CliError, cannotWrite, tell } from '../terminal/report.js';
+import { CliError, cannotWrite, printNotice } from '../terminal/report.js';
 import { onSignals } from '../terminal/signals.js';
 
 const fileFaults: Readonly<Record<string, string>> = {
@@ -17,7 +17,8 @@ const fileFaults: Readonly<Record<string, string>> = {
 };
 
 /** Describes an error of the file system without its code and system call. */
-export const whyNoFile = ({ code, message }: NodeJS.ErrnoException): string => fileFaults[code ?? ''] ?? message;
+export const describeFileError = ({ code, message }: NodeJS.ErrnoException): string =>
+  fileFaults[code ?? ''] ?? message;
 
 /** What messages call a file, or `-`. */
 export const nameOf = (path: string): string => (path === '-' ? 'standard input' : path);
@@ -27,7 +28,7 @@ export async function* bytesOf(path: string): AsyncGenerator<Buffer> {
   try {
     yield* path === '-' ? process.stdin : createReadStream(path, { highWaterMark: 1024 ** 2 });
   } catch (error) {
-    throw new CliError(`cannot read ${nameOf(path)}: ${whyNoFile(error as Error)}`);
+    throw new CliError(`cannot read ${nameOf(path)}: ${describeFileError(error as Error)}`);
   }
 }
 
@@ -84,7 +85,7 @@ export function print(bytes: Uint8Array | string): Promise<void> {
   });
 }
 
-export const counted = (count: number, noun: string): string =>
+export const pluralize = (count: number, noun: string): string =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
 const progressMs = 200;
@@ -119,7 +120,7 @@ export async function interruptible(
   const end = (signal: NodeJS.Signals): never => {
     stopListening();
     if (process.stderr.isTTY) show('');
-    tell(message());
+    printNotice(message());
     process.kill(process.pid, signal);
     // PID 1 in a container is not killed by its own signal.
     process.exit(128 + constants.signals[signal]);

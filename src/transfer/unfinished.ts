@@ -3,7 +3,7 @@ import type { Address } from '../client/address.js';
 import type { Backup } from '../replica/backup/file.js';
 import { recordsIn } from '../replica/backup/records.js';
 import { isUserKind } from '../store/collections.js';
-import { CliError, tell } from '../terminal/report.js';
+import { CliError, printNotice } from '../terminal/report.js';
 import { ClusterReader } from './cluster-reader.js';
 import { POSITION_KEY } from './position.js';
 
@@ -16,11 +16,13 @@ function hasPositionKey(bytes: Uint8Array): boolean {
 }
 
 /** Wraps a backup to warn if it has the position key. It checks the records, as a backup user may not read keys. */
-export function warningOfImport<T extends Backup>(backup: T): T {
+export function withImportWarning<T extends Backup>(backup: T): T {
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for await (const chunk of backup.chunks) {
       if (hasPositionKey(chunk))
-        tell('an import is unfinished in this data, so it may be incomplete, and its TTLs are 95 years too long');
+        printNotice(
+          'an import is unfinished in this data, so it may be incomplete, and its TTLs are 95 years too long',
+        );
       yield chunk;
     }
   }
@@ -32,7 +34,9 @@ export async function warnOfFollowing(addresses: readonly Address[]): Promise<vo
   const cluster = new ClusterReader(addresses);
   try {
     if ((await cluster.askOne(['EXISTS', POSITION_KEY])) !== 1) return;
-    tell('an import --follow is unfinished, and owns the cluster: it may overwrite or delete the keys of this import');
+    printNotice(
+      'an import --follow is unfinished, and owns the cluster: it may overwrite or delete the keys of this import',
+    );
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
   } finally {

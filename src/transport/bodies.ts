@@ -48,9 +48,9 @@ export class RecordsBody implements Body {
   readonly #deliver: (append: AppendRequest) => void;
   readonly #bytes: Uint8Array;
   #entries: Entry[] = NONE;
-  #filled = 0;
+  #filledBytes = 0;
   /** All bytes before this position have been verified. */
-  #checked = 0;
+  #verifiedBytes = 0;
   #term: number;
 
   /** `append` has no entries yet; `deliver` receives it with all `count` of them. */
@@ -70,18 +70,21 @@ export class RecordsBody implements Body {
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {
-    this.#bytes.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#filled);
-    this.#filled += to - from;
-    while (this.#filled - this.#checked >= RECORD_HEADER_BYTES) {
-      const end = this.#checked + RECORD_HEADER_BYTES + getU32(this.#bytes, this.#checked + RecordOffset.payloadLength);
+    this.#bytes.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#filledBytes);
+    this.#filledBytes += to - from;
+    while (this.#filledBytes - this.#verifiedBytes >= RECORD_HEADER_BYTES) {
+      const end =
+        this.#verifiedBytes +
+        RECORD_HEADER_BYTES +
+        getU32(this.#bytes, this.#verifiedBytes + RecordOffset.payloadLength);
       if (end > this.#bytes.length) throw new FrameError('malformed', 'a record reaches beyond its message');
-      if (end > this.#filled) return;
+      if (end > this.#filledBytes) return;
       this.#check(end);
     }
   }
 
   finish(): void {
-    if (this.#checked !== this.#bytes.length || this.#entries.length !== this.#count) {
+    if (this.#verifiedBytes !== this.#bytes.length || this.#entries.length !== this.#count) {
       throw new FrameError('malformed', `an append does not hold the ${this.#count} records it announced`);
     }
     this.#append.entries = this.#entries;
@@ -90,7 +93,7 @@ export class RecordsBody implements Body {
 
   #check(end: number): void {
     const index = this.#append.prevIndex + 1 + this.#entries.length;
-    const header = verifyRecord(this.#bytes, this.#checked, this.#crc32c);
+    const header = verifyRecord(this.#bytes, this.#verifiedBytes, this.#crc32c);
     if (header === undefined) throw new FrameError('malformed', `the record for index ${index} is damaged`);
     if (header.index !== index) {
       throw new FrameError('malformed', `a record of index ${header.index} stands where ${index} belongs`);
@@ -102,13 +105,13 @@ export class RecordsBody implements Body {
       );
     }
     this.#term = header.term;
-    const whole = this.#checked === 0 && end === this.#bytes.length;
-    const bytes = whole ? this.#bytes : this.#bytes.subarray(this.#checked, end);
+    const whole = this.#verifiedBytes === 0 && end === this.#bytes.length;
+    const bytes = whole ? this.#bytes : this.#bytes.subarray(this.#verifiedBytes, end);
     const entry = { index, term: header.term, bytes };
     // `[entry]` has a capacity of one element; `push` on an empty array allocates seventeen.
     if (this.#entries.length === 0) this.#entries = [entry];
     else this.#entries.push(entry);
-    this.#checked = end;
+    this.#verifiedBytes = end;
   }
 }
 
@@ -118,7 +121,7 @@ export class PayloadBody implements Body {
   readonly #forward: Unfinished<Forward>;
   readonly #deliver: (forward: Forward) => void;
   readonly #record: Uint8Array;
-  #filled = RECORD_HEADER_BYTES;
+  #filledBytes = RECORD_HEADER_BYTES;
   #crc = 0;
 
   /** `forward` has no record yet; `deliver` receives it with the record. */
@@ -130,8 +133,8 @@ export class PayloadBody implements Body {
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {
-    this.#record.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#filled);
-    this.#filled += to - from;
+    this.#record.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#filledBytes);
+    this.#filledBytes += to - from;
     this.#crc = this.#crc32c(bytes, this.#crc, from, to);
   }
 
@@ -150,7 +153,7 @@ export class BytesBody implements Body {
   readonly #expected: number;
   readonly #deliver: (bytes: Uint8Array) => void;
   readonly #bytes: Uint8Array;
-  #filled = 0;
+  #filledBytes = 0;
   #crc = 0;
 
   constructor(crc32c: Crc32c, expected: number, total: number, deliver: (bytes: Uint8Array) => void) {
@@ -162,8 +165,8 @@ export class BytesBody implements Body {
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {
-    this.#bytes.set(bytes.subarray(from, to), this.#filled);
-    this.#filled += to - from;
+    this.#bytes.set(bytes.subarray(from, to), this.#filledBytes);
+    this.#filledBytes += to - from;
     this.#crc = this.#crc32c(bytes, this.#crc, from, to);
   }
 

@@ -99,13 +99,13 @@ export class Fields {
   integer(min = 0, max = Number.MAX_SAFE_INTEGER): number {
     const value = this.#values[this.#next++];
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
-    throw this.#wrong(`an integer from ${min} to ${max}`);
+    throw this.#typeError(`an integer from ${min} to ${max}`);
   }
 
   boolean(): boolean {
     const value = this.#values[this.#next++];
     if (typeof value === 'boolean') return value;
-    throw this.#wrong('a boolean');
+    throw this.#typeError('a boolean');
   }
 
   /** Text of 1 to `max` characters. Control characters are refused, because the text may be logged. */
@@ -114,26 +114,26 @@ export class Fields {
     if (typeof value === 'string' && value.length > 0 && value.length <= max && !/[\x00-\x1f\x7f]/.test(value)) {
       return value;
     }
-    throw this.#wrong(`printable text of 1 to ${max} characters`);
+    throw this.#typeError(`printable text of 1 to ${max} characters`);
   }
 
   /** An address `host:port` of at most `max` characters, which this node may dial. */
   address(max: number): string {
     const value = this.text(max);
     if (isAddress(value)) return value;
-    throw this.#wrong('host:port');
+    throw this.#typeError('host:port');
   }
 
   bytes(length: number): Uint8Array {
     const value = this.#values[this.#next++];
     if (value instanceof Uint8Array && value.length === length) return Uint8Array.from(value);
-    throw this.#wrong(`${length} bytes`);
+    throw this.#typeError(`${length} bytes`);
   }
 
   array(): Fields {
     const value = this.#values[this.#next++];
     if (Array.isArray(value)) return new Fields(value);
-    throw this.#wrong('an array');
+    throw this.#typeError('an array');
   }
 
   /** Like `array`, or undefined for nil. */
@@ -149,7 +149,7 @@ export class Fields {
     return Array.from({ length: items.length }, () => read(items.array()));
   }
 
-  #wrong(expected: string): ControlError {
+  #typeError(expected: string): ControlError {
     return new ControlError(`field ${this.#next} is not ${expected}`);
   }
 }

@@ -200,14 +200,14 @@ export class FrameReader {
   readonly #crc32c: Crc32c;
   readonly #receiver: FrameReceiver;
   readonly #maxMessageBytes: number;
-  #greeted = 0;
+  #greetingBytesRead = 0;
   /** A header and control part of which only a part has arrived. */
   #head = new Uint8Array(FRAME_HEADER_BYTES);
   #headBytes = 0;
   /** The split message, if any, and the message whose frame is being read. */
-  #open: Incoming | undefined;
+  #splitMessage: Incoming | undefined;
   #current: Incoming | undefined;
-  #last = false;
+  #isLastFrame = false;
   #rawLeft = 0;
 
   constructor(crc32c: Crc32c, receiver: FrameReceiver, maxMessageBytes: number) {
@@ -220,7 +220,7 @@ export class FrameReader {
    * Takes the next bytes. Throws FrameError or ControlError: the caller must then close the link and drop this reader.
    */
   push(chunk: Uint8Array): void {
-    let at = this.#greeted < GREETING_BYTES ? this.#greet(chunk) : 0;
+    let at = this.#greetingBytesRead < GREETING_BYTES ? this.#greet(chunk) : 0;
     while (at < chunk.length) {
       if (this.#current !== undefined) at = this.#takeRaw(this.#current, chunk, at);
       else if (this.#headBytes > 0 || !wholeHead(chunk, at)) at = this.#takeHead(chunk, at);
@@ -234,9 +234,9 @@ export class FrameReader {
 
   #greet(chunk: Uint8Array): number {
     let at = 0;
-    while (at < chunk.length && this.#greeted < GREETING_BYTES) {
+    while (at < chunk.length && this.#greetingBytesRead < GREETING_BYTES) {
       const byte = chunk[at++]!;
-      const place = this.#greeted++;
+      const place = this.#greetingBytesRead++;
       if (place < PEER_MAGIC.length) {
         if (byte !== PEER_MAGIC[place])
           throw new FrameError('stranger', 'the other end does not speak the peer protocol');
@@ -283,7 +283,7 @@ export class FrameReader {
     if (!this.#receiver.accepts(kind)) throw malformed(`frame of kind ${kind}`);
     if (flags > 3) throw malformed(`flags ${flags}`);
     this.#rawLeft = bodyBytes - controlBytes;
-    this.#last = (flags & FrameFlag.last) !== 0;
+    this.#isLastFrame = (flags & FrameFlag.last) !== 0;
     const total = getU32(bytes, from + FrameOffset.total);
     const message =
       (flags & FrameFlag.first) !== 0
@@ -295,23 +295,23 @@ export class FrameReader {
 
   #first(kind: number, bytes: Uint8Array, from: number, to: number, total: number): Incoming | undefined {
     if (total > this.#maxMessageBytes) throw malformed(`message of ${total} bytes, more than ${this.#maxMessageBytes}`);
-    if (!this.#last && this.#open !== undefined) throw malformed('two messages in pieces');
+    if (!this.#isLastFrame && this.#splitMessage !== undefined) throw malformed('two messages in pieces');
     this.#checkLength(this.#rawLeft, total);
     const body = this.#receiver.begin(kind as FrameKind, bytes, from, to, total);
     if (body === undefined) return undefined;
     const message = { kind, body, total, received: 0 };
-    if (!this.#last) this.#open = message;
+    if (!this.#isLastFrame) this.#splitMessage = message;
     return message;
   }
 
   /** `after`: the message's raw bytes up to the end of this frame. */
   #checkLength(after: number, total: number): void {
-    if (after > total || this.#last !== (after === total))
+    if (after > total || this.#isLastFrame !== (after === total))
       throw malformed('a message does not have the announced length');
   }
 
   #next(kind: number, controlBytes: number, total: number): Incoming {
-    const open = this.#open;
+    const open = this.#splitMessage;
     if (open === undefined || open.kind !== kind || open.total !== total || controlBytes > 0) {
       throw malformed('a piece that belongs to no message');
     }
@@ -331,8 +331,8 @@ export class FrameReader {
 
   #frameDone(message: Incoming): void {
     this.#current = undefined;
-    if (!this.#last) return;
-    if (message === this.#open) this.#open = undefined;
+    if (!this.#isLastFrame) return;
+    if (message === this.#splitMessage) this.#splitMessage = undefined;
     message.body.finish();
   }
 }

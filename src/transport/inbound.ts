@@ -7,7 +7,15 @@ import type { NodeId } from '../raft/types.js';
 import { FrameKind, PROTOCOL_VERSION } from './frame.js';
 import { type Refusal, refuse } from './refusal.js';
 import type { Hello } from './types.js';
-import { attempt, describe, GREETING_TIMEOUT_MS, PING_TIMEOUT_REASON, refusalFor, type Shared, Wire } from './wire.js';
+import {
+  callHandler,
+  describe,
+  GREETING_TIMEOUT_MS,
+  type LinkContext,
+  PING_TIMEOUT_REASON,
+  refusalFor,
+  Wire,
+} from './wire.js';
 
 interface InboundEvents {
   /** Called when this node has accepted the peer's hello. The transport then drops any older link from that peer. */
@@ -19,27 +27,27 @@ interface InboundEvents {
 export class Inbound {
   /** 0 until this node has accepted the peer's hello. */
   peer: NodeId = 0;
-  readonly #shared: Shared;
+  readonly #shared: LinkContext;
   readonly #events: InboundEvents;
   readonly #wire: Wire;
   readonly #timer: Timer;
   #address = '';
   /** The peer's hello, once this node has accepted it. */
   #hello: Hello | undefined;
-  #over = false;
+  #isClosed = false;
 
-  constructor(shared: Shared, socket: Socket, events: InboundEvents) {
+  constructor(shared: LinkContext, socket: Socket, events: InboundEvents) {
     this.#shared = shared;
     this.#events = events;
     this.#wire = new Wire(shared, socket, {
       accepts: (kind) => this.#accepts(kind),
-      hello: (hello) => this.#greeted(hello),
-      refusal: (refusal) => this.#refused(refusal),
+      hello: (hello) => this.#onHello(hello),
+      refusal: (refusal) => this.#onRefused(refusal),
       ping: () => this.#wire.pong(),
       pong: () => {},
       message: (message) => shared.handlers.message(message),
-      fault: (error) => this.#fault(error),
-      gone: (why) => this.#gone(why),
+      fault: (error) => this.#onFault(error),
+      gone: (why) => this.#onClosed(why),
     });
     this.#timer = shared.env.timers.after(GREETING_TIMEOUT_MS, () => this.drop('no hello in time'));
   }
@@ -55,12 +63,12 @@ export class Inbound {
 
   drop(why: string): void {
     this.#wire.destroy();
-    this.#gone(why);
+    this.#onClosed(why);
   }
 
   /** Closes the link without calling a handler again. */
   close(): void {
-    this.#over = true;
+    this.#isClosed = true;
     this.#timer.cancel();
     this.#wire.destroy();
   }
@@ -74,7 +82,7 @@ export class Inbound {
 
   /** Validates the peer's hello again, because the node may refuse that peer by now. */
   review(): void {
-    if (this.#over || this.#hello === undefined) return;
+    if (this.#isClosed || this.#hello === undefined) return;
     const refusal = this.#shared.handlers.validateHello(this.#hello, this.#wire.encryption);
     if (refusal === undefined) return;
     const text = `refused node ${this.peer}: ${refusal.reason}`;
@@ -83,12 +91,12 @@ export class Inbound {
     this.#wire.refuse(refusal, false);
   }
 
-  #greeted(hello: Hello): void {
+  #onHello(hello: Hello): void {
     const { handlers, complaints } = this.#shared;
     const name = `node ${hello.id} at ${hello.address}`;
     const refusal = this.#validateHello(hello);
     // `validateHello` may have closed this transport: the node can bootstrap its cluster in there.
-    if (this.#over) return;
+    if (this.#isClosed) return;
     this.#timer.cancel();
     if (refusal !== undefined) {
       complaints.about(name, `refused ${name}: ${refusal.reason}`, refusal.isTemporary);
@@ -101,7 +109,7 @@ export class Inbound {
     this.peer = hello.id;
     this.#wire.peer = hello.id;
     this.#wire.sendHello(handlers.hello());
-    if (!this.#over) this.#events.up(this);
+    if (!this.#isClosed) this.#events.up(this);
   }
 
   #validateHello(hello: Hello): Refusal | undefined {
@@ -111,12 +119,12 @@ export class Inbound {
     return this.#shared.handlers.validateHello(hello, this.#wire.encryption);
   }
 
-  #refused(refusal: Refusal): void {
-    attempt(this.#shared, 'refused', () => this.#shared.handlers.refused(this.peer, this.#address, refusal));
+  #onRefused(refusal: Refusal): void {
+    callHandler(this.#shared, 'refused', () => this.#shared.handlers.refused(this.peer, this.#address, refusal));
     this.drop(`it refused this node: ${refusal.reason}`);
   }
 
-  #fault(error: Error): void {
+  #onFault(error: Error): void {
     const name = this.peer === 0 ? host(this.#wire.remote) : `node ${this.peer} at ${this.#address}`;
     this.#shared.complaints.about(name, `closed the link from ${name}: ${describe(error)}`);
     const refusal = refusalFor(error);
@@ -128,9 +136,9 @@ export class Inbound {
     this.#wire.refuse(refusal, true);
   }
 
-  #gone(why: string): void {
-    if (this.#over) return;
-    this.#over = true;
+  #onClosed(why: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#timer.cancel();
     const name = this.peer === 0 ? this.#wire.remote : `node ${this.peer}`;
     this.#shared.handlers.log('debug', `link from ${name} is down: ${why}`, { event: 'transport.inbound-down' });

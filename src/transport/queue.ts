@@ -69,17 +69,17 @@ export class SendQueue {
   #offset = 0;
   /** Number of bytes given to the socket so far. */
   #bytesGiven = 0;
-  readonly #later: (pump: () => void) => void;
+  readonly #defer: (pump: () => void) => void;
   #scheduled = false;
   readonly #pumpAgain = (): void => {
     this.#scheduled = false;
     this.pump();
   };
 
-  /** `later` calls the function once, after the current round of the event loop, if the link still exists then. */
+  /** `defer` calls the function once, after the current round of the event loop, if the link still exists then. */
   constructor(socket: Socket, crc32c: Crc32c, later: (pump: () => void) => void) {
     this.#socket = socket;
-    this.#later = later;
+    this.#defer = later;
     this.#writer = new FrameWriter(crc32c);
   }
 
@@ -123,7 +123,7 @@ export class SendQueue {
     const waiting = this.#urgent.head !== undefined || this.#bulk.head !== undefined;
     if (!waiting || this.#scheduled || this.#socket.queued > 0) return;
     this.#scheduled = true;
-    this.#later(this.#pumpAgain);
+    this.#defer(this.#pumpAgain);
   }
 
   /** Writes the next frame. Returns false if no message waits. */

@@ -30,17 +30,17 @@ export class DemoLoad {
     failed: 0,
     longestPauseMs: 0,
   };
-  readonly #choose: () => Link;
+  readonly #chooseLink: () => Link;
   /** A random id in this run's keys, because keys of an earlier run may still exist. */
-  readonly #run = randomBytes(2).toString('hex');
+  readonly #runId = randomBytes(2).toString('hex');
   /** Acknowledged writes that have not been read back yet, oldest first. */
   #unverified: Write[] = [];
   #count = 0;
   #acknowledgedMs: number | undefined;
   #isLooping = false;
 
-  constructor(choose: () => Link) {
-    this.#choose = choose;
+  constructor(chooseLink: () => Link) {
+    this.#chooseLink = chooseLink;
   }
 
   /** After a stop, the load still reads back what it has written. */
@@ -59,7 +59,7 @@ export class DemoLoad {
     this.#isLooping = true;
     while (this.state.isRunning || this.#unverified.length > 0) {
       try {
-        const link = this.#choose();
+        const link = this.#chooseLink();
         const writes = Array.from({ length: this.state.isRunning ? writesPerStep : 0 }, () => this.#write(link));
         const results = await Promise.allSettled([...writes, this.#verify(link)]);
         const failure = results.find((result) => result.status === 'rejected');
@@ -73,7 +73,7 @@ export class DemoLoad {
   }
 
   async #write(link: Link): Promise<void> {
-    const key = `demo/${this.#run}/${String(++this.#count).padStart(6, '0')}`;
+    const key = `demo/${this.#runId}/${String(++this.#count).padStart(6, '0')}`;
     const write = { key, value: new Date().toISOString(), sentMs: performance.now() };
     try {
       await link.write('SET', key, write.value, 'PX', ttlMs);
@@ -92,10 +92,10 @@ export class DemoLoad {
   }
 
   async #verify(link: Link): Promise<void> {
-    const due = this.#unverified.filter(({ sentMs }) => performance.now() - sentMs > readBackMs);
-    if (due.length === 0) return;
-    const values = await link.read<(string | null)[]>('MGET', ...due.map(({ key }) => key));
-    for (const [i, { key, value, sentMs }] of due.entries()) {
+    const readyWrites = this.#unverified.filter(({ sentMs }) => performance.now() - sentMs > readBackMs);
+    if (readyWrites.length === 0) return;
+    const values = await link.read<(string | null)[]>('MGET', ...readyWrites.map(({ key }) => key));
+    for (const [i, { key, value, sentMs }] of readyWrites.entries()) {
       // With --read stale a read may be old. CAS goes through the log.
       if (values[i] === value || (await link.write('CAS', key, value, value)) !== null) this.state.verified++;
       else if (performance.now() - sentMs < ttlMs) this.state.lost++;

@@ -14,7 +14,7 @@ import { Failure, type RespValue, respRequest, respValue } from '../protocol/res
 import type { Bytes, Edit, KeyType } from './api.js';
 import { readFieldTtls } from './keys.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
-import { isReply, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
+import { hasReplyCode, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
 
 const replyTimeoutMs = 15_000;
 
@@ -76,7 +76,7 @@ async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands
     expectSuccess(login?.isOptional ? watched.slice(1) : watched);
     await expectUnchanged(link, key, revision);
     const replies = await resp.ask([['MULTI'], ...commands, ['EXEC']]).catch((error: unknown) => {
-      throw mayHaveHappened(messageOf(error));
+      throw unknownOutcomeError(messageOf(error));
     });
     expectSuccess(replies.flat());
     if (replies.at(-1) === null) throw conflict();
@@ -91,7 +91,7 @@ async function expectUnchanged(link: Link, key: Bytes, since: number): Promise<v
   for (let page: ChangePage = { revision: since, changes: [] }; page.revision < now; ) {
     const skip = page.skip === undefined ? [] : ['SKIP', page.skip];
     page = await link.read<ChangePage>('CHANGES', 'AFTER', page.revision, ...skip, 'WAIT', 0, key).catch((error) => {
-      if (!isReply(error, 'compacted')) throw error;
+      if (!hasReplyCode(error, 'compacted')) throw error;
       throw new UiError(
         'conflict',
         'The key was read too long ago to tell whether it has changed. Nothing was written.',
@@ -106,7 +106,7 @@ function expectSuccess(replies: readonly RespValue[]): void {
   const text = replies.find((reply) => reply instanceof Failure)?.text;
   if (text === undefined) return;
   const reason = text.replace(/^[A-Z]+ /, '');
-  if (text.startsWith('UNKNOWN')) throw mayHaveHappened(reason);
+  if (text.startsWith('UNKNOWN')) throw unknownOutcomeError(reason);
   if (/^(NOPERM|NOAUTH|WRONGPASS)/.test(text)) throw new UiError('denied', sentence(`access denied: ${reason}`));
   throw new UiError('refused', sentence(`the cluster refused the command: ${reason}`));
 }

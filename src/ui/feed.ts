@@ -10,7 +10,7 @@ import type { Address } from '../client/address.js';
 import { isLockKey } from '../client/coordination/keys.js';
 import type { Bytes, Change, ServerEvent } from './api.js';
 import { type ChangePage, Link } from './link.js';
-import { isReply, messageOf } from './problem.js';
+import { hasReplyCode, messageOf } from './problem.js';
 
 const pauseMs = 250;
 const retryMs = 1_000;
@@ -23,18 +23,18 @@ export class Feed {
   /** Resolves when the feed has its first revision, or has reported why not. */
   readonly started: Promise<void>;
   readonly #prefix: Bytes;
-  readonly #choose: () => Link;
+  readonly #chooseLink: () => Link;
   readonly #emit: (event: ServerEvent) => void;
   /** A dedicated connection, because any other command would end the long poll. */
   #link: Link | undefined;
   #revision: number | undefined;
   #isClosed = false;
 
-  constructor(prefix: Bytes, choose: () => Link, emit: (event: ServerEvent) => void) {
+  constructor(prefix: Bytes, chooseLink: () => Link, emit: (event: ServerEvent) => void) {
     this.#prefix = prefix;
-    this.#choose = choose;
+    this.#chooseLink = chooseLink;
     this.#emit = emit;
-    this.started = this.#jump().catch((error: unknown) => this.#fail(error));
+    this.started = this.#skipToPresent().catch((error: unknown) => this.#fail(error));
     void this.started.then(() => this.#run());
   }
 
@@ -51,11 +51,11 @@ export class Feed {
   }
 
   async #step(): Promise<void> {
-    const page = this.#revision === undefined ? undefined : await this.#ask(this.#revision, waitMs);
+    const page = this.#revision === undefined ? undefined : await this.#readChanges(this.#revision, waitMs);
     const all = page?.changes ?? [];
     const length = all.reduce((sum, [, key, value]) => sum + key.length + (value?.length ?? 0), 0);
     const hasGap = !page || page.skip !== undefined || all.length > maxChanges || length > largeLength;
-    if (hasGap) await this.#jump();
+    if (hasGap) await this.#skipToPresent();
     else this.#revision = page.revision;
     // Each holder of a lock renews it every few seconds, which would push the changes of data out of sight.
     const shown = all.filter(([, key]) => !isLockKey(key));
@@ -63,13 +63,13 @@ export class Feed {
     if (hasGap || all.length > 0) this.#send(changes, hasGap || shown.length < all.length);
   }
 
-  async #jump(): Promise<void> {
-    this.#revision = (await this.#ask('NOW', 0)).revision;
+  async #skipToPresent(): Promise<void> {
+    this.#revision = (await this.#readChanges('NOW', 0)).revision;
   }
 
-  async #ask(after: number | 'NOW', waitMs: number): Promise<ChangePage> {
+  async #readChanges(after: number | 'NOW', waitMs: number): Promise<ChangePage> {
     if (this.#isClosed) throw new Error('the feed is closed');
-    const { address } = this.#choose();
+    const { address } = this.#chooseLink();
     if (this.#link?.address !== address) {
       this.#link?.close();
       this.#link = new Link(address);
@@ -86,7 +86,7 @@ export class Feed {
 
   #chosenAddress(): Address | undefined {
     try {
-      return this.#choose().address;
+      return this.#chooseLink().address;
     } catch {
       return undefined;
     }
@@ -96,7 +96,7 @@ export class Feed {
     this.#revision = undefined;
     // Do not report compacted history or a change of node: the next step recovers from both.
     const hasMoved = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
-    if (!isReply(error, 'compacted') && !hasMoved) this.#send([], false, messageOf(error));
+    if (!hasReplyCode(error, 'compacted') && !hasMoved) this.#send([], false, messageOf(error));
   }
 
   #send(changes: readonly Change[], hasGap: boolean, problem?: string): void {

@@ -6,17 +6,17 @@ import { type Address, Client, formatAddress } from '../client/client.js';
 import { ConnectionError } from '../client/connection.js';
 import { isErrorReply, parseError } from '../client/error-reply.js';
 import type { Bytes } from './api.js';
-import { errorOf, mayHaveHappened, messageOf, sentence, UiError } from './problem.js';
+import { errorOf, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
 
 export type Args = readonly (Bytes | number)[];
 
 const connectMs = 5_000;
 /** The reply timeout. It exceeds a node's default request timeout, whose error is more informative. */
-const replyMs = 12_000;
+const replyTimeoutMs = 12_000;
 
 export class Link {
   readonly address: Address;
-  readonly #others = new Map<number, Link>();
+  readonly #databaseLinks = new Map<number, Link>();
   #current: { readonly client: Promise<Client>; isGivenUp: boolean } | undefined;
 
   constructor(address: Address) {
@@ -25,9 +25,9 @@ export class Link {
 
   /** Returns the link to another database on this node. Closing this link (database 0) closes that one too. */
   to(database: number): Link {
-    if (database !== 0 && !this.#others.has(database))
-      this.#others.set(database, new Link({ ...this.address, database }));
-    return this.#others.get(database) ?? this;
+    if (database !== 0 && !this.#databaseLinks.has(database))
+      this.#databaseLinks.set(database, new Link({ ...this.address, database }));
+    return this.#databaseLinks.get(database) ?? this;
   }
 
   /** Resolves with the parsed reply: null for `(nil)`, a number for an integer. Rejects with a UiError. */
@@ -37,12 +37,12 @@ export class Link {
 
   /** Like `read`, but a lost connection leaves the outcome unknown. */
   write<T>(...args: Args): Promise<T> {
-    return this.#send(args, mayHaveHappened);
+    return this.#send(args, unknownOutcomeError);
   }
 
   /** Fails the commands that wait. The next command opens another connection. */
   close(): void {
-    for (const other of this.#others.values()) other.close();
+    for (const other of this.#databaseLinks.values()) other.close();
     if (!this.#current) return;
     this.#current.isGivenUp = true;
     this.#current.client.then(
@@ -52,17 +52,17 @@ export class Link {
     this.#current = undefined;
   }
 
-  async #send<T>(args: Args, lost: (reason: string) => UiError): Promise<T> {
-    this.#current ??= { client: Client.connect(this.address, connectMs, replyMs), isGivenUp: false };
+  async #send<T>(args: Args, lostError: (reason: string) => UiError): Promise<T> {
+    this.#current ??= { client: Client.connect(this.address, connectMs, replyTimeoutMs), isGivenUp: false };
     const current = this.#current;
     const fail = (error: UiError): never => {
       if (this.#current === current) this.#current = undefined;
       throw error;
     };
-    const client = await current.client.catch((error: unknown) => fail(this.#notConnected(error)));
+    const client = await current.client.catch((error: unknown) => fail(this.#connectError(error)));
     const reply = await client
       .line(args.map((arg) => JSON.stringify(arg)).join(' '))
-      .catch((error: unknown) => fail(lost(current.isGivenUp ? 'the connection was given up' : messageOf(error))));
+      .catch((error: unknown) => fail(lostError(current.isGivenUp ? 'the connection was given up' : messageOf(error))));
     if (isErrorReply(reply)) throw errorOf(parseError(reply));
     if (reply === 'OK') return reply as T;
     try {
@@ -73,7 +73,7 @@ export class Link {
     }
   }
 
-  #notConnected(error: unknown): UiError {
+  #connectError(error: unknown): UiError {
     if (!(error instanceof ConnectionError)) return this.#unreachable(messageOf(error));
     return error.refusal?.definite ? errorOf(error.refusal) : this.#unreachable(error.reason);
   }
@@ -92,7 +92,7 @@ export function toBuffer(text: Bytes): Buffer {
 }
 
 /** The end of the range of all keys with a prefix, as RANGE takes it. */
-export function endOf(prefix: Bytes): Bytes {
+export function prefixEnd(prefix: Bytes): Bytes {
   const bytes = [...toBuffer(prefix)];
   while (bytes.at(-1) === 0xff) bytes.pop();
   if (bytes.length > 0) bytes.push(bytes.pop()! + 1);

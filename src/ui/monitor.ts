@@ -19,7 +19,7 @@ const ticksPerSample = 4;
 const maxSamples = 300;
 const maxElections = 50;
 
-type Answering = Probe & { readonly status: NodeStatus };
+type ResponsiveProbe = Probe & { readonly status: NodeStatus };
 
 export class Monitor {
   cluster: Cluster = { members: [], leader: null };
@@ -30,7 +30,7 @@ export class Monitor {
   readonly #processOf: (id: number) => ProcessState | undefined;
   /** Probes of the seeds and members, by address. A member may be reachable only at a seed's address. */
   readonly #probes = new Map<string, Probe>();
-  #chosen: Probe | undefined;
+  #chosenProbe: Probe | undefined;
   #members: NodeStatus['members'] = [];
   #clusterId: string | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -62,21 +62,22 @@ export class Monitor {
   /** The link to the leader, or else to any member that answers. Throws UiError if there is none. */
   link(): Link {
     this.#choose();
-    if (!this.#chosen) throw this.#whyNone();
-    return this.#chosen.data;
+    if (!this.#chosenProbe) throw this.#noNodeError();
+    return this.#chosenProbe.data;
   }
 
   /** The links to the members that answer, by id. Throws UiError if there is none. */
   links(): Map<number, Link> {
-    const answering = this.#answering();
-    if (answering.length === 0) throw this.#whyNone();
+    const answering = this.#responsiveProbes();
+    if (answering.length === 0) throw this.#noNodeError();
     return new Map(answering.map(({ status, data }) => [status.id, data]));
   }
 
   /** Picks the node for requests. An unresponsive one may only be busy, so it stays chosen if no other answers. */
   #choose(): void {
-    const answering = this.#answering();
-    this.#chosen = leaderOf(answering) ?? answering[0] ?? (this.#chosen?.isUnresponsive ? this.#chosen : undefined);
+    const answering = this.#responsiveProbes();
+    this.#chosenProbe =
+      leaderOf(answering) ?? answering[0] ?? (this.#chosenProbe?.isUnresponsive ? this.#chosenProbe : undefined);
   }
 
   #poll(): Promise<unknown> {
@@ -86,10 +87,10 @@ export class Monitor {
   #tick(): void {
     this.#learnMembers();
     this.#choose();
-    const cluster = this.#picture();
+    const cluster = this.#clusterState();
     if (JSON.stringify(cluster) !== JSON.stringify(this.cluster)) this.#emit({ type: 'cluster', cluster });
     this.cluster = cluster;
-    this.#noteLeader();
+    this.#recordLeader();
     void this.#poll();
     const phase = this.#ticks++ % ticksPerSample;
     if (phase === 0) for (const probe of this.#probes.values()) void probe.measure();
@@ -97,15 +98,15 @@ export class Monitor {
   }
 
   /** The probes whose nodes answer. If seeds span clusters, the first one found is used while any of it answers. */
-  #answering(): Answering[] {
-    const all = [...this.#probes.values()].filter((probe): probe is Answering => probe.status !== undefined);
+  #responsiveProbes(): ResponsiveProbe[] {
+    const all = [...this.#probes.values()].filter((probe): probe is ResponsiveProbe => probe.status !== undefined);
     const ids = all.map(({ status }) => status.cluster).filter((id) => id);
     if (!ids.includes(this.#clusterId)) this.#clusterId = ids[0] ?? this.#clusterId;
     return all.filter(({ status }) => !status.cluster || status.cluster === this.#clusterId);
   }
 
   #learnMembers(): void {
-    const [newest] = this.#answering().sort((a, b) => b.status.applied - a.status.applied);
+    const [newest] = this.#responsiveProbes().sort((a, b) => b.status.applied - a.status.applied);
     if (!newest) return;
     this.#members = newest.status.members;
     const wanted = new Set([...this.#seeds, ...this.#members.map(({ address }) => address)]);
@@ -118,8 +119,8 @@ export class Monitor {
     }
   }
 
-  #picture(): Cluster {
-    const answering = this.#answering();
+  #clusterState(): Cluster {
+    const answering = this.#responsiveProbes();
     const highest = Math.max(...answering.map(({ status }) => status.applied));
     const members = this.#members.map(({ id, address, voter }): Member => {
       const member = { id, address, voter, process: this.#processOf(id) };
@@ -131,7 +132,7 @@ export class Monitor {
       return { ...member, status: { role, term, leader, applied, lag: highest - applied, keys, stateHash, release } };
     });
     const leader = leaderOf(answering)?.status.id ?? null;
-    if (answering.length === 0) return { members, leader, problem: this.#whyNone().message };
+    if (answering.length === 0) return { members, leader, problem: this.#noNodeError().message };
     const memoryLimit = answering.find(({ status }) => status.applied === highest)!.status.memory.limit;
     // Each node counts from its own start.
     const evictions = Math.max(...answering.map(({ status }) => status.evictions ?? 0)) || undefined;
@@ -150,14 +151,14 @@ export class Monitor {
     };
   }
 
-  #whyNone(): UiError {
+  #noNodeError(): UiError {
     const errors = [...this.#probes.values()].map(({ error }) => error);
     const text = `No node answers at ${[...this.#probes.keys()].join(', ')}. ${errors[0]!.message}`;
     return errors.find(({ code }) => code === 'denied') ?? new UiError('unreachable', text);
   }
 
-  #noteLeader(): void {
-    const leader = leaderOf(this.#answering());
+  #recordLeader(): void {
+    const leader = leaderOf(this.#responsiveProbes());
     if (!leader) return;
     // Fail the commands that wait for an unresponsive node, since another node can serve them.
     for (const probe of this.#probes.values()) if (!probe.status) probe.data.close();
@@ -170,7 +171,7 @@ export class Monitor {
   }
 
   #sample(): void {
-    const answering = this.#answering();
+    const answering = this.#responsiveProbes();
     const nodes: Record<number, NodeSample> = {};
     for (const probe of answering) {
       const taken = probe.takeSample();
@@ -184,7 +185,7 @@ export class Monitor {
 }
 
 /** Finds the leader of the highest term. A partitioned or frozen leader still claims to lead an older one. */
-function leaderOf(answering: readonly Answering[]): Answering | undefined {
+function leaderOf(answering: readonly ResponsiveProbe[]): ResponsiveProbe | undefined {
   const term = Math.max(...answering.map(({ status }) => status.term));
   return answering.find(({ status }) => status.role === 'leader' && status.term === term);
 }

@@ -6,9 +6,9 @@ import { Link } from './link.js';
 import { messageOf, UiError } from './problem.js';
 
 /** A node is unresponsive after this many polls without a reply. A timer would also count this process's pauses. */
-const unansweredPolls = 4;
+const maxUnansweredPolls = 4;
 /** The pause after a refused login, whose check is expensive for a node. */
-const deniedMs = 5_000;
+const deniedPauseMs = 5_000;
 
 interface Histogram {
   readonly count: number;
@@ -48,14 +48,16 @@ export class Probe {
 
   /** Whether STATUS has been pending for too many polls. */
   get isUnresponsive(): boolean {
-    return (this.#missedPolls ?? 0) >= unansweredPolls;
+    return (this.#missedPolls ?? 0) >= maxUnansweredPolls;
   }
 
   /** Resolves when the node has answered, or at once if a request is already in flight. */
   async poll(): Promise<void> {
     if (this.#missedPolls !== undefined) this.#missedPolls++;
     if (this.isUnresponsive)
-      this.#lose(new UiError('unreachable', 'The node does not answer: it is frozen, overloaded or cut off.'));
+      this.#markUnavailable(
+        new UiError('unreachable', 'The node does not answer: it is frozen, overloaded or cut off.'),
+      );
     if (this.#missedPolls !== undefined || performance.now() < this.#notBeforeMs) return;
     this.#missedPolls = 0;
     try {
@@ -63,10 +65,10 @@ export class Probe {
       if (!Array.isArray(status?.members)) throw new UiError('unreachable', 'This is not a node of Distributed.');
       this.status = status;
     } catch (error) {
-      this.#lose(error as UiError);
+      this.#markUnavailable(error as UiError);
       this.#link.close();
       this.data.close();
-      if (this.error.code === 'denied') this.#notBeforeMs = performance.now() + deniedMs;
+      if (this.error.code === 'denied') this.#notBeforeMs = performance.now() + deniedPauseMs;
     }
     this.#missedPolls = undefined;
   }
@@ -97,7 +99,7 @@ export class Probe {
     this.data.close();
   }
 
-  #lose(error: UiError): void {
+  #markUnavailable(error: UiError): void {
     this.status = undefined;
     this.error = error;
     // The counters of a restarted node begin again.

@@ -14,7 +14,8 @@ export class UiError extends Error {
   }
 }
 
-export const isReply = (error: unknown, code: string): boolean => error instanceof UiError && error.replyCode === code;
+export const hasReplyCode = (error: unknown, code: string): boolean =>
+  error instanceof UiError && error.replyCode === code;
 
 export const sentence = (text: string): string =>
   text.replace(/^./, (first) => first.toUpperCase()).replace(/\.?$/, '.');
@@ -24,7 +25,7 @@ export const messageOf = (error: unknown): string => (error instanceof Error ? e
 const logInFirst = 'The cluster asks for a log-in. Start `distributed ui` again with --user and the name of a user.';
 
 export function errorOf({ definite, code, text, subcode }: ErrorReply): UiError {
-  if (!definite) return mayHaveHappened(text, code);
+  if (!definite) return unknownOutcomeError(text, code);
   if (subcode === 'no-login') return new UiError('denied', logInFirst, code);
   if (code === 'denied') return new UiError('denied', sentence(`access denied: ${text}`), code);
   if (code === 'no-leader' || code === 'timeout' || code === 'stopping')
@@ -32,5 +33,5 @@ export function errorOf({ definite, code, text, subcode }: ErrorReply): UiError 
   return new UiError('refused', sentence(`the cluster refused the command: ${text}`), code);
 }
 
-export const mayHaveHappened = (reason: string, replyCode?: string): UiError =>
+export const unknownOutcomeError = (reason: string, replyCode?: string): UiError =>
   new UiError('unknown', `The change may have taken effect (${reason}). Read the key again.`, replyCode);

@@ -6,8 +6,8 @@
  * many jobs it has. Each call does bounded work, and goes on where the last one stopped.
  */
 import type { Bytes } from './api.js';
-import { endOf, type KeyPage, type Link } from './link.js';
-import { isReply } from './problem.js';
+import { type KeyPage, type Link, prefixEnd } from './link.js';
+import { hasReplyCode } from './problem.js';
 
 export const maxQueues = 200;
 const maxBaseParts = 8;
@@ -45,7 +45,7 @@ export class QueueSearch {
       await this.#advancing;
       this.denial = undefined;
     } catch (error) {
-      if (!isReply(error, 'denied')) throw error;
+      if (!hasReplyCode(error, 'denied')) throw error;
       this.denial = error;
       this.bases.clear();
       this.#endPass(deniedPauseMs);
@@ -55,22 +55,22 @@ export class QueueSearch {
   }
 
   async #walk(link: Link): Promise<void> {
-    const [end, maxWork] = [endOf(this.#prefix), this.#work + workPerCall];
+    const [end, maxWork] = [prefixEnd(this.#prefix), this.#work + workPerCall];
     for (let limit = minPageKeys; this.#work < maxWork; ) {
       const { keys, next } = await link.read<KeyPage>('RANGE', this.#from, end, 'LIMIT', limit);
       const parts = next?.split(':').slice(0, -1).slice(0, maxBaseParts) ?? [];
-      const around = parts.map((_, i) => `${parts.slice(0, i + 1).join(':')}:`).slice(1);
+      const enclosingBases = parts.map((_, i) => `${parts.slice(0, i + 1).join(':')}:`).slice(1);
       const listed = keys.filter((key) => key.endsWith(':meta')).map((key) => key.slice(0, -'meta'.length));
-      const candidates = [...listed, ...around].filter(
+      const candidates = [...listed, ...enclosingBases].filter(
         (base) => base.startsWith(this.#prefix) && !this.bases.has(base),
       );
       const marks = await Promise.all(candidates.map((base) => isQueue(link, base)));
       for (const [i, base] of candidates.entries()) if (marks[i] && this.bases.size < maxQueues) this.bases.add(base);
       this.#work += keys.length + workPerCommand * (1 + candidates.length);
-      const queue = around.find((base) => this.bases.has(base));
+      const queue = enclosingBases.find((base) => this.bases.has(base));
       if (next === null || queue === this.#prefix || this.bases.size === maxQueues)
         return this.#endPass(this.#work * pauseMsPerWork);
-      this.#from = queue ? endOf(queue) : next;
+      this.#from = queue ? prefixEnd(queue) : next;
       limit = queue ? minPageKeys : Math.min(maxPageKeys, 4 * limit);
     }
   }

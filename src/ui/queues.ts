@@ -1,7 +1,7 @@
 /** Counts the jobs of BullMQ's queues. It reads the sizes and the ends of collections, so a backlog costs nothing. */
 import type { Bytes, FailedJob, JobState, Queue, Requests } from './api.js';
 import type { Link } from './link.js';
-import { isReply } from './problem.js';
+import { hasReplyCode } from './problem.js';
 import { markField, maxQueues, QueueSearch } from './queue-search.js';
 
 const defaultPrefix = 'bull:';
@@ -25,7 +25,7 @@ export class Queues {
     const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
     const { denial, isComplete } = searches.at(-1)!;
     if (denial && bases.length === 0) throw denial;
-    const skipForeign = (error: unknown) => (isReply(error, 'wrong-type') ? undefined : Promise.reject(error));
+    const skipForeign = (error: unknown) => (hasReplyCode(error, 'wrong-type') ? undefined : Promise.reject(error));
     const queues = await Promise.all(bases.map((base) => readQueue(link, base).catch(skipForeign)));
     for (const gone of bases.filter((_, i) => !queues[i])) for (const search of searches) search.bases.delete(gone);
     const isCut = bases.length === maxQueues || denial !== undefined;

@@ -6,17 +6,17 @@ import { UiError } from './problem.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-const wrong = (name: string, what: string): UiError => new UiError('invalid', `'${name}' should be ${what}.`);
+const invalidField = (name: string, what: string): UiError => new UiError('invalid', `'${name}' should be ${what}.`);
 
 export function fields(value: unknown, name: string): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw wrong(name, 'an object');
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw invalidField(name, 'an object');
   return value as Fields;
 }
 
 export function bytes(from: Fields, name: string): Bytes {
   const value = from[name];
   if (typeof value !== 'string' || /[\ud800-\udc7f\udd00-\udfff]/u.test(value))
-    throw wrong(name, 'a string whose lone surrogates are bytes, from U+DC80 to U+DCFF');
+    throw invalidField(name, 'a string whose lone surrogates are bytes, from U+DC80 to U+DCFF');
   return value;
 }
 
@@ -25,18 +25,18 @@ export const optionalBytes = (from: Fields, name: string): Bytes | undefined =>
 
 export function integer(from: Fields, name: string, min: number): number {
   const value = from[name];
-  if (!Number.isSafeInteger(value) || Number(value) < min) throw wrong(name, `a whole number from ${min} on`);
+  if (!Number.isSafeInteger(value) || Number(value) < min) throw invalidField(name, `a whole number from ${min} on`);
   return Number(value);
 }
 
 export function database({ database = 0 }: Fields): number {
-  if (!isDatabase(database)) throw wrong('database', databaseForm);
+  if (!isDatabase(database)) throw invalidField('database', databaseForm);
   return database;
 }
 
 export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]): T {
   const found = choices.find((choice) => choice === from[name]);
-  if (found === undefined) throw wrong(name, `one of ${choices.join(', ')}`);
+  if (found === undefined) throw invalidField(name, `one of ${choices.join(', ')}`);
   return found;
 }
 
@@ -47,7 +47,7 @@ export const search = (from: Fields): Search => ({
 
 export function line(from: Fields): string {
   const text = bytes(from, 'line');
-  if (text.includes('\n') || !text.isWellFormed()) throw wrong('line', 'one line of text');
+  if (text.includes('\n') || !text.isWellFormed()) throw invalidField('line', 'one line of text');
   return text;
 }
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Bytes, Subject } from './api.js';
 import { type Link, toBuffer } from './link.js';
-import { isReply } from './problem.js';
+import { hasReplyCode } from './problem.js';
 
 const maxKnown = 1_000;
 const titleLength = 100;
@@ -30,7 +30,7 @@ export async function readSource(link: Link, kind: 'script' | 'function', name: 
     const library = (await list()).find(owns)?.library_name;
     return library ? ((await list('LIBRARYNAME', library, 'WITHCODE')).find(owns)?.library_code ?? null) : null;
   } catch (error) {
-    if (['no-script', 'syntax', 'unsupported'].some((code) => isReply(error, code))) return null;
+    if (['no-script', 'syntax', 'unsupported'].some((code) => hasReplyCode(error, code))) return null;
     throw error;
   }
 }
@@ -48,7 +48,7 @@ export class Subjects {
     this.#scripts.set(script.name, script);
     readSource(link, 'script', script.name).then(
       (source) => source !== null && this.#add(source),
-      (error: unknown) => isReply(error, 'denied') || this.#scripts.delete(script.name),
+      (error: unknown) => hasReplyCode(error, 'denied') || this.#scripts.delete(script.name),
     );
   }
 

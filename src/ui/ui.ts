@@ -18,7 +18,7 @@ import { type HttpServer, listen, type Routes } from './http.js';
 import { readFolders, readKeys, readValue } from './keys.js';
 import { Locks } from './locks.js';
 import { Monitor } from './monitor.js';
-import { deleteBatch, Surveys } from './prefixes.js';
+import { deleteBatch, UsageTrackers } from './prefixes.js';
 import { UiError } from './problem.js';
 import { Queues, readFailedJobs } from './queues.js';
 import * as check from './requests.js';
@@ -69,7 +69,7 @@ class Api implements Routes {
   readonly #demo = new DemoLoad(() => this.#monitor.link());
   readonly #locks = new Locks();
   readonly #queues = new Queues();
-  readonly #surveys = new Surveys();
+  readonly #usageTrackers = new UsageTrackers();
   readonly #activity: ActivityReader;
   readonly #clients: ClientReader;
   readonly #tabs = new Map<string, Tab>();
@@ -82,7 +82,7 @@ class Api implements Routes {
     },
     folders: (request) => readFolders(this.#link(request), check.bytes(request, 'prefix')),
     usage: (request) =>
-      this.#surveys.read(this.#link(request), check.bytes(request, 'prefix'), check.bytes(request, 'scan')),
+      this.#usageTrackers.read(this.#link(request), check.bytes(request, 'prefix'), check.bytes(request, 'scan')),
     deletePrefix: (request) =>
       deleteBatch(this.#link(request), check.bytes(request, 'prefix'), check.optionalBytes(request, 'from')),
     activity: () => this.#activity.read(),

@@ -1,6 +1,6 @@
 /** A chain of entries is restored whole or not at all, also if a change of the leader has interrupted it. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { type Marked, putBase, putSegment } from '../../src/archive/objects.js';
+import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
 import { openStorage } from '../../src/archive/storage.js';
 import { RECORD_HEADER_BYTES, readHeader } from '../../src/log/record.js';
 import type { NodeRuntime } from '../../src/server/main.js';
@@ -26,8 +26,8 @@ it('never restores a partial chain of entries', async () => {
   const others = cluster.nodes.filter((node) => node !== leader);
   await cluster.sleep(2_000);
   expect(await cluster.client(leader, 'resp').ask(fill('first'))).toMatch(/1$/);
-  const parts: Marked[] = [];
-  const onMark = (mark: Marked['mark'], entries: Marked['entries']) => parts.push({ mark, entries });
+  const parts: FeedPart[] = [];
+  const onMark = (mark: FeedPart['mark'], entries: FeedPart['entries']) => parts.push({ mark, entries });
   const feed = new FeedClient(cluster, others[0]!, { onMark });
   await cluster.until(() => parts.length > 0);
   const saver = new BackupClient(cluster, leader);

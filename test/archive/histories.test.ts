@@ -1,6 +1,6 @@
 /** An archive with the histories of several clusters never passes an empty replacement off as the lost cluster. */
 import { beforeAll, expect, it } from 'vitest';
-import { type Marked, putBase, putSegment } from '../../src/archive/objects.js';
+import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
 import type { Target } from '../../src/archive/plan.js';
 import { realEnv } from '../../src/env/real.js';
 import { successorId } from '../../src/replica/membership/lineage.js';
@@ -15,7 +15,7 @@ async function record(keys: number, valueBytes = 1, rounds = 1) {
   const cluster = new SimCluster(`${keys}`, ['wasm']);
   cluster.startAll();
   const node = await cluster.leader();
-  const parts: Marked[] = [];
+  const parts: FeedPart[] = [];
   const feed = new FeedClient(cluster, node, { onMark: (mark, entries) => parts.push({ mark, entries }) });
   await cluster.until(() => parts.length > 0);
   const saver = new BackupClient(cluster, node);

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { listHistories } from '../../src/archive/catalog.js';
-import { keyOf, type Stored } from '../../src/archive/names.js';
+import { keyOf, type StoredObject } from '../../src/archive/names.js';
 import { MAX_BYTES_AHEAD, MAX_REQUESTS_AHEAD, readAhead } from '../../src/archive/read-ahead.js';
 import { Retention } from '../../src/archive/retention.js';
 import { MemoryStorage } from './memory-storage.js';
@@ -11,15 +11,15 @@ import { bytesOf } from './storage-contract.js';
 const hourMs = 3_600_000;
 afterEach(() => void vi.restoreAllMocks());
 
-function object(kind: Stored['kind'], last: number, bytes = 1): Stored {
+function object(kind: StoredObject['kind'], last: number, bytes = 1): StoredObject {
   const described = { kind, cluster: 'a'.repeat(32), after: last - Number(kind === 'segment'), last, dateMs: last };
   return { ...described, key: keyOf(described, last % 2 === 0), bytes };
 }
 
-const segments = (count: number, bytes = 1): Stored[] =>
+const segments = (count: number, bytes = 1): StoredObject[] =>
   Array.from({ length: count }, (_, at) => object('segment', at + 1, bytes));
 
-function storageOf(objects: readonly Stored[]): MemoryStorage {
+function storageOf(objects: readonly StoredObject[]): MemoryStorage {
   const storage = new MemoryStorage();
   for (const { key } of objects) storage.objects.set(key, Buffer.from(key));
   return storage;

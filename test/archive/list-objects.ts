@@ -1,9 +1,9 @@
-import { inLogOrder, objectsIn, type Stored } from '../../src/archive/names.js';
+import { inLogOrder, objectsIn, type StoredObject } from '../../src/archive/names.js';
 import type { Storage } from '../../src/archive/storage.js';
 
 /** All bases and segments of an archive, in the order of the log. */
-export async function listObjects(storage: Storage): Promise<Stored[]> {
-  const objects: Stored[] = [];
+export async function listObjects(storage: Storage): Promise<StoredObject[]> {
+  const objects: StoredObject[] = [];
   for await (const object of objectsIn(storage)) objects.push(object);
   return objects.sort(inLogOrder);
 }

@@ -1,8 +1,8 @@
 /** An archive restores the moment that is asked for, or names what is wrong with it; and retention keeps it so. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { keyOf, type Stored } from '../../src/archive/names.js';
-import { type Archive, type Marked, putBase, putSegment } from '../../src/archive/objects.js';
+import { keyOf, type StoredObject } from '../../src/archive/names.js';
+import { type Archive, type FeedPart, putBase, putSegment } from '../../src/archive/objects.js';
 import { Retention } from '../../src/archive/retention.js';
 import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
 import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
@@ -20,9 +20,9 @@ async function record(seed: string) {
   cluster.startAll();
   const node = await cluster.leader();
   const archive = { storage: new MemoryStorage(), keys: {} };
-  const waiting: Marked[] = [];
+  const waiting: FeedPart[] = [];
   const feed = new FeedClient(cluster, node, { onMark: (mark, entries) => waiting.push({ mark, entries }) });
-  const [segments, bases, parts]: [Stored[], Stored[], Marked[][]] = [[], [], []];
+  const [segments, bases, parts]: [StoredObject[], StoredObject[], FeedPart[][]] = [[], [], []];
   await cluster.until(() => waiting.length > 0);
   for (let n = 0; n <= 6; n++) {
     if (n < 6) expect(await cluster.ask(node, `SET n ${n}`)).toBe('OK');
@@ -117,7 +117,7 @@ describe('a missing segment', () => {
 
 const flipped = (bytes: Buffer): Buffer => Buffer.from(bytes.map((byte, i) => byte ^ Number(i === 40)));
 type Damage = (bytes: Buffer) => Buffer;
-const damagesWith = (foreign: () => Stored, sibling: () => Stored): Record<string, Damage> => ({
+const damagesWith = (foreign: () => StoredObject, sibling: () => StoredObject): Record<string, Damage> => ({
   empty: () => Buffer.of(),
   truncated: (bytes) => bytes.subarray(0, -1),
   'truncated inside': (bytes) => gzipSync(gunzipSync(bytes).subarray(0, -16)),
@@ -133,7 +133,7 @@ describe('a damaged newest base', () => {
     () => other.bases[1]!,
     () => own.bases[0]!,
   );
-  const damage = ({ key }: Stored, how = 'truncated') =>
+  const damage = ({ key }: StoredObject, how = 'truncated') =>
     archive.storage.objects.set(key, damages[how]!(own.storage.objects.get(key)!));
 
   it.each(Object.keys(damages))('that is %s is named, and replaced by an older base and its segments', async (how) => {

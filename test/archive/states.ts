@@ -2,7 +2,7 @@
 import { openMoment } from '../../src/archive/moment.js';
 import type { Archive } from '../../src/archive/objects.js';
 import type { Target } from '../../src/archive/plan.js';
-import { checked, isLiveKey, recordsIn } from '../../src/replica/backup/records.js';
+import { isLiveKey, recordsIn, withStateCheck } from '../../src/replica/backup/records.js';
 
 /** `told` receives the lines for the user. */
 export async function valuesAt(
@@ -11,7 +11,7 @@ export async function valuesAt(
   told: string[] = [],
 ): Promise<Record<string, string>> {
   const state = await openMoment(archive, target, (text) => told.push(text));
-  const { header, chunks } = checked(state, 'the state');
+  const { header, chunks } = withStateCheck(state, 'the state');
   const values: Record<string, string> = {};
   for await (const chunk of chunks) {
     const text = Buffer.from(chunk).toString('latin1');

@@ -64,9 +64,9 @@ describe('requests at a fixed rate', () => {
 
   it('are abandoned, with their scheduled time, if no connection was free', () => {
     const loop = new OpenLoop(1000, 0, 3);
-    expect(loop.giveUp(0)).toBe(0);
-    expect(loop.giveUp(0)).toBeUndefined();
-    expect([loop.giveUp(9), loop.giveUp(9), loop.giveUp(9)]).toEqual([1, 2, undefined]);
+    expect(loop.skipNext(0)).toBe(0);
+    expect(loop.skipNext(0)).toBeUndefined();
+    expect([loop.skipNext(9), loop.skipNext(9), loop.skipNext(9)]).toEqual([1, 2, undefined]);
     expect(loop.nextDue).toBe(Number.POSITIVE_INFINITY);
   });
 });

@@ -3,7 +3,7 @@ import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:htt
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { runLoad } from '../../src/bench/load.js';
-import { type LoadProtocol, requestOf, talkOf } from '../../src/bench/protocols/protocol.js';
+import { createCodec, type LoadProtocol, requestOf } from '../../src/bench/protocols/protocol.js';
 import { grpc } from '../../tools/compare/grpc.js';
 
 /**
@@ -11,7 +11,7 @@ import { grpc } from '../../tools/compare/grpc.js';
  */
 function read(protocol: LoadProtocol, replies: Buffer, step: number) {
   const errors: string[] = [];
-  const talk = talkOf(protocol, { write: () => {}, error: (text) => errors.push(text) });
+  const talk = createCodec(protocol, { write: () => {}, error: (text) => errors.push(text) });
   let [good, failed] = [0, 0];
   for (let i = 0; i < replies.length; i += step) {
     const piece = replies.subarray(i, i + step);

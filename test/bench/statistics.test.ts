@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Histogram, median, short, spread, table, Xorshift32 } from '../../src/bench/statistics.js';
+import { formatCompact, Histogram, median, spread, table, Xorshift32 } from '../../src/bench/statistics.js';
 
 describe('the histogram', () => {
   it('gives any quantile within 1/64 of the exact one, and never less', () => {
@@ -53,7 +53,13 @@ describe('summaries', () => {
   });
 
   it('shorten numbers to three digits', () => {
-    expect([1_234_567, 12_345, 999, 12.34, 0.5].map(short)).toEqual(['1.23 M', '12.3 k', '999', '12.3', '0.500']);
+    expect([1_234_567, 12_345, 999, 12.34, 0.5].map(formatCompact)).toEqual([
+      '1.23 M',
+      '12.3 k',
+      '999',
+      '12.3',
+      '0.500',
+    ]);
   });
 
   it('align columns', () => {

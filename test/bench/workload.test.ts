@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { BareMap, encodeLines } from '../../src/bench/bare-map.js';
-import { type BenchOperation, fillBatches, makeList, type Shape } from '../../src/bench/workload.js';
+import { type BenchOperation, type DataShape, fillBatches, makeList } from '../../src/bench/workload.js';
 
-const shape: Shape = { keys: 1000, valueSize: 100 };
+const shape: DataShape = { keys: 1000, valueSize: 100 };
 
 function filled(): BareMap {
   const map = new BareMap();

@@ -1,5 +1,12 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { asCalled, type Caller, callOf, helpAsCalled, noteCall, noteCluster } from '../../src/terminal/call.js';
+import {
+  type Caller,
+  detectInvocation,
+  helpWithInvocation,
+  invocationOf,
+  noteCluster,
+  withInvocation,
+} from '../../src/terminal/call.js';
 
 const shell = '/usr/local/bin:/usr/bin';
 const caller = {
@@ -30,7 +37,7 @@ describe('the program name shown in messages', () => {
     ['another node', { script: '/srv/my db/main.js', argv0: '/opt/node' }, '/opt/node "/srv/my db/main.js"'],
     ['npm start', { script: '/srv/app/dist/cli/main.js', npmScript: 'start' }, 'npx distributed'],
   ])('%s', (_, given, call) => {
-    expect(callOf({ ...caller, ...given })).toBe(call);
+    expect(invocationOf({ ...caller, ...given })).toBe(call);
   });
 });
 
@@ -41,43 +48,43 @@ describe('commands in messages', () => {
   afterEach(() => {
     process.argv = ['node', 'distributed'];
     setChannel(undefined);
-    noteCall();
+    detectInvocation();
     noteCluster([]);
     setChannel(channel);
     process.argv = argv;
     vi.restoreAllMocks();
-    expect(asCalled('distributed cluster status')).toBe('distributed cluster status');
+    expect(withInvocation('distributed cluster status')).toBe('distributed cluster status');
   });
 
   it('include --at unless a node has a default address', () => {
     const text = 'raise it with: distributed cluster memory-limit SIZE, or delete keys';
     noteCluster(['127.0.0.1:9001', '[::1]:9002']);
-    expect(asCalled(text)).toContain(' cluster memory-limit --at "127.0.0.1:9001,[::1]:9002" SIZE, or');
+    expect(withInvocation(text)).toContain(' cluster memory-limit --at "127.0.0.1:9001,[::1]:9002" SIZE, or');
     // A supervisor passes on what a node has completed already.
-    expect(asCalled(asCalled(text))).toBe(asCalled(text));
+    expect(withInvocation(withInvocation(text))).toBe(withInvocation(text));
     noteCluster(['127.0.0.1:8081']);
-    expect(asCalled(text)).toContain(' cluster memory-limit SIZE, or');
+    expect(withInvocation(text)).toContain(' cluster memory-limit SIZE, or');
   });
 
   it('are written as the user calls the program, except under a supervisor', () => {
     const text = 'invite it with: distributed cluster add 4 10.0.0.4:8080';
     process.argv = ['node', '/srv/node_modules/.bin/distributed'];
     setChannel({});
-    noteCall();
-    expect(asCalled(text)).toBe(text);
+    detectInvocation();
+    expect(withInvocation(text)).toBe(text);
     setChannel(undefined);
-    noteCall();
+    detectInvocation();
     setChannel(channel);
-    expect(asCalled(text)).toBe('invite it with: npx distributed cluster add 4 10.0.0.4:8080');
-    expect(asCalled('make one with: distributed cert ca')).toBe('make one with: npx distributed cert ca');
+    expect(withInvocation(text)).toBe('invite it with: npx distributed cluster add 4 10.0.0.4:8080');
+    expect(withInvocation('make one with: distributed cert ca')).toBe('make one with: npx distributed cert ca');
     for (const other of [
       'distributed: no node answers',
       'a distributed store',
       '/srv/distributed --id',
       'distributed/client',
     ])
-      expect(asCalled(other)).toBe(other);
-    expect(helpAsCalled('  distributed up        three nodes\n  distributed --id 2  one')).toBe(
+      expect(withInvocation(other)).toBe(other);
+    expect(helpWithInvocation('  distributed up        three nodes\n  distributed --id 2  one')).toBe(
       '  npx distributed up    three nodes\n  npx distributed --id 2  one',
     );
   });

@@ -1,13 +1,13 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { sendAcl } from '../../src/cli/admin/user.js';
-import { noNode, tell } from '../../src/terminal/report.js';
+import { noNodeMessage, printNotice } from '../../src/terminal/report.js';
 import { freePort } from '../support/cluster.js';
 
 it('says how to start a cluster only if nothing listens at the default addresses', () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
   const told = (reason: string, ...ports: number[]) => {
-    tell(noNode(ports.map((port) => ({ text: `127.0.0.1:${port}: ${reason}` }))));
+    printNotice(noNodeMessage(ports.map((port) => ({ text: `127.0.0.1:${port}: ${reason}` }))));
     return write.mock.lastCall![0];
   };
   expect(told('connection refused', 8080, 8081, 8082)).toMatch(/refused; .*--at.*distributed up\n$/);

@@ -9,7 +9,7 @@ function withSession(): { sequencer: Sequencer; clock: { ms: number } } {
   const sequencer = new Sequencer(() => clock.ms);
   expect(sequencer.needs(write())).toBe('session');
   expect(sequencer.ask()).toBe('SESSION');
-  expect(sequencer.answered('(integer) 7')).toBe('has');
+  expect(sequencer.onSessionReply('(integer) 7')).toBe('has');
   return { sequencer, clock };
 }
 
@@ -18,8 +18,8 @@ function once(sequencer: Sequencer, reply = 'OK'): string | undefined {
   const item = write();
   if (sequencer.needs(item) !== 'nothing') return undefined;
   const prefix = sequencer.prefix(item)?.toString();
-  sequencer.sent(item);
-  sequencer.replied(item, reply);
+  sequencer.onSent(item);
+  sequencer.onReply(item, reply);
   return prefix;
 }
 
@@ -34,7 +34,7 @@ describe('the CLI’s own session', () => {
       undefined,
       'SEQ 3 FROM 1 ',
     ]);
-    for (const item of items) sequencer.replied(item, 'OK');
+    for (const item of items) sequencer.onReply(item, 'OK');
     expect(once(sequencer)).toBe('SEQ 4 FROM 4 ');
   });
 
@@ -47,10 +47,10 @@ describe('the CLI’s own session', () => {
     clock.ms += 600_001;
     expect(once(sequencer)).toBeUndefined();
     expect(sequencer.ask()).toBe('SESSION 7');
-    expect(sequencer.answered('ERR session number 7 is unknown or has expired')).toBe('gone');
+    expect(sequencer.onSessionReply('ERR session number 7 is unknown or has expired')).toBe('gone');
     expect(once(sequencer)).toBeUndefined();
     expect(sequencer.ask()).toBe('SESSION');
-    sequencer.answered('(integer) 90');
+    sequencer.onSessionReply('(integer) 90');
     expect(once(sequencer)).toBe('SEQ 1 FROM 1 ');
   });
 

@@ -1,9 +1,9 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Typed } from '../../src/cli/shell/typed.js';
+import { InputConverter } from '../../src/cli/shell/typed.js';
 
 /** What the CLI sends for these lines, and what was open after each line but the last. */
 function read(...lines: readonly string[]): { line: string | undefined; open: string } {
-  const typed = new Typed();
+  const typed = new InputConverter();
   let open = '';
   let line: string | undefined;
   for (const text of lines) {
@@ -58,9 +58,9 @@ describe('a typed line', () => {
     'SET a "he says \u201cyes\u201d, \'no\' and {"',
     '',
   ])('is sent unchanged if the protocol reads it in the same way: %s', (line) => {
-    const typed = new Typed();
+    const typed = new InputConverter();
     expect(typed.add(line)).toBe(line);
-    expect(typed.odd).toBeUndefined();
+    expect(typed.firstAmbiguousOpener).toBeUndefined();
     expect(typed.curly).toBeUndefined();
   });
 
@@ -70,14 +70,14 @@ describe('a typed line', () => {
     'SET a {"b": “c”}',
     'SET a {“b”: 1}',
   ])('is refused if a value begins with a curly quote: %s', (line) => {
-    const typed = new Typed();
+    const typed = new InputConverter();
     typed.add(line);
     expect(typed.curly).toBe('“');
   });
 
   it.each(['"%"', '\'"%"\'', '{"b": "%"}', '\'\'"%"'])('may have millions of escapes: %s', (value) => {
     const line = `SET a ${value.replace('%', () => '\\\\'.repeat(3_500_000))}`;
-    expect(new Typed().add(line)?.length).toBeGreaterThan(7_000_000);
+    expect(new InputConverter().add(line)?.length).toBeGreaterThan(7_000_000);
   });
 
   it.each([
@@ -111,7 +111,7 @@ describe('a typed line', () => {
   it('is escaped once, however many lines it has', () => {
     const escaping = vi.spyOn(JSON, 'stringify');
     onTestFinished(() => escaping.mockRestore());
-    const typed = new Typed();
+    const typed = new InputConverter();
     typed.add('SET a {');
     for (let i = 0; i < 30_000; i++) {
       const line = `  "key ${i}": "some value \\" of it",`;
@@ -120,6 +120,6 @@ describe('a typed line', () => {
       expect(escaping.mock.calls.join('')).toBe(line);
     }
     expect(typed.add('}')).toMatch(/^SET a "\{\\n {2}\\"key 0.*\}"$/);
-    expect(new Typed().add(`SET a {"${'\\"'.repeat(500_000)}`)).toBeUndefined();
+    expect(new InputConverter().add(`SET a {"${'\\"'.repeat(500_000)}`)).toBeUndefined();
   });
 });

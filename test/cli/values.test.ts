@@ -1,9 +1,9 @@
 import dns from 'node:dns';
 import { describe, expect, it, vi } from 'vitest';
-import { hiddenByName, hiddenFromPeers } from '../../src/cli/serve/node.js';
+import { loopbackNameWarning, unreachablePeerWarning } from '../../src/cli/serve/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
-import { flagsToBeAt, flagsToListenAt } from '../../src/config/options.js';
+import { flagsToListenAt, flagsToMatchAddress } from '../../src/config/options.js';
 
 describe('values of flags', () => {
   it('may be durations with a unit', () => {
@@ -96,12 +96,14 @@ describe('an address', () => {
       { id: 1, address: '10.0.0.1:9001' },
       { id: 2, address: '127.0.0.1:9002' },
     ];
-    expect(hiddenFromPeers({ id: 1, host: '127.0.0.1', peers })).toContain('pass --host 10.0.0.1 --insecure');
-    expect(hiddenFromPeers({ id: 1, host: '0.0.0.0', peers })).toBeUndefined();
-    expect(hiddenFromPeers({ id: 2, host: '127.0.0.1', peers })).toBeUndefined();
+    expect(unreachablePeerWarning({ id: 1, host: '127.0.0.1', peers })).toContain('pass --host 10.0.0.1 --insecure');
+    expect(unreachablePeerWarning({ id: 1, host: '0.0.0.0', peers })).toBeUndefined();
+    expect(unreachablePeerWarning({ id: 2, host: '127.0.0.1', peers })).toBeUndefined();
     const everywhere = [{ id: 1, address: '0.0.0.0:9001' }];
-    expect(hiddenFromPeers({ id: 1, host: '0.0.0.0', peers: everywhere })).toContain('name an address of its machine');
-    expect(hiddenFromPeers({ id: 1, host: '127.0.0.1', peers: undefined })).toBeUndefined();
+    expect(unreachablePeerWarning({ id: 1, host: '0.0.0.0', peers: everywhere })).toContain(
+      'name an address of its machine',
+    );
+    expect(unreachablePeerWarning({ id: 1, host: '127.0.0.1', peers: undefined })).toBeUndefined();
   });
 
   it('causes a warning if its name is a loopback address here, because other machines do not reach it', async () => {
@@ -109,11 +111,12 @@ describe('an address', () => {
     const resolvesTo = (address: string) =>
       lookup.mockImplementation((async () => ({ address, family: 4 })) as unknown as typeof dns.promises.lookup);
     resolvesTo('127.0.1.1');
-    expect(await hiddenByName('db-4')).toMatch(/^db-4 is 127\.0\.1\.1 on this machine, where no other machine /);
+    expect(await loopbackNameWarning('db-4')).toMatch(/^db-4 is 127\.0\.1\.1 on this machine, where no other machine /);
     resolvesTo('10.0.0.4');
-    expect(await hiddenByName('db-4')).toBeUndefined();
+    expect(await loopbackNameWarning('db-4')).toBeUndefined();
     lookup.mockRestore();
-    for (const host of ['127.0.0.1', 'localhost', '::1', '0.0.0.0']) expect(await hiddenByName(host)).toBeUndefined();
+    for (const host of ['127.0.0.1', 'localhost', '::1', '0.0.0.0'])
+      expect(await loopbackNameWarning(host)).toBeUndefined();
   });
 
   it.each([
@@ -129,13 +132,15 @@ describe('an address', () => {
     ['10.0.0.2:9001', '127.0.0.1', '--port 9001 --host 10.0.0.2 --insecure'],
     ['10.0.0.2:9001', '10.0.0.2', '--port 9001'],
   ])('of %s leads to a node on %s, port 8080, if that is started with %s', (known, host, flags) => {
-    expect(flagsToBeAt(known, host, 8080)).toBe(flags);
+    expect(flagsToMatchAddress(known, host, 8080)).toBe(flags);
   });
 });
 
 it('a node that requires TLS is never advised to pass --insecure', () => {
   const address = '10.0.0.1:8080';
-  expect(hiddenFromPeers({ id: 1, host: '127.0.0.1', peers: [{ id: 1, address }] }, true)).toMatch(/--host 10.0.0.1$/);
-  expect(flagsToBeAt(address, '127.0.0.1', 8080, true)).toBe('--host 10.0.0.1');
+  expect(unreachablePeerWarning({ id: 1, host: '127.0.0.1', peers: [{ id: 1, address }] }, true)).toMatch(
+    /--host 10.0.0.1$/,
+  );
+  expect(flagsToMatchAddress(address, '127.0.0.1', 8080, true)).toBe('--host 10.0.0.1');
   expect(flagsToListenAt(address, true)).toBe('--port 8080 --host 10.0.0.1');
 });

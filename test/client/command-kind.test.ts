@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isOfSessions, kindOf, takesSequence } from '../../src/client/command-kind.js';
+import { kindOf, sessionCommandOf, takesSequence } from '../../src/client/command-kind.js';
 
 describe('the kind of a line', () => {
   it.each([
@@ -49,6 +49,6 @@ describe('the kind of a line', () => {
   it('is recognized for an indented write and an indented SESSION', () => {
     const indented = (line: string) => Buffer.from(' '.repeat(64) + line);
     expect(takesSequence(indented('INCR a'))).toBe(true);
-    expect(isOfSessions(indented('SESSION'))).toBe('SESSION');
+    expect(sessionCommandOf(indented('SESSION'))).toBe('SESSION');
   });
 });

@@ -85,7 +85,7 @@ it('does not fail calls because another cluster has taken the address of a forme
   const other = { lists: [], applied: 0, cluster: 'other' };
   const verdictOf = async (nodes: Record<string, FakeNode>) => {
     const outcome = await reconnect(nodes);
-    return isFound(outcome) ? 'found' : members.verdict(outcome)?.code;
+    return isFound(outcome) ? 'found' : members.permanentError(outcome)?.code;
   };
   expect([await verdictOf({ a: other }), await verdictOf({ b: other })]).toEqual([undefined, 'cluster-changed']);
 });

@@ -36,7 +36,7 @@ async function search(delayMs: number, login?: { user: string; password: string 
     random: () => 0,
     open: async () => wire,
   };
-  const wanted = { addresses: [address], needsLeader: false, objection: () => undefined };
+  const wanted = { addresses: [address], needsLeader: false, rejectionOf: () => undefined };
   const outcome = new Promise<Outcome>((done) => new Search({ platform, login }, wanted, done));
   await vi.runAllTimersAsync();
   return outcome;

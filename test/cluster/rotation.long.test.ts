@@ -5,7 +5,7 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Issued, makeCa } from '../../src/cli/admin/certificates.js';
+import { type CertificateAndKey, makeCa } from '../../src/cli/admin/certificates.js';
 import { sendAcl } from '../../src/cli/admin/user.js';
 import type { CredentialFiles } from '../../src/env/tls/credentials.js';
 import { nodeUri } from '../../src/protocol/certificate-names.js';
@@ -26,7 +26,7 @@ const faults: string[] = [];
 let isOver = false;
 let running: Promise<unknown>;
 
-const ofNode = (signer: Issued, id: number): Promise<Issued> =>
+const ofNode = (signer: CertificateAndKey, id: number): Promise<CertificateAndKey> =>
   certificateOf(signer, { name: `node ${id}`, names: ['127.0.0.1', 'localhost', nodeUri(id)] });
 
 /** Adds 1 to a counter again and again, under one session. */

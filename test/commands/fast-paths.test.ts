@@ -17,7 +17,7 @@ describe('sets', () => {
     const [bulk, single] = series(2, () => new Contents(keyspaceOver(), emptyHead).main);
     bulk!.appendAll(20_000, member, String);
     for (let i = 0; i < 20_000; i++) single!.set(member(i), String(i));
-    expect([bulk!.root, bulk!.height, [...bulk!.numbers()]]).toEqual([single!.root, 2, [...single!.numbers()]]);
+    expect([bulk!.root, bulk!.height, [...bulk!.pageNumbers()]]).toEqual([single!.root, 2, [...single!.pageNumbers()]]);
     expect([...bulk!.entries(0, 20_000)]).toEqual([...single!.entries(0, 20_000)]);
   });
 

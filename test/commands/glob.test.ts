@@ -1,12 +1,12 @@
 /** Glob patterns: what they match, and that the work is linear. */
 import { expect, it } from 'vitest';
-import { type Glob, globOf } from '../../src/commands/listing/glob.js';
+import { compileGlob, type Glob } from '../../src/commands/listing/glob.js';
 import { Failure } from '../../src/commands/replies/reply.js';
 import { Matcher } from '../../src/executor/listing/matcher.js';
 import { SeededRandom } from '../../src/sim/random.js';
 import { bytesIn } from '../support/bytes-in.js';
 
-const compiled = (pattern: string) => globOf(pattern) as Glob;
+const compiled = (pattern: string) => compileGlob(pattern) as Glob;
 
 /** The rules of Redis, by plain recursion. */
 function reference(pattern: string, name: string): boolean {
@@ -75,8 +75,8 @@ it('the pattern complexity limit applies only to wildcards between stars', () =>
   const uuid = [8, 4, 4, 4, 12].map((digits) => '[0-9a-f]'.repeat(digits)).join('-');
   expect(compiled(`*:${uuid}:*`).matches('job:123e4567-e89b-12d3-a456-426614174000:state')).toBe(true);
   expect(compiled(`*${'\\?'.repeat(1_000)}*`).matches('?'.repeat(1_001))).toBe(true);
-  expect(globOf(`*${'?'.repeat(257)}*`)).toBeInstanceOf(Failure);
-  expect(globOf(`${'*?'.repeat(257)}*`)).toBeInstanceOf(Failure);
+  expect(compileGlob(`*${'?'.repeat(257)}*`)).toBeInstanceOf(Failure);
+  expect(compileGlob(`${'*?'.repeat(257)}*`)).toBeInstanceOf(Failure);
 });
 
 it("pattern-matching jobs share each loop iteration's budget, so a short job does not wait for a long one", async () => {

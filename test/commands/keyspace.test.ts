@@ -10,7 +10,7 @@ import { Dice } from '../store/dice.js';
 import { keyspaceOver, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 /** A thread's budget. Only on a thread does a script have enough steps to reach most limits. */
-const longBudget = () => new Budget(1e9, { depth: 200, mayGoOn: () => true });
+const longBudget = () => new Budget(1e9, { depth: 200, mayContinue: () => true });
 
 const run = (keyspace: Keyspace, program: Program, more: Partial<Request> = {}): Outcome =>
   runRequest({ program, permissions: 'all', ...more }, keyspace, longBudget());

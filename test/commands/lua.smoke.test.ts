@@ -99,6 +99,6 @@ describe('a script that', () => {
     ['is nested too deep', `return ${'('.repeat(10_000)}1${')'.repeat(10_000)}`],
     ['is no Lua', 'return }'],
   ])('%s gets an error', (_, source) => {
-    expect(() => run(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => true }))).toThrow(LuaError);
+    expect(() => run(source, new Budget(5_000_000, { depth: 200, mayContinue: () => true }))).toThrow(LuaError);
   });
 });

@@ -10,13 +10,13 @@ it('keeps the reply kind numbers that released versions use', () => {
     'Failure',
     'NestedFields',
     'Fields',
-    'Prose',
+    'VerbatimText',
     'Push',
     'Ready',
     'ReadyLine',
-    'Several',
+    'MultipleReplies',
     'Status',
-    'Typed',
+    'Resp3Scalar',
     'Pairs',
   ];
   expect(released.map((_, kind) => unpack({ kind, fields: [] })!.constructor.name)).toEqual(released);

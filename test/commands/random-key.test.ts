@@ -26,7 +26,7 @@ describe.each([
 ])('%s an index', (_, source, maxWalks) => {
   function run(script: string) {
     const keys = vi.spyOn(store, 'keys').mockClear();
-    const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
+    const budget = new Budget(1e9, { depth: 200, mayContinue: () => true });
     const outcome = runRequest({ program: scriptOf(script), permissions: 'all' }, rounds.keyspace(source), budget);
     if (outcome.kind !== 'done') expect.fail(outcome.kind);
     return { reply: outcome.reply, walks: keys.mock.results.reduce((sum, { value }) => sum + value.length, 0) / count };

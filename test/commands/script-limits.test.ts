@@ -15,7 +15,7 @@ const longKeys = keys.slice(0, 50).map((key) => key + 'k'.repeat(60_000));
 const holding = (names = keys): Keyspace =>
   keyspaceOver(new MapSource(Object.fromEntries(names.map((name) => [name, '1']))));
 
-const threadBudget = () => new Budget(5_000_000, { depth: 200, mayGoOn: () => true });
+const threadBudget = () => new Budget(5_000_000, { depth: 200, mayContinue: () => true });
 
 /** The start of the reply, or the kind of another outcome. */
 function reply(program: string | Program, keyspace = holding(), budget = new Budget(5_000_000)): string {
@@ -120,7 +120,7 @@ it.each([
 it('a thread checks its memory when a script first reads lazily built strings', () => {
   const looksOf = (source: string): number => {
     let looks = 0;
-    stepsIn(source, new Budget(5_000_000, { depth: 200, mayGoOn: () => ++looks > 0 }));
+    stepsIn(source, new Budget(5_000_000, { depth: 200, mayContinue: () => ++looks > 0 }));
     return looks;
   };
   const made = "local t = {} for i = 1, 8 do t[i] = ('x'):rep(5e6) end";
@@ -242,7 +242,7 @@ it.each([
   'table.concat, t',
 ])('pcall(%s) catches the error for an oversized string of any length', (call) => {
   const source = `local s, t = ('x'):rep(2^20), {} for i = 1, 600 do t[i] = s end return select(2, pcall(${call}))`;
-  const budget = new Budget(1e9, { depth: 200, mayGoOn: () => true });
+  const budget = new Budget(1e9, { depth: 200, mayContinue: () => true });
   expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory: .* \d+ bytes; process the data/);
 });
 

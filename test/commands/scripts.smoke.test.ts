@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { describe, expect, it } from 'vitest';
 import type { Keyspace } from '../../src/commands/keyspace.js';
-import { Recent } from '../../src/executor/scripts/recent.js';
+import { RecentTexts } from '../../src/executor/scripts/recent.js';
 import { context, MapSource, scriptOf, smallLimits } from '../support/keyspace.js';
 
 // Node.js loads these itself. Under Vitest an import is undefined if the stack overflows while it is read.
@@ -14,7 +14,7 @@ const { runRequest } = built('./executor/run-request.js') as typeof import('../.
 
 const newKeyspace = (): Keyspace =>
   new executor.Keyspace(new MapSource({ k: 'old' }), context({ limits: smallLimits }));
-const threadBudget = () => new Budget(5_000_000, { depth: 1_000, mayGoOn: () => true });
+const threadBudget = () => new Budget(5_000_000, { depth: 1_000, mayContinue: () => true });
 
 /** The reply, or the kind of another outcome. */
 function reply(source: string, keyspace = newKeyspace(), budget = threadBudget()): string {
@@ -36,7 +36,7 @@ it.each([
 });
 
 it('the cache for scripts and cursors keeps the newest entries within a byte limit', () => {
-  const recent = new Recent(3, 100);
+  const recent = new RecentTexts(3, 100);
   for (const name of 'abc') recent.add(name, name.repeat(30));
   recent.add('a', 'A'.repeat(30));
   recent.add('d', 'd');

@@ -8,7 +8,7 @@ import {
   X509Certificate,
 } from '@peculiar/x509';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { Issued } from '../../src/cli/admin/certificates.js';
+import type { CertificateAndKey } from '../../src/cli/admin/certificates.js';
 import { Credentials } from '../../src/env/tls/credentials.js';
 import { caBelow, certificateOf, customCertificate, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, until } from '../support/cluster.js';
@@ -20,15 +20,15 @@ const serverAuth = new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]);
 const clientAuth = new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth]);
 const leaf = (options: Parameters<typeof customCertificate>[2], signer = issuer) =>
   customCertificate(signer, 'leaf', options);
-const chained = (first: Issued, ...rest: Issued[]): Issued => ({
+const chained = (first: CertificateAndKey, ...rest: CertificateAndKey[]): CertificateAndKey => ({
   key: first.key,
   cert: [first, ...rest].map(({ cert }) => cert).join(''),
 });
-const expiryOf = ({ cert }: Issued): number => new X509Certificate(cert).notAfter.getTime();
+const expiryOf = ({ cert }: CertificateAndKey): number => new X509Certificate(cert).notAfter.getTime();
 
 afterEach(() => void vi.restoreAllMocks());
 
-function open(first: Issued, trusted = issuer) {
+function open(first: CertificateAndKey, trusted = issuer) {
   const files = filesOf(trusted, first);
   const lines: string[] = [];
   const log = (level: string) => (text: string) => void lines.push(`${level} ${text}`);
@@ -43,7 +43,7 @@ function open(first: Issued, trusted = issuer) {
     return cert;
   };
   /** Replaces the files, and waits for the verdict. */
-  const rotate = async (next: Issued, ca = trusted): Promise<string[]> => {
+  const rotate = async (next: CertificateAndKey, ca = trusted): Promise<string[]> => {
     writeFileSync(files.cert, next.cert);
     writeFileSync(files.key, next.key);
     writeFileSync(files.ca, ca.cert);
@@ -62,16 +62,16 @@ describe('a new certificate', () => {
     expect(look()).toBe(next.cert);
   });
 
-  const belowServerOnly = async (): Promise<Issued> => {
+  const belowServerOnly = async (): Promise<CertificateAndKey> => {
     const between = await caBelow(root, 'for servers', { extensions: [serverAuth] });
     return chained(await leaf({}, between), between);
   };
-  const belowPathLimit = async (): Promise<Issued> => {
+  const belowPathLimit = async (): Promise<CertificateAndKey> => {
     const between = await caBelow(issuer, 'too deep');
     return chained(await leaf({}, between), between);
   };
 
-  it.each<[string, () => Promise<Issued>, string]>([
+  it.each<[string, () => Promise<CertificateAndKey>, string]>([
     ['lacks clientAuth', () => leaf({ extensions: [serverAuth] }), 'clientAuth'],
     ['lacks serverAuth', () => leaf({ extensions: [clientAuth] }), 'serverAuth'],
     ['has an authority that lacks clientAuth', belowServerOnly, 'clientAuth'],
@@ -126,14 +126,14 @@ describe('the expiry of a certificate', () => {
     ['root', 2, 3, 4],
     ['between', 3, 2, 4],
     [undefined, 3, 4, 2],
-  ])('is the earliest in its chain, here that of %s', async (expiringCa, ...days) => {
+  ])('is the earliest in its chain, here that of %s', async (expiringAuthority, ...days) => {
     const top = await caBelow(undefined, 'root', inDays(days[0]));
     const between = await caBelow(top, 'between', inDays(days[1]));
     const last = await leaf(inDays(days[2]), between);
     const unrelated = await caBelow(undefined, 'root', inDays(1));
     const { credentials } = open(chained(last, between), chained(unrelated, top));
     const expires = Math.min(...[top, between, last].map(expiryOf));
-    expect(credentials.current).toMatchObject({ expires, expiringCa });
+    expect(credentials.current).toMatchObject({ expires, expiringAuthority });
   });
 });
 

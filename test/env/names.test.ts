@@ -1,7 +1,7 @@
 /** Slow lookups of names. The tests provide the answers, and ask no name server. */
 import { createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type Addresses, type NameService, Names } from '../../src/env/names.js';
+import { type Addresses, NameResolver, type NameService } from '../../src/env/names.js';
 import { realNetwork } from '../../src/env/real-network.js';
 
 const at = (address: string): Addresses => [{ address, family: 4 }];
@@ -44,11 +44,11 @@ class Slow implements NameService {
 }
 
 let service: Slow;
-let names: Names;
+let names: NameResolver;
 
 beforeEach(() => {
   service = new Slow();
-  names = new Names(service);
+  names = new NameResolver(service);
 });
 
 describe('a DNS lookup', () => {

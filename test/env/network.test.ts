@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
-import { Names, systemNames } from '../../src/env/names.js';
+import { NameResolver, systemNames } from '../../src/env/names.js';
 import { realNetwork } from '../../src/env/real-network.js';
 import { RealSocket } from '../../src/env/real-socket.js';
 import { certificateOf, issuer, tlsOf } from '../support/certificates.js';
@@ -90,7 +90,7 @@ describe('the real network', () => {
   it('closes a socket with an error if its host has no address', async () => {
     let error: Error | undefined;
     const none = () => Promise.reject(new Error('no address'));
-    const socket = realNetwork(new Names({ system: none, servers: none })).dial('host.invalid', 1, () => {});
+    const socket = realNetwork(new NameResolver({ system: none, servers: none })).dial('host.invalid', 1, () => {});
     socket.on({
       data: () => {},
       end: () => {},

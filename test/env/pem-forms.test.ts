@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { contextOf, pemTexts } from '../../src/client/tls.js';
-import { readCaCertificates, readOwn } from '../../src/env/tls/credentials.js';
+import { readCaCertificates, readCertAndKey } from '../../src/env/tls/credentials.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { savedForms } from '../support/saved-forms.js';
 
@@ -22,7 +22,7 @@ function saved(name: string, content: string | Buffer): string {
 const indented = (text: string): Buffer => Buffer.from(text.replace(/^(?=.)/gm, '    '));
 
 it.each(Object.entries({ ...savedForms, indented }))('reads PEM files that are %s', (_, save) => {
-  const own = readOwn({ cert: saved('c', save(cert)), key: saved('k', save(key)) });
+  const own = readCertAndKey({ cert: saved('c', save(cert)), key: saved('k', save(key)) });
   const ofClient = pemTexts({ ca: save(cert), key: save(key) });
   const texts = [own.cert, own.key, readCaCertificates(join(folder, 'c')), ofClient.ca!, ofClient.key!];
   expect(texts.map((text) => text.trim())).toEqual([cert, key, cert, cert, key].map((text) => text.trim()));
@@ -42,6 +42,6 @@ it.each([
   ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
 ])('names the form of a %s: %s', (part, form, content) => {
   const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };
-  expect(() => readOwn(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
+  expect(() => readCertAndKey(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
   expect(() => contextOf({ [part === 'cert' ? 'ca' : 'key']: content })).toThrow(form);
 });

@@ -7,12 +7,12 @@ import { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, createServer as createTlsServer, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { type Issued, makeCa } from '../../src/cli/admin/certificates.js';
+import { type CertificateAndKey, makeCa } from '../../src/cli/admin/certificates.js';
 import { Client } from '../../src/client/client.js';
 import { Connection } from '../../src/client/connection.js';
 import { dial as dialAsClient } from '../../src/client/tls.js';
 import type { Encryption, Socket } from '../../src/env/env.js';
-import { Names, systemNames } from '../../src/env/names.js';
+import { NameResolver, systemNames } from '../../src/env/names.js';
 import { realNetwork } from '../../src/env/real-network.js';
 import { RealSocket } from '../../src/env/real-socket.js';
 import { whyClosed } from '../../src/env/reasons.js';
@@ -45,7 +45,7 @@ async function listen(tls: RealTls) {
   return { port: listener.port, ready, failures };
 }
 
-function dial(port: number, from?: Issued): NetSocket {
+function dial(port: number, from?: CertificateAndKey): NetSocket {
   const socket = connect({ port, host: '127.0.0.1', ca: issuer.cert, ...from });
   socket.on('error', () => {});
   closing.push(() => socket.destroy());
@@ -62,7 +62,7 @@ async function until<T>(read: () => T | undefined): Promise<T> {
 }
 
 /** What the server learns of a client with this certificate. */
-async function seenOf(from?: Issued): Promise<Encryption> {
+async function seenOf(from?: CertificateAndKey): Promise<Encryption> {
   const { port, ready } = await listen(tlsOf(issuer, own));
   dial(port, from);
   return (await until(() => ready[0])).encryption!;
@@ -97,7 +97,7 @@ describe('the certificate of a client', () => {
     const lower = await caBelow(upper, 'lower');
     const files = { ...filesOf(issuer, own), peerCa: filesOf(nodes, own).ca };
     const { port, ready } = await listen(new RealTls(new Credentials(files, () => {}), everything));
-    const isOfNodes = async (signer: Issued, ...chain: readonly Issued[]) => {
+    const isOfNodes = async (signer: CertificateAndKey, ...chain: readonly CertificateAndKey[]) => {
       const { cert, key } = await certificateOf(signer, {});
       dial(port, { cert: cert + chain.map((one) => one.cert).join(''), key });
       return (await until(() => ready.shift())).encryption!.certificate!.isOfNodes;
@@ -326,7 +326,7 @@ describe('a name with several addresses', () => {
     { address: '::1', family: 6 },
     { address: '127.0.0.1', family: 4 },
   ];
-  const names = new Names({ system: async () => addresses, servers: async () => addresses });
+  const names = new NameResolver({ system: async () => addresses, servers: async () => addresses });
 
   it('is dialled at its next address if the first refuses', async () => {
     const tls = tlsOf(issuer, own);
@@ -471,8 +471,8 @@ describe('the files of a certificate', () => {
     const old = await makeCa('an old authority', 1);
     const ca = `\ufeff${issuer.cert}${old.cert.replace(/^(?=.)/gm, '# ')}`.replaceAll('\n', '\r\n');
     const files = filesOf({ ...issuer, cert: ca }, own);
-    const { ofNodes } = new Credentials({ ...files, peerCa: files.ca }, () => {}).current;
-    expect(ofNodes!.map((one) => one.toString().trim())).toEqual([issuer.cert.trim()]);
+    const { nodeCas } = new Credentials({ ...files, peerCa: files.ca }, () => {}).current;
+    expect(nodeCas!.map((one) => one.toString().trim())).toEqual([issuer.cert.trim()]);
   });
 
   it('may hold several CAs without a newline between them', async () => {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { minPrecheckBytes, Precheck } from '../../src/executor/precheck.js';
 import { noWrites } from '../../src/executor/request.js';
 import { Slice } from '../../src/executor/slice.js';
-import { stranger } from '../../src/replica/users/users.js';
+import { anonymousIdentity } from '../../src/replica/users/users.js';
 import { keyspaceOver, MapSource } from '../support/keyspace.js';
 import { stillClock } from '../support/still-clock.js';
 
@@ -15,7 +15,7 @@ function prechecked(deadlineOfB: number, deadlineOfA = 0) {
   const revisionOf = (key: string, time: number) => (time < (key === 'b' ? deadlineOfB : deadlineOfA) ? 7 : 0);
   const stats = { revision: 7 };
   const store = { stats: () => stats, logTime: 1_000, revisionOf };
-  const run = { identity: stranger, encoding: undefined, tasks: [{ ...noWrites, checks, line: '' }] };
+  const run = { identity: anonymousIdentity, encoding: undefined, tasks: [{ ...noWrites, checks, line: '' }] };
   const precheck = new Precheck(store, new Uint8Array(0), [run]);
   while (precheck.advance(new Slice(stillClock)));
   return { stats, precheck };

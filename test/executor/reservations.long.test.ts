@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
 import { anyButLocks, KeySet } from '../../src/executor/long/footprint.js';
-import { Holder } from '../../src/executor/long/holder.js';
+import { ReservationHolder } from '../../src/executor/long/holder.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
 import { ExpiryClock } from '../../src/replica/time/expiry.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
@@ -150,9 +150,12 @@ it.each([
 
 it.each([200, 2_000])('equal TTLs of %i keys all start when the last part of the commit arrives', async (count) => {
   const { cluster, holder, ask } = await started('lifetimes');
-  const { upload } = Holder.prototype;
+  const { upload } = ReservationHolder.prototype;
   let uploadedAt = 0;
-  const slow = vi.spyOn(Holder.prototype, 'upload').mockImplementation(async function (this: Holder, ...args) {
+  const slow = vi.spyOn(ReservationHolder.prototype, 'upload').mockImplementation(async function (
+    this: ReservationHolder,
+    ...args
+  ) {
     const isAccepted = await upload.apply(this, args);
     await cluster.sleep(1_000);
     uploadedAt = cluster.now;
@@ -194,8 +197,11 @@ it('a listing conflicts with the expiry of its key in an entry that is half appl
 
 it("a read-only rerun commits after an earlier run's uploaded writes were discarded", async () => {
   const { cluster, holder, ask } = await started('in vain');
-  const { upload } = Holder.prototype;
-  const uploads = vi.spyOn(Holder.prototype, 'upload').mockImplementationOnce(async function (this: Holder, ...args) {
+  const { upload } = ReservationHolder.prototype;
+  const uploads = vi.spyOn(ReservationHolder.prototype, 'upload').mockImplementationOnce(async function (
+    this: ReservationHolder,
+    ...args
+  ) {
     await cluster.sleep(1_000);
     return upload.apply(this, args);
   });

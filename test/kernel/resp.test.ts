@@ -7,12 +7,12 @@ import { describe, expect, test } from 'vitest';
 import type { Kernel } from '../../src/kernel/kernel.js';
 import { respMessageNames, respTexts } from '../../src/protocol/resp.js';
 import { defaultLimits, type StoreLimits } from '../../src/store/store.js';
-import { fillIn, textBlob } from '../../src/store/text-blob.js';
+import { insertLimits, textBlob } from '../../src/store/text-blob.js';
 import { fixtureFiles, readCases, requestOf, wordsOf } from '../redis/fixtures.js';
 import { Dice } from '../store/dice.js';
 import { builds, bytesOf, TestKernel } from './support.js';
 
-const texts = respTexts().map((text) => fillIn(text, defaultLimits));
+const texts = respTexts().map((text) => insertLimits(text, defaultLimits));
 
 /** A front with its limits and texts. */
 class TestFront {

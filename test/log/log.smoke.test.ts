@@ -559,6 +559,6 @@ describe('an assertion of the log fails', () => {
   it('if a record would begin a segment out of order, or overwrite another record', () => {
     const ledger = new SegmentLedger([{ segment: 1, path: FIRST_SEGMENT, size: 8192, highest: 1, end: 2000 }]);
     expect(() => ledger.open(3, 'third', 8192)).toThrow('the ledger misses a segment');
-    expect(() => ledger.note(2, 1900)).toThrow('would overwrite another one');
+    expect(() => ledger.recordWrite(2, 1900)).toThrow('would overwrite another one');
   });
 });

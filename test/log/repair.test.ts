@@ -86,7 +86,7 @@ async function goesOn(disk: SimDisk, log: Log, { all }: Sample): Promise<void> {
   await expect(open(disk, SMALL)).rejects.toMatchObject(refused);
   const still = await open(disk, REPAIR);
   expect(still.damaged).toBe(true);
-  still.repaired();
+  still.markRepaired();
   expect(still.damaged).toBe(false);
   disk.crash('drop');
   const again = await open(disk, SMALL);
@@ -143,7 +143,7 @@ describe('a directory that is opened for repair', () => {
       expect([log.damaged, log.firstIndex(), log.lastIndex(), log.term(7)]).toEqual([true, 8, 7, 1]);
       expect(snapshotContent(log)).toEqual(from.content);
       // Nothing is appended: the remaining files must be valid by themselves.
-      log.repaired();
+      log.markRepaired();
       disk.crash('drop');
       const again = await open(disk, SMALL);
       expect([again.firstIndex(), again.lastIndex(), again.snapshot?.index]).toEqual([8, 7, 7]);
@@ -160,7 +160,7 @@ describe('a directory that is opened for repair', () => {
     expect([log.vote, log.votesLost]).toEqual([VOTE, false]);
     expect(evidence(disk).some((path) => path.endsWith('.snap'))).toBe(true);
     expect(evidence(disk).some((path) => path.endsWith('.seg'))).toBe(true);
-    log.repaired();
+    log.markRepaired();
     disk.crash('drop');
     expect((await open(disk, SMALL)).lastIndex()).toBe(0);
   });
@@ -191,7 +191,7 @@ describe('a directory that is opened for repair', () => {
       expect(log.votesLost).toBe(true);
       expect([log.damaged, contents(log)]).toEqual([true, whole.all]);
       expect(log.bootstrap).toBeDefined();
-      log.repaired();
+      log.markRepaired();
       await log.close();
       const again = await open(disk, SMALL);
       expect(again.vote).toEqual(log.vote);
@@ -209,7 +209,7 @@ describe('a directory that is opened for repair', () => {
       expect([log.damaged, log.bootstrap, log.vote]).toEqual([true, undefined, VOTE]);
       const { identity } = log.dataDir;
       log.found({ clusterId: new Uint8Array(16).fill(1), members: [{ id: 1, address: 'a:1', identity }] });
-      log.repaired();
+      log.markRepaired();
       disk.crash('drop');
       const again = await open(disk, SMALL);
       expect([again.bootstrap !== undefined, contents(again)]).toEqual([true, whole.all]);

@@ -4,7 +4,7 @@ import { encode } from '../../src/commands/replies/reply.js';
 import { docsOf, helpOf } from '../../src/commands/table/docs.js';
 import { redisCommands, redisRows } from '../../src/protocol/redis-commands.js';
 import { argumentsIn } from '../../src/protocol/redis-usage.js';
-import { tables } from '../../src/server/commands/help.js';
+import { subcommandTables } from '../../src/server/commands/help.js';
 import { readCases } from '../redis/fixtures.js';
 import { elementsOf, withoutSentences } from '../redis/replies.js';
 
@@ -12,7 +12,7 @@ it('the help table has a row for exactly the subcommands that the node handles',
   const rows = redisCommands
     .filter(({ runs }) => runs === 'node')
     .flatMap(({ subcommands }) => subcommands.map(({ name }) => name));
-  const handled = Object.entries(tables).flatMap(([name, table]) =>
+  const handled = Object.entries(subcommandTables).flatMap(([name, table]) =>
     [...Object.keys(table), 'help'].map((sub) => `${name}|${sub}`),
   );
   expect(rows.toSorted()).toEqual(handled.toSorted());

@@ -134,7 +134,7 @@ describe('the quorum', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 9 }), (matches) => {
         const voters = new Voters(matches.map((_, i) => i + 1));
-        const reached = voters.reached((id) => matches[id - 1]!);
+        const reached = voters.majorityIndex((id) => matches[id - 1]!);
         const having = (index: number): number => matches.filter((match) => match >= index).length;
         expect(having(reached) * 2).toBeGreaterThan(matches.length);
         expect(having(reached + 1) * 2).toBeLessThanOrEqual(matches.length);
@@ -150,7 +150,7 @@ describe('the quorum', () => {
     fc.assert(
       fc.property(set, set, fc.array(fc.nat(9), { minLength: 9, maxLength: 9 }), (voters, outgoing, matches) => {
         const quorum = new Quorum(members(voters, outgoing));
-        const reached = quorum.reached((id) => matches[id - 1]!);
+        const reached = quorum.majorityIndex((id) => matches[id - 1]!);
         const having = (ids: readonly number[], index: number): boolean =>
           ids.filter((id) => matches[id - 1]! >= index).length * 2 > ids.length;
         expect([having(voters, reached), having(outgoing, reached)]).toEqual([true, true]);
@@ -180,7 +180,7 @@ describe('the quorum', () => {
 
   test('without voters there is no majority', () => {
     const quorum = new Quorum(members([]));
-    expect([quorum.majority(() => true), quorum.voteResult(new Map([[1, true]])), quorum.alone(1)]).toEqual([
+    expect([quorum.majority(() => true), quorum.voteResult(new Map([[1, true]])), quorum.isSoleVoter(1)]).toEqual([
       false,
       'lost',
       false,
@@ -242,7 +242,7 @@ describe('memberships', () => {
     const all = new Memberships(members([1]), [{ index: 3, membership: members([1, 2], [1]) }], 0);
     expect([all.newest.index, all.joint, all.committed]).toEqual([3, true, false]);
     all.add(5, members([1, 2]));
-    all.settle(4);
+    all.dropSuperseded(4);
     expect([all.newest.index, all.joint, all.committed]).toEqual([5, false, false]);
     all.truncate(5);
     expect([all.newest.index, all.joint, all.committed]).toEqual([3, true, true]);
@@ -252,7 +252,7 @@ describe('memberships', () => {
   test('let a voter that is about to lose its vote stand for election until that is committed', () => {
     const all = new Memberships(members([1, 2], [1, 2, 3]), [{ index: 7, membership: members([1, 2]) }], 6);
     expect([all.has(3), all.mayLead(3)]).toEqual([false, true]);
-    all.settle(7);
+    all.dropSuperseded(7);
     expect(all.mayLead(3)).toBe(false);
   });
 });
@@ -261,7 +261,7 @@ describe('the progress of a follower', () => {
   test('fails an assertion if match has passed next', () => {
     const peer = new Progress(2, 40);
     peer.match = 40;
-    expect(() => peer.sent(45, 6, 0)).toThrow(expect.objectContaining({ code: 'invariant' }));
+    expect(() => peer.recordSent(45, 6, 0)).toThrow(expect.objectContaining({ code: 'invariant' }));
   });
 
   test('keeps match below next, with in-flight entries between them, under any sequence of events', () => {
@@ -280,12 +280,12 @@ describe('the progress of a follower', () => {
           const before = peer.match;
           const budget = peer.budget(5, 20);
           if (what === 'send' && budget > 0 && peer.next + (a % 5) <= 60)
-            peer.sent(peer.next + (a % 5), (a % 5) + 1, now);
-          if (what === 'accept') peer.accepted(Math.min(a, peer.next - 1), now, 1);
+            peer.recordSent(peer.next + (a % 5), (a % 5) + 1, now);
+          if (what === 'accept') peer.onAccepted(Math.min(a, peer.next - 1), now, 1);
           if (what === 'refuse') peer.refused(a, Math.min(a, b), Math.ceil(b / 7), log);
           if (what === 'nudge') peer.resendIfStalled(now, 1);
-          if (what === 'lost') peer.lost();
-          if (what === 'found') peer.found();
+          if (what === 'lost') peer.onLinkDown();
+          if (what === 'found') peer.onLinkUp();
           expect(peer.match).toBeGreaterThanOrEqual(before);
           expect(peer.next).toBeGreaterThan(peer.match);
           expect(peer.inflightBytes > 0).toBe(peer.state === 'replicating' && peer.next > peer.match + 1);

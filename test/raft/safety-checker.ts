@@ -129,7 +129,7 @@ export class SafetyChecker {
       () => `node ${host.id} votes for ${candidate}, on disk is ${hard.vote}`,
     );
     hold(!host.repairing, () => `node ${host.id} votes for ${candidate} while it repairs its log`);
-    this.#checker.granted(host.id, term, candidate, undefined);
+    this.#checker.checkVote(host.id, term, candidate, undefined);
   }
 
   /** A follower acknowledges only entries that are on its disk and equal to those in the log of that term's leader. */
@@ -149,7 +149,7 @@ export class SafetyChecker {
   ready(host: Host, { commit, hardState }: Ready): void {
     hold(commit >= host.commit, () => `node ${host.id}: commit falls from ${host.commit} to ${commit}`);
     // A sole voter sends no message about its vote.
-    if (hardState?.vote === host.id) this.#checker.granted(host.id, hardState.term, host.id, undefined);
+    if (hardState?.vote === host.id) this.#checker.checkVote(host.id, hardState.term, host.id, undefined);
     if (commit > this.committed.length) for (const other of this.#hosts) this.#reportDisk(other);
     this.#reportState(host, commit);
     while (this.committed.length < commit) {
@@ -217,7 +217,7 @@ export class SafetyChecker {
   #checkRepair(host: Host): void {
     host.repairing = false;
     this.counts.repairs++;
-    this.#checker.remembers(host.id);
+    this.#checker.markRepaired(host.id);
     for (const [index, bytes] of this.#forgotten.get(host.id) ?? []) {
       const entry = this.committed[index - 1];
       if (entry?.bytes !== bytes || index <= host.base.index) continue;

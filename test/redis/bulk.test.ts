@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { sha1 } from '../../src/env/sha1.js';
 import { Forwarder } from '../../src/executor/forwarder.js';
 import { runTask, scriptTask } from '../../src/executor/long/task.js';
-import { itemsInRow } from '../../src/executor/pause.js';
+import { itemsPerSlice } from '../../src/executor/pause.js';
 import { RoundScheduler } from '../../src/executor/round-scheduler.js';
 import { Serving } from '../../src/server/clients/serving.js';
 import { PubSub } from '../../src/server/pubsub/pubsub.js';
@@ -175,7 +175,7 @@ it("a short script with as many arguments as a round's budget allows needs no th
 
 it('very many subscriptions are confirmed before their messages, and end with RESET or the connection', async () => {
   const cluster = await Queues.start('subscriptions');
-  const count = 3 * itemsInRow;
+  const count = 3 * itemsPerSlice;
   const subscribe = vi.spyOn(PubSub.prototype, 'subscribe');
   const heard: string[] = [];
   const listen = () => {
@@ -188,7 +188,7 @@ it('very many subscriptions are confirmed before their messages, and end with RE
   while ((await cluster.run('PUBLISH k0 m')) !== '(integer) 1');
   while ((await numbers()) < count);
   expect(heard).toEqual([expect.stringMatching(/subscribe.*k0/)]);
-  expect(Math.max(...subscribe.mock.calls.map(([, , names]) => names.length))).toBe(itemsInRow);
+  expect(Math.max(...subscribe.mock.calls.map(([, , names]) => names.length))).toBe(itemsPerSlice);
   await client.ask('RESET');
   expect(await numbers()).toBe(0);
   const other = listen();

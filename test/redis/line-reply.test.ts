@@ -9,10 +9,10 @@ import {
   nullArray,
   ok,
   Pairs,
-  Prose,
   type Reply,
+  Resp3Scalar,
   Status,
-  Typed,
+  VerbatimText,
 } from '../../src/commands/replies/reply.js';
 
 it.each<[Reply, string, string]>([
@@ -21,11 +21,11 @@ it.each<[Reply, string, string]>([
   [new Status('ERR'), '"ERR"', 'value'],
   [null, '(nil)', 'nil'],
   [2n ** 63n - 1n, '(integer) 9223372036854775807', 'integer'],
-  [new Typed('#', 't', 1), '(integer) 1', 'integer'],
+  [new Resp3Scalar('#', 't', 1), '(integer) 1', 'integer'],
   [double('1.5'), '"1.5"', 'value'],
   [nullArray, '(nil)', 'nil'],
   [new Pairs([['a', double('inf')]]), '[["a","inf"]]', 'json'],
-  [new Prose('a\r\nb'), '"a\\r\\nb"', 'value'],
+  [new VerbatimText('a\r\nb'), '"a\\r\\nb"', 'value'],
   [['a\xff\x00', null], '["a\\udcff\\u0000",null]', 'list'],
   [['0', [1, ok, new Failure('ERR no')]], '["0",[1,"OK",{"error":"ERR failed no"}]]', 'json'],
   [new Fields([[1, new Fields([['a', []]])]]), '{"1":{"a":[]}}', 'json'],

@@ -4,7 +4,13 @@ import { Command } from 'commander';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { addPassedFlags, flagOf, flagRows, flagsOf, formatValue, readFlags } from '../../src/cli/flag.js';
 import { launchOptionTable, type OptionRow, optionTable } from '../../src/config/option-table.js';
-import { apiRows, checkEach, checkOf, type EmbeddedOptions, withOptions } from '../../src/embed/options.js';
+import {
+  apiRows,
+  checkEachOption,
+  checkOf,
+  type EmbeddedOptions,
+  flagsToOptionNames,
+} from '../../src/embed/options.js';
 import { read, root } from '../support/sources.js';
 
 const code = (text: unknown): string => `\`${text}\``;
@@ -92,7 +98,7 @@ describe('a row of the option table', () => {
   });
 
   it("translates its flag in a node's message to the option of startNode", () => {
-    expect(withOptions('pass --data-dir (--memory-limit), --tls-peer-ca, --log-level or --ports')).toBe(
+    expect(flagsToOptionNames('pass --data-dir (--memory-limit), --tls-peer-ca, --log-level or --ports')).toBe(
       "pass 'dataDir' ('memoryLimitBytes'), 'tls.peerCa', --log-level or --ports",
     );
   });
@@ -100,7 +106,7 @@ describe('a row of the option table', () => {
 
 it.each(['constructor', 'toString', '__proto__', 'logLevel', 'tlsCert'])('startNode has no option %s', (name) => {
   const options = { dataDir: 'data', [name]: 1 } as EmbeddedOptions;
-  expect(() => checkEach(options)).toThrow(`startNode has no option '${name}'; it has id, host, `);
+  expect(() => checkEachOption(options)).toThrow(`startNode has no option '${name}'; it has id, host, `);
 });
 
 it('accepts a choice in any letter case, from a variable or a flag', () => {

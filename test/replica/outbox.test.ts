@@ -198,7 +198,7 @@ describe('the outbox', () => {
     sequences();
     const resentAt: number[] = [];
     for (let now = 0; now <= 8_000; now += 25) {
-      outbox.nudge(now);
+      outbox.resendIfStalled(now);
       if (sequences().length > 0) resentAt.push(now);
     }
     expect(resentAt).toEqual([1_000, 3_000, 7_000]);
@@ -209,7 +209,7 @@ describe('the outbox', () => {
     state.way = 'proposed';
     write(0);
     sequences();
-    for (let now = 0; now <= 8_000; now += 25) outbox.nudge(now);
+    for (let now = 0; now <= 8_000; now += 25) outbox.resendIfStalled(now);
     expect(sequences()).toEqual([]);
     outbox.sendAgain();
     expect(sequences()).toEqual([1]);

@@ -5,18 +5,18 @@ import { fake } from '../support/fake.js';
 
 function setUp() {
   const store = {
-    gathered: 0,
+    gatheredReads: 0,
     gatheredSince: 0,
     applied: 0,
     logTime: 0,
     readsShowTime: false,
     slices: 1,
-    aside: 0,
+    deferredConnections: 0,
     log: [] as string[],
     sealReads(): boolean {
-      if (this.gathered === 0) return false;
-      this.log.push(`sealed ${this.gathered}`);
-      this.gathered = 0;
+      if (this.gatheredReads === 0) return false;
+      this.log.push(`sealed ${this.gatheredReads}`);
+      this.gatheredReads = 0;
       return true;
     },
     evalReads(): boolean {
@@ -24,9 +24,9 @@ function setUp() {
       return --this.slices <= 0;
     },
     resumeReads(): boolean {
-      if (this.aside === 0) return true;
+      if (this.deferredConnections === 0) return true;
       this.log.push('resumed');
-      return --this.aside === 0;
+      return --this.deferredConnections === 0;
     },
     failReads(why: string): void {
       this.log.push(`failed ${why}`);
@@ -38,9 +38,9 @@ function setUp() {
       options: { read: 'quorum', heartbeatMs: 100 },
       store: store as unknown as Store,
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
-      applier: { serves: (index) => index <= store.applied, awaitsChain: false },
+      applier: { canServeRead: (index) => index <= store.applied, awaitsChain: false },
       meters: { read() {} },
-      passingTime: { maxAgeMs: 100, wanted: () => store.log.push('time wanted') },
+      passingTime: { maxAgeMs: 100, requestRecentEntry: () => store.log.push('time wanted') },
       application: { connections: { hasSpace: () => true, flush: () => store.log.push('flushed') } },
     }),
   );
@@ -50,9 +50,9 @@ function setUp() {
 describe('the read barrier', () => {
   it('asks for an index after it has sealed the batch, and gathers the next batch meanwhile (dissertation §6.4)', () => {
     const { store, barrier, asked } = setUp();
-    store.gathered = 3;
+    store.gatheredReads = 3;
     barrier.start(0);
-    store.gathered = 2;
+    store.gatheredReads = 2;
     barrier.start(1);
     expect(store.log).toEqual(['sealed 3']);
     expect(asked).toEqual([1]);
@@ -60,13 +60,13 @@ describe('the read barrier', () => {
 
   it('continues with deferred reads, and the next batch does not wait for them', () => {
     const { store, barrier, asked } = setUp();
-    store.gathered = 1;
-    store.aside = 3;
+    store.gatheredReads = 1;
+    store.deferredConnections = 3;
     barrier.start(0);
     expect(barrier.evaluate(0)).toBe(true);
-    barrier.answer(1, 0, undefined);
+    barrier.onReadIndex(1, 0, undefined);
     expect(barrier.evaluate(0)).toBe(true);
-    store.gathered = 1;
+    store.gatheredReads = 1;
     barrier.start(1);
     expect(asked).toEqual([1, 2]);
     expect(barrier.evaluate(0)).toBe(false);
@@ -77,11 +77,11 @@ describe('the read barrier', () => {
 
   it('evaluates a batch only when its read index is applied', () => {
     const { store, barrier } = setUp();
-    store.gathered = 1;
+    store.gatheredReads = 1;
     store.applied = 6;
     barrier.start(0);
     expect(barrier.evaluate(0)).toBe(false);
-    barrier.answer(1, 7, 0);
+    barrier.onReadIndex(1, 7, 0);
     barrier.evaluate(0);
     expect(store.log).not.toContain('evaluated');
     store.applied = 7;
@@ -92,21 +92,21 @@ describe('the read barrier', () => {
 
   it('ignores the answer to an earlier request', () => {
     const { store, barrier } = setUp();
-    store.gathered = 1;
+    store.gatheredReads = 1;
     barrier.start(0);
     barrier.giveUp(0, false);
-    store.gathered = 1;
+    store.gatheredReads = 1;
     barrier.start(1);
-    barrier.answer(1, 0, 0);
+    barrier.onReadIndex(1, 0, 0);
     barrier.evaluate(0);
     expect(store.log).not.toContain('evaluated');
   });
 
   it('asks again when no node could answer: after a pause, or at once when there is a new leader', () => {
     const { store, barrier, asked } = setUp();
-    store.gathered = 1;
+    store.gatheredReads = 1;
     barrier.start(0);
-    barrier.answer(1, -1, 0);
+    barrier.onReadIndex(1, -1, 0);
     barrier.repeat(50, false);
     expect(asked).toEqual([1]);
     barrier.repeat(100, false);
@@ -114,28 +114,28 @@ describe('the read barrier', () => {
     // Raft itself repeats an open request.
     barrier.repeat(300, true);
     expect(asked).toEqual([1, 1]);
-    barrier.answer(1, -1, 0);
+    barrier.onReadIndex(1, -1, 0);
     barrier.repeat(301, true);
     expect(asked).toEqual([1, 1, 1]);
-    barrier.answer(1, 0, 0);
+    barrier.onReadIndex(1, 0, 0);
     barrier.repeat(900, true);
     expect(asked).toHaveLength(3);
   });
 
   it('asks for another loop iteration while the evaluation is not finished', () => {
     const { store, barrier } = setUp();
-    store.gathered = 1;
+    store.gatheredReads = 1;
     store.slices = 3;
     barrier.start(0);
-    barrier.answer(1, 0, 0);
+    barrier.onReadIndex(1, 0, 0);
     expect([barrier.evaluate(0), barrier.evaluate(0), barrier.evaluate(0)]).toEqual([true, true, false]);
   });
 
   it('counts the timeout of a batch from its first read, even while another batch is stuck', () => {
     const { store, barrier } = setUp();
-    store.gathered = 1;
+    store.gatheredReads = 1;
     barrier.start(0);
-    Object.assign(store, { gathered: 1, gatheredSince: 10 });
+    Object.assign(store, { gatheredReads: 1, gatheredSince: 10 });
     barrier.start(10);
     barrier.giveUp(5, false);
     expect(store.log.pop()).toBe('failed no-leader');
@@ -148,9 +148,9 @@ describe('the read barrier', () => {
 
   it('delays a batch that reports log time until the applied state is recent, and requests one entry for that', () => {
     const { store, barrier } = setUp();
-    Object.assign(store, { gathered: 1, applied: 7, logTime: 400, readsShowTime: true });
+    Object.assign(store, { gatheredReads: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
-    barrier.answer(1, 7, 501);
+    barrier.onReadIndex(1, 7, 501);
     for (const now of [0, 1, 2]) barrier.evaluate(now);
     expect(store.log).toEqual(['sealed 1', 'time wanted']);
     // The request may be lost.
@@ -163,25 +163,25 @@ describe('the read barrier', () => {
 
   it('does not wait for the time of a leader that no longer leads', () => {
     const { store, barrier, asked } = setUp();
-    Object.assign(store, { gathered: 1, applied: 7, logTime: 400, readsShowTime: true });
+    Object.assign(store, { gatheredReads: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
-    barrier.answer(1, 7, 9_000);
+    barrier.onReadIndex(1, 7, 9_000);
     barrier.evaluate(0);
     barrier.repeat(10, true);
     expect(asked).toEqual([1, 1]);
-    barrier.answer(1, 7, 450);
+    barrier.onReadIndex(1, 7, 450);
     barrier.evaluate(11);
     expect(store.log.pop()).toBe('evaluated');
   });
 
   it('waits for any later entry if the leader sends no time, and shares that wait among nearby batches', () => {
     const { store, barrier } = setUp();
-    Object.assign(store, { gathered: 1, applied: 7, slices: 9, readsShowTime: true });
+    Object.assign(store, { gatheredReads: 1, applied: 7, slices: 9, readsShowTime: true });
     const ask = (id: number, now: number) => {
-      store.gathered = 1;
+      store.gatheredReads = 1;
       store.slices = 1;
       barrier.start(now);
-      barrier.answer(id, store.applied, undefined);
+      barrier.onReadIndex(id, store.applied, undefined);
       barrier.evaluate(now);
     };
     ask(1, 0);
@@ -198,15 +198,15 @@ describe('the read barrier', () => {
   it('uses the current log time if no entry arrives, and does not wait again until one does', () => {
     const { store, barrier } = setUp();
     const ask = (id: number, now: number) => {
-      Object.assign(store, { gathered: 1, slices: 1, readsShowTime: true });
+      Object.assign(store, { gatheredReads: 1, slices: 1, readsShowTime: true });
       barrier.start(now);
-      barrier.answer(id, store.applied, 9_000);
+      barrier.onReadIndex(id, store.applied, 9_000);
       barrier.evaluate(now);
     };
     ask(1, 0);
     // Another leader does not start the wait again.
     barrier.repeat(1_000, true);
-    barrier.answer(1, 0, 9_000);
+    barrier.onReadIndex(1, 0, 9_000);
     for (const now of [1_001, 1_999]) barrier.evaluate(now);
     expect(store.log).not.toContain('evaluated');
     barrier.evaluate(2_000);
@@ -220,9 +220,9 @@ describe('the read barrier', () => {
 
   it('does not fail a read just because no recent entry arrives', () => {
     const { store, barrier } = setUp();
-    Object.assign(store, { gathered: 1, readsShowTime: true });
+    Object.assign(store, { gatheredReads: 1, readsShowTime: true });
     barrier.start(0);
-    barrier.answer(1, 0, 9_000);
+    barrier.onReadIndex(1, 0, 9_000);
     barrier.evaluate(0);
     barrier.giveUp(0, true);
     expect(store.log.pop()).toBe('time wanted');

@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { EVERY_CATEGORY } from '../../src/protocol/needs.js';
 import {
-  everyone,
   formatUsers,
   newUser,
   parseUsers,
   permissionsOf,
   type User,
+  unrestrictedDefault,
 } from '../../src/replica/users/record.js';
 import { applyRules, describeUser } from '../../src/replica/users/rules.js';
 
@@ -17,7 +17,7 @@ describe('the record of the users', () => {
   it('is read as it was written, and has space for 1,000 tokens', () => {
     const secrets = Array.from({ length: 1_000 }, (_, i) => i.toString(16).padStart(64, '0'));
     const users = [
-      everyone,
+      unrestrictedDefault,
       { ...newUser('app'), secrets: [...secrets, `scrypt:${'a'.repeat(22)}:${'b'.repeat(43)}`] },
     ];
     const bytes = formatUsers(users);
@@ -58,7 +58,7 @@ describe('ACL rules', () => {
   });
 
   it('that allow everything need no permission checks', () => {
-    expect(permissionsOf(everyone)).toBe('all');
+    expect(permissionsOf(unrestrictedDefault)).toBe('all');
     expect(permissionsOf(changed('allkeys +@all') as User)).toMatchObject({ categories: EVERY_CATEGORY });
   });
 });

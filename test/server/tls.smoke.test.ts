@@ -154,7 +154,7 @@ describe('the certificate of a node', () => {
   });
 
   it('causes a warning that names its CA if the CA expires first', () => {
-    const network = { tls: { expires: 1_000, expiringCa: 'company' } } as unknown as Network;
+    const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
     new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).tick();

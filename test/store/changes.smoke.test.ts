@@ -171,7 +171,7 @@ describe('a waiting CHANGES request', () => {
     const { h, store, slot, ask, write, now } = started();
     write('SET k v PX 9000');
     ask(`${now()} WAIT 500 k`);
-    expect(store.waitsDue).toBe(h.nowMs + 500);
+    expect(store.nextWaitDeadline).toBe(h.nowMs + 500);
     h.nowMs += 499;
     write('PEXPIRE k 9000', 'PEXPIRE k 9000', 'SET other 1', 'PERSIST k');
     expect(h.take(slot)).toBe('');
@@ -180,7 +180,7 @@ describe('a waiting CHANGES request', () => {
     expect(brief(JSON.parse(h.take(slot)))).toEqual(times(3, () => 'touch k null'));
     h.nowMs++;
     h.run();
-    expect(store.waitsDue).toBe(Number.POSITIVE_INFINITY);
+    expect(store.nextWaitDeadline).toBe(Number.POSITIVE_INFINITY);
   });
 
   it('ends before a touch event would be overwritten in the ring', () => {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
 import type { BackupHeader } from '../../src/replica/backup/file.js';
-import { checked } from '../../src/replica/backup/records.js';
+import { withStateCheck } from '../../src/replica/backup/records.js';
 import { rewrite } from '../../src/replica/restore/rewrite.js';
 import { noPages, pageKey, trashEndKey, trashId, type ValueType } from '../../src/store/collections.js';
 import { onlyDeletes } from '../../src/store/entry-operations.js';
@@ -258,7 +258,7 @@ describe('the kernel', () => {
     async function* copies() {
       for (const chunk of chunks) yield Uint8Array.from(chunk);
     }
-    const backup = checked({ header: { state } as BackupHeader, chunks: copies() }, 'backup');
+    const backup = withStateCheck({ header: { state } as BackupHeader, chunks: copies() }, 'backup');
     const taken: Taken = { state, chunks: [] };
     for await (const chunk of backup.chunks) taken.chunks.push(chunk);
     const store = new JsStore(testOptions(2));

@@ -444,7 +444,7 @@ function sliceTests(make: MakeHarness): void {
       });
       h.feed(c, 'MGET k5 k6\nCOUNT\nKEYS\n');
       h.ingest();
-      while (h.store.gathered > 0) {
+      while (h.store.gatheredReads > 0) {
         h.read();
         h.ingest();
       }

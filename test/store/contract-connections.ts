@@ -23,7 +23,7 @@ function modeTests(make: MakeHarness): void {
     h.ingest();
     expect(h.take(c)).toBe('PONG\nERR syntax unknown command "foo"; HELP lists the commands\nPONG\n');
     expect(h.store.openCommands).toBe(0);
-    expect(h.store.gathered).toBe(0);
+    expect(h.store.gatheredReads).toBe(0);
   });
 
   test('reads are batched, and fixed replies among them stay in order', () => {
@@ -32,7 +32,7 @@ function modeTests(make: MakeHarness): void {
     h.feed(c, 'GET a\nPING\nCOUNT\nfoo\n');
     h.ingest();
     expect(h.take(c)).toBe('');
-    expect(h.store.gathered).toBe(4);
+    expect(h.store.gatheredReads).toBe(4);
     expect(h.read()).toBe(true);
     expect(h.take(c)).toBe('(nil)\nPONG\n(integer) 0\nERR syntax unknown command "foo"; HELP lists the commands\n');
   });
@@ -62,7 +62,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.store.sealReads()).toBe(true);
     h.feed(c, 'COUNT\n');
     h.ingest();
-    expect(h.store.gathered).toBe(1);
+    expect(h.store.gatheredReads).toBe(1);
     expect(h.store.sealReads()).toBe(false);
     evalAll(h.store);
     h.drain();
@@ -109,7 +109,7 @@ function modeTests(make: MakeHarness): void {
     h.feed(c, 'PING\nGET a\n');
     h.ingest();
     expect(h.take(c)).toBe('');
-    expect(h.store.gathered).toBe(0);
+    expect(h.store.gatheredReads).toBe(0);
     expect(kinds(h)).toEqual([StoreEvent.hold]);
     h.commit(entry);
     h.applyAll();
@@ -134,7 +134,7 @@ function modeTests(make: MakeHarness): void {
     h.commit(entry);
     h.applyAll();
     h.ingest();
-    expect(h.store.gathered).toBe(2);
+    expect(h.store.gatheredReads).toBe(2);
     h.read();
     expect(h.take(a)).toBe('OK\n"1"\n"1"\n');
     h.commit(next);
@@ -163,7 +163,7 @@ function sideReadTests(make: MakeHarness): void {
     h.ingest();
     h.feed(a, 'GET k\nEXISTS k x\nCOUNT\nDEL k\nCOUNT\nGET k\n');
     h.ingest();
-    expect(h.store.gathered).toBe(0);
+    expect(h.store.gatheredReads).toBe(0);
     h.write();
     expect(h.take(a)).toBe('OK\n"1"\n["1",null]\n"2"\n(integer) 2\n(integer) 2\n(integer) 1\n(integer) 1\n(nil)\n');
     expect(h.take(b)).toBe('OK\nOK\n');
@@ -179,7 +179,7 @@ function sideReadTests(make: MakeHarness): void {
     h.ingest();
     h.feed(a, 'GET k\n');
     h.ingest();
-    expect(h.store.gathered).toBe(0);
+    expect(h.store.gatheredReads).toBe(0);
     const second = h.sealEntry()!;
     h.commit(first);
     h.applyAll();
@@ -215,10 +215,10 @@ function barrierTests(make: MakeHarness): void {
     h.feed(c, 'SET a 1\nKEYS\nSET b 1\n');
     h.ingest();
     expect(h.store.openCommands).toBe(1);
-    expect(h.store.gathered).toBe(0);
+    expect(h.store.gatheredReads).toBe(0);
     h.write();
     h.ingest();
-    expect(h.store.gathered).toBe(1);
+    expect(h.store.gatheredReads).toBe(1);
     expect(h.store.openCommands).toBe(0);
     h.read();
     expect(h.take(c)).toBe('OK\n["a"]\n');
@@ -313,7 +313,7 @@ function holdTests(make: MakeHarness): void {
     h.send(c, `SET big ${'x'.repeat(1_000_000)}\nGET big\n`);
     h.feed(c, 'GET big\n'.repeat(40));
     h.ingest();
-    expect(h.store.gathered).toBe(17);
+    expect(h.store.gatheredReads).toBe(17);
     h.run();
     expect(h.take(c)).toHaveLength(40 * 1_000_003);
     h.feed(c, 'SET a 1\n'.repeat(40));

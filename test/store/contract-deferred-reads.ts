@@ -95,13 +95,13 @@ function pausedTests(make: MakeHarness): void {
     h.store.pause(c, true);
     h.read();
     expect(h.take(c)).toBe('');
-    expect(h.store.aside).toBe(1);
+    expect(h.store.deferredConnections).toBe(1);
     expect(h.send(o, 'SET a 2\nSET b 3\nGET a\n')).toBe('OK\nOK\n"2"\n');
     h.store.pause(c, false);
     h.feed(c, 'GET b\n');
     h.run();
     expect(h.take(c)).toBe('"2"\nPONG\n["2","3"]\n(integer) 2\n"3"\n');
-    expect(h.store.aside).toBe(0);
+    expect(h.store.deferredConnections).toBe(0);
   });
 
   test('later reads of a connection stay behind those deferred, even when they fail', () => {
@@ -160,7 +160,7 @@ function pausedTests(make: MakeHarness): void {
     h.store.pause(k, false);
     h.run();
     expect(h.take(b)).toBe('OK\n');
-    expect(h.store.aside).toBe(0);
+    expect(h.store.deferredConnections).toBe(0);
   });
 
   test('a client that disconnects leaves no deferred read, and frees its slot', () => {
@@ -174,9 +174,9 @@ function pausedTests(make: MakeHarness): void {
       h.store.pause(c, paused);
       h.store.sealReads();
       h.store.evalReads();
-      expect(h.store.aside).toBe(1);
+      expect(h.store.deferredConnections).toBe(1);
       h.store.close(c);
-      expect(h.store.aside).toBe(0);
+      expect(h.store.deferredConnections).toBe(0);
       h.run();
       expect(h.take(c)).toBe('');
       expect(h.open()).toBe(c);
@@ -197,7 +197,7 @@ function pausedTests(make: MakeHarness): void {
     h.store.failReads('stopping');
     h.drain();
     expect(h.take(c)).toMatch(/^ERR stopping .*\nPONG\n$/);
-    expect(h.store.aside).toBe(0);
+    expect(h.store.deferredConnections).toBe(0);
   });
 }
 

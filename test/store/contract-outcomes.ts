@@ -1,7 +1,7 @@
 /** Sealing, abandoned entries, gaps and failed reads: the replies of commands that get no result. */
 import { describe, expect, test } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
-import { type GiveUp, StoreEvent } from '../../src/store/store.js';
+import { type GiveUpReason, StoreEvent } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf } from './harness.js';
 import { dataPayload, peer, set } from './payloads.js';
@@ -21,7 +21,7 @@ const unknown = {
   'disk-full': 'UNKNOWN timeout no majority answered within the time-out; the write may still take effect\n',
   overloaded: 'UNKNOWN timeout no majority answered within the time-out; the write may still take effect\n',
 } as const;
-const reasons = Object.keys(definite) as GiveUp[];
+const reasons = Object.keys(definite) as GiveUpReason[];
 
 export function outcomeContract(make: MakeHarness): void {
   describe('sealed entries', () => sealTests(make));
@@ -298,7 +298,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(
       `${unknown.timeout}${timeout}PONG\n${timeout.repeat(4)}ERR syntax usage: INCR key [by] [PX ms]\n${timeout.repeat(2)}`,
     );
-    expect([h.store.openCommands, h.store.gathered]).toEqual([0, 0]);
+    expect([h.store.openCommands, h.store.gatheredReads]).toEqual([0, 0]);
     // New input gets the full timeout.
     expect(h.send(c, 'GET a\n')).toBe('(nil)\n');
   });
@@ -309,7 +309,7 @@ function heldTests(make: MakeHarness): void {
     h.store.refuseHeld(since - 1, 'timeout');
     h.ingest();
     expect(h.take(c)).toBe(unknown.timeout);
-    expect(h.store.gathered).toBe(1);
+    expect(h.store.gatheredReads).toBe(1);
     expect(h.store.gatheredSince).toBe(since);
     h.store.sealReads();
     h.store.failReads('timeout');

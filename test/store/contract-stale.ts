@@ -26,7 +26,7 @@ export function staleContract(make: MakeHarness): void {
       h.ingest();
       expect(h.take(c)).toMatch(/^{"revision":\d+,"value":"1"}\n$/);
       expect(h.take(other)).toBe('');
-      expect(h.store.gathered).toBe(1);
+      expect(h.store.gatheredReads).toBe(1);
     });
 
     test("shows no unpublished write, and nothing older than the connection's own writes", () => {

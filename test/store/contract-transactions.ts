@@ -84,7 +84,7 @@ function snapshotTests(make: MakeHarness): void {
     h.feed(t, 'SET a 1\nGET a\nPING\nfoo\nINCR n\nHELP PING\n');
     h.ingest();
     expect(h.take(t).split('\n')).toHaveLength(7);
-    expect(h.store.openCommands + h.store.gathered).toBe(0);
+    expect(h.store.openCommands + h.store.gatheredReads).toBe(0);
   });
 
   test('all keys of a COMMIT get one revision', () => {

@@ -3,7 +3,7 @@
  * that one alone, DIFFERENTIAL_OPS sets the number of random calls in all (the default takes some ten seconds).
  */
 import { describe, expect, test } from 'vitest';
-import { EntryType, type GiveUp, type StoreLimits, type StoreOptions } from '../../src/store/store.js';
+import { EntryType, type GiveUpReason, type StoreLimits, type StoreOptions } from '../../src/store/store.js';
 import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
@@ -15,7 +15,7 @@ import type { Taken } from './snapshots.js';
 
 const calls = Number(process.env.DIFFERENTIAL_OPS ?? 32_000);
 const CALLS_A_SEED = 4_000;
-const reasons: readonly GiveUp[] = ['no-leader', 'timeout', 'stopping'];
+const reasons: readonly GiveUpReason[] = ['no-leader', 'timeout', 'stopping'];
 const tight: Partial<StoreLimits> = {
   maxKey: 40,
   maxValue: 200,

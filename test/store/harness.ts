@@ -213,7 +213,7 @@ export class Harness {
       this.ingest();
       if (this.write()) this.moved = true;
       if (this.read()) this.moved = true;
-    } while (this.moved || this.store.ready || this.store.gathered > 0);
+    } while (this.moved || this.store.ready || this.store.gatheredReads > 0);
   }
 }
 

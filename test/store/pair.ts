@@ -4,7 +4,7 @@
  */
 import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../src/log/record.js';
 import type { SnapshotState } from '../../src/store/snapshot.js';
-import { EntryType, type GiveUp, type SealedEntry, type Store, StoreEvent } from '../../src/store/store.js';
+import { EntryType, type GiveUpReason, type SealedEntry, type Store, StoreEvent } from '../../src/store/store.js';
 import { bytesOf, evalAll, textOf } from './harness.js';
 import { dump, load, recordsIn, type Taken } from './snapshots.js';
 
@@ -104,7 +104,7 @@ export class Pair {
     this.drain();
     this.both('openCommands', (store) => store.openCommands);
     this.both('openBytes', (store) => (store.openCommands === 0 ? 0 : store.openBytes));
-    this.both('gathered', (store) => store.gathered);
+    this.both('gathered', (store) => store.gatheredReads);
   }
 
   rollBackIdle(sinceMs: number): void {
@@ -169,7 +169,7 @@ export class Pair {
     if (entry) this.undecided.push({ sequence: entry.sequence, versions: [entry] });
   }
 
-  giveUp(entry: Undecided, why: GiveUp, mayHaveLeft: boolean): void {
+  giveUp(entry: Undecided, why: GiveUpReason, mayHaveLeft: boolean): void {
     const empty = this.both(
       `giveUp ${entry.sequence} ${why} ${mayHaveLeft}`,
       (store) => store.giveUp(entry.sequence, why, mayHaveLeft),
@@ -183,7 +183,7 @@ export class Pair {
     this.both(`acceptOnlyDeletions ${on}`, (store) => store.acceptOnlyDeletions(on));
   }
 
-  giveUpOpen(why: GiveUp): void {
+  giveUpOpen(why: GiveUpReason): void {
     this.both(`giveUpOpen ${why}`, (store) => store.giveUpOpen(why));
     this.drain();
   }
@@ -245,11 +245,11 @@ export class Pair {
 
   evalReads(): void {
     this.both('evalReads', evalAll);
-    this.both('aside', (store) => store.aside);
+    this.both('aside', (store) => store.deferredConnections);
     this.drain();
   }
 
-  failReads(why: GiveUp): void {
+  failReads(why: GiveUpReason): void {
     this.both(`failReads ${why}`, (store) => store.failReads(why));
     this.drain();
   }

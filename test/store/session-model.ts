@@ -2,7 +2,7 @@
  * Session records as release 0.7 reads and writes them: each function parses and encodes a whole record. This is the
  * reference for `SessionRecord`, so it must not follow changes of the source.
  */
-import { type Kept, Outcome, Plain, plain } from '../../src/store/session-record.js';
+import { Outcome, PlainOutcome, plainOutcomeNames, type StoredReply } from '../../src/store/session-record.js';
 import { defaultLimits, type Sequenced } from '../../src/store/store.js';
 import { Texts } from '../../src/store/texts.js';
 
@@ -19,7 +19,7 @@ const WRITTEN_DATA = 12;
 const INTEGER_DATA = 8;
 const LINE_HEAD_BYTES = 2;
 
-interface Answer extends Kept {
+interface Answer extends StoredReply {
   readonly sequence: number;
 }
 
@@ -52,7 +52,7 @@ export function withReply(record: string, command: Sequenced, line: string): str
     const after = withAnswer(record, command, { outcome: Outcome.line, data });
     if (longRepliesFit(after)) return after;
   }
-  return withAnswer(record, command, { outcome: Plain.replyLost, data: '' });
+  return withAnswer(record, command, { outcome: PlainOutcome.replyLost, data: '' });
 }
 
 function longRepliesFit(record: string): boolean {
@@ -65,7 +65,7 @@ function longRepliesFit(record: string): boolean {
   return bytes <= MAX_LONG_REPLIES;
 }
 
-export function withAnswer(record: string, { sequence, lowest: stated }: Sequenced, kept: Kept): string {
+export function withAnswer(record: string, { sequence, lowest: stated }: Sequenced, kept: StoredReply): string {
   const lowest = Math.max(lowestOf(record), stated);
   const answers = answersIn(record).filter((one) => one.sequence >= lowest);
   const place = answers.findIndex((one) => one.sequence > sequence);
@@ -82,7 +82,7 @@ export function keptBytes(record: string, lowest: number, dataBytes: number): nu
   return bytes;
 }
 
-function lineOf({ outcome, data }: Kept, texts: Texts): string {
+function lineOf({ outcome, data }: StoredReply, texts: Texts): string {
   if (outcome === Outcome.integer) return `(integer) ${Buffer.from(data, 'latin1').readBigInt64LE()}`;
   if (outcome === Outcome.line) return data.slice(LINE_HEAD_BYTES);
   const bytes = Buffer.from(data, 'latin1');
@@ -91,7 +91,7 @@ function lineOf({ outcome, data }: Kept, texts: Texts): string {
   if (outcome === Outcome.conflict) return texts.arg('conflict', data.slice(1));
   // One byte more than the message quotes, so that the message shows that the key was longer.
   if (outcome === Outcome.conflictLong) return texts.arg('conflict', `${data} `);
-  return texts.fixed[plain.find((name) => Plain[name] === outcome) ?? 'fenced'];
+  return texts.fixed[plainOutcomeNames.find((name) => PlainOutcome[name] === outcome) ?? 'fenced'];
 }
 
 const hasOwner = (value: string): boolean => (value.charCodeAt(7) & HAS_OWNER) !== 0;

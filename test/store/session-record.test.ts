@@ -1,7 +1,14 @@
 /** Session records are replicated state, so every release must compute the same bytes. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { isGoodSession, Outcome, Plain, repliedTo, SessionRecord, sessionKey } from '../../src/store/session-record.js';
+import {
+  isValidSession,
+  Outcome,
+  PlainOutcome,
+  replyWithoutExecuting,
+  SessionRecord,
+  sessionKey,
+} from '../../src/store/session-record.js';
 import * as model from './session-model.js';
 
 const mostly = <T>(usual: fc.Arbitrary<T>, rare: fc.Arbitrary<T>, weight: number) =>
@@ -9,7 +16,7 @@ const mostly = <T>(usual: fc.Arbitrary<T>, rare: fc.Arbitrary<T>, weight: number
 
 const lines = fc.constantFrom(0, 63, 64, 960, 1_023, 1_024, 1_024, 1_025).map((length) => '\xe9'.repeat(length));
 const answers = fc.constantFrom(
-  { outcome: Plain.ok, data: '' },
+  { outcome: PlainOutcome.ok, data: '' },
   { outcome: Outcome.integer, data: '12345678' },
   { outcome: Outcome.written, data: '123456789012' },
   { outcome: Outcome.conflict, data: '\x03key' },
@@ -35,18 +42,18 @@ it('a session record has the bytes and the replies of release 0.7 after any comm
       sequence = Math.max(sequence + advance, 1);
       const command = { session: 9, sequence, lowest: Math.max(sequence - (inFlight ?? sequence), 0), ordered };
       const earlier = model.repliedTo(expected, command);
-      expect(repliedTo(record, command)).toBe(earlier);
+      expect(replyWithoutExecuting(record, command)).toBe(earlier);
       if (earlier !== undefined) continue;
       expect(record.bytesWith(command, 8)).toBe(model.keptBytes(expected, command.lowest, 8));
       const isLine = typeof reply === 'string';
       const answer = isLine ? record.answerFor(command, reply) : reply;
-      if (isLine && reply.length <= 1_024 && answer.outcome === Plain.replyLost) lostForSpace++;
+      if (isLine && reply.length <= 1_024 && answer.outcome === PlainOutcome.replyLost) lostForSpace++;
       record.add(command, answer);
       expected = isLine ? model.withReply(expected, command, reply) : model.withAnswer(expected, command, reply);
       expect([record.encode(), record.bytes]).toEqual([expected, expected.length]);
       if (endsRound) record = new SessionRecord(expected);
     }
-    expect(isGoodSession(sessionKey(9), expected)).toBe(true);
+    expect(isValidSession(sessionKey(9), expected)).toBe(true);
   });
   fc.assert(property, { numRuns: 100 });
   expect(lostForSpace).toBeGreaterThan(0);

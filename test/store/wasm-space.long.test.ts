@@ -126,12 +126,12 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
     let exposed = 0;
     for (const entry of chainOf(h.records.length, [], ...pieces)) {
-      if (store.showsHalfAChain) exposed++;
+      if (store.hasPartialChain) exposed++;
       else expect(stateOf(store)).toEqual(before);
       h.commit(entry, EntryType.round);
       while (store.apply() === 'more');
     }
-    expect([exposed > 0, store.showsHalfAChain, store.exclusiveEntries]).toEqual([true, false, 1]);
+    expect([exposed > 0, store.hasPartialChain, store.exclusiveEntries]).toEqual([true, false, 1]);
     expectRightState(h);
   });
 
@@ -143,11 +143,11 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
       h.commit(entry, EntryType.round);
       while (store.apply() === 'more');
     }
-    expect(store.showsHalfAChain).toBe(true);
+    expect(store.hasPartialChain).toBe(true);
     const ahead = withRounds(new Harness(new JsStore(testOptions(2))), LARGE_VERSION);
     play(ahead, [], [put('a', '1')]);
     expect(load(store, take(ahead.store))).toBe('ok');
-    expect([store.showsHalfAChain, stateOf(store)]).toEqual([false, stateOf(ahead.store)]);
+    expect([store.hasPartialChain, stateOf(store)]).toEqual([false, stateOf(ahead.store)]);
   });
 
   test('gives the replies of an EXEC whose records have moved meanwhile', () => {

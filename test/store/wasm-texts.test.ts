@@ -6,7 +6,14 @@ import { helpLines } from '../../src/protocol/line-commands.js';
 import { redisCommands } from '../../src/protocol/redis-commands.js';
 import { FIRST_RESP_MESSAGE, respMessageNames } from '../../src/protocol/resp.js';
 import { defaultLimits } from '../../src/store/store.js';
-import { BLOB_MAGIC, BlobOffset, COMMAND_BYTES, fillIn, MESSAGE_BYTES, textBlob } from '../../src/store/text-blob.js';
+import {
+  BLOB_MAGIC,
+  BlobOffset,
+  COMMAND_BYTES,
+  insertLimits,
+  MESSAGE_BYTES,
+  textBlob,
+} from '../../src/store/text-blob.js';
 
 const blob = Buffer.from(textBlob(defaultLimits));
 
@@ -55,13 +62,13 @@ describe('the text blob', () => {
 
   test.each(messageNames.map((name, i) => ({ name, i })))('stores the message $name at its number', ({ name, i }) => {
     const text = textAt(BlobOffset.table + commands.length * COMMAND_BYTES + i * MESSAGE_BYTES);
-    expect(text).toBe(fillIn(messages[name], defaultLimits));
+    expect(text).toBe(insertLimits(messages[name], defaultLimits));
     expect(text).not.toMatch(/\{\w+\}|\n/);
   });
 
   test('the limits of the store are filled in', () => {
-    expect(fillIn(messages.keyTooLong, { ...defaultLimits, maxKey: 77 })).toContain('the limit is 77');
-    expect(() => fillIn('more than {maxNothing}', defaultLimits)).toThrow(/maxNothing/);
+    expect(insertLimits(messages.keyTooLong, { ...defaultLimits, maxKey: 77 })).toContain('the limit is 77');
+    expect(() => insertLimits('more than {maxNothing}', defaultLimits)).toThrow(/maxNothing/);
   });
 });
 

@@ -11,7 +11,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from '@peculiar/x509';
-import { type Holder, type Issued, issue, makeCa } from '../../src/cli/admin/certificates.js';
+import { type CertificateAndKey, type CertificateSubject, issue, makeCa } from '../../src/cli/admin/certificates.js';
 import { type CredentialFiles, Credentials } from '../../src/env/tls/credentials.js';
 import { RealTls, type TlsPolicy } from '../../src/env/tls/real-tls.js';
 
@@ -22,9 +22,9 @@ let files = 0;
 export const issuer = await makeCa('the authority of the tests', 1);
 
 export const certificateOf = (
-  signer: Issued,
-  { name = 'test', names = [], days = 1 }: Partial<Holder>,
-): Promise<Issued> => issue(signer, { name, names, days });
+  signer: CertificateAndKey,
+  { name = 'test', names = [], days = 1 }: Partial<CertificateSubject>,
+): Promise<CertificateAndKey> => issue(signer, { name, names, days });
 
 interface Custom {
   readonly notBefore?: Date;
@@ -33,13 +33,21 @@ interface Custom {
 }
 
 /** A CA that may sign others, as the ones of companies do. `signer`: undefined for a root. */
-export function caBelow(signer: Issued | undefined, name: string, custom: Custom = {}): Promise<Issued> {
+export function caBelow(
+  signer: CertificateAndKey | undefined,
+  name: string,
+  custom: Custom = {},
+): Promise<CertificateAndKey> {
   const extensions = [new BasicConstraintsExtension(true, undefined, true), ...(custom.extensions ?? [])];
   return customCertificate(signer, name, { ...custom, extensions });
 }
 
 /** A certificate that `distributed cert` would not make. */
-export async function customCertificate(signer: Issued | undefined, name: string, custom: Custom): Promise<Issued> {
+export async function customCertificate(
+  signer: CertificateAndKey | undefined,
+  name: string,
+  custom: Custom,
+): Promise<CertificateAndKey> {
   const { subtle } = webcrypto;
   const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
   const { publicKey, privateKey } = await subtle.generateKey(algorithm, true, ['sign', 'verify']);
@@ -60,7 +68,7 @@ export async function customCertificate(signer: Issued | undefined, name: string
 }
 
 /** Writes a certificate, its key and the trusted CAs to files. */
-export function filesOf(trusted: Issued, { cert, key }: Issued): CredentialFiles {
+export function filesOf(trusted: CertificateAndKey, { cert, key }: CertificateAndKey): CredentialFiles {
   const paths = ['cert', 'key', 'ca'].map((kind) => join(directory, `${++files}.${kind}`)) as [string, string, string];
   [cert, key, trusted.cert].forEach((text, at) => {
     writeFileSync(paths[at]!, text);
@@ -70,7 +78,7 @@ export function filesOf(trusted: Issued, { cert, key }: Issued): CredentialFiles
 
 export const everything: TlsPolicy = { dials: true, isRequired: true, asksClients: true };
 
-export function tlsOf(trusted: Issued, own: Issued, policy = everything): RealTls {
+export function tlsOf(trusted: CertificateAndKey, own: CertificateAndKey, policy = everything): RealTls {
   const warn = (text: string): void => {
     throw new Error(text);
   };

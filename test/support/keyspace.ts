@@ -1,13 +1,13 @@
 /** A Keyspace without a store. */
 
-import { type ExecutionContext, Keyspace, type Source, type Stored } from '../../src/commands/keyspace.js';
+import { type ExecutionContext, Keyspace, type Source, type StoredItem } from '../../src/commands/keyspace.js';
 import { maxLimits } from '../../src/commands/limits.js';
 import { Cursors } from '../../src/commands/listing/cursors.js';
 import { limitReply } from '../../src/commands/replies/limit.js';
 import type { Script } from '../../src/commands/scripts/run.js';
 
 export class MapSource implements Source {
-  readonly records = new Map<string, Stored>();
+  readonly records = new Map<string, StoredItem>();
   readonly pages = new Map<string, string>();
   reads = 0;
   listed = 0;
@@ -18,7 +18,7 @@ export class MapSource implements Source {
       this.records.set(key, { value, type: 0, revision: 1, deadline: 0 });
   }
 
-  read(key: string, timeMs: number): Stored | undefined {
+  read(key: string, timeMs: number): StoredItem | undefined {
     this.reads++;
     return this.#isLive(key, timeMs) ? this.records.get(key) : undefined;
   }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { roundTicks } from '../../tools/compare/chart.js';
 import { microsOfStat } from '../../tools/compare/cpu.js';
 import { htmlPage } from '../../tools/compare/page.js';
-import { choices, chosen, workText } from '../../tools/compare/plan.js';
+import { choices, selectSections, workText } from '../../tools/compare/plan.js';
 import {
   type Cell,
   type Measurement,
@@ -12,8 +12,8 @@ import {
   summaryOf,
   withoutBaseline,
 } from '../../tools/compare/results.js';
-import { alternately } from '../../tools/compare/scenarios/scenario.js';
-import { headline, intoPage, markdown, terminalText } from '../../tools/compare/text.js';
+import { measureAlternately } from '../../tools/compare/scenarios/scenario.js';
+import { headline, markdown, replaceMarkedSection, terminalText } from '../../tools/compare/text.js';
 
 /** A run whose requests all took the same time. */
 const run = (perSecond: number, millis: number, more: Partial<Measurement> = {}): Measurement => ({
@@ -88,13 +88,13 @@ describe('the tables', () => {
   it('replace what is between the marks of a page, and nothing else', () => {
     const page = 'above\n<!-- bench:compare -->\nold\n<!-- /bench:compare -->\nbelow\n';
     const odd: Cell = { server: 'etcd', runs: [], missing: 'a | b\nc' };
-    const next = intoPage(page, markdown(report([three, odd])));
+    const next = replaceMarkedSection(page, markdown(report([three, odd])));
     expect(next).toMatch(/^above\n<!-- bench:compare -->\n[\s\S]*\n<!-- \/bench:compare -->\nbelow\n$/);
     expect(next).not.toContain('old');
     expect(next).toContain('\n## Beside\n\n|  | Distributed | etcd, 3 nodes |\n|---|---|---|\n| SET, 100 clients |');
     expect(next).toContain('a \\| b c\n');
-    expect(intoPage(next, markdown(report([three, odd])))).toBe(next);
-    expect(() => intoPage('no marks', '')).toThrow('<!-- bench:compare -->');
+    expect(replaceMarkedSection(next, markdown(report([three, odd])))).toBe(next);
+    expect(() => replaceMarkedSection('no marks', '')).toThrow('<!-- bench:compare -->');
   });
 });
 
@@ -117,7 +117,9 @@ describe('a scenario', () => {
 
   it('measures its candidates alternately after a warm-up, and takes medians', async () => {
     const rates = [0, 0, 1, 10, 5, 30, 2, 20];
-    const medians = await alternately([{ title: 'a' }, { title: 'b' }], 3, async () => ({ rate: rates.shift()! }));
+    const medians = await measureAlternately([{ title: 'a' }, { title: 'b' }], 3, async () => ({
+      rate: rates.shift()!,
+    }));
     expect(medians).toEqual([
       { rate: 2, spread: { rate: 1 } },
       { rate: 20, spread: { rate: 0.5 } },
@@ -186,12 +188,12 @@ describe('the page with plots', () => {
 
 describe('the plan', () => {
   it('gives the rows that were chosen, by number or by the name of their section', () => {
-    const names = chosen(['2', 'nodes', '7']).map(({ name, rows }) => [name, ...rows.map((row) => row.name)]);
+    const names = selectSections(['2', 'nodes', '7']).map(({ name, rows }) => [name, ...rows.map((row) => row.name)]);
     expect(names).toEqual([
       ['table', '2', '7'],
       ['nodes', 'nodes-SET', 'nodes-GET'],
     ]);
-    expect(chosen(choices).map(({ name }) => name)).toEqual(choices.filter((name) => !/^\d$/.test(name)));
+    expect(selectSections(choices).map(({ name }) => name)).toEqual(choices.filter((name) => !/^\d$/.test(name)));
   });
 
   it('labels a workload by its non-default settings', () => {

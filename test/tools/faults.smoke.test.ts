@@ -31,7 +31,7 @@ describe('the faults that `npm run faults` plants', () => {
       expect(replace).not.toBe(search);
     }
     // The test of a store has its title in a file of the suite that all stores share.
-    const isLiteral = tests.some((text) => text.includes(`'${fault.title}'`));
+    const isLiteral = tests.some((text) => text.includes(`'${fault.title}'`) || text.includes(`"${fault.title}"`));
     expect(isLiteral || templatesIn(fault.test).some((template) => template.test(fault.title))).toBe(true);
   });
 });

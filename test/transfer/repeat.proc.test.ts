@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { aboutServer } from '../../src/transfer/compatibility.js';
+import { serverFindings } from '../../src/transfer/compatibility.js';
 import { ExtraKeys } from '../../src/transfer/extra-keys.js';
 import { POSITION_KEY } from '../../src/transfer/position.js';
 import { freePort, hangMs, program, until, watchOver } from '../support/cluster.js';
@@ -202,7 +202,7 @@ describe('--dry-run', () => {
     ['valkey_version:9.1.0', ['lua']],
   ])('leaves out the built-in modules of %s', (version, modules) => {
     const info = [version, ...[...modules, 'own'].map((name) => `module:name=${name},ver=1`)].join('\r\n');
-    expect(aboutServer(info).at(-1)).toMatch(/lacks: own$/);
+    expect(serverFindings(info).at(-1)).toMatch(/lacks: own$/);
   });
 
   it('names modules, and leaves out replication and refused calls', () => {
@@ -210,7 +210,7 @@ describe('--dry-run', () => {
       (one) => `cmdstat_${one},`,
     );
     const info = ['maxmemory:0', 'maxmemory_policy:allkeys-lru', 'module:name=ReJSON,ver=1', ...stats].join('\r\n');
-    expect(aboutServer(info)).toEqual([
+    expect(serverFindings(info)).toEqual([
       'Distributed has every command in the statistics of Redis',
       'Redis has modules, whose commands and types Distributed lacks: ReJSON',
     ]);

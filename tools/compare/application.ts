@@ -6,13 +6,13 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import type { Service } from '../../src/bench/program.js';
-import { median, progress, short, table } from '../../src/bench/statistics.js';
+import { formatCompact, median, progress, table } from '../../src/bench/statistics.js';
 import type { Address } from '../../src/client/address.js';
 import { connect } from '../../src/client/db/connect.js';
 import { SeededRandom } from '../../src/sim/random.js';
 import { cpuMicros } from './cpu.js';
 import { Fleet, type ServiceName, serviceNames } from './fleet.js';
-import { packageOf } from './programs.js';
+import { loadPackage } from './programs.js';
 import { spreadOf } from './results.js';
 import { spreadText } from './text.js';
 
@@ -30,7 +30,7 @@ const ttlMs = 600_000;
 
 const count = async (...commands: readonly Promise<unknown>[]): Promise<number> => (await Promise.all(commands)).length;
 
-function throughConnect(address: Address): Driver {
+function connectDriver(address: Address): Driver {
   const db = connect(address);
   return {
     session: (user) => count(db.get(`session:${user}`)),
@@ -48,8 +48,8 @@ function throughConnect(address: Address): Driver {
 
 type Ioredis = new (address: Address) => { call(...args: readonly (string | number)[]): Promise<unknown> };
 
-function throughIoredis({ host, port }: Address): Driver {
-  const redis = new (packageOf<Ioredis>('test/redis', 'ioredis'))({ host, port });
+function ioredisDriver({ host, port }: Address): Driver {
+  const redis = new (loadPackage<Ioredis>('test/redis', 'ioredis'))({ host, port });
   const call = redis.call.bind(redis);
   return {
     session: (user) => count(call('get', `session:${user}`)),
@@ -64,7 +64,7 @@ function throughIoredis({ host, port }: Address): Driver {
   };
 }
 
-const drivers = { connect: throughConnect, ioredis: throughIoredis };
+const drivers = { connect: connectDriver, ioredis: ioredisDriver };
 
 interface Flags {
   readonly connections: number;
@@ -122,7 +122,7 @@ async function measure({ server, client }: Row, { targets, pids }: Service, flag
 function cellsOf({ server, client, rounds }: Row): string[] {
   const cells = columns.map((_, at) => {
     const values = rounds.map((round) => round[at]!);
-    return Number.isFinite(median(values)) ? short(median(values)) + spreadText(spreadOf(values)) : '';
+    return Number.isFinite(median(values)) ? formatCompact(median(values)) + spreadText(spreadOf(values)) : '';
   });
   return [`${serviceNames[server]}, ${client}`, ...cells];
 }
@@ -141,7 +141,7 @@ async function compare(flags: Flags): Promise<void> {
       }
     }
   } finally {
-    await fleet.keep(new Set());
+    await fleet.stopAllExcept(new Set());
   }
   console.log(table([['', ...columns], ...rows.map(cellsOf)]));
 }

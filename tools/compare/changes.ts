@@ -27,12 +27,12 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const sockets: Socket[] = [];
 const latencies = { SET: new Histogram(), event: new Histogram() };
 /** The number of replies and events still outstanding. */
-const open = { SET: 0, event: 0 };
+const outstanding = { SET: 0, event: 0 };
 let measuredFrom = Number.POSITIVE_INFINITY;
 let failure: string | undefined;
 
-function arrived(kind: keyof typeof latencies, due: number): void {
-  open[kind]--;
+function recordArrival(kind: keyof typeof latencies, due: number): void {
+  outstanding[kind]--;
   if (due >= measuredFrom) latencies[kind].add((performance.now() - due) * 1_000);
 }
 
@@ -61,7 +61,7 @@ function watch(target: Address, first: number): Promise<void> {
   return new Promise((resolve) => {
     const socket = dial(target, (line) => {
       const { revision, changes } = JSON.parse(line) as { revision: number; changes: string[][] };
-      for (const [, , due] of changes) arrived('event', Number(due));
+      for (const [, , due] of changes) recordArrival('event', Number(due));
       socket.write(`CHANGES AFTER ${revision} WAIT 30000 ${prefixes}\n`);
       resolve();
     });
@@ -72,14 +72,14 @@ function watch(target: Address, first: number): Promise<void> {
 function addWriter(target: Address, loop: OpenLoop, random: Xorshift32): void {
   let sentFor = 0;
   const socket = dial(target, () => {
-    arrived('SET', sentFor);
+    recordArrival('SET', sentFor);
     loop.free(sender, performance.now());
   });
   const sender: Sender = {
     sendDue(due) {
       sentFor = due;
-      open.SET++;
-      open.event++;
+      outstanding.SET++;
+      outstanding.event++;
       socket.write(`SET ${prefixOf(random.below(PREFIXES))}key ${due}\n`);
     },
   };
@@ -95,10 +95,11 @@ async function measure(targets: readonly Address[]): Promise<void> {
   const random = new Xorshift32(1);
   for (let i = 0; i < WRITERS; i++) addWriter(targets[i % targets.length]!, loop, random);
   const stop = pace(rate, start, () => loop.wake(performance.now()));
-  const isDone = (): boolean => loop.nextDue === Number.POSITIVE_INFINITY && open.SET === 0 && open.event === 0;
+  const isDone = (): boolean =>
+    loop.nextDue === Number.POSITIVE_INFINITY && outstanding.SET === 0 && outstanding.event === 0;
   while (failure === undefined && !isDone() && performance.now() < end + END_MS) await sleep(50);
   stop();
-  if (!isDone()) throw new Error(failure ?? `${open.SET} replies and ${open.event} events did not come`);
+  if (!isDone()) throw new Error(failure ?? `${outstanding.SET} replies and ${outstanding.event} events did not come`);
 }
 
 const cluster = await startCluster();

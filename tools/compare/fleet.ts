@@ -9,7 +9,7 @@ import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
 import type { Address } from '../../src/client/address.js';
 import { type Delays, onSlowDisk, startRelay } from './delay/delay.js';
 import { startPostgres } from './postgres.js';
-import { howToInstall, numberOf, type ProgramName, pathOf } from './programs.js';
+import { howToInstall, type ProgramName, pathOf, programVersion } from './programs.js';
 
 /** The columns of the comparison. Those of Distributed differ in their number of nodes, or in TLS. */
 export const serviceNames = {
@@ -47,7 +47,7 @@ export interface DelayedService extends Service {
 export class Fleet {
   readonly #site: Site;
   /** Servers with delays, and their relays. */
-  readonly #delayed: Service[] = [];
+  readonly #delayedServices: Service[] = [];
   readonly #running = new Map<ServiceName, Service>();
   #nextPort: number | undefined;
 
@@ -67,15 +67,15 @@ export class Fleet {
     return names.flatMap((name) => (name === 'three' && this.#site.baseline ? [name, 'baseline'] : [name]));
   }
 
-  /** Starts servers that are a round trip apart, on slower disks. They run until the next `keep`. */
+  /** Starts servers that are a round trip apart, on slower disks. They run until the next `stopAllExcept`. */
   async delayed(name: ServiceName, delays: Delays): Promise<DelayedService> {
     const route = async (to: readonly number[]) => {
       const from = await this.#ports(to.length);
-      this.#delayed.push(await startRelay(delays, from, to));
+      this.#delayedServices.push(await startRelay(delays, from, to));
       return from;
     };
     const service = await this.#start(name, { ...this.#site, route, start: onSlowDisk(delays) });
-    this.#delayed.push(service);
+    this.#delayedServices.push(service);
     const ports = await route(service.targets.map(({ port }) => port));
     return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
   }
@@ -90,8 +90,8 @@ export class Fleet {
   }
 
   /** Stops all servers except these. */
-  async keep(names: ReadonlySet<ServiceName>): Promise<void> {
-    for (const service of this.#delayed.splice(0).reverse()) await service.stop();
+  async stopAllExcept(names: ReadonlySet<ServiceName>): Promise<void> {
+    for (const service of this.#delayedServices.splice(0).reverse()) await service.stop();
     for (const [name, service] of [...this.#running]) {
       if (names.has(name)) continue;
       this.#running.delete(name);
@@ -101,7 +101,7 @@ export class Fleet {
 
   async #start(name: ServiceName, site = this.#site): Promise<Service> {
     const program = programOf[name];
-    if (program && numberOf(program) === undefined) throw new Error(howToInstall(program));
+    if (program && programVersion(program) === undefined) throw new Error(howToInstall(program));
     return starters[name](site);
   }
 

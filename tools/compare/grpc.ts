@@ -11,8 +11,8 @@
  */
 
 import { runLoad as runAnyLoad } from '../../src/bench/load.js';
+import type { CodecHost, LoadCodec } from '../../src/bench/protocols/codec.js';
 import type { Protocol } from '../../src/bench/protocols/protocol.js';
-import type { Talk, TalkHost } from '../../src/bench/protocols/talk.js';
 
 const Frame = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
 const END_STREAM = 1;
@@ -41,11 +41,11 @@ function uint32(value: number): Buffer {
 }
 
 /** Makes this end's window as large as it can be, so that the server never waits for it. */
-const widen = frame(Frame.windowUpdate, 0, 0, uint32(MAX_WINDOW - FIRST_WINDOW));
-const opening = Buffer.concat([
+const maxWindowUpdate = frame(Frame.windowUpdate, 0, 0, uint32(MAX_WINDOW - FIRST_WINDOW));
+const connectionPreface = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
   frame(Frame.settings, 0, 0, Buffer.concat([Buffer.from([0, INITIAL_WINDOW_SIZE]), uint32(MAX_WINDOW)])),
-  widen,
+  maxWindowUpdate,
 ]);
 
 const headers = { put: headersOf('/etcdserverpb.KV/Put'), range: headersOf('/etcdserverpb.KV/Range') };
@@ -54,11 +54,11 @@ const headers = { put: headersOf('/etcdserverpb.KV/Put'), range: headersOf('/etc
 function headersOf(path: string): Buffer {
   const text = (value: string) => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
   // The numbers are those of the static table (RFC 7541, appendix A).
-  const [methodPost, schemeHttp, ca, pathName, contentType] = [0x83, 0x86, 0x01, 0x04, [0x0f, 0x10]];
+  const [methodPost, schemeHttp, hostHeader, pathName, contentType] = [0x83, 0x86, 0x01, 0x04, [0x0f, 0x10]];
   const fields = [
     Buffer.from([methodPost, schemeHttp, pathName]),
     text(path),
-    Buffer.from([ca]),
+    Buffer.from([hostHeader]),
     text('etcd'),
     Buffer.from(contentType),
     text('application/grpc'),
@@ -112,12 +112,12 @@ class Windows {
   }
 }
 
-class GrpcTalk implements Talk {
+class GrpcConnection implements LoadCodec {
   failed = 0;
-  readonly #host: TalkHost;
+  readonly #host: CodecHost;
   readonly #windows = new Windows();
   /** Streams whose reply has a message. */
-  readonly #answered = new Set<number>();
+  readonly #answeredStreams = new Set<number>();
   #stream = -1;
   /** Frames that wait for the server's windows. */
   #unsent: Buffer = Buffer.alloc(0);
@@ -127,9 +127,9 @@ class GrpcTalk implements Talk {
   #skip = 0;
   #received = 0;
 
-  constructor(host: TalkHost) {
+  constructor(host: CodecHost) {
     this.#host = host;
-    host.write(opening);
+    host.write(connectionPreface);
   }
 
   send(requests: Buffer): void {
@@ -185,7 +185,7 @@ class GrpcTalk implements Talk {
   }
 
   #message(stream: number, size: number): void {
-    this.#answered.add(stream);
+    this.#answeredStreams.add(stream);
     this.#skip = size;
     this.#received += size;
     if (this.#received < MAX_WINDOW / 2) return;
@@ -201,13 +201,13 @@ class GrpcTalk implements Talk {
     if (type === Frame.reset) return this.#reply(stream);
     if (type === Frame.ping && !(flags & ACK)) this.#host.write(frame(Frame.ping, ACK, 0, payload));
     if (type === Frame.settings && !(flags & ACK)) this.#settings(payload);
-    if (type === Frame.windowUpdate) this.#widened(stream, payload.readUInt32BE(0));
+    if (type === Frame.windowUpdate) this.#onWindowUpdate(stream, payload.readUInt32BE(0));
     if (type === Frame.goAway) this.#host.error(`etcd closed the connection: ${payload.toString('latin1', 8)}`);
     return 0;
   }
 
   #reply(stream: number): number {
-    if (this.#answered.delete(stream)) return 1;
+    if (this.#answeredStreams.delete(stream)) return 1;
     this.failed++;
     this.#host.error('etcd refused a request');
     return 0;
@@ -221,14 +221,14 @@ class GrpcTalk implements Talk {
     this.#flush();
   }
 
-  #widened(stream: number, bytes: number): void {
+  #onWindowUpdate(stream: number, bytes: number): void {
     if (stream === 0) this.#windows.connection += bytes;
     else if (stream === this.#stream) this.#windows.stream += bytes;
     this.#flush();
   }
 }
 
-export const grpc: Protocol = { request: grpcRequest, Talk: GrpcTalk };
+export const grpc: Protocol = { request: grpcRequest, Codec: GrpcConnection };
 
 /** With these options, a load process calls the `runLoad` below. */
 export const grpcOptions = { module: import.meta.url };

@@ -6,7 +6,7 @@
 import type { LoadOptions } from '../../src/bench/load.js';
 import { runLoadProcesses, startLoad } from '../../src/bench/load-process.js';
 import type { Service } from '../../src/bench/program.js';
-import { progress, short } from '../../src/bench/statistics.js';
+import { formatCompact, progress } from '../../src/bench/statistics.js';
 import { cpuMicros, residentMebibytes } from './cpu.js';
 import { type Fleet, protocolOf, type ServiceName, serviceNames } from './fleet.js';
 import { grpcOptions } from './grpc.js';
@@ -50,7 +50,7 @@ export async function measureSections(
     for (const row of section.rows) rows.push(await measureRow(row, fleet, options));
     results.push({ ...section, rows });
     const needed = sections.slice(i + 1).flatMap((later) => later.rows.flatMap((row) => row.servers));
-    await fleet.keep(new Set(fleet.withBaseline(needed)));
+    await fleet.stopAllExcept(new Set(fleet.withBaseline(needed)));
   }
   return results;
 }
@@ -69,7 +69,7 @@ async function measureRow(
       try {
         const run = await measure(server, row.work, fleet, options, round === 0);
         runs.get(server)!.push(run);
-        progress(`  ${workText(row.work)}: ${serviceNames[server]}: ${short(run.perSecond)}/s`);
+        progress(`  ${workText(row.work)}: ${serviceNames[server]}: ${formatCompact(run.perSecond)}/s`);
       } catch (error) {
         missing.set(server, (error as Error).message);
         progress(`  ${workText(row.work)}: ${serviceNames[server]}: ${(error as Error).message}`);

@@ -50,7 +50,7 @@ export interface Section {
 
 const beside: readonly ServiceName[] = ['three', 'etcd', 'redisDisk'];
 
-const works: readonly (readonly [Work, readonly ServiceName[]])[] = [
+const workloads: readonly (readonly [Work, readonly ServiceName[]])[] = [
   [{ command: 'SET', clients: 100 }, ['three', 'etcd']],
   [{ command: 'SET', clients: 1_000 }, ['three', 'etcd', 'bare']],
   [{ command: 'SET', clients: 1 }, ['three', 'etcd']],
@@ -96,7 +96,7 @@ export const sections: readonly Section[] = [
   {
     name: 'table',
     title: 'Beside etcd and Redis',
-    rows: works.map(([work, servers], i) => ({ name: String(i + 1), work, servers })),
+    rows: workloads.map(([work, servers], i) => ({ name: String(i + 1), work, servers })),
   },
   {
     name: 'scripts',
@@ -198,7 +198,7 @@ export const choices: readonly string[] = sections.flatMap(({ name, rows }) =>
 export const isRow = (name: string): boolean => sections.some(({ rows }) => rows.some((row) => row.name === name));
 
 /** The sections with the rows that were chosen, by name or by that of their section. */
-export function chosen(names: readonly string[]): readonly Section[] {
+export function selectSections(names: readonly string[]): readonly Section[] {
   return sections
     .map((section) => {
       const all = names.includes(section.name);

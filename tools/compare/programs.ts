@@ -35,7 +35,7 @@ export function pathOf(name: string): string {
 }
 
 /** The version of a program; undefined if it is not on the PATH. */
-export const numberOf = (name: ProgramName): string | undefined => versionOf(pathOf(name));
+export const programVersion = (name: ProgramName): string | undefined => versionOf(pathOf(name));
 
 function versionOf(path: string): string | undefined {
   try {
@@ -60,7 +60,7 @@ export const redisCli = ({ host, port }: Address, commands: string): string =>
   outputOf('redis-cli', ['-h', host, '-p', `${port}`], commands);
 
 /** Loads a package from a directory with its own lockfile. `T` declares the part that the caller uses. */
-export function packageOf<T>(directory: string, name: string): T {
+export function loadPackage<T>(directory: string, name: string): T {
   try {
     return createRequire(packageFile(`${directory}/`))(name) as T;
   } catch {

@@ -4,7 +4,7 @@ import { Connection } from '../../src/bench/connection.js';
 import { type LoadOptions, type LoadResult, resultOf, startUsage } from '../../src/bench/load.js';
 import { LoadStats } from '../../src/bench/load-stats.js';
 import { POSTGRES_USER } from './postgres.js';
-import { packageOf } from './programs.js';
+import { loadPackage } from './programs.js';
 
 export type QueueLoad = 'BullMQ add' | 'BullMQ addBulk' | 'BullMQ process';
 
@@ -53,7 +53,7 @@ function connectionOf({ targets, isPostgres }: QueueOptions): object {
 }
 
 function query(options: QueueOptions, text: string): Promise<unknown> {
-  const { Pool } = packageOf<Pg>('test/redis', 'pg');
+  const { Pool } = loadPackage<Pg>('test/redis', 'pg');
   return new Pool(connectionOf(options)).query(text);
 }
 
@@ -66,7 +66,10 @@ const backlogOf = ({ pipeline, isPostgres }: QueueOptions): number =>
  * the start of a job to the reply that it is complete.
  */
 async function measure(options: QueueOptions, ready: () => Promise<void>): Promise<LoadResult> {
-  const { Queue, Worker, createPostgresBackend, setDefaultBackendFactory } = packageOf<BullMq>('test/redis', 'bullmq');
+  const { Queue, Worker, createPostgresBackend, setDefaultBackendFactory } = loadPackage<BullMq>(
+    'test/redis',
+    'bullmq',
+  );
   const { queue: load, isPostgres, pipeline, seconds, warmupSeconds } = options;
   if (isPostgres) setDefaultBackendFactory(createPostgresBackend);
   const [name, connection] = [`bench-${process.pid}`, connectionOf(options)];
@@ -140,7 +143,7 @@ class Meter {
     // A worker takes its first jobs one by one, and completes none meanwhile.
     if (stats.sets === 0) this.#since = performance.now();
     stats.sets += jobs;
-    stats.replied(jobs, since);
+    stats.recordReplies(jobs, since);
     const seconds = (performance.now() - this.#since) / 1000;
     if (stats.measuring) {
       this.isOver = seconds >= this.#options.seconds || stats.sets >= this.#maxJobs;

@@ -57,12 +57,13 @@ export interface Report {
 
 /** Removes the baseline's columns, because the documentation describes only this build. */
 export function withoutBaseline({ sections, scenarios = [], ...rest }: Report): Report {
-  const ofRow = (row: RowResult) => ({ ...row, cells: row.cells.filter(({ server }) => server !== 'baseline') });
-  const ofTable = (table: Table) => table.map((row) => row.filter((_, i) => table[0]![i] !== serviceNames.baseline));
+  const filterRow = (row: RowResult) => ({ ...row, cells: row.cells.filter(({ server }) => server !== 'baseline') });
+  const filterTable = (table: Table) =>
+    table.map((row) => row.filter((_, i) => table[0]![i] !== serviceNames.baseline));
   return {
     ...rest,
-    sections: sections.map((section) => ({ ...section, rows: section.rows.map(ofRow) })),
-    scenarios: scenarios.map((scenario) => ({ ...scenario, tables: scenario.tables.map(ofTable) })),
+    sections: sections.map((section) => ({ ...section, rows: section.rows.map(filterRow) })),
+    scenarios: scenarios.map((scenario) => ({ ...scenario, tables: scenario.tables.map(filterTable) })),
   };
 }
 
@@ -78,7 +79,7 @@ export type Medians<Name extends string> = Record<Name, number> & { readonly spr
 export type Summary = NonNullable<ReturnType<typeof summaryOf>>;
 
 /** At this fraction of a core, the load generator itself is the bottleneck. */
-const LIMIT = 0.9;
+const LOAD_CPU_LIMIT = 0.9;
 
 export function latenciesOf(cell: Cell): Histogram {
   const histogram = new Histogram();
@@ -95,7 +96,7 @@ export function summaryOf(cell: Cell) {
   const speeds = cell.runs.map((run) => run.perSecond);
   const histogram = latenciesOf(cell);
   const millis = (quantile: number) => histogram.quantile(quantile) / 1000;
-  const known = (of: (run: Measurement) => number | null) => {
+  const medianOfKnown = (of: (run: Measurement) => number | null) => {
     const values = cell.runs.flatMap((run) => of(run) ?? []);
     return values.length === 0 ? null : median(values);
   };
@@ -104,11 +105,11 @@ export function summaryOf(cell: Cell) {
     spread: spreadOf(speeds),
     /** Latencies of all runs together, in milliseconds. */
     millis: { p50: millis(0.5), p99: millis(0.99), p999: millis(0.999) },
-    cpuPerCommand: known((run) => run.cpuPerCommand),
-    mebibytes: known((run) => run.mebibytes),
+    cpuPerCommand: medianOfKnown((run) => run.cpuPerCommand),
+    mebibytes: medianOfKnown((run) => run.mebibytes),
     errors: cell.runs.reduce((sum, run) => sum + run.errors, 0),
     /** Whether the load generator was CPU-bound, so the server may be faster than measured. */
-    isLoadLimited: cell.runs.some((run) => run.loadCpu >= LIMIT),
+    isLoadLimited: cell.runs.some((run) => run.loadCpu >= LOAD_CPU_LIMIT),
   };
 }
 

@@ -7,9 +7,9 @@
  * is the median of the ratios within each round.
  */
 import { resolve } from 'node:path';
-import { median, short, table } from '../../src/bench/statistics.js';
+import { formatCompact, median, table } from '../../src/bench/statistics.js';
 import { batches, Worker } from '../../src/bench/store.js';
-import type { Checked, Measured, Request } from '../../src/bench/store-child.js';
+import type { CheckResult, Measurement, Request } from '../../src/bench/store-child.js';
 import { type BenchOperation, benchOperations } from '../../src/bench/workload.js';
 
 const ROUNDS = 21;
@@ -27,7 +27,7 @@ async function askBoth<T>(request: Request): Promise<{ other: T; own: T }> {
 }
 
 async function check(operation: BenchOperation): Promise<void> {
-  const checked = await askBoth<Checked>({ type: 'check', operation, batch: 128 });
+  const checked = await askBoth<CheckResult>({ type: 'check', operation, batch: 128 });
   if (checked.own.results !== checked.other.results) throw new Error(`${operation}: the results differ`);
   if (checked.own.state !== checked.other.state) throw new Error(`${operation}: the state hashes differ`);
 }
@@ -36,12 +36,12 @@ async function measureRow(operation: BenchOperation, batch: number): Promise<str
   await askBoth({ type: 'prepare', operation, batch });
   await askBoth({ type: 'measure', seconds: WARM_UP_SECONDS });
   const rounds = [];
-  for (let i = 0; i < ROUNDS; i++) rounds.push(await askBoth<Measured>({ type: 'measure', seconds: ROUND_SECONDS }));
+  for (let i = 0; i < ROUNDS; i++) rounds.push(await askBoth<Measurement>({ type: 'measure', seconds: ROUND_SECONDS }));
   return [
     operation,
     String(batch),
-    short(median(rounds.map((round) => round.other.opsPerSecond))),
-    short(median(rounds.map((round) => round.own.opsPerSecond))),
+    formatCompact(median(rounds.map((round) => round.other.opsPerSecond))),
+    formatCompact(median(rounds.map((round) => round.own.opsPerSecond))),
     median(rounds.map((round) => round.own.opsPerSecond / round.other.opsPerSecond)).toFixed(2),
   ];
 }

@@ -63,7 +63,7 @@ function sectionTable({ rows }: SectionResult): string {
   return table(lines);
 }
 
-const known = (value: number | null): string => (value === null ? '–' : figure(value));
+const figureOrDash = (value: number | null): string => (value === null ? '–' : figure(value));
 
 /** Speed, latencies, CPU time, memory and errors; empty if the server was not measured. */
 export function figuresOf(cell: Cell): readonly string[] {
@@ -72,7 +72,7 @@ export function figuresOf(cell: Cell): readonly string[] {
   const { millis, cpuPerCommand, mebibytes, errors } = summary;
   const times = [millis.p50, millis.p99, millis.p999].map(figure);
   const speed = speedText(summary) + (summary.isLoadLimited ? ' *' : '');
-  return [speed, ...times, known(cpuPerCommand), known(mebibytes), `${errors}`];
+  return [speed, ...times, figureOrDash(cpuPerCommand), figureOrDash(mebibytes), `${errors}`];
 }
 
 function cellLine(cell: Cell, ratio: number | undefined): string[] {
@@ -91,11 +91,11 @@ export function notesOf({ sections, scenarios = [] }: Report): readonly string[]
     ? ['* The load generator had no CPU time left: the server may be faster.']
     : [];
   const failed = scenarios.flatMap(({ title, missing }) => (missing ? [`${title}: ${missing}`] : []));
-  const blind =
+  const noProcNote =
     cells.length > 0 && cells.every((cell) => (summaryOf(cell)?.mebibytes ?? null) === null)
       ? ['This system does not tell CPU time and memory of other processes (Linux does, in /proc).']
       : [];
-  return [...new Set([...limited, ...blind, ...missing, ...failed, ...errors])];
+  return [...new Set([...limited, ...noProcNote, ...missing, ...failed, ...errors])];
 }
 
 const notes = (report: Report): string =>
@@ -108,7 +108,7 @@ const notes = (report: Report): string =>
 const marks = ['<!-- bench:compare -->', '<!-- /bench:compare -->'] as const;
 
 /** Puts a text between the marks of a page. Throws if the page has none. */
-export function intoPage(page: string, text: string): string {
+export function replaceMarkedSection(page: string, text: string): string {
   const [start, end] = marks.map((mark) => page.indexOf(mark)) as [number, number];
   if (start < 0 || end < start) throw new Error(`the page has no ${marks.join(' and ')}`);
   return `${page.slice(0, start + marks[0].length)}\n${text}${page.slice(end)}`;

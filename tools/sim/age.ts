@@ -43,7 +43,7 @@ const crossingOf = (counter: Counter, age: Age): string => `${counter} crossed 2
 /** The counts of a report that every campaign must have. */
 export const crossings = ages.flatMap((age) => counters.map((counter) => crossingOf(counter, age)));
 
-const ofKernel = [
+const kernelCounters = [
   ['ring segment', 'ring'],
   ['reader epoch', 'epoch'],
   ['publish lock', 'publishLock'],
@@ -124,7 +124,7 @@ export class Aging {
     const aged: AgedKernel = { counters: [] };
     this.#kernels.set(store, aged);
     // Readers delay the freeing of memory, which these runs have none to spare for.
-    aged.counters.push(...ofKernel.filter(([, name]) => name !== 'epoch' || !this.#plan.isNearlyFull));
+    aged.counters.push(...kernelCounters.filter(([, name]) => name !== 'epoch' || !this.#plan.isNearlyFull));
     if (!this.#plan.isNearlyFull) store.allowReaders();
     if (continuesOrigin) aged.counters.push(['origin sequence', 'sequence'], ['origin sequence', 'decided']);
     for (const [counter, name] of aged.counters) store.setCounter(name, this.start[counter]);
@@ -141,8 +141,8 @@ export class Aging {
 
   /** Records the read ids and rounds in a Raft step. */
   ready({ reads, messages }: Ready): void {
-    for (const { id } of reads) this.#note('read id', id);
-    for (const message of messages) if (message.type === 'heartbeat') this.#note('read round', message.round);
+    for (const { id } of reads) this.#recordValue('read id', id);
+    for (const message of messages) if (message.type === 'heartbeat') this.#recordValue('read round', message.round);
   }
 
   /** Looks at the counters of the running nodes, and ages the client ids of those that have just started. */
@@ -153,32 +153,32 @@ export class Aging {
       const { totals } = runtime.node.connections;
       if (!this.#runtimes.has(runtime)) totals.clients += this.start['client id'];
       this.#runtimes.add(runtime);
-      this.#note('client id', totals.clients);
-      this.#note('monotonic clock', node.host.clock.monotonic());
-      this.#note('term', runtime.replica.raft?.term ?? 0);
+      this.#recordValue('client id', totals.clients);
+      this.#recordValue('monotonic clock', node.host.clock.monotonic());
+      this.#recordValue('term', runtime.replica.raft?.term ?? 0);
     }
   }
 
   /** Records a store's counters after it has applied an entry. */
   applied(store: Store): void {
     const { applied, revision } = store.stats();
-    this.#note('index', applied);
-    this.#note('revision', revision);
-    this.#note('log time', store.logTime);
+    this.#recordValue('index', applied);
+    this.#recordValue('revision', revision);
+    this.#recordValue('log time', store.logTime);
     const trashEnd = store.page(trashEndKey);
-    if (trashEnd) this.#noteWrapping('trash number', Buffer.from(trashEnd, 'latin1').readUInt32LE());
+    if (trashEnd) this.#recordWrappingValue('trash number', Buffer.from(trashEnd, 'latin1').readUInt32LE());
     const aged = this.#kernels.get(store);
     if (!aged || !(store instanceof WasmStore)) return;
-    for (const [counter, name] of aged.counters) this.#noteWrapping(counter, store.counter(name));
-    if (aged.slot !== undefined) this.#noteWrapping('answered requests', store.counter('answered', aged.slot));
+    for (const [counter, name] of aged.counters) this.#recordWrappingValue(counter, store.counter(name));
+    if (aged.slot !== undefined) this.#recordWrappingValue('answered requests', store.counter('answered', aged.slot));
   }
 
-  #note(counter: Counter, value: number): void {
+  #recordValue(counter: Counter, value: number): void {
     if (value >= 2 ** this.#age) this.counts[crossingOf(counter, this.#age)] = 1;
   }
 
   /** Records a counter of which only the low 32 bits are known. */
-  #noteWrapping(counter: Counter, value: number): void {
-    this.#note(counter, this.start[counter] + ((value - this.start[counter]) | 0));
+  #recordWrappingValue(counter: Counter, value: number): void {
+    this.#recordValue(counter, this.start[counter] + ((value - this.start[counter]) | 0));
   }
 }

@@ -7,7 +7,7 @@ import { ValueType } from '../../src/store/collections.js';
 import { EffectCode, EffectReader, isRound, readRound } from '../../src/store/rounds.js';
 import type { Store } from '../../src/store/store.js';
 
-export class Census {
+export class LargeRequestStats {
   readonly counts = {
     chains: 0,
     'chains of several pieces': 0,

@@ -4,7 +4,7 @@ import type { NodeObserver } from '../../src/config/observer.js';
 import type { Entry, Membership } from '../../src/raft/types.js';
 import type { SimNode } from '../../src/sim/cluster.js';
 import type { Aging } from './age.js';
-import type { Census } from './census.js';
+import type { LargeRequestStats } from './census.js';
 import type { EntryMark, RaftChecker } from './check/raft.js';
 import type { Stage } from './stage.js';
 
@@ -15,29 +15,29 @@ export function observerFor(
   node: SimNode,
   checker: RaftChecker,
   stage: Stage,
-  census: Census,
+  census: LargeRequestStats,
   aging?: Aging,
 ): NodeObserver {
-  const id = stage.knownAs(node);
+  const id = stage.checkerIdOf(node);
   const at = (index: number): number => checker.position(index);
   const mark = ({ index, term, bytes }: Entry): EntryMark => ({ index: at(index), term, id: getU32(bytes, CRC_AT) });
-  const watched = (look: () => void): void => {
+  const guarded = (check: () => void): void => {
     try {
-      look();
+      check();
     } catch (error) {
       stage.fail(error as Error);
     }
   };
   let abstains = false;
   /** The membership from which `deciders` was derived. */
-  let decided: Membership | undefined;
+  let lastMembership: Membership | undefined;
   let deciders: readonly (readonly number[])[] = [];
   return {
     began: (raft, log) => {
       // Outside of `watched`: if a read fails, the node must handle the error.
       const [first, last] = [log.firstIndex(), log.lastIndex()];
       const entries = last < first ? [] : log.entries(first, last, Number.POSITIVE_INFINITY);
-      watched(() => {
+      guarded(() => {
         stage.leaders.delete(node);
         stage.joint.delete(node);
         checker.began(id, entries.map(mark), raft.term, raft.vote, at(first - 1), raft.abstaining);
@@ -45,7 +45,7 @@ export function observerFor(
       });
     },
     ready: (raft, ready) =>
-      watched(() => {
+      guarded(() => {
         aging?.ready(ready);
         const leads = raft.role === 'leader';
         const { membership, committed } = raft.membership;
@@ -56,24 +56,24 @@ export function observerFor(
         else stage.joint.delete(node);
         if (abstains && !raft.abstaining) {
           abstains = false;
-          checker.remembers(id);
+          checker.markRepaired(id);
           stage.count('repaired');
         }
-        if (raft.isVoter && committed && !joint) stage.votes(node);
+        if (raft.isVoter && committed && !joint) stage.onBecameVoter(node);
         const before = checker.lastOf(id);
         if (ready.entries.length > 0) checker.appended(id, ready.entries.map(mark), raft.term, leads);
         if (leads) census.appended(ready.entries);
         else if (stage.onHalfAChain && ready.entries.length > 0 && census.isInChain(ready.entries.at(-1)!))
           stage.onHalfAChain();
-        if (ready.hardState?.vote === node.id) checker.granted(id, raft.term, id, before);
+        if (ready.hardState?.vote === node.id) checker.checkVote(id, raft.term, id, before);
         for (const message of ready.messages) {
           const { type, term, to } = message;
           if (type === 'vote' && !message.pre) checker.asked(id, term, at(message.lastIndex), message.lastTerm);
           if (type === 'voteResponse' && message.granted && !message.pre)
-            checker.granted(id, term, stage.dataDirOf(to), before);
+            checker.checkVote(id, term, stage.dataDirOf(to), before);
           // The receiver may have lost its directory since it led this term, so the leader is looked up by the term.
           if (type === 'appendResponse' && message.ok)
-            checker.vouched(
+            checker.checkAppendAck(
               id,
               checker.leaderOf(term) ?? stage.dataDirOf(to),
               term,
@@ -81,24 +81,24 @@ export function observerFor(
               at(raft.commit),
             );
         }
-        if (membership !== decided) {
-          decided = membership;
+        if (membership !== lastMembership) {
+          lastMembership = membership;
           deciders = joint ? [membership.voters, membership.outgoing] : [membership.voters];
         }
         checker.state(id, { term: raft.term, leads, commit: at(raft.commit), deciders });
       }),
     received: (message) =>
-      watched(() => {
+      guarded(() => {
         if (message.type !== 'append') return;
         const { term, prevIndex, prevTerm, entries } = message;
         checker.received(id, term, at(prevIndex), prevTerm, at(prevIndex + entries.length));
       }),
     reserved: (verb) => census.reserved(verb),
     saved: ({ term, vote }) => checker.saved(id, term, vote),
-    persisted: (index, term) => watched(() => checker.persisted(id, at(index), term)),
-    installed: (index, term) => watched(() => checker.installed(id, at(index), term)),
+    persisted: (index, term) => guarded(() => checker.persisted(id, at(index), term)),
+    installed: (index, term) => guarded(() => checker.installed(id, at(index), term)),
     applied: (store) =>
-      watched(() => {
+      guarded(() => {
         const { applied, stateHash } = store.stats();
         checker.applied(id, applied, stateHash);
         aging?.applied(store);

@@ -7,7 +7,7 @@ import { Violation } from './check/violation.js';
 import type { Plan, PlannedFault } from './plan.js';
 import type { runPlan } from './run.js';
 
-interface Shrunk {
+interface ShrinkResult {
   readonly plan: Plan;
   readonly runs: number;
 }
@@ -18,9 +18,9 @@ function failureOf(error: unknown): string {
 }
 
 /** Minimises the faults of a plan that failed with `error`, using `run` to try each candidate. */
-export async function shrink(plan: Plan, error: unknown, untilMs: number, run: typeof runPlan): Promise<Shrunk> {
+export async function shrink(plan: Plan, error: unknown, untilMs: number, run: typeof runPlan): Promise<ShrinkResult> {
   const failure = failureOf(error);
-  let faults = await withoutLate(plan, failure, run);
+  let faults = await withoutLateFaults(plan, failure, run);
   let runs = 1;
   for (let size = Math.ceil(faults.length / 2); size >= 1 && performance.now() < untilMs; ) {
     let dropped = false;
@@ -39,7 +39,7 @@ export async function shrink(plan: Plan, error: unknown, untilMs: number, run: t
 }
 
 /** Removes the faults that had not begun before the failure, because they cannot be its cause. */
-async function withoutLate(plan: Plan, failure: string, run: typeof runPlan): Promise<readonly PlannedFault[]> {
+async function withoutLateFaults(plan: Plan, failure: string, run: typeof runPlan): Promise<readonly PlannedFault[]> {
   let last = -1;
   try {
     await run(plan, {

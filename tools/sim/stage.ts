@@ -16,7 +16,7 @@ import type { World } from '../../src/sim/world.js';
 
 /** The range of the time after which a node that stopped because of a fault starts again, in ms. */
 const reviveMs = [200, 1_500] as const;
-const heardOfMs = 6_000;
+const errorGraceMs = 6_000;
 /** All ids of members are below this. */
 export const dataDirNumbers = 100_000;
 
@@ -43,7 +43,7 @@ export class Stage {
   /** The nodes that led at their last report. */
   readonly leaders = new Set<SimNode>();
   /** Called when a period begins in which stale reads are most likely, with its length. */
-  onAlarm: (ms: number) => void = () => {};
+  onStaleReadRisk: (ms: number) => void = () => {};
   /** Called when a node's disk has forgotten what it acknowledged. */
   onLost: (node: SimNode) => void = () => {};
   /** Called when the log of a follower ends inside a chain of entries. A fault sets it. */
@@ -54,7 +54,7 @@ export class Stage {
   /** For each node: the reasons why it must stay down. */
   readonly #holds = new Map<SimNode, Set<string>>();
   /** For each node: patterns of errors with which it may stop, because of a fault. */
-  readonly #excuses = new Map<SimNode, Set<RegExp>>();
+  readonly #allowedFailures = new Map<SimNode, Set<RegExp>>();
   readonly #damaged = new Set<SimNode>();
   readonly #lost = new Set<SimNode>();
   /** For each id of a member: the number of new directories that it has had. */
@@ -64,10 +64,10 @@ export class Stage {
   /** Observers that replace the checkers for a node that does not act as a member. */
   readonly #observers = new Map<SimNode, NodeObserver>();
   /** For each member process (`id life`), the other members' processes to which it has had a link. */
-  readonly #met = new Map<string, Set<string>>();
-  readonly #awaited = new Set<{ what: string }>();
+  readonly #linkedProcesses = new Map<string, Set<string>>();
+  readonly #pendingFaults = new Set<{ what: string }>();
   #lastForeignId = dataDirNumbers;
-  #over = false;
+  #hasEnded = false;
 
   constructor({ cluster, random, maxDrift, tell, fail }: StageOptions) {
     this.cluster = cluster;
@@ -75,9 +75,9 @@ export class Stage {
     this.#random = random;
     this.tell = tell;
     this.fail = fail;
-    cluster.onFailure = (node) => this.#failed(node);
+    cluster.onFailure = (node) => this.#onNodeFailure(node);
     cluster.onLine = (node, level, text) => {
-      this.#note(node, text);
+      this.#recordLink(node, text);
       if (text.startsWith('internal error')) fail(new Error(`${this.nameOf(node)} logged an ${text}`));
       if (level !== 'debug') tell(this.nameOf(node), `${level === 'info' ? '' : `${level}: `}${text}`);
     };
@@ -119,30 +119,30 @@ export class Stage {
     this.cluster.start(node);
   }
 
-  /** Keeps a node down after its next crash, until `letGo` with the same reason. */
+  /** Keeps a node down after its next crash, until `releaseHold` with the same reason. */
   hold(node: SimNode, why: string): void {
     const holds = this.#holds.get(node) ?? new Set();
     this.#holds.set(node, holds.add(why));
   }
 
-  letGo(node: SimNode, why: string): void {
+  releaseHold(node: SimNode, why: string): void {
     this.#holds.get(node)?.delete(why);
   }
 
   /**
    * Allows a node to stop with an error that matches the pattern. The returned function ends that, after a short delay.
    */
-  excuse(node: SimNode, pattern: RegExp): () => void {
-    const excuses = this.#excuses.get(node) ?? new Set();
-    this.#excuses.set(node, excuses.add(pattern));
+  allowFailure(node: SimNode, pattern: RegExp): () => void {
+    const excuses = this.#allowedFailures.get(node) ?? new Set();
+    this.#allowedFailures.set(node, excuses.add(pattern));
     // The error of a node may arrive a little later than the end of the fault.
-    return () => void this.world.schedule(heardOfMs, undefined, 'no excuse', () => excuses.delete(pattern));
+    return () => void this.world.schedule(errorGraceMs, undefined, 'no excuse', () => excuses.delete(pattern));
   }
 
-  #failed(node: SimNode): void {
+  #onNodeFailure(node: SimNode): void {
     const text = node.failure ?? '';
     const first = text.split('\n')[0]!;
-    const excused = [...(this.#excuses.get(node) ?? [])].some((pattern) => pattern.test(text));
+    const excused = [...(this.#allowedFailures.get(node) ?? [])].some((pattern) => pattern.test(text));
     if (!excused) {
       this.fail(new Error(`${this.nameOf(node)} stopped by itself: ${text}`));
       return;
@@ -170,14 +170,16 @@ export class Stage {
   }
 
   /** The number of disks that are damaged or have lost data. */
-  get hurt(): number {
+  get damagedCount(): number {
     return new Set([...this.#damaged, ...this.#lost]).size;
   }
 
   /** Whether the disk of this node may be damaged now. */
   mayDamage(node: SimNode): boolean {
-    const hurt = new Set([...this.#damaged, ...this.#lost, node]);
-    return !this.#over && !this.#damaged.has(node) && !this.#lost.has(node) && hurt.size <= this.#maxDamaged;
+    const damagedCount = new Set([...this.#damaged, ...this.#lost, node]);
+    return (
+      !this.#hasEnded && !this.#damaged.has(node) && !this.#lost.has(node) && damagedCount.size <= this.#maxDamaged
+    );
   }
 
   damage(node: SimNode): void {
@@ -195,7 +197,7 @@ export class Stage {
   }
 
   /** Called when the node is a voter in a committed membership. */
-  votes(node: SimNode): void {
+  onBecameVoter(node: SimNode): void {
     this.#renewing.get(node)?.();
     this.#renewing.delete(node);
   }
@@ -208,7 +210,7 @@ export class Stage {
   /**
    * The id by which the checkers know a node. A node that is no member gets a new id at each start, which has no vote.
    */
-  knownAs(node: SimNode): number {
+  checkerIdOf(node: SimNode): number {
     return this.nodes.includes(node) ? this.dataDirOf(node.id) : --this.#lastForeignId;
   }
 
@@ -239,32 +241,32 @@ export class Stage {
   /** Makes the end of the run wait for a fault that takes effect later. The returned function ends the wait. */
   await(what: string): () => void {
     const token = { what };
-    this.#awaited.add(token);
-    return () => void this.#awaited.delete(token);
+    this.#pendingFaults.add(token);
+    return () => void this.#pendingFaults.delete(token);
   }
 
   /** The faults for which the end of the run waits. */
   get awaited(): string[] {
-    return [...this.#awaited].map(({ what }) => what);
+    return [...this.#pendingFaults].map(({ what }) => what);
   }
 
   /** Allows no further damage. */
   end(): void {
-    this.#over = true;
+    this.#hasEnded = true;
   }
 
   /** Whether the two members have had a link since both last started. */
   hasMet(one: SimNode, other: SimNode): boolean {
-    return this.#met.get(`${one.id} ${one.host.life}`)?.has(`${other.id} ${other.host.life}`) ?? false;
+    return this.#linkedProcesses.get(`${one.id} ${one.host.life}`)?.has(`${other.id} ${other.host.life}`) ?? false;
   }
 
-  #note(node: SimNode, text: string): void {
+  #recordLink(node: SimNode, text: string): void {
     const linked = /^linked to node (\d+)/.exec(text)?.[1];
     const other = linked === undefined ? undefined : this.nodes[Number(linked) - 1];
     if (other === undefined || !this.nodes.includes(node)) return;
     const key = `${node.id} ${node.host.life}`;
-    const met = this.#met.get(key) ?? new Set();
-    this.#met.set(key, met.add(`${other.id} ${other.host.life}`));
+    const met = this.#linkedProcesses.get(key) ?? new Set();
+    this.#linkedProcesses.set(key, met.add(`${other.id} ${other.host.life}`));
   }
 
   leads(node: SimNode): boolean {

@@ -12,7 +12,7 @@ import * as command from './command';
 import { Err } from '../errors';
 import * as list from './list';
 import { compareRange, isRange, RANGE_FAILS, RANGE_HOLDS } from './range';
-import { committedKind, freedBy, liveIn, recordIn, refusalOf, sizeOf, writeOperation } from './records';
+import { committedKind, freedBy, liveIn, recordIn, growthError, sizeOf, writeOperation } from './records';
 import { isWrongType, stepHolds } from './step';
 import { HEAD, operationBytes } from '../validate';
 import { Op, OpFlag } from '../../format';
@@ -96,12 +96,12 @@ export function commitSome(at: u32, budget: i32): i32 {
       endCommit(at);
       command.endDone();
       return left - 1;
-    } else if (refusal() == 0) {
+    } else if (limitError() == 0) {
       state.revision = nextRevision();
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
-      command.endError(refusal());
+      command.endError(limitError());
       return left - 1;
     }
     if (state.place > before) left -= <i32>((state.place - before) >> 10);
@@ -178,8 +178,8 @@ function conflict(at: u32, failed: u32): void {
   command.endConflict(key, length);
 }
 
-function refusal(): u32 {
-  return refusalOf(state.growth, state.residentGrowth, 0);
+function limitError(): u32 {
+  return growthError(state.growth, state.residentGrowth, 0);
 }
 
 /** Does one window of checks. Returns their number, or -1 when one has failed, to which `state.place` then points. */

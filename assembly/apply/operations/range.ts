@@ -23,11 +23,11 @@ export const RANGE_STATE: usize = COMMIT_STATE + 48;
 const state = changetype<RangeState>(RANGE_STATE);
 
 /** Keys that one call examines. */
-const SOME: u32 = 1_024;
+const KEYS_PER_CALL: u32 = 1_024;
 
 export const RANGE_HOLDS: u32 = 0;
 export const RANGE_FAILS: u32 = 1;
-const RANGE_GOES_ON: u32 = 2;
+const RANGE_MORE: u32 = 2;
 
 export function isRange(at: u32): bool {
   return <u32>asOperation(at).code == Op.RANGE;
@@ -52,7 +52,7 @@ export function compareRange(at: u32): u32 {
   while (true) {
     const last = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);
     if (state.keys > wanted) return RANGE_FAILS;
-    if (!last) return isSame(data) ? RANGE_HOLDS : RANGE_FAILS;
+    if (!last) return digestMatches(data) ? RANGE_HOLDS : RANGE_FAILS;
     key = last.key;
     length = last.keyLength;
     start = AFTER;
@@ -62,7 +62,7 @@ export function compareRange(at: u32): u32 {
   state.inProgress = 1;
   state.lastLength = length;
   copy(RANGE_KEY, key, length);
-  return RANGE_GOES_ON;
+  return RANGE_MORE;
 }
 
 function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32): RecordHeader {
@@ -70,10 +70,10 @@ function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32)
   const to = data + RANGE_HEAD;
   const time = newest.time;
   const seed = load<u64>(data);
-  return digestKeys(RANGE_STATE, key, length, start, to, toLength, SOME, u64.MAX_VALUE, time, seed, revisions);
+  return digestKeys(RANGE_STATE, key, length, start, to, toLength, KEYS_PER_CALL, u64.MAX_VALUE, time, seed, revisions);
 }
 
-function isSame(data: u32): bool {
+function digestMatches(data: u32): bool {
   const number = state.keys;
   return number == <u64>load<u32>(data, RANGE_NUMBER) && state.sum == load<u64>(data, 8);
 }

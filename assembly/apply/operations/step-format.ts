@@ -93,14 +93,14 @@ export function timeOf(at: u32): i64 {
  * entry.
  */
 export function goodStep(at: u32): bool {
-  if (!codesFit(at) || !valueFits(at)) return false;
+  if (!hasValidCodes(at) || !valueFits(at)) return false;
   if ((<u32>asOperation(at).flags & OpFlag.TTL) == 0) return true;
   const time = timeOf(at);
   return time <= LARGEST_TIME && time >= -LARGEST_TIME;
 }
 
 /** Whether the step's condition, effect and outcome codes are known and compatible. */
-function codesFit(at: u32): bool {
+function hasValidCodes(at: u32): bool {
   if (valueEffect(at) == Effect.WIPE) return load<u32>(at) >> 8 == Effect.WIPE << 16 && asOperation(at).keyLength == 0;
   const flags = <u32>asOperation(at).flags & 15;
   if ((flags & ~(OpFlag.MORE | OpFlag.TTL)) != 0 || outcomeOf(at) > Outcome.DATE) return false;

@@ -7,7 +7,7 @@
  */
 import { countReply, sendLocalReply } from '../answer';
 import { conn, Connection, connSlot } from '../conn';
-import { selected } from '../databases';
+import { selectedDb } from '../databases';
 import { front } from '../front';
 import { localOutcome } from '../local-reply';
 import { mayReadAll } from '../permissions';
@@ -38,32 +38,32 @@ export function pollSlice(request: usize): bool {
     if (!isConfirmed) return confirm(c, w);
     w.after = published();
   }
-  const floor = max(ring.floor, hasDatabases() ? omittedIn(selected(c)) : ring.omitted);
+  const floor = max(ring.floor, hasDatabases() ? omittedIn(selectedDb(c)) : ring.omitted);
   if (w.after < floor) {
     putErrorNumber(localOutcome(), 0, Err.COMPACTED, floor);
     return sendOutcome(c);
   }
   scanRing(w);
-  const isOver = w.deadline <= front.now;
+  const isTimedOut = w.deadline <= front.now;
   w.hasChange = false;
   if (scan.count != 0) {
     advance(w, scan.first.revision - 1);
     w.hasChange = true;
     // Touch events alone may be delayed, but only until they risk dropping out of the ring.
-    if (scan.endsWait || scan.isCut || isOver || w.after < ring.aged) return reply(c, w);
+    if (scan.endsWait || scan.isTruncated || isTimedOut || w.after < ring.agedUpTo) return reply(c, w);
     return park(w);
   }
   w.after = scan.after;
   w.skip = scan.skip;
-  if (scan.isCut) return false;
-  if (!isOver) return park(w);
+  if (scan.isTruncated) return false;
+  if (!isTimedOut) return park(w);
   return isConfirmed ? reply(c, w) : confirm(c, w);
 }
 
 function park(w: Watcher): bool {
   listen(w);
   w.isParked = true;
-  polls.due = min(polls.due, w.deadline);
+  polls.nextDeadline = min(polls.nextDeadline, w.deadline);
   return true;
 }
 

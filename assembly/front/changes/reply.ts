@@ -4,11 +4,11 @@
  */
 import { Connection, connSlot, Flag } from '../conn';
 import { putJsonString } from '../line/json';
-import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyOver, reserve, wrote } from '../output';
+import { putByte, putInteger, replyBegin, replyDrop, replyEnd, replyTooLong, reserve, advanceOutput } from '../output';
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import { RespMsg } from '../resp/messages';
 import { respText, respTextLength } from '../resp/texts';
-import { clientKey, clientKeyLength, isFor, scan } from './scan';
+import { clientKey, clientKeyLength, matchesWatcher, scan } from './scan';
 import { Watcher } from './watcher';
 import { F_SCRATCH, OWN } from '../../layout';
 import * as ring from '../../table/ring';
@@ -24,14 +24,14 @@ export function putChanges(c: Connection, w: Watcher): bool {
   if (isResp) beginResp(isResp3);
   else beginLine();
   for (let change = scan.first, i: u32 = 0; i < scan.count; change = ring.nextChange(change)) {
-    if (!isFor(w, change)) continue;
+    if (!matchesWatcher(w, change)) continue;
     if (isResp) putRespChange(change, isResp3, w.hasValues);
     else putLineChange(change, i, w.hasValues);
     i++;
   }
   if (!isResp) endLine();
   else if (scan.skip != 0) putRespField(ascii('skip'), scan.skip);
-  const fits = !replyOver();
+  const fits = !replyTooLong();
   if (fits) replyEnd();
   else replyDrop();
   return fits;
@@ -61,7 +61,7 @@ function lengthOf(text: u64): u32 {
 function put(text: u64): void {
   const at = reserve(8);
   store<u64>(at, text);
-  wrote(at + lengthOf(text));
+  advanceOutput(at + lengthOf(text));
 }
 
 /** Writes the name of a field, after the character `before`. */

@@ -1,6 +1,6 @@
 /** Finds the part of the ring that the next reply to a watcher covers. */
 import { databaseOf, prefixLength } from '../stored-keys';
-import { selected } from '../databases';
+import { selectedDb } from '../databases';
 import { conn } from '../conn';
 import { front } from '../front';
 import { firstPrefixOf } from './prefixes';
@@ -20,7 +20,7 @@ export class Scan {
   count: u32;
   first: Change;
   /** The scan stopped at a limit, before the published revision. */
-  isCut: bool;
+  isTruncated: bool;
   /** Whether any change is more than a touch event, and so ends the long poll. */
   endsWait: bool;
 }
@@ -32,9 +32,9 @@ const CHANGES_PER_KEY: u32 = 16;
 /** Soft limit for the key and value bytes in one reply. */
 const MAX_BYTES: u32 = 256 << 10;
 
-export function isFor(w: Watcher, change: Change): bool {
+export function matchesWatcher(w: Watcher, change: Change): bool {
   if (change.type == CHANGE_FLUSH) return true;
-  if (databaseOf(change.key, change.keyLength) != selected(conn(w.slot))) return false;
+  if (databaseOf(change.key, change.keyLength) != selectedDb(conn(w.slot))) return false;
   return !!firstPrefixOf(w.set, clientKey(change), clientKeyLength(change));
 }
 
@@ -68,26 +68,26 @@ export function scanRing(w: Watcher): void {
   scan.skip = w.skip;
   scan.count = 0;
   scan.first = none<Change>();
-  scan.isCut = scan.endsWait = false;
+  scan.isTruncated = scan.endsWait = false;
   for (let change = changeAt(w); change && change.revision <= last; change = nextChange(change)) {
     if (change.revision - 1 != scan.after) {
       scan.after = change.revision - 1;
       scan.skip = 0;
       scan.count = count;
     }
-    const matches = isFor(w, change);
+    const matches = matchesWatcher(w, change);
     if (matches) bytes += w.hasValues ? change.bytes : change.bytes - change.valueLength;
-    scan.isCut = ++examined > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
-    if (scan.isCut) break;
+    scan.isTruncated = ++examined > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
+    if (scan.isTruncated) break;
     scan.skip++;
     if (!matches) continue;
     if (count++ == 0) scan.first = change;
     if (change.type != CHANGE_TOUCH) scan.endsWait = true;
   }
-  front.examined += examined / CHANGES_PER_KEY;
-  if (scan.isCut && scan.count != 0) scan.skip = 0;
+  front.keysExamined += examined / CHANGES_PER_KEY;
+  if (scan.isTruncated && scan.count != 0) scan.skip = 0;
   else scan.count = count;
-  if (scan.isCut || last <= scan.after) return;
+  if (scan.isTruncated || last <= scan.after) return;
   scan.after = last;
   scan.skip = 0;
 }

@@ -28,7 +28,7 @@ const CHECKS_PER_MS: f64 = 128;
 
 export function pollsInit(): void {
   prefixesInit();
-  polls.due = Infinity;
+  polls.nextDeadline = Infinity;
 }
 
 /** CHANGES [NOVALUES] AFTER revision [SKIP n] [WAIT ms] prefix [prefix ...]. */
@@ -100,23 +100,23 @@ function resume(w: Watcher): void {
 // ---- new changes
 
 /** Notifies the listeners of the changes that were published since the last call. */
-export function noticeChanges(): void {
+export function notifyWatchers(): void {
   const last = published();
-  if (!polls.listeners || last == polls.noticed) return;
-  if (max(ring.floor, ring.omitted) > polls.noticed) notifyAll(polls.noticed + 1);
-  else noticeUpTo(last);
-  polls.noticed = last;
-  if (polls.aged == ring.aged) return;
-  polls.aged = ring.aged;
-  for (let w = polls.listeners; w; w = w.next) if (w.hasChange && w.after < ring.aged) resume(w);
+  if (!polls.listeners || last == polls.notifiedUpTo) return;
+  if (max(ring.floor, ring.omitted) > polls.notifiedUpTo) notifyAll(polls.notifiedUpTo + 1);
+  else notifyUpTo(last);
+  polls.notifiedUpTo = last;
+  if (polls.checkedAged == ring.agedUpTo) return;
+  polls.checkedAged = ring.agedUpTo;
+  for (let w = polls.listeners; w; w = w.next) if (w.hasChange && w.after < ring.agedUpTo) resume(w);
 }
 
-function noticeUpTo(last: u64): void {
+function notifyUpTo(last: u64): void {
   polls.pass += 2;
-  for (let change = changeAfter(polls.noticed); change && change.revision <= last; change = nextChange(change)) {
+  for (let change = changeAfter(polls.notifiedUpTo); change && change.revision <= last; change = nextChange(change)) {
     // Every listener scans from here on, so later changes need not be examined.
     if (change.type == CHANGE_FLUSH) return notifyAll(change.revision);
-    notice(change);
+    notifyMatching(change);
   }
 }
 
@@ -129,7 +129,7 @@ function notifyAll(revision: u64): void {
  * prefix are notified only of its first change, and of the first one that ends a wait. That includes listeners that are
  * ahead of this node: they are notified of no later change.
  */
-function notice(change: Change): void {
+function notifyMatching(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
   const notified = polls.pass + (endsWait ? 1 : 0);
   const set = allPrefixes();
@@ -160,19 +160,19 @@ function notify(w: Watcher, revision: u64, endsWait: bool): void {
 
 /** Resumes the polls that have timed out. */
 export function expireWaits(): void {
-  if (front.now < polls.due) return;
+  if (front.now < polls.nextDeadline) return;
   let due: f64 = Infinity;
   let checked: f64 = 0;
   for (let w = polls.listeners; w; w = w.next, checked++) {
     if (w.deadline <= front.now) resume(w);
     else due = min(due, w.deadline);
   }
-  polls.due = max(due, front.now + checked / CHECKS_PER_MS);
+  polls.nextDeadline = max(due, front.now + checked / CHECKS_PER_MS);
 }
 
 /** The time from which `ingest` may end a wait, in ms; infinite when no poll waits. */
 export function waitsDue(): f64 {
-  return polls.due;
+  return polls.nextDeadline;
 }
 
 /** Ends the wait of a connection's poll, if it has one: another command follows, or the end of the input. */
@@ -187,7 +187,7 @@ export function endWait(c: Connection): void {
 export function endAllWaits(): void {
   for (let w = polls.listeners; w; w = w.next) {
     w.deadline = 0;
-    notify(w, polls.noticed + 1, true);
+    notify(w, polls.notifiedUpTo + 1, true);
   }
 }
 

@@ -34,7 +34,7 @@ export class Watcher {
   slot: u32;
   /** The list of listeners. */
   next: Watcher;
-  before: Watcher;
+  prev: Watcher;
   /** The number of prefixes that the client sent, and how many of them are distinct. */
   count: u32;
   distinct: u32;
@@ -62,13 +62,13 @@ export const NOW: u64 = u64.MAX_VALUE;
 @unmanaged @at(F_POLLS)
 export class Polls {
   /** Listeners know of all changes up to this revision. */
-  noticed: u64;
-  /** `ring.aged` when all listeners were last checked. */
-  aged: u64;
+  notifiedUpTo: u64;
+  /** `ring.checkedAged` when all listeners were last checked. */
+  checkedAged: u64;
   /** Increases by two whenever the front examines new changes. */
   pass: u64;
   /** No wait ends before this time, in ms. */
-  due: f64;
+  nextDeadline: f64;
   listeners: Watcher;
 }
 export const polls = changetype<Polls>(OWN);
@@ -156,10 +156,10 @@ export function freeWatcher(c: Connection): void {
 /** Adds a watcher to the listeners. It must have scanned the ring up to the published revision. */
 export function listen(w: Watcher): void {
   const first = polls.listeners;
-  if (first) first.before = w;
-  else polls.noticed = published();
+  if (first) first.prev = w;
+  else polls.notifiedUpTo = published();
   w.next = first;
-  w.before = none<Watcher>();
+  w.prev = none<Watcher>();
   w.isListening = true;
   polls.listeners = w;
 }
@@ -167,9 +167,9 @@ export function listen(w: Watcher): void {
 export function stopListening(w: Watcher): void {
   if (!w.isListening) return;
   w.isListening = false;
-  advance(w, polls.noticed);
-  if (w.next) w.next.before = w.before;
-  if (w.before) w.before.next = w.next;
+  advance(w, polls.notifiedUpTo);
+  if (w.next) w.next.prev = w.prev;
+  if (w.prev) w.prev.next = w.next;
   else polls.listeners = w.next;
 }
 

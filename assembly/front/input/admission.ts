@@ -1,5 +1,5 @@
 /** Whether a connection may continue with its input now, in either protocol. */
-import { Cause, Connection, connIdle, connLate, connOverWindow, Flag } from '../conn';
+import { Cause, Connection, connIdle, connTimedOut, connOverWindow, Flag } from '../conn';
 import { QUOTA_BYTES } from '../reads/deferred';
 import { front } from '../front';
 import { MAX_OUTPUT_BYTES, outputBytes } from '../output';
@@ -19,9 +19,9 @@ export function blockedCause(c: Connection, before: u32): u32 {
     return (flags & Flag.PAUSED) != 0 ? Cause.PAUSE : (flags & Flag.CONTROL) != 0 ? Cause.CONTROL : Cause.IDLE;
   }
   if (connOverWindow(c)) return Cause.WINDOW;
-  const made = outputBytes();
-  const isFull = max(made, front.ingested) >= MAX_OUTPUT_BYTES;
-  return isFull || made - before >= QUOTA_BYTES ? Cause.AGAIN : Cause.NONE;
+  const outputSize = outputBytes();
+  const isFull = max(outputSize, front.ingestedBytes) >= MAX_OUTPUT_BYTES;
+  return isFull || outputSize - before >= QUOTA_BYTES ? Cause.AGAIN : Cause.NONE;
 }
 
 /**
@@ -34,8 +34,8 @@ export function waitOrRefuse(c: Connection, cause: u32): u32 {
   // Waiting helps only while work in progress will free memory. Idle clients, or this command's own line and arguments,
   // may hold the rest forever.
   if (!connIdle(c)) return Cause.IDLE;
-  const isBusy = front.gathered != 0 || ownChannel().commands != 0 || owedPages() != 0;
-  return isBusy && !connLate(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
+  const isBusy = front.gatheredCount != 0 || ownChannel().commands != 0 || owedPages() != 0;
+  return isBusy && !connTimedOut(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
 }
 
 /** Refuses a waiting command. In a transaction that can only be COMMIT, so the transaction is discarded. */

@@ -16,7 +16,7 @@
  * any other line.
  */
 import {
-  Cause, conn, Connection, connHold, connLate, connNextReady, connNotify, connRetire, connReuse, connSlot, Flag,
+  Cause, conn, Connection, connHold, connTimedOut, connNextReady, connNotify, connRetire, connReuse, connSlot, Flag,
   heldAppend, heldAt, heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
 } from '../conn';
 import { endWait, expireWaits } from '../changes/waits';
@@ -33,9 +33,9 @@ import { Msg } from '../messages';
 import { monitorCommand } from '../monitor';
 import { outputBytes } from '../output';
 import { runCommand } from '../commands';
-import { noteCommand, notedCommand, setLastCommand, countNotedCommand } from '../command-stats';
+import { setCurrentCommand, currentCommand, setLastCommand, countCurrentCommand } from '../command-stats';
 import { replyWith } from '../place';
-import { txnUsed } from '../txn/txn';
+import { touchTxn } from '../txn/txn';
 import { blockedCause, waitOrRefuse } from './admission';
 import { endArgs, argCount } from './arg-list';
 import { readChannel } from '../channel';
@@ -56,25 +56,25 @@ const ENTRY_QUOTA: u32 = 8192;
  * first.
  */
 export function reserveInput(bytes: u32): u32 {
-  const staged = front.staged;
+  const staged = front.stagedBytes;
   if (bytes > F_STAGING_SIZE - 32 || staged + pad4(bytes) > F_STAGING_SIZE - 32) return 0;
   return <u32>(OWN + F_STAGING) + staged + 8;
 }
 
 /** Stages a chunk of `bytes` bytes, which the host has copied to the address from `reserveInput`. */
 export function addInput(slot: u32, bytes: u32): void {
-  const at: usize = OWN + F_STAGING + front.staged;
+  const at: usize = OWN + F_STAGING + front.stagedBytes;
   store<u32>(at, slot);
   store<u32>(at, bytes, 4);
-  front.staged += 8 + pad4(bytes);
+  front.stagedBytes += 8 + pad4(bytes);
 }
 
 /** Stages the end of a client's input (FIN). `reserveInput(0)` must not have returned 0. */
 export function stagedFin(slot: u32): void {
-  const at: usize = OWN + F_STAGING + front.staged;
+  const at: usize = OWN + F_STAGING + front.stagedBytes;
   store<u32>(at, slot);
   store<u32>(at, FIN, 4);
-  front.staged += 8;
+  front.stagedBytes += 8;
 }
 
 /** The largest chunk, in bytes. */
@@ -86,7 +86,7 @@ export function maxStaging(): u32 {
 export function ingest(now: f64): void {
   readChannel();
   front.now = now;
-  front.ingested = 0;
+  front.ingestedBytes = 0;
   checkGates();
   checkOverdraft();
   expireWaits();
@@ -95,7 +95,7 @@ export function ingest(now: f64): void {
     resumeInput(c);
     if (c == conn(last - 1)) break;
   }
-  const end: usize = OWN + F_STAGING + front.staged;
+  const end: usize = OWN + F_STAGING + front.stagedBytes;
   for (let at: usize = OWN + F_STAGING; at < end; ) {
     const bytes = load<u32>(at, 4);
     const from = at + 8;
@@ -108,7 +108,7 @@ export function ingest(now: f64): void {
       at = from + pad4(bytes);
     }
   }
-  front.staged = 0;
+  front.stagedBytes = 0;
   connReuse();
 }
 
@@ -117,24 +117,24 @@ function resumeInput(c: Connection): void {
   if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
   const cause = c.cause;
   if (cause == Cause.RESERVED) {
-    c.since = front.now;
+    c.waitingSince = front.now;
     if (front.hasReservation != 0) return connHold(c, cause);
   }
   if (cause == Cause.BUDGET) {
     // The request timeout does not include this wait.
-    c.since = front.now;
+    c.waitingSince = front.now;
     if (!mayGrow(c)) return connHold(c, cause);
   }
   // Other connections have used the free space. Continue to wait, without parsing the line again.
-  if (!connLate(c)) {
+  if (!connTimedOut(c)) {
     if (cause == Cause.ENTRY && entryFull()) return connHold(c, Cause.ENTRY);
     if (cause == Cause.READS && listBytes(front.gatheringHolder) >= MAX_REQUESTS) return connHold(c, Cause.READS);
   }
   connHold(c, Cause.NONE);
   const limit = front.maxEntry;
-  if (cause == Cause.ENTRY) front.full = min(limit, ownChannel().bytes + PAYLOAD_HEADER + ENTRY_QUOTA);
+  if (cause == Cause.ENTRY) front.entryLimit = min(limit, ownChannel().bytes + PAYLOAD_HEADER + ENTRY_QUOTA);
   parseHeld(c);
-  front.full = limit;
+  front.entryLimit = limit;
   endParsing(c);
 }
 
@@ -142,7 +142,7 @@ function resumeInput(c: Connection): void {
 function mayGrow(c: Connection): bool {
   const txn = c.txn;
   if (txn == null) return true;
-  txnUsed(txn);
+  touchTxn(txn);
   return admitGrowth(txn);
 }
 
@@ -155,7 +155,7 @@ function finishInput(c: Connection): void {
 /** Processes a chunk of a connection's input. */
 function processChunk(c: Connection, p: usize, end: usize): void {
   const flags = c.flags;
-  if ((flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN || (flags & (Flag.OVERLONG | Flag.OVER)) != 0) return;
+  if ((flags & (Flag.OPEN | Flag.CLOSED)) != Flag.OPEN || (flags & (Flag.OVERLONG | Flag.INPUT_ENDED)) != 0) return;
   if (c.cause != Cause.NONE) return bufferInput(c, p, end);
   if ((flags & Flag.RESP) != 0) return processRequests(c, p, end);
   if (heldBytes(c) != 0) {
@@ -233,7 +233,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
         c.flags |= Flag.OVERLONG;
         return p;
       }
-      front.ingested += <u32>(stop - p);
+      front.ingestedBytes += <u32>(stop - p);
       cause = parseLine(c, p, stop);
       if (cause != Cause.NONE) cause = waitOrRefuse(c, cause);
     }
@@ -241,9 +241,9 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
       connHold(c, cause);
       return p;
     }
-    front.parsed++;
-    countNotedCommand();
-    setLastCommand(connSlot(c), notedCommand());
+    front.linesParsed++;
+    countCurrentCommand();
+    setLastCommand(connSlot(c), currentCommand());
     p = (c.flags & Flag.CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
   }
   return p;
@@ -253,8 +253,8 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
 // @ts-ignore: decorator
 @inline
 function parseLine(c: Connection, p: usize, end: usize): u32 {
-  if (c.txn != null) txnUsed(openTxn(c));
-  noteCommand(0);
+  if (c.txn != null) touchTxn(openTxn(c));
+  setCurrentCommand(0);
   let bad = inline.always(splitLine(p, end));
   if (bad == 0 && argCount() == 0) bad = Msg.EMPTY_LINE;
   const cause = bad == 0 ? inline.always(runCommand(c)) : replyWith(c, bad);
@@ -271,7 +271,7 @@ function endParsing(c: Connection): void {
   const flags = c.flags;
   // Discard a partial request when the client closes its side.
   if ((flags & (Flag.RESP | Flag.FINISHED)) == (Flag.RESP | Flag.FINISHED) && c.cause == Cause.NONE) heldDrop(c);
-  if (c.cause == Cause.NONE && (flags & Flag.OVER) == 0) {
+  if (c.cause == Cause.NONE && (flags & Flag.INPUT_ENDED) == 0) {
     if ((flags & Flag.OVERLONG) != 0) endInput(c, (flags & Flag.STARVED) != 0 ? Msg.INPUT_LOST : Msg.LINE_TOO_LONG);
     else if ((flags & Flag.FINISHED) != 0 && heldBytes(c) != 0) endInput(c, Msg.CUT_LINE);
   }
@@ -284,7 +284,7 @@ function endInput(c: Connection, message: u32): void {
   let cause = blockedCause(c, outputBytes());
   if (cause == Cause.NONE) cause = replyWith(c, message);
   if (cause != Cause.NONE) return connHold(c, cause);
-  front.parsed++;
+  front.linesParsed++;
   heldDrop(c);
-  c.flags |= Flag.OVER;
+  c.flags |= Flag.INPUT_ENDED;
 }

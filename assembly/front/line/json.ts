@@ -15,26 +15,26 @@
  * the first special byte, so plain strings do not pay for it.
  */
 import { conn, Flag } from '../conn';
-import { NO_SLOT, putByte, replyOver, replySlot, reserve, wrote } from '../output';
+import { NO_SLOT, putByte, replyTooLong, replySlot, reserve, advanceOutput } from '../output';
 import { loadShort } from '../../memory/memory';
 
 const QUOTE: u32 = 34;
 /** Source bytes for which space is reserved at a time. They may become six times as long. */
-const PIECE: u32 = 4096;
-const LOW: u32 = ascii('\\u00');
-const HIGH: u32 = ascii('\\udc');
+const PIECE_BYTES: u32 = 4096;
+const LOW_ESCAPE: u32 = ascii('\\u00');
+const HIGH_ESCAPE: u32 = ascii('\\udc');
 
 /** Writes the string with its quotes. Stops early when the line exceeds its limit. */
 export function putJsonString(p: usize, length: u32): void {
-  const first = min(length, PIECE);
+  const first = min(length, PIECE_BYTES);
   const at = reserve(first + 2);
   store<u8>(at, QUOTE);
   const plain = copyPlain(at + 1, p, p + first);
   if (plain == length) {
     store<u8>(at + 1 + plain, QUOTE);
-    wrote(at + 2 + plain);
+    advanceOutput(at + 2 + plain);
   } else {
-    wrote(at + 1 + plain);
+    advanceOutput(at + 1 + plain);
     putRest(p + plain, p + length);
   }
 }
@@ -44,10 +44,10 @@ function putRest(p: usize, end: usize): void {
   const slot = replySlot();
   const isRaw = slot != NO_SLOT && (conn(slot).flags & Flag.RAW) != 0;
   while (p < end) {
-    const piece = min(<u32>(end - p), PIECE);
+    const piece = min(<u32>(end - p), PIECE_BYTES);
     const at = reserve(6 * piece + 32);
     p = isRaw ? putRawPiece(at, p, p + piece) : putPiece(at, p, p + piece, end);
-    if (replyOver()) return;
+    if (replyTooLong()) return;
   }
   putByte(QUOTE);
 }
@@ -93,7 +93,7 @@ function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
       p += max(read, 1);
     }
   }
-  wrote(at);
+  advanceOutput(at);
   return p;
 }
 
@@ -113,11 +113,11 @@ function putRawPiece(at: usize, p: usize, stop: usize): usize {
     p += plain;
     if (special != 0) at = putEscape(at, load<u8>(p++));
   }
-  wrote(at);
+  advanceOutput(at);
   return stop;
 }
 
-function follows(p: usize): bool {
+function isContinuation(p: usize): bool {
   return (load<u8>(p) & 0xc0) == 0x80;
 }
 
@@ -125,15 +125,15 @@ function follows(p: usize): bool {
 function sequenceAt(p: usize, end: usize): u32 {
   const first: u32 = load<u8>(p);
   if (first < 0xc2 || first > 0xf4 || p + 1 >= end) return 0;
-  if (first < 0xe0) return follows(p + 1) ? 2 : 0;
+  if (first < 0xe0) return isContinuation(p + 1) ? 2 : 0;
   const second: u32 = load<u8>(p + 1);
   if (first < 0xf0) {
-    if (p + 2 >= end || !follows(p + 2)) return 0;
+    if (p + 2 >= end || !isContinuation(p + 2)) return 0;
     const minimum: u32 = first == 0xe0 ? 0xa0 : 0x80;
     const maximum: u32 = first == 0xed ? 0x9f : 0xbf;
     return second >= minimum && second <= maximum ? 3 : 0;
   }
-  if (p + 3 >= end || !follows(p + 2) || !follows(p + 3)) return 0;
+  if (p + 3 >= end || !isContinuation(p + 2) || !isContinuation(p + 3)) return 0;
   const minimum: u32 = first == 0xf0 ? 0x90 : 0x80;
   const maximum: u32 = first == 0xf4 ? 0x8f : 0xbf;
   return second >= minimum && second <= maximum ? 4 : 0;
@@ -145,7 +145,7 @@ function isSpecial(byte: u32): bool {
 
 /** Copies the sequence of `read` bytes at `p`. If `read` is 0, writes the escape for the single byte there. */
 function putHigh(at: usize, p: usize, read: u32): usize {
-  if (read == 0) return putDigits(at, HIGH, load<u8>(p));
+  if (read == 0) return putDigits(at, HIGH_ESCAPE, load<u8>(p));
   for (let i: u32 = 0; i < read; i++) store<u8>(at + i, load<u8>(p + i));
   return at + read;
 }
@@ -153,7 +153,7 @@ function putHigh(at: usize, p: usize, read: u32): usize {
 /** Writes the escape for a byte below 0x80. */
 function putEscape(at: usize, byte: u32): usize {
   const short = shortEscape(byte);
-  if (short == 0) return putDigits(at, LOW, byte);
+  if (short == 0) return putDigits(at, LOW_ESCAPE, byte);
   store<u16>(at, 0x5c | (short << 8));
   return at + 2;
 }

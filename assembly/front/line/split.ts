@@ -7,7 +7,7 @@
  *
  * The code reads lines 16 bytes at a time, so every buffer for lines has at least 16 readable bytes after its end.
  */
-import { copyLoose } from '../front';
+import { copyWithSlack } from '../front';
 import { Msg } from '../messages';
 import { addArg, clearArgs, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
@@ -16,7 +16,7 @@ const QUOTE: u32 = 34;
 const BACKSLASH: u32 = 92;
 
 /** Results of `quotedArg` up to this value are error numbers. No address is this low. */
-const BAD_LAST: usize = 64;
+const MAX_ERROR: usize = 64;
 
 /** Address of the first newline from `p` on, or `end`. */
 export function findNewline(p: usize, end: usize): usize {
@@ -63,7 +63,7 @@ export function splitLine(p: usize, end: usize): u32 {
   for (; p < end; p++) {
     if (load<u8>(p) == QUOTE) {
       p = quotedArg(p + 1, end);
-      if (p <= BAD_LAST) return <u32>p;
+      if (p <= MAX_ERROR) return <u32>p;
     } else {
       const start = p;
       p = findBlank(p, end);
@@ -92,7 +92,7 @@ function escapedArg(start: usize, q: usize, end: usize): usize {
   if (text == 0) return Err.REQUESTS_FULL;
   let to = text;
   while (true) {
-    copyLoose(to, start, <u32>(q - start));
+    copyWithSlack(to, start, <u32>(q - start));
     to += q - start;
     if (load<u8>(q) == QUOTE) break;
     if (q + 1 == end) return Msg.UNTERMINATED_QUOTE;

@@ -13,7 +13,7 @@ import { front } from '../front';
 import { tooLong } from '../input/arguments';
 import { keysBytes, putArg, argAt, argCount } from '../input/arg-list';
 import { localOutcome } from '../local-reply';
-import { replyBegin, replyBytes, replyDrop, replyEnd, replyOver } from '../output';
+import { replyBegin, replyBytes, replyDrop, replyEnd, replyTooLong } from '../output';
 import { joinRequest, leaveToHost, readCause } from '../place';
 import { RedisCommand } from '../redis/command';
 import { RespCmd } from '../resp/messages';
@@ -28,7 +28,7 @@ import { lookUp } from '../../apply/reads';
 import { asRequest, COLLECTION, COLLECTION_KEY, requestBytes, requestSlot } from '../../apply/requests';
 import { PageFormat, ValueType } from '../../format';
 import { F_SCRATCH, OWN } from '../../layout';
-import { noteLookup } from '../../table/hits';
+import { recordLookup } from '../../table/hits';
 import { countLookups } from '../../table/key-counts';
 import { RecordHeader } from '../../table/record';
 import { wholeValue } from '../../table/value';
@@ -109,14 +109,14 @@ export function answerCollection(request: usize, maxBytes: u32): bool {
     const tree = openFor(code, head);
     if (tree == null) return false;
     replyBegin(slot);
-    if (!putReply(tree, code, request, min(maxBytes, front.maxReply)) || replyOver()) {
+    if (!putReply(tree, code, request, min(maxBytes, front.maxReply)) || replyTooLong()) {
       replyDrop();
       return false;
     }
     replyEnd();
     countReply(conn(slot), true);
   }
-  noteLookup(asPackedArg(key).start, asPackedArg(key).length, !!head);
+  recordLookup(asPackedArg(key).start, asPackedArg(key).length, !!head);
   countLookups(1, u32(!!head));
   front.reads++;
   return true;
@@ -175,7 +175,7 @@ function putAll(tree: Tree, isHash: bool, isResp3: bool, maxBytes: u32): bool {
   if (isResp3) putHead(isHash ? MAP_MARK : SET_MARK, tree.size);
   else putHead(STAR, isHash ? 2 * tree.size : tree.size);
   for (let i: u32 = 0; i < tree.size; i++) {
-    const entry = listed(i);
+    const entry = listedEntry(i);
     if (!putElement(tree, load<u8>(entry), keyEnd(entry), maxBytes)) return false;
     if (isHash && !putElement(tree, load<u8>(entry, 1), entryEnd(entry), maxBytes)) return false;
   }
@@ -184,7 +184,7 @@ function putAll(tree: Tree, isHash: bool, isResp3: bool, maxBytes: u32): bool {
 
 // ---- the order of a listing
 
-function listed(place: u32): u32 {
+function listedEntry(place: u32): u32 {
   return load<u32>(OWN + F_ORDER + (place << 2));
 }
 
@@ -199,7 +199,7 @@ function orderEntries(tree: Tree): bool {
   for (let i: u32 = 0; i < size; i++) setListed(i, 0);
   for (let rank: u32 = 0, entry = tree.root; rank < size; rank++, entry = entryEnd(entry)) {
     const place = tree.metaBytes == 0 ? rank : <u32>load<u8>(tree.meta + rank);
-    if (place >= size || listed(place) != 0) return false;
+    if (place >= size || listedEntry(place) != 0) return false;
     setListed(place, entry);
   }
   return true;
@@ -207,13 +207,14 @@ function orderEntries(tree: Tree): bool {
 
 /** Sorts members by value if all are integers. Those of one sign and length are already sorted by their magnitude. */
 function orderIntegers(size: u32): void {
-  for (let i: u32 = 0; i < size; i++) if (!isInteger(listed(i) + 2, load<u8>(listed(i)))) return;
+  for (let i: u32 = 0; i < size; i++) if (!isInteger(listedEntry(i) + 2, load<u8>(listedEntry(i)))) return;
   for (let i: u32 = 1; i < size; i++) {
-    const entry = listed(i);
+    const entry = listedEntry(i);
     const length = signedLength(entry);
     const firstGreater = length < 0 ? length : length + 1;
     let place = i;
-    for (; place > 0 && signedLength(listed(place - 1)) >= firstGreater; place--) setListed(place, listed(place - 1));
+    for (; place > 0 && signedLength(listedEntry(place - 1)) >= firstGreater; place--)
+      setListed(place, listedEntry(place - 1));
     setListed(place, entry);
   }
 }

@@ -32,19 +32,19 @@ import { needsPin, Listing } from '../listing/walks';
  * Results of `evalReads` and `resumeReads`: all reads are done; some are left, call again; the state half must pin
  * revisions first (table/holders.ts), then call again.
  */
-export const SOME: u32 = 0;
+export const READS_LEFT: u32 = 0;
 export const ALL: u32 = 1;
 export const ASK: u32 = 2;
 
 /** Maximum number of keys that one slice looks up. */
 export const LOOKUPS: u32 = 16_384;
 /** The cost of examining a key of a listing, in lookups. */
-const LOOKUPS_EACH: u32 = 4;
+const LOOKUPS_PER_KEY: u32 = 4;
 /**
  * A slice of the deferred reads looks up as many keys as it takes to list 1,000 keys. The node accepts and answers
  * writes between two slices, so one slice bounds their delay, however many clients list keys.
  */
-const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_EACH;
+const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_PER_KEY;
 /** A connection's quota: after replies of this many bytes, the next connection is served. */
 export const QUOTA_BYTES: u32 = 64 << 10;
 
@@ -64,7 +64,7 @@ export function deferRead(request: usize): void {
   if (at == 0 && (c.flags & Flag.CONTROL) != 0) {
     // An error would overtake the host's reply.
     if ((c.flags & Flag.CLOSING) == 0) emit(EVENT_CLOSE, connSlot(c), 0);
-    c.flags |= Flag.CLOSING | Flag.OVER;
+    c.flags |= Flag.CLOSING | Flag.INPUT_ENDED;
     return connAnswered(c);
   }
   if (at == 0) {
@@ -76,7 +76,7 @@ export function deferRead(request: usize): void {
   if ((c.flags & Flag.DEFERRED) != 0) return;
   c.flags |= Flag.DEFERRED;
   c.deferredAt = requests.LIST_HEADER;
-  front.deferred++;
+  front.deferredCount++;
   joinQueue(c);
 }
 
@@ -111,7 +111,7 @@ function detach(c: Connection): usize {
   dropWalkOf(c);
   c.deferred = 0;
   c.flags &= ~Flag.DEFERRED;
-  front.deferred--;
+  front.deferredCount--;
   return list;
 }
 
@@ -126,11 +126,11 @@ function resumeSome(): u32 {
   sliceBegin();
   let left = <i32>DEFERRED_LOOKUPS;
   while (front.deferredFirst != 0) {
-    if (left <= 0 || sliceFull()) return SOME;
+    if (left <= 0 || sliceFull()) return READS_LEFT;
     const c = conn(front.deferredFirst - 1);
     const flags = c.flags;
     const answers = (flags & (Flag.CLOSED | Flag.PAUSED | Flag.DEFERRED)) == Flag.DEFERRED;
-    if (answers && needsRevision(c) && !mayHold(front.deferred)) return ASK;
+    if (answers && needsRevision(c) && !mayHold(front.deferredCount)) return ASK;
     front.deferredFirst = c.nextDeferred;
     c.flags &= ~Flag.IN_READ_QUEUE;
     if ((flags & Flag.CLOSED) != 0) connRetire(c);
@@ -164,9 +164,9 @@ function answerDeferred(c: Connection): i32 {
         return <i32>lookups;
       }
     } else {
-      front.examined = 0;
+      front.keysExamined = 0;
       const isDone = kind == requests.KEYS ? listingSlice(changetype<Listing>(request)) : pollSlice(request);
-      lookups += front.examined * LOOKUPS_EACH;
+      lookups += front.keysExamined * LOOKUPS_PER_KEY;
       if (!isDone) break;
     }
     c.deferredAt = <u32>(next - list);
@@ -192,7 +192,7 @@ function failDeferred(c: Connection, error: u32): void {
 }
 
 export function failAllDeferred(error: u32): void {
-  for (let slot: u32 = 0; front.deferred != 0 && slot < front.slots; slot++)
+  for (let slot: u32 = 0; front.deferredCount != 0 && slot < front.slots; slot++)
     failDeferred(conn(slot), error);
 }
 
@@ -208,5 +208,5 @@ export function dropDeferred(c: Connection): void {
 
 /** The number of connections with deferred reads. */
 export function deferredConnections(): u32 {
-  return front.deferred;
+  return front.deferredCount;
 }

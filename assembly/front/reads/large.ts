@@ -32,21 +32,21 @@ export function putJoined(o: usize, head: RecordHeader, revision: u64): u32 {
   const length = stringLength(head, revision);
   if (length > front.maxReply) return Err.REPLY_TOO_LONG;
   if (joinLarge(head, length, revision) == 0) return Err.REQUESTS_FULL;
-  putBytesAt(o, 0, front.joined, length);
+  putBytesAt(o, 0, front.joinBuffer, length);
   return 0;
 }
 
 /** The address of a copy of a large string, until the next call; 0 when memory is exhausted. */
 export function joinLarge(head: RecordHeader, length: u32, revision: u64): usize {
   dropJoined();
-  front.joined = heapAllocate(length + SLACK);
-  if (front.joined != 0) copyLarge(front.joined, head, length, revision);
-  return front.joined;
+  front.joinBuffer = heapAllocate(length + SLACK);
+  if (front.joinBuffer != 0) copyLarge(front.joinBuffer, head, length, revision);
+  return front.joinBuffer;
 }
 
 export function dropJoined(): void {
-  if (front.joined != 0) heapFree(front.joined);
-  front.joined = 0;
+  if (front.joinBuffer != 0) heapFree(front.joinBuffer);
+  front.joinBuffer = 0;
 }
 
 /** Whether the reply to the next read of a RESP connection shows the string. Others only ask whether it exists. */

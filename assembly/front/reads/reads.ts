@@ -7,7 +7,7 @@
  * waits while another one lists many keys.
  */
 import { TINY_REPLY } from '../reserved';
-import { ALL, ASK, LOOKUPS, deferRead, lookupsOf, SOME } from './deferred';
+import { ALL, ASK, LOOKUPS, deferRead, lookupsOf, READS_LEFT } from './deferred';
 import { conn, connAnswered, connWakeWaiting, Flag } from '../conn';
 import { front } from '../front';
 import { mayHold, releaseUnused } from '../txn/holding';
@@ -26,20 +26,20 @@ import { asPackedArg } from '../../apply/packed-arg';
 
 export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is deferred, so that short replies go first. */
-const SHORT: u32 = 16_384;
+const SHORT_REPLY: u32 = 16_384;
 
 /** Moves the gathering reads into flight. False when there are none, or when other reads are in flight. */
 export function sealReads(): bool {
   const list = front.gathering;
-  if (list == 0 || front.flight != 0) return false;
+  if (list == 0 || front.inFlight != 0) return false;
   // Connections wait for free space only when the batch is full.
   if (listBytes(front.gatheringHolder) >= requests.MAX_REQUESTS) connWakeWaiting();
-  front.flight = list;
-  front.flightAt = list + requests.LIST_HEADER;
+  front.inFlight = list;
+  front.inFlightAt = list + requests.LIST_HEADER;
   front.flightTime = front.gatheringTime;
   front.flightBegins = front.gatheringBegins;
   front.gathering = 0;
-  front.gathered = 0;
+  front.gatheredCount = 0;
   front.gatheringTime = 0;
   front.gatheringBegins = 0;
   return true;
@@ -52,25 +52,25 @@ export function readsShowTime(): u32 {
 
 /** Answers one slice of the reads in flight, or defers them. */
 export function evalReads(): u32 {
-  const list: usize = front.flight;
+  const list: usize = front.inFlight;
   if (list == 0) return ALL;
   const begins = front.flightBegins;
   if (begins != 0 && !mayHold(begins)) return ASK;
   sliceBegin();
   const end = requests.listEnd(list);
   let lookups: u32 = 0;
-  while (front.flightAt < <u32>end) {
-    const from: usize = front.flightAt;
+  while (front.inFlightAt < <u32>end) {
+    const from: usize = front.inFlightAt;
     const to = touchGroup(from, end);
     lookups += answerGroup(from, to);
-    if (lookups >= LOOKUPS || sliceFull()) return SOME;
+    if (lookups >= LOOKUPS || sliceFull()) return READS_LEFT;
   }
   endFlight(list);
   return ALL;
 }
 
 function endFlight(list: usize): void {
-  front.flight = 0;
+  front.inFlight = 0;
   releaseUnused();
   heapFree(<u32>list);
 }
@@ -119,21 +119,21 @@ function answerGroup(from: usize, to: usize): u32 {
     const c = conn(requests.requestSlot(request));
     const flags = c.flags;
     // While memory is short, all reads of a connection share the allowance of one.
-    const maxBytes = front.holdsLongReplies == 0 ? SHORT : max(SHORT / c.unanswered, TINY_REPLY);
+    const maxBytes = front.holdsLongReplies == 0 ? SHORT_REPLY : max(SHORT_REPLY / c.unanswered, TINY_REPLY);
     if ((flags & Flag.CLOSED) != 0) connAnswered(c);
     else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, maxBytes)) deferRead(request);
     request += bytes;
-    front.flightAt = <u32>request;
+    front.inFlightAt = <u32>request;
   }
   return lookups;
 }
 
 /** Answers the remaining reads in flight with an error. */
 export function failReads(error: u32): void {
-  const list: usize = front.flight;
+  const list: usize = front.inFlight;
   if (list == 0) return;
   const end = requests.listEnd(list);
-  for (let read: usize = front.flightAt; read < end; read += requests.requestBytes(read)) failRead(read, error);
+  for (let read: usize = front.inFlightAt; read < end; read += requests.requestBytes(read)) failRead(read, error);
   endFlight(list);
 }
 

@@ -6,8 +6,8 @@
  * All watchers of a key share one entry. Entries hold the seeded 64-bit hash instead of the key: a collision can only
  * cause a needless conflict, which clients retry.
  *
- * Invariant: if an indexed key was written at a revision up to `noticed`, then `written` of its entry, or `missed`, is
- * at least that revision.
+ * Invariant: if an indexed key was written at a revision up to `scannedUpTo`, then `writtenAt` of its entry, or
+ * `missedUpTo`, is at least that revision.
  */
 import { FAIL_CONNECTION } from '../front';
 import { heapAllocate, heapFree } from '../heap';
@@ -23,15 +23,15 @@ class AbsentKey {
   watchers: u32;
   hash: u64;
   /** The revision of the last write. */
-  written: u64;
+  writtenAt: u64;
 }
 
 @unmanaged @at(F_ABSENT_KEYS)
 class AbsentKeys {
   /** Changes up to this revision have been examined. */
-  noticed: u64;
+  scannedUpTo: u64;
   /** The ring has lost unexamined changes up to this revision, so any key may have been written. */
-  missed: u64;
+  missedUpTo: u64;
   buckets: u32;
   bucketCount: u32;
   count: u32;
@@ -76,7 +76,7 @@ function append(entry: AbsentKey): void {
 /** Counts a watcher of a key that the published state lacks. False when memory is exhausted. */
 export function addAbsentKey(key: u32, length: u32): bool {
   const hash = stableHash(key, length);
-  if (index.count == 0) index.noticed = published();
+  if (index.count == 0) index.scannedUpTo = published();
   if ((index.count == 0 || !linkTo(hash).next) && !insert(hash)) return false;
   linkTo(hash).next.watchers++;
   return true;
@@ -91,7 +91,7 @@ function insert(hash: u64): bool {
   }
   entry.watchers = 0;
   entry.hash = hash;
-  entry.written = 0;
+  entry.writtenAt = 0;
   append(entry);
   index.count++;
   return true;
@@ -108,29 +108,29 @@ export function removeAbsentKey(key: u32, length: u32): void {
   if (--index.count != 0) return;
   heapFree(index.buckets);
   index.buckets = index.bucketCount = 0;
-  index.missed = 0;
+  index.missedUpTo = 0;
 }
 
 /** Examines the changes that were published since the last call. A loaded snapshot shows as a gap in the ring. */
 export function noticeCreations(): void {
   if (index.count == 0 || ring.isStopped) return;
   const last = published();
-  if (last <= index.noticed) return;
-  if (ring.floor > index.noticed) index.missed = index.noticed = last;
+  if (last <= index.scannedUpTo) return;
+  if (ring.floor > index.scannedUpTo) index.missedUpTo = index.scannedUpTo = last;
   else examineUpTo(last);
 }
 
 function examineUpTo(last: u64): void {
-  for (let change = changeAfter(index.noticed); change && change.revision <= last; change = nextChange(change)) {
+  for (let change = changeAfter(index.scannedUpTo); change && change.revision <= last; change = nextChange(change)) {
     if (change.type != CHANGE_SET && change.type < CHANGE_HEAD_BASE) continue;
     const entry = linkTo(stableHash(change.key, change.keyLength)).next;
-    if (entry) entry.written = change.revision;
+    if (entry) entry.writtenAt = change.revision;
   }
-  index.noticed = last;
+  index.scannedUpTo = last;
 }
 
 /** Whether an indexed key may have been written after `revision`. */
 export function mayBeWrittenAfter(key: u32, length: u32, revision: u64): bool {
   noticeCreations();
-  return ring.isStopped || max(index.missed, linkTo(stableHash(key, length)).next.written) > revision;
+  return ring.isStopped || max(index.missedUpTo, linkTo(stableHash(key, length)).next.writtenAt) > revision;
 }

@@ -23,7 +23,7 @@ const MASK: u32 = 1023;
 const MAX_COMMANDS: u32 = 255;
 const LOWER: u64 = 0x2020202020202020;
 
-function commands(): usize {
+function commandTable(): usize {
   return TEXT_BASE + load<u32>(TEXT_BASE, 24) + (load<u32>(TEXT_BASE, 28) << 3);
 }
 
@@ -31,11 +31,11 @@ function commands(): usize {
 
 /** The command's index in the table. */
 export function indexOf(command: RedisCommand): u32 {
-  return <u32>(changetype<usize>(command) - commands() - 8) / COMMAND_BYTES;
+  return <u32>(changetype<usize>(command) - commandTable() - 8) / COMMAND_BYTES;
 }
 
 export function commandAtIndex(slot: u32): RedisCommand {
-  return changetype<RedisCommand>(commands() + 8 + slot * COMMAND_BYTES);
+  return changetype<RedisCommand>(commandTable() + 8 + slot * COMMAND_BYTES);
 }
 
 /** Whether the parsed arguments match this command's arity. */
@@ -65,7 +65,7 @@ export function shortName(w: Arg): u64 {
 
 // @ts-ignore: decorator
 @inline
-function home(low: u64, high: u64): u32 {
+function homeBucket(low: u64, high: u64): u32 {
   return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 54);
 }
 
@@ -79,11 +79,11 @@ export function redisCommand(w: Arg): RedisCommand | null {
   const tail = length > 16 ? lowerCase(w.start + 16, length - 16) : 0;
   const command = find(low, high, tail);
   if (command != null) return command;
-  return find(underscores(low, w.start), underscores(high, w.start + 8), underscores(tail, w.start + 16));
+  return find(fixUnderscores(low, w.start), fixUnderscores(high, w.start + 8), fixUnderscores(tail, w.start + 16));
 }
 
 /** Restores the underscores of `text`, which lower-casing turned into 0x7f in `word`. */
-function underscores(word: u64, text: usize): u64 {
+function fixUnderscores(word: u64, text: usize): u64 {
   for (let bit: u64 = 0; bit < 64; bit += 8) {
     if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == 0x5f) word ^= <u64>0x20 << bit;
   }
@@ -93,7 +93,7 @@ function underscores(word: u64, text: usize): u64 {
 // @ts-ignore: decorator
 @inline
 function find(low: u64, high: u64, tail: u64): RedisCommand | null {
-  let slot = home(low, high);
+  let slot = homeBucket(low, high);
   while (true) {
     const entry: u32 = load<u8>(OWN + F_REDIS_NAMES + slot);
     if (entry == 0) return null;
@@ -105,12 +105,12 @@ function find(low: u64, high: u64, tail: u64): RedisCommand | null {
 
 /** Builds the hash table of names. The kernel's own commands come first, so no other lengthens their search. */
 export function redisNamesInit(): void {
-  const count = load<u32>(commands());
+  const count = load<u32>(commandTable());
   check(count <= MAX_COMMANDS, FAIL_TEXTS);
   memory.fill(OWN + F_REDIS_NAMES, 0, MASK + 1);
   for (let i: u32 = 0; i < count; i++) {
     const command = commandAtIndex(i);
-    let slot = home(command.low, command.high);
+    let slot = homeBucket(command.low, command.high);
     while (load<u8>(OWN + F_REDIS_NAMES + slot) != 0) slot = (slot + 1) & MASK;
     store<u8>(OWN + F_REDIS_NAMES + slot, i + 1);
   }

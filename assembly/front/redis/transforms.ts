@@ -12,7 +12,7 @@ import { Connection, Flag } from '../conn';
 import { FAIL_TEXTS } from '../front';
 import { heapFree } from '../heap';
 import { listReserve, listAdvance } from '../lists';
-import { replyOver } from '../output';
+import { replyTooLong } from '../output';
 import { RespMsg } from '../resp/messages';
 import * as resp from '../resp/reply';
 import { Err } from '../../apply/errors';
@@ -65,11 +65,11 @@ export const TYPE_NAME: u32 = 5;
 /** A TTL in ms, shown in seconds. */
 export const SECONDS: u32 = 6;
 /** Replies with 1 for any count above 0. */
-export const ANY: u32 = 7;
+export const AS_BOOLEAN: u32 = 7;
 /** MGET: an array of the next elements. Only a collection gives an error there, which is shown as nil. */
 export const ARRAY: u32 = 8;
 /** EXISTS: counts how many of the next elements (TTLs) belong to existing keys. */
-export const PRESENT: u32 = 9;
+export const COUNT_PRESENT: u32 = 9;
 /** An error, unless the key is absent: data holds the outcome of the error. */
 const REFUSAL: u32 = 10;
 /** The error of DELEX for an unknown condition, or 0 if the key is absent. */
@@ -80,9 +80,9 @@ export const IN_LIST: u32 = 256;
 /** The time left that stands for an absent key. */
 const ABSENT: i64 = -2;
 /** Bytes of data that the current command's transform can have. */
-const DATA: u32 = 16;
+const DATA_BYTES: u32 = 16;
 /** An empty transform buffer up to this size is kept for reuse. */
-const KEPT: u32 = 4096;
+const REUSED_BYTES: u32 = 4096;
 
 // ---- the transform of the current command
 
@@ -108,8 +108,8 @@ export function setRefusalTransform(message: u32, arg: usize, length: u32): void
   setTransform(REFUSAL);
   if (length == 0) outcomes.putError(localOutcome(), 0, message);
   else outcomes.putErrorArg(localOutcome(), 0, message, arg, length);
-  check(localReplyBytes() <= DATA, FAIL_TEXTS);
-  memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA);
+  check(localReplyBytes() <= DATA_BYTES, FAIL_TEXTS);
+  memory.copy(current.data, OWN + F_LOCAL_REPLY_BYTES, DATA_BYTES);
 }
 
 // @ts-ignore: decorator
@@ -131,9 +131,9 @@ export function addTransform(holder: usize, kind: u32, elements: u32, bytes: u32
 }
 
 /** Adds the transform of the current command to a list. False when memory is exhausted. */
-export function addCurrent(holder: usize): bool {
+export function appendTransform(holder: usize): bool {
   const kind = current.kind;
-  const bytes: u32 = kind == RANGE || kind == REFUSAL ? DATA : 0;
+  const bytes: u32 = kind == RANGE || kind == REFUSAL ? DATA_BYTES : 0;
   const data = addTransform(holder, kind, current.elements, bytes);
   if (data == 0) return false;
   memory.copy(data, current.data, bytes);
@@ -151,7 +151,7 @@ export function reserveTransform(c: Connection, bytes: u32): bool {
 // @ts-ignore: decorator
 @inline
 export function transformFits(c: Connection): bool {
-  return isPlain() || reserveTransform(c, DATA);
+  return isPlain() || reserveTransform(c, DATA_BYTES);
 }
 
 /** Assigns the current command's transform to the connection's next request. Requires `transformFits`. */
@@ -163,7 +163,7 @@ export function assignCurrentTransform(c: Connection): void {
 
 function assignCurrent(c: Connection): void {
   const before = listEndOf(c);
-  addCurrent(c.transformsHolder);
+  appendTransform(c.transformsHolder);
   numberTransform(c, before);
 }
 
@@ -220,7 +220,7 @@ export function dropFirstTransform(c: Connection): void {
   c.transformsAt = <u32>(next - list);
   if (next < listEnd(list)) return;
   c.flags &= ~Flag.HAS_TRANSFORMS;
-  if (asList(list).capacity > KEPT) dropTransforms(c);
+  if (asList(list).capacity > REUSED_BYTES) dropTransforms(c);
   else asList(list).end = LIST_HEADER;
 }
 
@@ -260,7 +260,7 @@ function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   }
   if (kind == EXEC) return putExec(transform, at, isResp3);
   if (kind == ARRAY) return putArray(transform.elements, at, isResp3);
-  if (kind == PRESENT) return putPresent(transform.elements, at);
+  if (kind == COUNT_PRESENT) return putPresent(transform.elements, at);
   if (kind >= IN_LIST && outcomes.outcomeKind(at) == outcomes.LIST) at += 8;
   kind &= ~IN_LIST;
   if (kind == PLAIN || isError(at)) return resp.respElement(at, isResp3);
@@ -287,7 +287,7 @@ function putNumber(kind: u32, n: i64): void {
 function putArray(elements: u32, at: usize, isResp3: bool): usize {
   resp.putHead(resp.STAR, elements);
   for (let left = elements; left > 0; left--, at = outcomes.afterOutcome(at)) {
-    if (replyOver()) continue;
+    if (replyTooLong()) continue;
     if (isError(at)) resp.putNull(isResp3);
     else resp.respElement(at, isResp3);
   }
@@ -308,13 +308,13 @@ function putPresent(elements: u32, at: usize): usize {
 function putExec(transform: Transform, at: usize, isResp3: bool): usize {
   if (isError(at)) {
     if (outcomes.outcomeError(at) != Err.CONFLICT) return resp.respElement(at, isResp3);
-    resp.putNoList(isResp3);
+    resp.putNullArray(isResp3);
     return outcomes.afterOutcome(at);
   }
   resp.putHead(resp.STAR, transform.elements);
   let next = outcomes.outcomeKind(at) == outcomes.DONE ? at : at + 8;
   for (let one = transform.data, end = transform.end; one < end; one = changetype<Transform>(one).end) {
-    if (replyOver()) return outcomes.afterOutcome(at);
+    if (replyTooLong()) return outcomes.afterOutcome(at);
     next = putTransformed(changetype<Transform>(one), next, isResp3);
   }
   return next;

@@ -68,20 +68,20 @@ function search(c: Connection, key: usize, length: u32): u32 {
   if (c.watchedCount > MAX_SEARCHED) return 0;
   const end = listBytes(c.watchedHolder);
   const checks: usize = c.watched + LIST_HEADER;
-  const some = min(length, END_BYTES);
-  let alike: u32 = 0;
+  const edgeBytes = min(length, END_BYTES);
+  let similarKeys: u32 = 0;
   for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(asCheck(checks + at).keyLength)) {
     const other = <u32>(checks + at + CHECK_HEAD);
-    if (asCheck(checks + at).keyLength != length || !equal(other, <u32>key, some)) continue;
-    if (!equal(other + length - some, <u32>key + length - some, some)) continue;
-    if (equal(other, <u32>key, length)) return (alike << 1) | 1;
-    alike++;
+    if (asCheck(checks + at).keyLength != length || !equal(other, <u32>key, edgeBytes)) continue;
+    if (!equal(other + length - edgeBytes, <u32>key + length - edgeBytes, edgeBytes)) continue;
+    if (equal(other, <u32>key, length)) return (similarKeys << 1) | 1;
+    similarKeys++;
   }
-  return alike << 1;
+  return similarKeys << 1;
 }
 
 /** Notes the published revisions of the keys of a WATCH. Returns 0, or an error. */
-export function noteWatched(request: usize): u32 {
+export function addWatchedKeys(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = asRequest(request).data + asRequest(request).length;
   let compared: u32 = 0;

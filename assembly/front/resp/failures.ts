@@ -8,7 +8,7 @@ import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
 import { argCount } from '../input/arg-list';
 import { listAdvance, listBytes, listReserve } from '../lists';
 import { NO_SLOT, replyBytes, replySlot } from '../output';
-import { lastCommand, notedCommand, setLastCommand, countError } from '../command-stats';
+import { lastCommand, currentCommand, setLastCommand, countError } from '../command-stats';
 import { respText } from './texts';
 import { asList, LIST_HEADER, listEnd } from '../../apply/requests';
 
@@ -20,17 +20,17 @@ declare function failed(command: u32, message: u32): void;
 // @ts-ignore: decorator
 @inline
 export function rememberCommand(c: Connection): void {
-  if (c.commands != 0) addNoted(c);
-  else if (notedCommand() != lastCommand(connSlot(c)) && c.unanswered > 1) {
+  if (c.commands != 0) addCurrentCommand(c);
+  else if (currentCommand() != lastCommand(connSlot(c)) && c.unanswered > 1) {
     addCommand(c, lastCommand(connSlot(c)));
-    addNoted(c);
+    addCurrentCommand(c);
   }
-  setLastCommand(connSlot(c), notedCommand());
+  setLastCommand(connSlot(c), currentCommand());
 }
 
-function addNoted(c: Connection): void {
+function addCurrentCommand(c: Connection): void {
   // An empty request gets no reply.
-  if (argCount() != 0) addCommand(c, notedCommand());
+  if (argCount() != 0) addCommand(c, currentCommand());
 }
 
 /** Appends to the connection's command list. If memory runs out, errors are attributed to a later command. */
@@ -48,7 +48,7 @@ function addCommand(c: Connection, command: u32): void {
 
 /** The command that the connection's next reply answers. */
 function commandAwaitingReply(c: Connection): u32 {
-  if (connIdle(c)) return notedCommand();
+  if (connIdle(c)) return currentCommand();
   if (c.commands == 0) return lastCommand(connSlot(c));
   return load<u16>(listEnd(c.commands) - min(c.unanswered << 1, listBytes(c.commandsHolder)));
 }

@@ -10,7 +10,7 @@
  * An argument without quotes stays where it is. Others are assembled in a buffer (`textSpace`).
  */
 import { RespMsg } from './messages';
-import { copyLoose } from '../front';
+import { copyWithSlack } from '../front';
 import { findNewline } from '../line/split';
 import { addArg, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
@@ -58,7 +58,7 @@ function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usiz
     skip(r, Err.REQUESTS_FULL, 0);
     return stop;
   }
-  copyLoose(text, start, <u32>(q - start));
+  copyWithSlack(text, start, <u32>(q - start));
   const quote: u32 = load<u8>(q);
   let to = text + (q - start);
   let p = q + 1;

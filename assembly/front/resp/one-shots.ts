@@ -14,20 +14,20 @@ const CACHING: u8 = 2;
 /** Sets modes for the next command. Call only while the host is handling a command of this connection. */
 export function armOneShots(slot: u32, modes: u32): void {
   const c = conn(slot);
-  c.armed |= <u8>modes;
-  c.spent &= ~c.armed;
+  c.nextModes |= <u8>modes;
+  c.lastModes &= ~c.nextModes;
 }
 
 /** Marks the armed modes as used up after a command has finished. */
 export function spendOneShots(c: Connection): void {
-  c.spent = (c.flags & Flag.MULTI) != 0 ? c.armed & ~CACHING : c.armed;
-  c.armed &= ~c.spent;
+  c.lastModes = (c.flags & Flag.MULTI) != 0 ? c.nextModes & ~CACHING : c.nextModes;
+  c.nextModes &= ~c.lastModes;
 }
 
 /** Tells the host that the used modes have ended. Returns a cause if the next command must wait first. */
 export function endOneShots(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
-  emit(EVENT_ONE_SHOT, connSlot(c), c.spent);
-  c.spent = 0;
+  emit(EVENT_ONE_SHOT, connSlot(c), c.lastModes);
+  c.lastModes = 0;
   return Cause.NONE;
 }

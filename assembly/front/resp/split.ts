@@ -83,8 +83,8 @@ function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
 }
 
 function splitArray(r: PartialRequest, p: usize, end: usize): usize {
-  const few = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
-  if (few >= 1 && few <= 9) return splitArgs(r, p, p + 4, end, few);
+  const smallCount = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
+  if (smallCount >= 1 && smallCount <= 9) return splitArgs(r, p, p + 4, end, smallCount);
   const cr = lineEnd(p, end);
   if (cr == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
   const count = numberIn(p + 1, cr);
@@ -95,9 +95,9 @@ function splitArray(r: PartialRequest, p: usize, end: usize): usize {
 /** Adds the last `left` arguments of the request at `p`. They begin at `at`. */
 function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
   for (; left > 0; left--) {
-    const usual = end - at >= 6 ? shortLengthLine(at) : 0;
-    let bytes = usual >> 8;
-    if (usual != 0) at += usual & 0xff;
+    const shortLine = end - at >= 6 ? shortLengthLine(at) : 0;
+    let bytes = shortLine >> 8;
+    if (shortLine != 0) at += shortLine & 0xff;
     else {
       const cr = lineEnd(at, end);
       if (cr == 0 || load<u8>(at) != DOLLAR) {

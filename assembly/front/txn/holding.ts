@@ -7,14 +7,14 @@ import { ownChannel } from '../../memory/fronts';
 
 /** Whether there is a revision to hold. If not, asks the state half for one that may be held `n` times. */
 export function mayHold(n: u32): bool {
-  if (ownChannel().granted != 0) return true;
-  ownChannel().wanted = n;
+  if (ownChannel().pinsGranted != 0) return true;
+  ownChannel().pinsWanted = n;
   return false;
 }
 
 /** Holds the revision that the state half has pinned for this front. `mayHold` must have returned true. */
 export function holdRevision(): u64 {
-  ownChannel().granted--;
+  ownChannel().pinsGranted--;
   return ownChannel().revision;
 }
 
@@ -32,6 +32,6 @@ export function releaseRevision(revision: u64): void {
 
 /** Releases the revision that `mayHold` obtained: for later reads, it may be too old. */
 export function releaseUnused(): void {
-  ownChannel().unused += ownChannel().granted;
-  ownChannel().granted = 0;
+  ownChannel().pinsUnused += ownChannel().pinsGranted;
+  ownChannel().pinsGranted = 0;
 }

@@ -13,7 +13,7 @@
 import { Cause, conn } from '../conn';
 import { front } from '../front';
 import { freeHeapBytes } from '../heap';
-import { gatesHold } from './gates';
+import { activeGateCount } from './gates';
 import { Transaction } from './structures';
 import { endOverdraft, releaseSnapshot } from './txn';
 import { clientBudget, fronts } from '../../memory/fronts';
@@ -30,7 +30,7 @@ const SEARCH_BYTES: u64 = 1 << 20;
 /** Whether a large transaction may take more memory now. If not, hold its connection with Cause.BUDGET. */
 export function admitGrowth(txn: Transaction): bool {
   releaseOldSnapshots(heapBytes() / 4);
-  if (txn.mayOverdraw || fronts.clients <= clientBudget()) return true;
+  if (txn.mayOverdraw || fronts.clientBytes <= clientBudget()) return true;
   if (front.overdrawing != null) return false;
   front.overdrawing = txn;
   front.overdrawingSince = front.now;
@@ -71,5 +71,5 @@ export function checkOverdraft(): void {
 
 /** Whether transactions may wait for a time limit, so that the host must call `ingest` even without input. */
 export function transactionsWait(): bool {
-  return gatesHold() != 0 || front.overdrawing != null;
+  return activeGateCount() != 0 || front.overdrawing != null;
 }

@@ -97,14 +97,14 @@ export class Bucket {
       return await this.#sendWith(credentials, request, signal, from);
     } catch (error) {
       if (!(error instanceof S3Error && error.isDenial)) throw error;
-      if (!this.#credentials.renew) throw this.#withFixedKeys(error);
+      if (!this.#credentials.renew) throw this.#errorForFixedKeys(error);
       if (!(await this.#credentials.renew(credentials))) throw error;
       return await this.#sendWith(await this.#credentials.current(), request, signal, from);
     }
   }
 
   /** Only a new process gets new keys from its environment, so `backup follow` must exit and be restarted. */
-  #withFixedKeys(error: S3Error): Error {
+  #errorForFixedKeys(error: S3Error): Error {
     if (!error.rejectsKeys) return error;
     this.#rejectedSince ??= performance.now();
     if (performance.now() - this.#rejectedSince < REJECTION_MS) return error;

@@ -10,10 +10,10 @@ export class S3Error extends Error {
   readonly isDenial: boolean;
 
   constructor({ status, headers }: Response, xml: string, region: string) {
-    const code = textIn(xml, 'Code') ?? `HTTP ${status}`;
-    const right = headers.get('x-amz-bucket-region') ?? textIn(xml, 'Region') ?? region;
-    const message = textIn(xml, 'Message')?.replace(/\.$/, '').slice(0, 300) ?? 'the server gives no reason';
-    super(`${message} (${code})${right === region ? '' : `; set AWS_REGION=${right}`}`);
+    const code = elementText(xml, 'Code') ?? `HTTP ${status}`;
+    const bucketRegion = headers.get('x-amz-bucket-region') ?? elementText(xml, 'Region') ?? region;
+    const message = elementText(xml, 'Message')?.replace(/\.$/, '').slice(0, 300) ?? 'the server gives no reason';
+    super(`${message} (${code})${bucketRegion === region ? '' : `; set AWS_REGION=${bucketRegion}`}`);
     this.code = code;
     const isTransientStatus = (status >= 500 && status !== 501) || status === 408 || status === 429;
     this.isTransient = isTransientStatus || /^(InternalError|SlowDown|RequestTimeout|OperationAborted)$/.test(code);
@@ -26,7 +26,7 @@ export class S3Error extends Error {
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
 /** The text of the first element of that name. The replies of S3 have no CDATA, and no attributes on such elements. */
-export function textIn(xml: string, name: string): string | undefined {
+export function elementText(xml: string, name: string): string | undefined {
   const tag = xml.indexOf(`<${name}>`);
   const end = xml.indexOf('<', tag + 1);
   if (tag < 0 || !xml.startsWith(`</${name}>`, end)) return undefined;

@@ -4,7 +4,7 @@ import { Permanent } from '../errors.js';
 import type { Body, Storage, StorageOptions } from '../types.js';
 import { Bucket } from './bucket.js';
 import { credentialSource } from './credentials.js';
-import { S3Error, textIn } from './replies.js';
+import { elementText, S3Error } from './replies.js';
 import { bucketUrl, regionIn } from './settings.js';
 
 /** An upload has at most 10,000 parts, so an object has at most 78 GiB, which is more than a node holds. */
@@ -43,13 +43,13 @@ class S3Storage implements Storage {
       if (!xml.includes('</ListBucketResult>'))
         failed(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
       for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
-        const key = textIn(item, 'Key')!.slice(this.#root.length);
+        const key = elementText(item, 'Key')!.slice(this.#root.length);
         // Consoles make empty objects that stand for directories.
-        if (key !== '' && !key.endsWith('/')) yield { key, bytes: Number(textIn(item, 'Size')) };
+        if (key !== '' && !key.endsWith('/')) yield { key, bytes: Number(elementText(item, 'Size')) };
       }
       token =
-        textIn(xml, 'IsTruncated') === 'true'
-          ? textIn(xml, 'NextContinuationToken') || failed(new Error('the server sends only a part of the list'))
+        elementText(xml, 'IsTruncated') === 'true'
+          ? elementText(xml, 'NextContinuationToken') || failed(new Error('the server sends only a part of the list'))
           : undefined;
     } while (token);
   }
@@ -72,7 +72,7 @@ class S3Storage implements Storage {
     try {
       for await (const { bytes, isLast } of partsOf(body)) {
         if (isLast && uploadId === undefined) return void (await ask('PUT', {}, bytes));
-        uploadId ??= textIn((await ask('POST', { uploads: '' })).xml, 'UploadId');
+        uploadId ??= elementText((await ask('POST', { uploads: '' })).xml, 'UploadId');
         if (!uploadId) throw this.#failure('write', key, new Error('the server has no multipart uploads'));
         const partNumber = `${parts.length + 1}`;
         const tag = (await ask('PUT', { partNumber, uploadId }, bytes)).headers.get('etag');

@@ -1,5 +1,5 @@
 /** The line protocol (docs/internals/protocol.md) for the load generator: each reply is a line. */
-import type { Talk, TalkHost } from './talk.js';
+import type { CodecHost, LoadCodec } from './codec.js';
 
 const NEWLINE = 10;
 /** Above this line length, `indexOf` is faster than a loop. */
@@ -9,13 +9,13 @@ export function lineRequest(key: string, value?: string): Buffer {
   return Buffer.from(value === undefined ? `GET ${key}\n` : `SET ${key} ${value}\n`, 'latin1');
 }
 
-export class LineTalk implements Talk {
+export class LineCodec implements LoadCodec {
   failed = 0;
-  readonly #host: TalkHost;
+  readonly #host: CodecHost;
   #atLineStart = true;
   #isError = false;
 
-  constructor(host: TalkHost) {
+  constructor(host: CodecHost) {
     this.#host = host;
   }
 
@@ -24,7 +24,7 @@ export class LineTalk implements Talk {
   }
 
   receive(bytes: Buffer, length: number): number {
-    let good = 0;
+    let succeeded = 0;
     this.failed = 0;
     for (let i = 0; i < length; ) {
       const end = newlineAfter(bytes, i, length);
@@ -36,10 +36,10 @@ export class LineTalk implements Talk {
       this.#atLineStart = end < length;
       if (end === length) break;
       if (this.#isError) this.failed++;
-      else good++;
+      else succeeded++;
       i = end + 1;
     }
-    return good;
+    return succeeded;
   }
 }
 

@@ -3,17 +3,17 @@
  * with the servers.
  */
 
-import { LineTalk, lineRequest } from './line.js';
-import { encodeResp, RespTalk } from './resp.js';
-import type { Talk, TalkHost } from './talk.js';
+import type { CodecHost, LoadCodec } from './codec.js';
+import { LineCodec, lineRequest } from './line.js';
+import { encodeResp, RespCodec } from './resp.js';
 
 export interface Protocol {
   /** Encodes a GET of the key, or with a value a SET. Keys and values consist of letters, digits and colons. */
   request(key: string, value?: string): Buffer;
-  readonly Talk: new (host: TalkHost) => Talk;
+  readonly Codec: new (host: CodecHost) => LoadCodec;
 }
 
-const builtIn = { line: { request: lineRequest, Talk: LineTalk }, resp: { request: encodeResp, Talk: RespTalk } };
+const builtIn = { line: { request: lineRequest, Codec: LineCodec }, resp: { request: encodeResp, Codec: RespCodec } };
 
 export type ProtocolName = keyof typeof builtIn;
 /** Only a name can be sent to a load process. For another protocol, that process needs `LoadOptions.module`. */
@@ -25,6 +25,6 @@ export function requestOf(protocol: LoadProtocol, key: string, value?: string): 
   return resolve(protocol).request(key, value);
 }
 
-export function talkOf(protocol: LoadProtocol, host: TalkHost): Talk {
-  return new (resolve(protocol).Talk)(host);
+export function createCodec(protocol: LoadProtocol, host: CodecHost): LoadCodec {
+  return new (resolve(protocol).Codec)(host);
 }

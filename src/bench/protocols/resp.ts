@@ -1,6 +1,6 @@
 /** RESP, the protocol of Redis, for the load generator. It knows the replies of GET and SET, and errors. */
 import { respRequest } from '../../protocol/resp-client.js';
-import type { Talk, TalkHost } from './talk.js';
+import type { CodecHost, LoadCodec } from './codec.js';
 
 const NEWLINE = 10;
 const MINUS = 45;
@@ -10,18 +10,18 @@ export function encodeResp(key: string, value?: string): Buffer {
   return Buffer.from(respRequest(value === undefined ? ['GET', key] : ['SET', key, value]), 'latin1');
 }
 
-export class RespTalk implements Talk {
+export class RespCodec implements LoadCodec {
   failed = 0;
-  readonly #host: TalkHost;
+  readonly #host: CodecHost;
   /** The first byte of the line that is being read; 0 before a line. */
   #type = 0;
   /** The length that a line `$…` gives; negative for a value that does not exist. */
   #size = 0;
   #sign = 1;
   /** Remaining bytes of the current bulk string, including its CRLF. */
-  #rest = 0;
+  #remainingBytes = 0;
 
-  constructor(host: TalkHost) {
+  constructor(host: CodecHost) {
     this.#host = host;
   }
 
@@ -30,22 +30,22 @@ export class RespTalk implements Talk {
   }
 
   receive(bytes: Buffer, length: number): number {
-    let good = 0;
+    let succeeded = 0;
     this.failed = 0;
     for (let i = 0; i < length; ) {
-      if (this.#rest > 0) {
-        const step = Math.min(this.#rest, length - i);
-        this.#rest -= step;
+      if (this.#remainingBytes > 0) {
+        const step = Math.min(this.#remainingBytes, length - i);
+        this.#remainingBytes -= step;
         i += step;
-        if (this.#rest === 0) good++;
+        if (this.#remainingBytes === 0) succeeded++;
         continue;
       }
       const byte = bytes[i++]!;
       if (this.#type === 0) this.#begin(byte, bytes, i, length);
-      else if (byte === NEWLINE) good += this.#end();
+      else if (byte === NEWLINE) succeeded += this.#end();
       else if (this.#type === BULK) this.#digit(byte);
     }
-    return good;
+    return succeeded;
   }
 
   #begin(type: number, bytes: Buffer, start: number, length: number): void {
@@ -71,7 +71,7 @@ export class RespTalk implements Talk {
       return 0;
     }
     if (type !== BULK || this.#sign < 0) return 1;
-    this.#rest = this.#size + 2;
+    this.#remainingBytes = this.#size + 2;
     return 0;
   }
 }

@@ -3,13 +3,13 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { readOwn } from '../../env/tls/credentials.js';
+import { readCertAndKey } from '../../env/tls/credentials.js';
 import { clientUri, nodeUri } from '../../protocol/certificate-names.js';
 import { CliError } from '../../terminal/report.js';
 import { option } from '../flag.js';
 import { withFiles } from '../tls.js';
 import * as values from '../values.js';
-import type { Issued } from './certificates.js';
+import type { CertificateAndKey } from './certificates.js';
 
 const certHelp = `
 Examples:
@@ -73,7 +73,7 @@ async function makeCertificate(directory: string, days: number, request: CertReq
     save(directory, 'ca', await makeCa('Distributed', caDays));
     return `wrote ${join(directory, 'ca.pem')}, which every node and client needs, and ca.key, which signs: keep it safe`;
   }
-  const issuer = open(directory);
+  const issuer = loadCa(directory);
   const [name, holder, names] =
     request.kind === 'node'
       ? [`node-${request.id}`, `node ${request.id}`, [nodeUri(request.id), ...request.hosts]]
@@ -83,11 +83,11 @@ async function makeCertificate(directory: string, days: number, request: CertReq
   return `wrote ${cert} and ${key}; use them with: --tls-ca ${ca} --tls-cert ${cert} --tls-key ${key}`;
 }
 
-function open(directory: string): Issued {
+function loadCa(directory: string): CertificateAndKey {
   const [cert, key] = [join(directory, 'ca.pem'), join(directory, 'ca.key')];
   if (!existsSync(cert) || !existsSync(key))
     throw new CliError(`${directory} has no authority yet; make one with: distributed cert ca --dir ${directory}`);
-  const own = withFiles(() => readOwn({ cert, key }));
+  const own = withFiles(() => readCertAndKey({ cert, key }));
   const privateKey = createPrivateKey(own.key);
   if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw new CliError(`${key} is no P-256 key; issue certificates with the tool that made it`);
@@ -95,7 +95,7 @@ function open(directory: string): Issued {
 }
 
 /** Never overwrites a file: a certificate may be in use, and a lost CA key cannot be recovered. */
-function save(directory: string, name: string, { cert, key }: Issued): void {
+function save(directory: string, name: string, { cert, key }: CertificateAndKey): void {
   const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
   const found = files.find((file) => existsSync(file));
   // Suggest --dir only for a new CA: another directory would have no CA to sign with.

@@ -24,12 +24,12 @@ import {
 } from '@peculiar/x509';
 
 /** A certificate and its key, both in PEM format. */
-export interface Issued {
+export interface CertificateAndKey {
   readonly cert: string;
   readonly key: string;
 }
 
-export interface Holder {
+export interface CertificateSubject {
   readonly name: string;
   /** Host names, IP addresses and URIs for which the certificate is issued. */
   readonly names: readonly string[];
@@ -39,13 +39,13 @@ export interface Holder {
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const dayMs = 86_400_000;
 /** Certificates are backdated by this much to allow for clock skew. */
-const earlierMs = 300_000;
+const backdateMs = 300_000;
 
 const newKeys = (): Promise<webcrypto.CryptoKeyPair> =>
   webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
 
 const validity = (days: number) => ({
-  notBefore: new Date(Date.now() - earlierMs),
+  notBefore: new Date(Date.now() - backdateMs),
   notAfter: new Date(Date.now() + days * dayMs),
 });
 
@@ -53,12 +53,12 @@ async function keyText(key: webcrypto.CryptoKey): Promise<string> {
   return `${PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', key), 'PRIVATE KEY')}\n`;
 }
 
-const named = (name: string) => [{ CN: [name] }];
+const distinguishedName = (name: string) => [{ CN: [name] }];
 
-export async function makeCa(name: string, days: number): Promise<Issued> {
+export async function makeCa(name: string, days: number): Promise<CertificateAndKey> {
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
-    name: named(name),
+    name: distinguishedName(name),
     keys,
     signingAlgorithm: algorithm,
     ...validity(days),
@@ -72,12 +72,15 @@ export async function makeCa(name: string, days: number): Promise<Issued> {
 }
 
 /** Makes a key, and a certificate for it that `ca` signs. It serves for both ends of a connection. */
-export async function issue(ca: Issued, { name, names, days }: Holder): Promise<Issued> {
+export async function issue(
+  ca: CertificateAndKey,
+  { name, names, days }: CertificateSubject,
+): Promise<CertificateAndKey> {
   const signer = new X509Certificate(ca.cert);
   const der = PemConverter.decodeFirst(ca.key);
   const keys = await newKeys();
   const certificate = await X509CertificateGenerator.create({
-    subject: named(name),
+    subject: distinguishedName(name),
     issuer: signer.subject,
     signingKey: await webcrypto.subtle.importKey('pkcs8', der, algorithm, false, ['sign']),
     publicKey: keys.publicKey,

@@ -6,11 +6,11 @@ import { flagOf, option } from '../flag.js';
 import * as values from '../values.js';
 import type { RecoverFlags, RestoreFlags } from './restore.js';
 
-const thenStart = `Then start the node on the folder with its usual flags, and after it the other nodes, with
+const nextStepsHelp = `Then start the node on the folder with its usual flags, and after it the other nodes, with
 empty data directories. They join it. Use this command for one member only, never for each.`;
 
 const restoreHelp = `
-${thenStart}
+${nextStepsHelp}
 
 Example:
   distributed backup restore nightly.backup --data-dir data/node-1
@@ -21,7 +21,7 @@ const recoverHelp = `
 For a cluster that has lost a majority of its data directories. Stop the node first. Writes that only
 other members had stored are lost. The old files stay in before-recovery-<n> in the folder.
 
-${thenStart}
+${nextStepsHelp}
 
 Example:
   distributed recover --data-dir data/node-3

@@ -12,11 +12,11 @@ import { readMeta } from '../../log/meta.js';
 import { dateOf } from '../../replica/backup/file.js';
 import { inMiB } from '../../replica/health/memory.js';
 import { restoreBackup } from '../../replica/restore/from-backup.js';
-import { type Other, recoverDataDir, type Survey } from '../../replica/restore/from-directory.js';
+import { type PeerReport, recoverDataDir, type Survey } from '../../replica/restore/from-directory.js';
 import type { Successor } from '../../replica/restore/successor.js';
 import { crc32c } from '../../store/crc32c.js';
-import { CliError, tell } from '../../terminal/report.js';
-import { counted } from '../../transfer/streams.js';
+import { CliError, printNotice } from '../../terminal/report.js';
+import { pluralize } from '../../transfer/streams.js';
 import { isConfirmed } from '../confirm.js';
 import { readFlags } from '../flag.js';
 import { makeTls, tlsOfNode } from '../tls.js';
@@ -40,7 +40,7 @@ const describe = (dataDir: string, { id, cluster, keys, revision }: Successor): 
   `${dataDir} is node ${id} of the new cluster ${cluster}: ${keys} keys, revision ${revision}`;
 
 const log: NodeLog = (_level, text) => {
-  if (process.stderr.isTTY) tell(text);
+  if (process.stderr.isTTY) printNotice(text);
 };
 
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
@@ -49,12 +49,14 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
   const options = { open, dataDir, id: flags.id, log, memoryBytes: memoryOfProcess() };
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
-    tell(`the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`);
+    printNotice(
+      `the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`,
+    );
   const expired = header.state.keys - (successor ?? header.state).keys;
   print(
     `restored the backup of ${dateOf(header)}; users and passwords are those of that date`,
     successor ? describe(dataDir, successor) : `an interrupted restore of ${dataDir} is finished`,
-    ...(expired > 0 ? [`left out ${counted(expired, 'key')} whose TTL has ended since`] : []),
+    ...(expired > 0 ? [`left out ${pluralize(expired, 'key')} whose TTL has ended since`] : []),
     nextSteps,
   );
 }
@@ -67,7 +69,7 @@ export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, c
   const env = realEnv(tls && id !== undefined ? makeTls(tls, id, () => {}) : undefined);
   const confirm = async (survey: Survey): Promise<void> => {
     print(...describeSurvey(dataDir, survey));
-    if (!yes) await askToGoOn();
+    if (!yes) await confirmRecovery();
   };
   const successor = await recoverDataDir(env, { dataDir, force, confirm, log, memoryBytes: memoryOfProcess() });
   if (successor) print(describe(dataDir, successor), `the old files are in ${successor.kept}`, nextSteps);
@@ -75,7 +77,7 @@ export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, c
 }
 
 function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys, others }: Survey): string[] {
-  const answer = ({ member, status, failure }: Other): string => {
+  const answer = ({ member, status, failure }: PeerReport): string => {
     if (!status) return `node ${member.id} does not answer: ${failure}`;
     const there = `node ${member.id} at ${member.address}`;
     if (status.cluster === cluster) return `${there} still runs: stop it, and empty its data folder`;
@@ -92,7 +94,7 @@ function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys,
   ];
 }
 
-async function askToGoOn(): Promise<void> {
+async function confirmRecovery(): Promise<void> {
   if (!process.stdin.isTTY) throw new CliError('nothing has changed; to recover without a terminal, pass --yes');
   if (!(await isConfirmed('Make a new cluster of this folder?'))) throw new CliError('nothing has changed');
 }

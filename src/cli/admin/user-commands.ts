@@ -45,7 +45,7 @@ function commandRules(text: string, before: readonly string[] = []): readonly st
   throw new InvalidArgumentError('Begin each rule with + to allow a command, or with - to deny it: "+info -keys".');
 }
 
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const printLine = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const expectUser = async (send: Send, command: Command, name: string): Promise<void> => {
   if ((await send(command, 'GETUSER', name)) === null)
@@ -63,7 +63,7 @@ const change = async (
   rules: readonly string[],
   done: string,
 ): Promise<void> => {
-  say(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
+  printLine(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
 };
 
 export function addUser(program: Command, finish: (code: number) => void): void {
@@ -79,11 +79,11 @@ export function addUser(program: Command, finish: (code: number) => void): void 
     finish(0);
     return reply;
   };
-  for (const add of [listAndAdd, passwordAndToken, rulesAndRemove]) add(user, send);
+  for (const add of [addListAndAdd, addPasswordAndToken, addRulesAndRemove]) add(user, send);
   for (const command of user.commands) addAt(command, 'administrator');
 }
 
-function listAndAdd(user: Command, send: Send): void {
+function addListAndAdd(user: Command, send: Send): void {
   user
     .command('list')
     .description('Shows the users and their permissions.')
@@ -113,7 +113,7 @@ function listAndAdd(user: Command, send: Send): void {
     });
 }
 
-function passwordAndToken(user: Command, send: Send): void {
+function addPasswordAndToken(user: Command, send: Send): void {
   user
     .command('password')
     .description("Rotates a user's password, and revokes the old passwords and tokens.")
@@ -135,11 +135,11 @@ function passwordAndToken(user: Command, send: Send): void {
       const note = noteIn(await send(command, 'SETUSER', name, `>${secret}`));
       // Programs take all of standard output for the token.
       if (note !== '') process.stderr.write(`made a token of ${name}${note}\n`);
-      say(`${name}:${secret}`);
+      printLine(`${name}:${secret}`);
     });
 }
 
-function rulesAndRemove(user: Command, send: Send): void {
+function addRulesAndRemove(user: Command, send: Send): void {
   user
     .command('rules')
     .description(
@@ -167,7 +167,7 @@ function rulesAndRemove(user: Command, send: Send): void {
     .action(async (name: string, _: object, command: Command) => {
       const reply = await send(command, 'DELUSER', name, TELL_UNCONFIRMED);
       if (reply === 0) throw new CliError(`there is no user ${name}`);
-      say(`removed ${name}${noteIn(reply)}`);
+      printLine(`removed ${name}${noteIn(reply)}`);
     });
 }
 

@@ -1,17 +1,17 @@
 /** Runs `distributed user …`, which shows and changes a cluster's users through the Redis ACL command. */
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
-import { explain, NoReply } from '../../client/connection.js';
+import { describeSocketError, NoReply } from '../../client/connection.js';
 import { loginFor } from '../../client/login.js';
 import { dial } from '../../client/tls.js';
 import { Failure, type RespValue, respRequest, respValue } from '../../protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 
 /** Longer than the time that a node waits for a leader. */
-const answerMs = 20_000;
+const replyTimeoutMs = 20_000;
 
 /** Turns an ACL error reply into a message for the user. */
-function refusal(reply: string): string {
+function explainRefusal(reply: string): string {
   const [code] = reply.split(' ', 1);
   if (code !== 'NOAUTH' && code !== 'NOPERM') return reply.replace(/^ERR /, '');
   const why = code === 'NOAUTH' ? 'log in first' : 'only an administrator sees and changes users';
@@ -49,7 +49,7 @@ async function ask(address: Address, args: readonly string[]): Promise<RespValue
   const replies = await exchange(address, requests);
   const [loggedIn, reply] = login ? replies : [undefined, ...replies];
   if (loggedIn instanceof Failure && !login?.isOptional) throw new CliError(loggedIn.text);
-  if (reply instanceof Failure) throw new CliError(refusal(reply.text));
+  if (reply instanceof Failure) throw new CliError(explainRefusal(reply.text));
   return reply!;
 }
 
@@ -61,7 +61,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
     let received = '';
     let isSent = false;
     const fail = (reason: string) => reject(isSent ? new NoReply(reason) : new Error(reason));
-    socket.setTimeout(answerMs, () => socket.destroy(new Error(`no answer within ${answerMs / 1_000} s`)));
+    socket.setTimeout(replyTimeoutMs, () => socket.destroy(new Error(`no answer within ${replyTimeoutMs / 1_000} s`)));
     socket.once(opens, () => {
       isSent = true;
       socket.write(requests.map((args) => respRequest(args.map(latin1))).join(''), 'latin1');
@@ -80,7 +80,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
       if (values.length < requests.length) reject(new Error(received.trim()));
       else resolve(values);
     });
-    socket.once('error', (error: Error) => fail(explain(error)));
+    socket.once('error', (error: Error) => fail(describeSocketError(error)));
     socket.once('close', () => fail(received.trim() || 'the node closed the connection'));
   });
 }

@@ -8,9 +8,9 @@ import { Retention } from '../../archive/retention.js';
 import { openStorage } from '../../archive/storage.js';
 import { formatBytes } from '../../base/sizes.js';
 import { dateText } from '../../env/date-text.js';
-import { logToStderr, tell } from '../../terminal/report.js';
+import { logToStderr, printNotice } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
-import { counted, print } from '../../transfer/streams.js';
+import { pluralize, print } from '../../transfer/streams.js';
 import type { AtFlags } from '../at.js';
 
 export interface FollowFlags extends AtFlags {
@@ -37,7 +37,7 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
 }
 
 /** Summarizes a run. `from` is null if it has no base (not restorable); `gap` describes entries missing before it. */
-function factsOf(run: Run, before: Run | undefined) {
+function summarizeRun(run: Run, before: Run | undefined) {
   const { bases, segmentCount, bytes, end } = run;
   const [first] = bases;
   return {
@@ -52,17 +52,17 @@ function factsOf(run: Run, before: Run | undefined) {
   };
 }
 
-function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap }: ReturnType<typeof factsOf>) {
-  const size = `${counted(bases, 'base')}, ${counted(segments, 'segment')}, ${formatBytes(bytes)}`;
+function linesOf({ from, to, firstIndex, lastIndex, bases, segments, bytes, gap }: ReturnType<typeof summarizeRun>) {
+  const size = `${pluralize(bases, 'base')}, ${pluralize(segments, 'segment')}, ${formatBytes(bytes)}`;
   const range = from ? `${from} to ${to}  entries ${firstIndex} to ${lastIndex}` : `not restorable, up to ${to}`;
   return [...(gap ? [`  gap: ${gap}`] : []), `  ${range}  ${size}`];
 }
 
 export async function runList(location: string, isJson: boolean): Promise<void> {
-  const storage = await openStorage(location, { warn: tell });
+  const storage = await openStorage(location, { warn: printNotice });
   const clusters = selectHistories(storage, await listHistories(storage)).map(({ cluster, runs }) => ({
     cluster,
-    ranges: runs.map((run, at) => factsOf(run, runs[at - 1])),
+    ranges: runs.map((run, at) => summarizeRun(run, runs[at - 1])),
   }));
   const lines = clusters.flatMap(({ cluster, ranges }) => [`cluster ${cluster}`, ...ranges.flatMap(linesOf)]);
   await print(`${isJson ? JSON.stringify({ clusters }) : lines.join('\n')}\n`);

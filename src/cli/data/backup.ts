@@ -7,17 +7,17 @@ import type { Address } from '../../client/address.js';
 import { DiskError } from '../../env/env.js';
 import { realDisk } from '../../env/real-disk.js';
 import { type Backup, dateOf, encodeBackup, writeBackup } from '../../replica/backup/file.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, printNotice } from '../../terminal/report.js';
 import { onSignals } from '../../terminal/signals.js';
 import { download } from '../../transfer/download.js';
-import { counted, interruptible, print, whyNoFile, withProgress } from '../../transfer/streams.js';
-import { warningOfImport } from '../../transfer/unfinished.js';
+import { describeFileError, interruptible, pluralize, print, withProgress } from '../../transfer/streams.js';
+import { withImportWarning } from '../../transfer/unfinished.js';
 
 export async function saveBackup(addresses: readonly Address[], path: string): Promise<void> {
   if (path === '-' && process.stdout.isTTY)
     throw new CliError('a backup is not text; name a file, or redirect standard output', 2);
   const target = path === '-' ? undefined : prepareTarget(path);
-  const { header, chunks, confirm } = warningOfImport(await download(addresses));
+  const { header, chunks, confirm } = withImportWarning(await download(addresses));
   let bytes = 0;
   async function* counting(): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks) {
@@ -31,8 +31,8 @@ export async function saveBackup(addresses: readonly Address[], path: string): P
     () => (target === undefined ? toOutput(backup) : toFile(backup, target)),
   );
   await confirm();
-  const summary = `saved ${counted(header.state.keys, 'key')} at revision ${header.state.revision}`;
-  if (target === undefined) tell(summary);
+  const summary = `saved ${pluralize(header.state.keys, 'key')} at revision ${header.state.revision}`;
+  if (target === undefined) printNotice(summary);
   else await print(`${summary} to ${path}\n`);
 }
 
@@ -55,7 +55,7 @@ function prepareTarget(path: string): string {
     accessSync(dirname(target), constants.W_OK);
     return target;
   } catch (error) {
-    throw cannotSave(path, whyNoFile(error as Error));
+    throw cannotSave(path, describeFileError(error as Error));
   }
 }
 
@@ -77,14 +77,14 @@ async function toFile(backup: Backup, target: string): Promise<void> {
   const temporary = `${target}.${randomBytes(4).toString('hex')}.part`;
   const interrupt = (): void => {
     rmSync(temporary, { force: true });
-    tell(`interrupted; ${target} was not written`);
+    printNotice(`interrupted; ${target} was not written`);
     process.exit(1);
   };
   const stopListening = onSignals(interrupt, interrupt);
   try {
     await writeBackup(realDisk(), target, temporary, backup);
   } catch (error) {
-    throw error instanceof DiskError ? cannotSave(target, whyNoFile(error.cause as Error)) : error;
+    throw error instanceof DiskError ? cannotSave(target, describeFileError(error.cause as Error)) : error;
   } finally {
     stopListening();
   }
@@ -113,7 +113,7 @@ export async function verifyBackup(path: string, flags: VerifyFlags): Promise<vo
   // Monitoring must notice damage while an older base still makes up for it.
   if (damaged.length > 0)
     throw new CliError(
-      `the archive has ${counted(damaged.length, 'damaged base')}; a restore still works, with an older base. ` +
+      `the archive has ${pluralize(damaged.length, 'damaged base')}; a restore still works, with an older base. ` +
         'Check the storage, and keep a second copy with distributed backup save',
     );
 }

@@ -2,18 +2,18 @@
 import { InvalidArgumentError } from 'commander';
 
 const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
-const periodForm = /^(\d{1,4}(?:\.\d{1,3})?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?|w|weeks?)$/;
-const dateForm = /^(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(.*)$/i;
-const zoneForm = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?)$/i;
+const periodPattern = /^(\d{1,4}(?:\.\d{1,3})?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?|w|weeks?)$/;
+const datePattern = /^(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(.*)$/i;
+const zonePattern = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?)$/i;
 
-function periodIn(text: string): number | undefined {
-  const [, count, unit] = periodForm.exec(text) ?? [];
+function parsePeriod(text: string): number | undefined {
+  const [, count, unit] = periodPattern.exec(text) ?? [];
   return unit === undefined ? undefined : Math.round(Number(count) * unitMs[unit[0]!]!);
 }
 
 /** A period such as 12h or 7d, in ms. */
 export function period(text: string): number {
-  const ms = periodIn(text);
+  const ms = parsePeriod(text);
   if (!ms)
     throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d; write 3 months as 90d.');
   return ms;
@@ -24,10 +24,10 @@ export const moment = (text: string): number => momentAt(text, Date.now());
 
 export function momentAt(given: string, nowMs: number): number {
   const text = given.trim();
-  const ago = periodIn(text.replace(/ ago$/, ''));
+  const ago = parsePeriod(text.replace(/ ago$/, ''));
   if (ago !== undefined) return nowMs - ago;
-  const [, day, time, seconds = '', zone = ''] = dateForm.exec(text) ?? [];
-  if (day === undefined && time === undefined) return spelledOut(text);
+  const [, day, time, seconds = '', zone = ''] = datePattern.exec(text) ?? [];
+  if (day === undefined && time === undefined) return parseTextualDate(text);
   // Reject am/pm here, because the time zone hint below would drop it and suggest the wrong time.
   if (/^[ap]\.?m\b/i.test(zone)) throw new InvalidArgumentError('It should use the 24-hour clock, as in 14:04Z.');
   const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}${seconds}`);
@@ -42,7 +42,7 @@ export function momentAt(given: string, nowMs: number): number {
 
 /** Returns the zone's offset in ms. `local` is the date without its zone, for the error message. */
 function offsetOf(zone: string, local: string): number {
-  const [isZone, sign, hours = '0', minutes = '0'] = zoneForm.exec(zone) ?? [];
+  const [isZone, sign, hours = '0', minutes = '0'] = zonePattern.exec(zone) ?? [];
   if (isZone && Number(hours) <= 14 && Number(minutes) < 60)
     return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   const fault = zone === '' ? 'It has no time zone' : `'${zone}' is not a known time zone`;
@@ -50,7 +50,7 @@ function offsetOf(zone: string, local: string): number {
 }
 
 /** Parses the date formats of `date -u`, `date -R` and HTTP. */
-function spelledOut(text: string): number {
+function parseTextualDate(text: string): number {
   const isComplete = /^[a-z]{3},? .*\b\d{4}\b/i.test(text) && /\d:\d\d ([AP]M )?(UTC|GMT|[+-]\d{4})\b/.test(text);
   const ms = isComplete ? Date.parse(text) : Number.NaN;
   if (Number.isNaN(ms))

@@ -65,7 +65,7 @@ function fittingEnd(text: string, start: number, width: number): number {
 export const minViewWidth = 20;
 
 /** Puts `first` before the first line, and as many blanks before the others. */
-export const hanging = (first: string, width: number, lines: readonly string[]): string[] =>
+export const hangingIndent = (first: string, width: number, lines: readonly string[]): string[] =>
   lines.map((line, at) => (at === 0 ? first : ' '.repeat(width)) + line);
 
 export const narrowed = (view: View, by: number): View => ({ ...view, width: Math.max(minViewWidth, view.width - by) });
@@ -87,7 +87,7 @@ const maxCellLines = 8;
 export function table(headings: readonly string[], rows: readonly (readonly Cell[])[], view: View): string[] {
   const all = headings.length > 0 ? [headings.map((text): Cell => ({ text, style: 'bold' })), ...rows] : rows;
   const natural = all[0]!.map((_, at) => widest(all.map((row) => row[at]!.text)));
-  const widths = shrunk(natural, view.width - gap.length * (natural.length - 1));
+  const widths = fitWidths(natural, view.width - gap.length * (natural.length - 1));
   if (headings.length > 2 && widths.some((width, at) => width < Math.min(natural[at]!, minColumnWidth)))
     return rows.flatMap((row, at) => [...(at === 0 ? [] : ['']), ...record(headings, row, view)]);
   const isRight = widths.map((_, at) => headings.length > 0 && rows.every((row) => row[at]!.isNumber));
@@ -111,7 +111,7 @@ function record(names: readonly string[], cells: readonly Cell[], view: View): s
 }
 
 /** Shares `total` among columns: narrow ones get what they need, the others equal parts of the rest. */
-function shrunk(natural: readonly number[], total: number): number[] {
+function fitWidths(natural: readonly number[], total: number): number[] {
   const widths = [...natural];
   const order = [...natural.keys()].sort((a, b) => natural[a]! - natural[b]!);
   let left = total;

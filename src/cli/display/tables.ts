@@ -7,7 +7,7 @@
 import { printable } from '../../terminal/report.js';
 import { type Json, pairsOf } from './json.js';
 import type { Cell } from './layout.js';
-import { bare, linesOf, quoted } from './words.js';
+import { linesOf, quoted, quoteIfAmbiguous } from './words.js';
 
 export interface Table {
   /** Empty if each row is a name and its value. */
@@ -46,7 +46,8 @@ const isEntry = (json: Json | undefined): json is [string, Json[]] =>
 
 export function cellOf(json: Json): Cell {
   if (!isScalar(json)) return { text: '(empty)', style: 'dim' };
-  if (typeof json === 'string') return { text: bare(json), isNumber: /^-?(?:\d+(?:\.\d+)?|inf)$/.test(json) };
+  if (typeof json === 'string')
+    return { text: quoteIfAmbiguous(json), isNumber: /^-?(?:\d+(?:\.\d+)?|inf)$/.test(json) };
   if (json.literal === 'null') return { text: '(nil)', style: 'dim', isNumber: true };
   return { text: json.literal, style: 'yellow', isNumber: /\d/.test(json.literal) };
 }
@@ -75,7 +76,7 @@ export function splitFields(fields: Fields): { plain: Table[]; nested: [string, 
   const isPlain = ([, json]: [string, Json]): boolean => isScalar(json) || isEmpty(json);
   const rows = [...fields]
     .filter(isPlain)
-    .map(([name, json]): Cell[] => [{ text: bare(name), style: 'cyan' }, cellOf(json)]);
+    .map(([name, json]): Cell[] => [{ text: quoteIfAmbiguous(name), style: 'cyan' }, cellOf(json)]);
   return { plain: rows.length > 0 ? [{ headings: [], rows }] : [], nested: [...fields].filter((one) => !isPlain(one)) };
 }
 
@@ -120,7 +121,10 @@ function rowsOfMaps(items: readonly Json[]): Table | undefined {
   const names = [...items[0]!.keys()];
   const isLike = (item: Fields) => item.size === names.length && names.every((name) => isScalar(item.get(name) ?? []));
   if (!items.every(isLike)) return undefined;
-  return { headings: names.map(bare), rows: items.map((item) => names.map((name) => cellOf(item.get(name)!))) };
+  return {
+    headings: names.map(quoteIfAmbiguous),
+    rows: items.map((item) => names.map((name) => cellOf(item.get(name)!))),
+  };
 }
 
 const listOf = (json: Json | undefined): Json[] => (Array.isArray(json) ? json : []);

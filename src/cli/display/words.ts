@@ -6,7 +6,7 @@ import { printable } from '../../terminal/report.js';
 export const quoted = (text: string): string => printable(JSON.stringify(text));
 
 /** Leaves a string unquoted unless that would be ambiguous. */
-export const bare = (text: string): string =>
+export const quoteIfAmbiguous = (text: string): string =>
   /^$|^["\s]|\s$|^\(nil\)$/.test(text) || !text.isWellFormed() || printable(text) !== text ? quoted(text) : text;
 
 /** Decodes valid UTF-8 as text. Otherwise maps each byte above 0x7f to a lone surrogate. */

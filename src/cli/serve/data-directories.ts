@@ -28,7 +28,8 @@ export function bootstrapOf(dataDir: string, id: number): BootstrapRecord | unde
  * Whether the directory of the node holds writes that its cluster does not know. The node does not serve until the
  * operator has decided what to do with them (src/replica/membership/notes.ts).
  */
-export const hasStrayed = (dataDir: string, id: number): boolean => existsSync(join(nodeDirOf(dataDir, id), 'stray'));
+export const hasStrayWrites = (dataDir: string, id: number): boolean =>
+  existsSync(join(nodeDirOf(dataDir, id), 'stray'));
 
 /** Ids of the nodes that have a directory under `dataDir`. */
 function nodesIn(dataDir: string): number[] {
@@ -48,14 +49,14 @@ export function membersBeyond(dataDir: string, count: number): number[] {
 }
 
 /** The other nodes with a directory under `dataDir` that belong to the cluster of node `id`. */
-export function companionsOf(dataDir: string, id: number): number[] {
+export function localPeersOf(dataDir: string, id: number): number[] {
   const clusterOf = (node: number) => Buffer.from(bootstrapOf(dataDir, node)?.clusterId ?? []).toString('hex');
   const cluster = clusterOf(id);
   return cluster === '' ? [] : nodesIn(dataDir).filter((other) => other !== id && clusterOf(other) === cluster);
 }
 
 /** A node that is started without --data-dir keeps its state in `node-<id>` under this directory. */
-export const usualDataDir = 'data';
+export const defaultDataDir = 'data';
 
 /**
  * Where `up` keeps its cluster without --data-dir: in a directory of its own. A node that is started alone keeps its
@@ -63,6 +64,6 @@ export const usualDataDir = 'data';
  * of `up` used `data` too; such a cluster stays where it is.
  */
 export function dataDirOfUp(): string {
-  const own = join(usualDataDir, 'up');
-  return existsSync(own) || nodesIn(usualDataDir).length === 0 ? own : usualDataDir;
+  const own = join(defaultDataDir, 'up');
+  return existsSync(own) || nodesIn(defaultDataDir).length === 0 ? own : defaultDataDir;
 }

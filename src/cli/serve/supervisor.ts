@@ -23,9 +23,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../base/bytes.js';
 import type { LogLevel } from '../../config/options.js';
-import { CliError, isWarning, toldIn } from '../../terminal/report.js';
+import { CliError, isWarning, noticeIn } from '../../terminal/report.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
-import { bootstrapOf, hasStrayed, membersBeyond, nodeDirOf } from './data-directories.js';
+import { bootstrapOf, hasStrayWrites, membersBeyond, nodeDirOf } from './data-directories.js';
 import { type NodeReport, readReport } from './node-report.js';
 
 export interface SupervisorOptions {
@@ -79,7 +79,7 @@ class SupervisedNode {
   pauseMs = firstPauseMs;
   restartTimer: NodeJS.Timeout | undefined;
   /** The last user-facing message that the current process printed. */
-  lastTold = '';
+  lastMessage = '';
   /** The report with which the present process ended. */
   ending: Extract<NodeReport, { type: 'ended' }> | undefined;
 
@@ -114,7 +114,7 @@ export class Supervisor {
   readonly #options: SupervisorOptions;
   readonly #nodes: readonly SupervisedNode[];
   #stopping = false;
-  #started: () => void = () => {};
+  #resolveStarted: () => void = () => {};
   #fail: (error: Error) => void = () => {};
 
   constructor(options: SupervisorOptions) {
@@ -133,7 +133,7 @@ export class Supervisor {
     await this.#checkPorts();
     this.#warnOfMissingPorts();
     const allReady = new Promise<void>((resolve) => {
-      this.#started = resolve;
+      this.#resolveStarted = resolve;
     });
     for (const node of this.#nodes) this.#spawn(node);
     await Promise.race([allReady, this.failed]);
@@ -221,7 +221,7 @@ export class Supervisor {
     });
     node.process = child;
     node.startedMs = performance.now();
-    node.lastTold = '';
+    node.lastMessage = '';
     node.ending = undefined;
     // If this process has no descriptor left, the child has neither a process nor streams. It then counts as dead.
     const { stdout, stderr } = child;
@@ -278,15 +278,15 @@ export class Supervisor {
   }
 
   #checkStarted(): void {
-    if (this.#nodes.every((node) => node.wasReady || node.isExcluded)) this.#started();
+    if (this.#nodes.every((node) => node.wasReady || node.isExcluded)) this.#resolveStarted();
   }
 
   #onErrorLine(node: SupervisedNode, line: string): void {
-    const told = toldIn(line);
-    if (told !== undefined) node.lastTold = told;
+    const notice = noticeIn(line);
+    if (notice !== undefined) node.lastMessage = notice;
     if (this.#stopping && this.#options.stopsSilently && isWarning(line)) return;
     // Before the node is ready, `#onDeath` prints its error.
-    if (told === undefined || node.wasReady) this.#options.log(`node ${node.id}: ${told ?? line}`);
+    if (notice === undefined || node.wasReady) this.#options.log(`node ${node.id}: ${notice ?? line}`);
   }
 
   #onReport(node: SupervisedNode, report: NodeReport | undefined): void {
@@ -302,10 +302,10 @@ export class Supervisor {
       this.#options.log(`node ${node.id} was killed on request`);
       return;
     }
-    const { id, wasReady, ending, lastTold } = node;
+    const { id, wasReady, ending, lastMessage } = node;
     const { dataDir, log } = this.#options;
-    const isStray = hasStrayed(dataDir, id);
-    const reason = ending?.code === 'wrong-port' ? `${ending.reason}; ${portsAdvice}` : lastTold || how;
+    const isStray = hasStrayWrites(dataDir, id);
+    const reason = ending?.code === 'wrong-port' ? `${ending.reason}; ${portsAdvice}` : lastMessage || how;
     const failure = `node ${id} cannot start: ${reason}`;
     if (isStray || ending?.code === 'no-place') {
       if (!wasReady) log(failure);

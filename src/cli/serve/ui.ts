@@ -9,7 +9,7 @@ import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { adviceFor } from '../shell/advice.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
 import { replyTables } from '../shell/reply.js';
-import { Typed } from '../shell/typed.js';
+import { InputConverter } from '../shell/typed.js';
 
 /** Builds the web page on first use in a git checkout. The published package ships it prebuilt. */
 export function buildPage(): void {
@@ -28,7 +28,7 @@ export async function servePage(client: ClusterClientOptions, port: number, node
     shell: {
       open: (database, handlers) =>
         new ClusterClient({ ...client, database }, { ...handlers, note: ignore, drain: ignore, unreachable: ignore }),
-      convert: (typed) => new Typed().add(typed),
+      convert: (typed) => new InputConverter().add(typed),
       replyTables,
       adviceFor,
     },

@@ -1,7 +1,7 @@
 /** Runs `distributed up` (`npm start`): a cluster on this machine, and on a terminal also the CLI. */
 import { parseAddress } from '../../client/address.js';
 import type { LogLevel } from '../../config/options.js';
-import { asCalled, noteCluster } from '../../terminal/call.js';
+import { noteCluster, withInvocation } from '../../terminal/call.js';
 import { announce } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
@@ -25,19 +25,19 @@ export async function runUp(options: UpOptions): Promise<number> {
   let page: HttpServer | undefined;
   const interactive = process.stdin.isTTY === true && process.stdout.isTTY === true;
   let terminal: Terminal | undefined;
-  const isUsual = options.logLevel === undefined;
+  const isDefaultLogLevel = options.logLevel === undefined;
   const log = (line: string) => {
-    if (terminal) terminal.note(asCalled(line));
-    else process.stderr.write(`${asCalled(line)}\n`);
+    if (terminal) terminal.note(withInvocation(line));
+    else process.stderr.write(`${withInvocation(line)}\n`);
   };
   const supervisor = new Supervisor({
     ...options,
     logLevel: options.logLevel ?? (interactive ? 'error' : 'warn'),
-    stopsSilently: isUsual,
+    stopsSilently: isDefaultLogLevel,
     ready: announce,
     log,
     // Without a terminal, the log has this line already.
-    unavailable: (line) => isUsual && interactive && log(line),
+    unavailable: (line) => isDefaultLogLevel && interactive && log(line),
   });
   noteCluster(supervisor.addresses);
   let exitCode = 0;
@@ -59,7 +59,7 @@ export async function runUp(options: UpOptions): Promise<number> {
       terminal = makeTerminal(options, supervisor.addresses);
       process.stderr.write('HELP lists the commands; Ctrl-D leaves and stops the nodes.\n');
       await Promise.race([terminal.start(), stopRequested, supervisor.failed]);
-      await Promise.race([terminal.left, stopRequested, supervisor.failed]);
+      await Promise.race([terminal.exited, stopRequested, supervisor.failed]);
       terminal.close();
       terminal = undefined;
     } else await Promise.race([stopRequested, supervisor.failed]);

@@ -17,5 +17,5 @@ export async function runCli(options: ClusterClientOptions, isRaw: boolean): Pro
     () => process.exit(1),
   );
   await terminal.start();
-  return await terminal.left;
+  return await terminal.exited;
 }

@@ -52,24 +52,24 @@
 import { type Address, formatAddress } from '../../client/address.js';
 import {
   asksForRaw,
+  beginRefusedReply,
   blockMsOf,
   type CommandKind,
   kindOf,
   leavesNoTransaction,
   noRawReplies,
-  notBegun,
-  selectedBy,
+  selectedDatabase,
   waitMsOf,
 } from '../../client/command-kind.js';
 import { Connection } from '../../client/connection.js';
 import { isFound } from '../../client/core/discovery.js';
-import type { Found } from '../../client/core/greeting.js';
+import type { FoundNode } from '../../client/core/greeting.js';
 import { Link } from '../../client/core/link.js';
 import { Members, type MembersOptions } from '../../client/core/members.js';
 import { realPlatform } from '../../client/core/real-platform.js';
 import { type ErrorReply, isErrorReply, parseError } from '../../client/error-reply.js';
-import { limitFor, watchReplyTimeout } from '../../client/reply-timeout.js';
-import { saysNothingOfEarlier } from '../../client/sequences.js';
+import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.js';
+import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../../terminal/report.js';
 import { execAborted, multiNote, resolveAlias } from './multi.js';
@@ -90,7 +90,7 @@ export interface ClusterClientOptions {
 }
 
 export interface ClusterClientHandlers {
-  /** The reply to the oldest unanswered line, without a newline. `sent` is that line. */
+  /** The reply to the oldest unanswered line, without a newline. `onSent` is that line. */
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
@@ -106,7 +106,7 @@ export interface ClusterClientHandlers {
   unreachable(reason: string): void;
 }
 
-interface Item {
+interface PendingLine {
   readonly line: Buffer;
   readonly kind: CommandKind;
   /** The database, if the line is a SELECT. */
@@ -132,19 +132,19 @@ interface Item {
 /** The window: the maximum number of unanswered lines, and of their bytes. A single line may exceed it. */
 const maxLines = 4_096;
 const maxBytes = 1_048_576;
-const usualTimeoutMs = 15_000;
+const defaultTimeoutMs = 15_000;
 const maxCheckMs = 200;
 const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
-const mayBeOld = 'this node may know less than was read before: GET key STALE reads what it has';
-const beginRefused = `${notBegun}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
+const staleReadHint = 'this node may know less than was read before: GET key STALE reads what it has';
+const beginRefused = `${beginRefusedReply}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
 const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The number of leading bytes needed to classify a reply. */
 const headBytes = 24;
-const nothing = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 export class ClusterClient {
   readonly #options: ClusterClientOptions;
@@ -154,7 +154,7 @@ export class ClusterClient {
   /** Called once, when the link has its next connection. */
   #onConnected: (() => void) | undefined;
   #closed = false;
-  #items: Item[] = [];
+  #items: PendingLine[] = [];
   #head = 0;
   #next = 0;
   #bytes = 0;
@@ -190,7 +190,7 @@ export class ClusterClient {
     this.#link = new Link(this.#members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
-      lost: (address, reason) => this.#lost(address, reason),
+      lost: (address, reason) => this.#onConnectionLost(address, reason),
     });
   }
 
@@ -219,7 +219,7 @@ export class ClusterClient {
       return;
     }
     const exec = alias === 'EXEC' && kind === 'commit' ? 'undecided' : undefined;
-    this.#items.push({ line, kind, exec, selects: kind === 'constant' ? selectedBy(line) : undefined });
+    this.#items.push({ line, kind, exec, selects: kind === 'constant' ? selectedDatabase(line) : undefined });
     this.#bytes += line.length;
     this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
     if (this.#link.wire) this.#transmit();
@@ -286,16 +286,16 @@ export class ClusterClient {
     if (this.unanswered === 0) return;
     const dropped = this.#link.wire?.address;
     const where = dropped ? `the connection to ${formatAddress(dropped)} was dropped` : 'no node was reached yet';
-    this.#release();
-    if (dropped) this.#leave();
+    this.#releaseRefusals();
+    if (dropped) this.#disconnect();
     this.#resolveSent(where);
-    this.#answerRest(`ERR interrupted ${where}; nothing was done`);
+    this.#failPending(`ERR interrupted ${where}; nothing was done`);
     this.#reconnect(undefined);
   }
 
   close(): void {
     this.#closed = true;
-    this.#leave();
+    this.#disconnect();
   }
 
   // ── Sending and answering ──────────────────────────────────────────────────────────────────────────────────────────
@@ -310,8 +310,8 @@ export class ClusterClient {
       let item = this.#items[this.#next]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
-      if (this.#sequencer.asked) break;
-      const refusal = this.#sequencer.refuses(item.line);
+      if (this.#sequencer.isAwaitingReply) break;
+      const refusal = this.#sequencer.checkSessionCommand(item.line);
       if (refusal !== undefined) {
         this.#items[this.#next] = { line: item.line, kind: 'constant', answer: refusal };
         continue;
@@ -323,8 +323,8 @@ export class ClusterClient {
         this.#bytes += first.line.length;
         item = first;
       }
-      out.push(this.#sequencer.prefix(item) ?? nothing, item.line, newline);
-      this.#sequencer.sent(item);
+      out.push(this.#sequencer.prefix(item) ?? emptyBuffer, item.line, newline);
+      this.#sequencer.onSent(item);
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
@@ -338,7 +338,9 @@ export class ClusterClient {
     if (exec !== 'undecided' || answer !== undefined) return true;
     if (this.#next > this.#head) return false;
     const mustRollBack = this.inTransaction && this.#hasFailedCommand;
-    const item: Item = mustRollBack ? { line: rollback, kind: 'rollback', exec: 'aborted' } : { line, kind: 'commit' };
+    const item: PendingLine = mustRollBack
+      ? { line: rollback, kind: 'rollback', exec: 'aborted' }
+      : { line, kind: 'commit' };
     this.#items[this.#next] = item;
     this.#bytes += item.line.length - line.length;
     return true;
@@ -349,7 +351,7 @@ export class ClusterClient {
   }
 
   /** What must precede the line, if anything: an internal command, or a `wait` for earlier replies. */
-  #prerequisite(item: Item): Item | 'wait' | undefined {
+  #prerequisite(item: PendingLine): PendingLine | 'wait' | undefined {
     const need = this.#sequencer.needs(item);
     if (need === 'nothing') return undefined;
     if (need === 'replies') return 'wait';
@@ -358,7 +360,7 @@ export class ClusterClient {
 
   /** Handles the reply to a SESSION command of the client. */
   #onSessionReply(reply: string): void {
-    const outcome = this.#sequencer.answered(reply);
+    const outcome = this.#sequencer.onSessionReply(reply);
     if (outcome === 'has') return;
     for (const item of this.#items.slice(this.#next)) this.#dropSequence(item);
     if (outcome !== 'unavailable') return;
@@ -367,19 +369,19 @@ export class ClusterClient {
       if (item.kind === 'begin') item.plain = true;
       if (item.kind === 'begin' || item.kind === 'commit') break;
       if (item.kind === 'write') item.answer ??= text;
-      else if (this.#sequencer.waits(item)) item.answer ??= `${text}; ${mayBeOld}`;
+      else if (this.#sequencer.mayReadStale(item)) item.answer ??= `${text}; ${staleReadHint}`;
     }
   }
 
   /** The retry session is gone, so the outcome of a line that was sent in it can no longer be learned. */
-  #dropSequence(item: Item): void {
+  #dropSequence(item: PendingLine): void {
     if (item.sequence === undefined) return;
     item.answer ??= item.unknownReply;
     delete item.sequence;
   }
 
   /** The reply to a line of a transaction that was lost or refused; undefined if the line can be sent. */
-  #replyIfAborted(item: Item): string | undefined {
+  #replyIfAborted(item: PendingLine): string | undefined {
     const reply = this.#abortReply;
     if (reply === undefined || item.kind === 'constant' || item.kind === 'quit') return undefined;
     if (item.kind === 'read' || item.kind === 'write') return reply;
@@ -396,17 +398,17 @@ export class ClusterClient {
       return;
     }
     if (this.#isHalfClosed) {
-      this.#leave();
+      this.#disconnect();
       this.#deliver(line.toString('latin1', 0, headBytes).startsWith('ERR failed UNBLOCKED ') ? unblocked : line);
       this.#reconnect(undefined);
       return;
     }
-    if (this.#hold(line)) return;
+    if (this.#holdRefusal(line)) return;
     this.#leaderlessNodes = 0;
     const { sequence } = this.#items[this.#head]!;
     // This node cannot say what became of the write. Another member can, because the write has a sequence.
-    if (sequence !== undefined && line[0] === 0x55 && othersKnow(parseError(line.toString()))) {
-      this.#lost(this.#link.wire!.address, line.toString());
+    if (sequence !== undefined && line[0] === 0x55 && othersKnowOutcome(parseError(line.toString()))) {
+      this.#onConnectionLost(this.#link.wire!.address, line.toString());
       return;
     }
     this.#deliver(line);
@@ -418,7 +420,7 @@ export class ClusterClient {
   #deliver(line: Buffer): void {
     const item = this.#items[this.#head++]!;
     const start = line.toString('latin1', 0, headBytes);
-    this.#sequencer.replied(item, start);
+    this.#sequencer.onReply(item, start);
     this.#next = Math.max(this.#next, this.#head);
     this.#bytes -= item.line.length;
     if (this.#head >= maxLines || this.#head === this.#items.length) this.#compact();
@@ -477,11 +479,11 @@ export class ClusterClient {
 
   /** Whether the node has answered all sent lines without executing any. */
   get #isRefused(): boolean {
-    return this.#isHolding && this.#awaited === undefined;
+    return this.#isHolding && this.#nextAwaitingReply === undefined;
   }
 
   /** The line that the next reply belongs to. */
-  get #awaited(): Item | undefined {
+  get #nextAwaitingReply(): PendingLine | undefined {
     for (let i = this.#head; i < this.#next; i++) {
       const item = this.#items[i]!;
       if (item.answer === undefined && item.refusal === undefined) return item;
@@ -490,12 +492,12 @@ export class ClusterClient {
   }
 
   /** Holds the reply back and returns true, or delivers all replies held so far and returns false. */
-  #hold(line: Buffer): boolean {
+  #holdRefusal(line: Buffer): boolean {
     const start = line.toString('latin1', 0, headBytes);
-    if (!this.#isHolding && !(lacksLeader.test(start) && this.#mayMove)) return false;
-    const item = this.#awaited!;
+    if (!this.#isHolding && !(lacksLeader.test(start) && this.#maySwitchNode)) return false;
+    const item = this.#nextAwaitingReply!;
     if (!this.#canRepeat(item, start)) {
-      this.#release();
+      this.#releaseRefusals();
       return false;
     }
     item.refusal = line;
@@ -503,14 +505,14 @@ export class ClusterClient {
     return true;
   }
 
-  get #mayMove(): boolean {
-    if (this.inTransaction || !this.#sequencer.repeats) return false;
+  get #maySwitchNode(): boolean {
+    if (this.inTransaction || !this.#sequencer.canResend) return false;
     const maySearch = performance.now() - this.#noLeaderSinceMs > noLeaderMs;
     return maySearch && this.#leaderlessNodes < this.#members.addresses.length - 1;
   }
 
   /** Whether the line may be sent again, together with those held before it, if it got this reply. */
-  #canRepeat({ kind, sequence }: Item, reply: string): boolean {
+  #canRepeat({ kind, sequence }: PendingLine, reply: string): boolean {
     if (reply.startsWith('ERR ') || kind === 'constant') return true;
     if (sequence === undefined || !lacksLeader.test(reply)) return false;
     // This write may have been executed. If an earlier one was not, sending both again would change their order.
@@ -520,7 +522,7 @@ export class ClusterClient {
   }
 
   /** Delivers the replies that were held back. */
-  #release(): void {
+  #releaseRefusals(): void {
     for (let item = this.#items[this.#head]; item?.refusal !== undefined; item = this.#items[this.#head]) {
       const { refusal } = item;
       delete item.refusal;
@@ -530,7 +532,7 @@ export class ClusterClient {
   }
 
   /** Drops the refusals, and treats their lines as not sent. */
-  #unsend(): void {
+  #requeueRefused(): void {
     this.#leaderlessNodes++;
     for (const item of this.#items.slice(this.#head, this.#next)) {
       if (item.isInternal) item.answer = 'no reply needed';
@@ -545,15 +547,15 @@ export class ClusterClient {
   #seekLeader(address: Address): void {
     this.#link.probe(this.#members.others(address), (found) => {
       if (isFound(found)) {
-        this.#leave();
-        this.#unsend();
+        this.#disconnect();
+        this.#requeueRefused();
         if (this.#closed) return found.wire.close();
         this.#onConnected = undefined;
         this.#link.adopt(found);
         this.#handlers.note(`${formatAddress(address)} has no leader; connected to ${this.address}`);
       } else {
         this.#noLeaderSinceMs = performance.now();
-        this.#release();
+        this.#releaseRefusals();
       }
       // If a QUIT was among the refused lines, its reply has closed this client.
       if (this.#link.wire) this.#transmit();
@@ -562,16 +564,16 @@ export class ClusterClient {
 
   // ── Losing a connection, and finding another ───────────────────────────────────────────────────────────────────────
 
-  #connected({ wire, stale, requestTimeoutMs }: Found): void {
-    this.#link.progressed();
+  #connected({ wire, stale, requestTimeoutMs }: FoundNode): void {
+    this.#link.resetBackoff();
     this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause();
     // A check that was due before the client left this node may still run.
     const isWaiting = () => this.#link.wire === wire && this.#next > this.#head && !this.#paused;
     const blockMs = () => waitMsOf(this.#items[this.#head]!.line);
-    const giveUp = (limitMs: number) => this.#lost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
-    const leastMs = limitFor(requestTimeoutMs, usualTimeoutMs);
+    const giveUp = (limitMs: number) => this.#onConnectionLost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
+    const leastMs = replyTimeoutFor(requestTimeoutMs, defaultTimeoutMs);
     const watched = { connection: wire, leastMs, maxCheckMs, isWaiting, blockMs, giveUp };
     this.#replyTimer = watchReplyTimeout(watched, this.#options.timeoutMs);
     const onConnected = this.#onConnected;
@@ -580,16 +582,16 @@ export class ClusterClient {
     this.#handlers.connected?.();
   }
 
-  #leave(): void {
+  #disconnect(): void {
     clearInterval(this.#replyTimer);
     this.#isHalfClosed = false;
     this.#link.leave();
   }
 
-  #lost(address: Address, reason: string): void {
-    this.#leave();
-    if (this.#isRefused) this.#unsend();
-    else this.#release();
+  #onConnectionLost(address: Address, reason: string): void {
+    this.#disconnect();
+    if (this.#isRefused) this.#requeueRefused();
+    else this.#releaseRefusals();
     const lost = `the connection to ${formatAddress(address)} was lost`;
     const before = this.#abortReply;
     this.#resolveSent(lost);
@@ -603,32 +605,32 @@ export class ClusterClient {
   /** After a loss of the connection: decides for each sent line whether to send it again or which reply it gets. */
   #resolveSent(lost: string): void {
     const sent = this.#items.slice(this.#head, this.#next);
-    let inside: Inside = this.inTransaction ? fateOf(sent, 0) : 'none';
+    let fate: TransactionFate = this.inTransaction ? fateOf(sent, 0) : 'none';
     for (const [i, item] of sent.entries()) {
       if (item.answer !== undefined) continue;
-      if (inside === 'none' && item.kind === 'begin') inside = fateOf(sent, i + 1);
-      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, inside, lost);
+      if (fate === 'none' && item.kind === 'begin') fate = fateOf(sent, i + 1);
+      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, fate, lost);
       if (item.answer === undefined) item.canResend = true;
-      if (item.kind === 'commit' || item.kind === 'rollback') inside = 'none';
+      if (item.kind === 'commit' || item.kind === 'rollback') fate = 'none';
     }
-    if (inside !== 'none') this.#abortReply = abortedText(lost);
+    if (fate !== 'none') this.#abortReply = abortedText(lost);
     this.inTransaction = false;
     this.#next = this.#head;
     this.#deliverAnswers();
   }
 
   /** The reply to a line that was sent before the connection was lost; undefined if it can be sent again. */
-  #answerOf(item: Item, inside: Inside, lost: string): string | undefined {
-    if (item.sequence === undefined) return answerOf(item.kind, inside, lost);
+  #answerOf(item: PendingLine, fate: TransactionFate, lost: string): string | undefined {
+    if (item.sequence === undefined) return answerOf(item.kind, fate, lost);
     item.unknownReply = unknownText(lost);
-    if (this.#sequencer.repeats) return undefined;
+    if (this.#sequencer.canResend) return undefined;
     delete item.sequence;
     return item.unknownReply;
   }
 
   /** Gives all open lines an error. The lines after a BEGIN among them get it too, until their transaction ends. */
-  #answerRest(text: string): void {
-    this.#sequencer.abandoned();
+  #failPending(text: string): void {
+    this.#sequencer.onAbandoned();
     for (const item of this.#items.slice(this.#head)) {
       this.#dropSequence(item);
       item.answer ??= (item.canResend ? undefined : this.#replyIfAborted(item)) ?? text;
@@ -650,8 +652,8 @@ export class ClusterClient {
       if (performance.now() <= deadlineMs) return true;
       const reason = reasonOf(failures);
       this.#onConnected = undefined;
-      this.#link.progressed();
-      this.#answerRest(`ERR unreachable ${reason}; nothing was done`);
+      this.#link.resetBackoff();
+      this.#failPending(`ERR unreachable ${reason}; nothing was done`);
       this.#handlers.unreachable(loss ? `${loss}; ${reason}` : reason);
       return false;
     });
@@ -662,7 +664,7 @@ export class ClusterClient {
 const lacksLeader = /^(?:ERR (?:no-leader|timeout|stopping|lost)|UNKNOWN timeout) /;
 
 /** Whether another member can report the outcome after this error. A `not-kept` reply is lost on all members. */
-const othersKnow = ({ code, subcode }: ErrorReply): boolean =>
+const othersKnowOutcome = ({ code, subcode }: ErrorReply): boolean =>
   code === 'stopping' || (code === 'lost' && subcode !== 'not-kept');
 
 const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
@@ -671,19 +673,19 @@ const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('lati
  * The transaction that a sent line belonged to when the connection was lost: `none`; one that is `gone`, because its
  * COMMIT was not sent; or one that is `undecided`, because its COMMIT was sent.
  */
-type Inside = 'none' | 'gone' | 'undecided';
+type TransactionFate = 'none' | 'gone' | 'undecided';
 
-function fateOf(items: readonly Item[], from: number): Inside {
+function fateOf(items: readonly PendingLine[], from: number): TransactionFate {
   const end = items.slice(from).find((item) => item.kind === 'commit' || item.kind === 'rollback');
   return end?.kind === 'commit' ? 'undecided' : 'gone';
 }
 
 /** The reply to an unsequenced line that was in flight when the connection was lost; undefined to resend it. */
-function answerOf(kind: CommandKind, inside: Inside, lost: string): string | undefined {
+function answerOf(kind: CommandKind, fate: TransactionFate, lost: string): string | undefined {
   if (kind === 'quit') return 'OK';
   if (kind === 'constant') return undefined;
-  if (inside === 'none') return kind === 'write' ? unknownText(lost) : undefined;
-  if (inside === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lost);
+  if (fate === 'none') return kind === 'write' ? unknownText(lost) : undefined;
+  if (fate === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lost);
   return kind === 'rollback' ? 'OK' : abortedText(lost);
 }
 
@@ -691,10 +693,10 @@ function answerOf(kind: CommandKind, inside: Inside, lost: string): string | und
  * The reply for the user. If a line was sent twice and the second reply says nothing about the first sending, the
  * outcome is still unknown.
  */
-function outcomeOf(item: Item, reply: Buffer): Buffer {
+function outcomeOf(item: PendingLine, reply: Buffer): Buffer {
   if (item.exec === 'aborted') return Buffer.from(execAborted);
   if (item.unknownReply === undefined || item.sequence === undefined) return reply;
-  return saysNothingOfEarlier(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
+  return leavesOutcomeUnknown(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
 }
 
 function unknownText(lost: string): string {

@@ -20,7 +20,7 @@ export interface Completions {
 }
 
 /** The longest beginning that all texts share. It never ends within a surrogate pair. */
-export function commonStart([first = '', ...others]: readonly string[]): string {
+export function commonPrefix([first = '', ...others]: readonly string[]): string {
   let shared = '';
   for (const char of first) {
     if (!others.every((other) => other.startsWith(char, shared.length))) break;
@@ -45,7 +45,7 @@ export function complete(line: string): [word: string, found: Completions | 'key
   const word = given.pop() ?? first;
   const name = line.trimStart() === first ? undefined : first.toUpperCase();
   const usage = commandOf(first)?.usage ?? '';
-  const place = name === undefined ? 'other' : placeOf(name, usage, given);
+  const place = name === undefined ? 'other' : nextArgumentKind(name, usage, given);
   let names: readonly string[] = [];
   if (name === undefined) names = commandNames;
   else if (name === 'HELP') names = given.length > 0 ? [] : [...commandNames, ...familyNames];
@@ -57,14 +57,14 @@ export function complete(line: string): [word: string, found: Completions | 'key
     .filter((one) => one.toUpperCase().startsWith(word.toUpperCase()))
     .map((one) => `${isLower ? one.toLowerCase() : one} `);
   if (choices.length === 0 && place !== 'other') return [word, 'key'];
-  const common = commonStart(choices);
+  const common = commonPrefix(choices);
   return [word, { choices, common: common.length > word.length ? common : word }];
 }
 
 const keyWord = /^\[?(?:key\d?|newkey|prefix|from|to|source|destination|src|dst|(?:dest|source)key)\b/;
 
 /** Whether the next argument after `given` is a key. After a variadic key list, the answer is `maybe key`. */
-function placeOf(name: string, usage: string, given: readonly string[]): 'key' | 'maybe key' | 'other' {
+function nextArgumentKind(name: string, usage: string, given: readonly string[]): 'key' | 'maybe key' | 'other' {
   if (name === 'ATOMIC') return given.length > 0 && clauseNames(given.slice(0, -1)).length > 0 ? 'key' : 'other';
   const parts = usageWords(usage);
   if (parts.includes('STREAMS')) return given.some((word) => /^streams$/i.test(word)) ? 'key' : 'other';

@@ -37,14 +37,14 @@ export class LineEditor {
   readonly #handlers: EditorHandlers;
   readonly #readline: Interface;
   /** Readline's own handler of keys. */
-  readonly #edit: (text: string | undefined, key: Key) => void;
+  readonly #readlineKeyHandler: (text: string | undefined, key: Key) => void;
   #prompt = '';
   /** False from the end of a line until the next prompt. */
   #isPrompting = false;
   #search: HistorySearch | undefined;
   #keyCount = 0;
   #hasHints = false;
-  #areHintsDue = false;
+  #areHintsScheduled = false;
 
   constructor(input: ReadStream, output: WriteStream, history: string[], handlers: EditorHandlers) {
     this.history = history;
@@ -65,8 +65,8 @@ export class LineEditor {
       .on('SIGINT', handlers.interrupt)
       .on('SIGTSTP', handlers.suspend)
       .on('close', handlers.end);
-    this.#edit = input.listeners('keypress').at(-1) as (text: string | undefined, key: Key) => void;
-    input.off('keypress', this.#edit).on('keypress', this.#onKey);
+    this.#readlineKeyHandler = input.listeners('keypress').at(-1) as (text: string | undefined, key: Key) => void;
+    input.off('keypress', this.#readlineKeyHandler).on('keypress', this.#onKey);
   }
 
   get line(): string {
@@ -126,18 +126,18 @@ export class LineEditor {
   readonly #onKey = (text: string | undefined, key: Key): void => {
     this.#keyCount++;
     this.#eraseHints();
-    if (!this.#searches(text, key)) this.#edit(text, key);
+    if (!this.#handleSearchKey(text, key)) this.#readlineKeyHandler(text, key);
     // Draw the hints once per paste, not once per key.
-    if (this.#areHintsDue) return;
-    this.#areHintsDue = true;
+    if (this.#areHintsScheduled) return;
+    this.#areHintsScheduled = true;
     setImmediate(() => {
-      this.#areHintsDue = false;
+      this.#areHintsScheduled = false;
       this.#drawHints();
     });
   };
 
   /** Whether the key belongs to the history search. Any other key ends a search, and then edits the line found. */
-  #searches(text: string | undefined, key: Key): boolean {
+  #handleSearchKey(text: string | undefined, key: Key): boolean {
     const search = this.#search;
     const isCancel = key.ctrl === true && (key.name === 'g' || key.name === 'c');
     if (search) {

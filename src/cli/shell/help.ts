@@ -3,7 +3,7 @@ import { type Command, signature } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { redisCommands } from '../../protocol/redis-commands.js';
 import { printable } from '../../terminal/report.js';
-import { hanging, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
+import { hangingIndent, narrowed, padded, type View, widest, wrap } from '../display/layout.js';
 import { aliases } from './multi.js';
 
 /** Maps each help family to its Redis command groups and extra commands. No family is named like a command. */
@@ -28,9 +28,9 @@ const families: Readonly<Record<string, string>> = {
 export const familyNames = Object.keys(families);
 
 function familyOf({ name }: Command): string | undefined {
-  const having = (word: string | undefined) =>
+  const familyWith = (word: string | undefined) =>
     familyNames.find((one) => families[one]!.split(' ').includes(word ?? ''));
-  return having(name) ?? having(redisCommands.find((row) => row.name === name.toLowerCase())?.group);
+  return familyWith(name) ?? familyWith(redisCommands.find((row) => row.name === name.toLowerCase())?.group);
 }
 
 /** The commands that the CLI adds to those of the line protocol (streams.ts), with their families. */
@@ -40,9 +40,9 @@ export const streamCommands = [
   ['server', 'MONITOR', '', 'Prints the commands that this node receives until Ctrl-C.'],
 ].map(([family, name, usage, summary]) => ({ family: family!, name: name!, usage: usage!, summary: summary! }));
 
-type Described = Pick<Command, 'name' | 'usage' | 'summary'>;
+type CommandSummary = Pick<Command, 'name' | 'usage' | 'summary'>;
 
-const membersOf = (family: string): Described[] => [
+const membersOf = (family: string): CommandSummary[] => [
   ...lineCommands.filter((command) => familyOf(command) === family),
   ...streamCommands.filter((command) => command.family === family),
 ];
@@ -83,14 +83,16 @@ function overview(view: View): string[] {
   const lines = familyNames.flatMap((family) => {
     const names = membersOf(family).map(({ name }) => name);
     const list = wrap(names.join(' '), narrowed(view, indent).width);
-    if (isWide) return hanging(view.paint('bold', padded(family, indent)), indent, list);
-    return [view.paint('bold', family), ...hanging('  ', indent, list)];
+    if (isWide) return hangingIndent(view.paint('bold', padded(family, indent)), indent, list);
+    return [view.paint('bold', family), ...hangingIndent('  ', indent, list)];
   });
   return [...lines, '', ...wrap(footer, view.width).map((line) => view.paint('dim', line))];
 }
 
 const signatureLines = (text: string, view: View): string[] =>
-  hanging('', 2, wrap(text, view.width - 2)).map((line) => line.replace(/\S.*/, (words) => view.paint('bold', words)));
+  hangingIndent('', 2, wrap(text, view.width - 2)).map((line) =>
+    line.replace(/\S.*/, (words) => view.paint('bold', words)),
+  );
 
 /** The node's reply to `HELP command`: the signature, then sentences. */
 export const commandHelp = ([first = '', ...rest]: readonly string[], view: View): string[] => [

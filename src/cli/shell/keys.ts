@@ -7,7 +7,7 @@ import { Connection } from '../../client/connection.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { decodeString } from '../../client/strings.js';
 import { quoted } from '../display/words.js';
-import { type Completions, commonStart } from './completion.js';
+import { type Completions, commonPrefix } from './completion.js';
 
 const maxKeys = 60;
 const timeoutMs = 3_000;
@@ -38,7 +38,7 @@ export async function completeKey(
     const hasMore = keys.length > maxKeys;
     // Keys are sorted, so the first and last key give the common prefix. Fetch the last if the list is truncated.
     const last = hasMore ? await lastKey(prefix, ask) : keys.at(-1);
-    const shared = last === undefined ? '' : commonStart([keys[0]!, last]);
+    const shared = last === undefined ? '' : commonPrefix([keys[0]!, last]);
     const isLonger = Buffer.byteLength(shared) > prefix.length;
     const needsQuotes = word.startsWith('"') || typable(shared) !== shared;
     return { choices, hasMore, common: !isLonger ? word : needsQuotes ? quoted(shared).slice(0, -1) : shared };

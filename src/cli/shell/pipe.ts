@@ -11,7 +11,7 @@
 import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
 import { LineSplitter } from '../../client/lines.js';
-import { cannotWrite, isReaderGone, tell } from '../../terminal/report.js';
+import { cannotWrite, isReaderGone, printNotice } from '../../terminal/report.js';
 import { Utf8 } from '../../terminal/utf8.js';
 import { keysAdvice } from './advice.js';
 import { ClusterClient, type ClusterClientOptions } from './cluster-client.js';
@@ -35,11 +35,11 @@ const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote
  * code. Rejects if no node answers at the start.
  */
 export async function runPiped(options: ClusterClientOptions, input: Readable, output: Writable): Promise<number> {
-  const piped = new Piped(options, input, output);
+  const piped = new PipeRunner(options, input, output);
   return await piped.run();
 }
 
-class Piped {
+class PipeRunner {
   readonly #input: Readable;
   readonly #output: Writable;
   /** Whether the input is a file. */
@@ -49,11 +49,11 @@ class Piped {
   #finish: (code: number) => void = () => {};
   #replies: Buffer[] = [];
   #failed = false;
-  #ended = false;
-  #isOver = false;
+  #hasInputEnded = false;
+  #isFinished = false;
   #hasOutput = true;
   /** Whether the input so far ends within a line. */
-  #isInLine = false;
+  #isMidLine = false;
   #adviceCount = 0;
   /** The subscription or MONITOR that runs or waits for its turn, and the lines that were read after it. */
   #stream: { readonly command: StreamCommand; readonly later: (() => void)[]; running?: AbortController } | undefined;
@@ -66,13 +66,13 @@ class Piped {
       this.#finish = resolve;
     });
     this.#client = new ClusterClient(options, {
-      reply: (line, sent) => this.#replied(line, sent),
-      note: tell,
+      reply: (line, sent) => this.#onReply(line, sent),
+      note: printNotice,
       isAhead: () => this.#isAhead(),
       drain: () => this.#readMore(),
       quit: () => this.#quit(),
       unreachable: (reason) => {
-        tell(reason);
+        printNotice(reason);
         this.#failed = true;
         this.#end();
       },
@@ -82,7 +82,7 @@ class Piped {
   async run(): Promise<number> {
     await this.#client.start();
     const text = new Utf8();
-    const script = new Script(tell);
+    const script = new Script(printNotice);
     const take = (line: Buffer, isLast = false): void => {
       for (const command of script.commands(line, isLast)) this.#send(command);
     };
@@ -95,12 +95,12 @@ class Piped {
     });
     this.#input.on('data', (chunk: Buffer) => {
       const bytes = text.push(chunk);
-      if (bytes.length > 0) this.#isInLine = bytes.at(-1) !== newline[0];
+      if (bytes.length > 0) this.#isMidLine = bytes.at(-1) !== newline[0];
       lines.push(bytes);
       if (this.#client.full || this.#stream) this.#input.pause();
     });
     this.#input.once('error', (error) => {
-      tell(`cannot read the input: ${error.message}`);
+      printNotice(`cannot read the input: ${error.message}`);
       this.#failed = true;
       this.#end();
     });
@@ -112,7 +112,7 @@ class Piped {
       const last = lines.end();
       if (last) take(last, true);
       script.end();
-      this.#ended = true;
+      this.#hasInputEnded = true;
       this.#continueIfAnswered();
     });
     return await this.#done;
@@ -142,14 +142,15 @@ class Piped {
       line: print,
       message: (_channel, _value, line) => print(line),
       started: () => {
-        if (stream.later.length > 0) tell(`${stream.command.name} runs until Ctrl-C, so the lines after it do not run`);
+        if (stream.later.length > 0)
+          printNotice(`${stream.command.name} runs until Ctrl-C, so the lines after it do not run`);
       },
-      note: tell,
+      note: printNotice,
       unreadBytes: () => this.#output.writableLength,
     };
     stream.running = new AbortController();
     const error = await runStream(stream.command, this.#client, output, stream.running.signal);
-    if (error === undefined || this.#isOver) return;
+    if (error === undefined || this.#isFinished) return;
     this.#stream = undefined;
     this.#client.refuse(error);
     for (const take of stream.later) take();
@@ -158,17 +159,17 @@ class Piped {
 
   /** Whether later input is fixed already. Only a program that holds both pipes can react to a reply. */
   #isAhead(): boolean {
-    if (this.#stream || this.#isInLine || this.#input.readableLength > 0 || this.#isFile) return true;
+    if (this.#stream || this.#isMidLine || this.#input.readableLength > 0 || this.#isFile) return true;
     const output = statsOf(this.#output);
     return output !== undefined && (output.isFile() || output.isCharacterDevice());
   }
 
-  #replied(line: Buffer, sent: Buffer): void {
+  #onReply(line: Buffer, sent: Buffer): void {
     if (isFailure(line)) this.#failed = true;
     this.#print(line);
     if (line[0] === listStart && this.#adviceCount < maxAdvice) this.#explainList(sent, line);
     // Deferred, because this may be the reply to a QUIT, which the client reports next.
-    if ((this.#ended || this.#stream) && this.#client.unanswered === 0)
+    if ((this.#hasInputEnded || this.#stream) && this.#client.unanswered === 0)
       queueMicrotask(() => this.#continueIfAnswered());
   }
 
@@ -178,7 +179,7 @@ class Piped {
     const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, reply.toString()) : undefined;
     if (advice === undefined) return;
     this.#adviceCount++;
-    tell(advice);
+    printNotice(advice);
   }
 
   #print(line: Buffer): void {
@@ -205,22 +206,22 @@ class Piped {
     if (!this.#hasOutput) return;
     this.#hasOutput = false;
     if (isReaderGone(error) && this.#stream?.running) return void this.#end();
-    if (isReaderGone(error) && (this.#isOver || this.#ended || this.#isFile)) {
+    if (isReaderGone(error) && (this.#isFinished || this.#hasInputEnded || this.#isFile)) {
       this.#client.resume();
       return;
     }
-    tell(`${cannotWrite(error)}${this.#isOver ? '' : '; the rest of the input may not have run'}`);
+    printNotice(`${cannotWrite(error)}${this.#isFinished ? '' : '; the rest of the input may not have run'}`);
     this.#failed = true;
     this.#end();
   }
 
   /** Once all lines have replies, starts the pending stream, or finishes if the input has ended. */
   #continueIfAnswered(): void {
-    if (this.#isOver || this.#client.unanswered > 0 || this.#stream?.running) return;
+    if (this.#isFinished || this.#client.unanswered > 0 || this.#stream?.running) return;
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
-    if (!this.#ended) return;
+    if (!this.#hasInputEnded) return;
     if (this.#client.lacksCommit) {
-      tell(`the input ended in a transaction: ${rolledBack}`);
+      printNotice(`the input ended in a transaction: ${rolledBack}`);
       this.#failed = true;
     }
     this.#end();
@@ -228,14 +229,14 @@ class Piped {
 
   /** QUIT in a transaction is a failure only if the input has ended. Programs rely on both exit codes. */
   #quit(): void {
-    if (this.#client.lacksCommit) tell(`QUIT came in a transaction: ${rolledBack}`);
-    this.#failed ||= this.#client.lacksCommit && this.#ended;
+    if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rolledBack}`);
+    this.#failed ||= this.#client.lacksCommit && this.#hasInputEnded;
     this.#end();
   }
 
   #end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#stream?.running?.abort();
     this.#client.close();
     this.#input.removeAllListeners('data');

@@ -7,7 +7,7 @@
 
 import { printable } from '../../terminal/report.js';
 import { indentJson, type Json, parseJson } from '../display/json.js';
-import { hanging, narrowed, table, type View, wrap } from '../display/layout.js';
+import { hangingIndent, narrowed, table, type View, wrap } from '../display/layout.js';
 import {
   cellOf,
   cursorNote,
@@ -20,7 +20,7 @@ import {
   tableOfList,
   tableOfReply,
 } from '../display/tables.js';
-import { bare, linesOf, quoted } from '../display/words.js';
+import { linesOf, quoted, quoteIfAmbiguous } from '../display/words.js';
 import { nameOf } from './typed.js';
 
 /** Commands whose string replies are multi-line reports. */
@@ -49,7 +49,9 @@ export function replyTables(line: string, reply: string): (Table & { caption?: s
       return [found && { ...found, caption }];
     }
     const { plain, nested } = splitFields(part);
-    const below = nested.flatMap(([name, field]) => parts(field, caption ? `${caption} › ${bare(name)}` : bare(name)));
+    const below = nested.flatMap(([name, field]) =>
+      parts(field, caption ? `${caption} › ${quoteIfAmbiguous(name)}` : quoteIfAmbiguous(name)),
+    );
     return [...plain.map((one) => ({ ...one, caption })), ...below];
   };
   if (json === undefined || isEmpty(json)) return undefined;
@@ -91,7 +93,7 @@ class Layout {
     const width = `${items.length}) `.length;
     const inner = narrowed(view, width);
     return items.flatMap((item, at) =>
-      hanging(`${view.paint('dim', `${at + 1})`.padStart(width - 1))} `, width, this.#lines(item, inner)),
+      hangingIndent(`${view.paint('dim', `${at + 1})`.padStart(width - 1))} `, width, this.#lines(item, inner)),
     );
   }
 
@@ -99,7 +101,7 @@ class Layout {
   #fields(fields: Fields, view: View): string[] {
     const { plain, nested } = splitFields(fields);
     const sections = nested.flatMap(([name, json]) => [
-      ...wrap(bare(name), view.width).map((line) => view.paint('cyan', line)),
+      ...wrap(quoteIfAmbiguous(name), view.width).map((line) => view.paint('cyan', line)),
       ...this.#lines(json, narrowed(view, 2)).map((line) => line && `  ${line}`),
     ]);
     return [...plain.flatMap((one) => tableLines(one, view)), ...sections];

@@ -10,10 +10,10 @@
  * written it on purpose, and warns the user with the number of the line.
  */
 import { isUtf8 } from 'node:buffer';
-import { closingQuote, curlyDoubt, isNothing, Typed } from './typed.js';
+import { closingQuote, curlyQuoteWarning, InputConverter, isBlankOrComment } from './typed.js';
 
 /** The byte-order mark. It can also begin a later line, where several files were joined. */
-const mark = Buffer.from('\ufeff');
+const byteOrderMark = Buffer.from('\ufeff');
 
 /** The number of warnings about single lines. Further doubtful lines are only counted. */
 const maxWarnings = 10;
@@ -21,12 +21,12 @@ const maxWarnings = 10;
 const maxSuggestionChars = 200;
 
 export class Script {
-  readonly #tell: (text: string) => void;
+  readonly #warn: (text: string) => void;
   #lines = 0;
-  #doubtful = 0;
+  #warningCount = 0;
 
-  constructor(tell: (text: string) => void) {
-    this.#tell = tell;
+  constructor(warn: (text: string) => void) {
+    this.#warn = warn;
   }
 
   /**
@@ -41,10 +41,12 @@ export class Script {
   /** The command in the next line; undefined for a blank line or a comment. */
   command(line: Buffer): Buffer | undefined {
     this.#lines++;
-    const text = line.subarray(0, mark.length).equals(mark) ? line.subarray(mark.length) : line;
-    if (isNothing(text.toString('latin1', 0, 64)) && isNothing(text.toString('latin1'))) return undefined;
-    const doubt = doubtOf(text);
-    if (doubt !== undefined && this.#doubtful++ < maxWarnings) this.#tell(`line ${this.#lines}: ${doubt}`);
+    const text = line.subarray(0, byteOrderMark.length).equals(byteOrderMark)
+      ? line.subarray(byteOrderMark.length)
+      : line;
+    if (isBlankOrComment(text.toString('latin1', 0, 64)) && isBlankOrComment(text.toString('latin1'))) return undefined;
+    const doubt = warningFor(text);
+    if (doubt !== undefined && this.#warningCount++ < maxWarnings) this.#warn(`line ${this.#lines}: ${doubt}`);
     return text;
   }
 
@@ -54,8 +56,8 @@ export class Script {
   }
 
   end(): void {
-    const more = this.#doubtful - maxWarnings;
-    if (more > 0) this.#tell(`and ${more} more ${more === 1 ? 'line' : 'lines'} like these`);
+    const more = this.#warningCount - maxWarnings;
+    if (more > 0) this.#warn(`and ${more} more ${more === 1 ? 'line' : 'lines'} like these`);
   }
 }
 
@@ -92,38 +94,41 @@ function lineEnd(text: string, start: number): number {
 const checkedForJson = /^(?:set|cas|[lr]pushx?|lset|hset|hsetnx|hmset|[sxz]add)$/;
 
 /** A warning if the user probably meant something else than the line says; otherwise undefined. */
-function doubtOf(line: Buffer): string | undefined {
+function warningFor(line: Buffer): string | undefined {
   if (!isUtf8(line)) return 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
   if (hasInnerCr(line) && splitAtCrs(line).filter(({ length }) => length > 0).length > 1)
     return 'a CR without LF does not end a line here, and is part of a word; save the script with LF or CR LF';
-  if (!hasOddWord(line.toString('latin1'))) return undefined;
+  if (!hasSuspiciousWord(line.toString('latin1'))) return undefined;
   const text = line.toString().trim();
-  const typed = new Typed((command) => checkedForJson.test(command));
+  const typed = new InputConverter((command) => checkedForJson.test(command));
   const meant = typed.add(text);
-  if (typed.curly !== undefined) return curlyDoubt(typed.curly);
+  if (typed.curly !== undefined) return curlyQuoteWarning(typed.curly);
   // The server refuses a double quote that is not closed.
-  if (typed.odd === undefined || typed.open === '"') return undefined;
+  if (typed.firstAmbiguousOpener === undefined || typed.open === '"') return undefined;
   if (meant === undefined)
     return `${typed.open} is not closed, and the next line is another command; put the value on one line, in double quotes`;
-  const what = typed.odd === "'" ? 'single quotes are part of the value' : 'a value without quotes ends at a blank';
+  const what =
+    typed.firstAmbiguousOpener === "'"
+      ? 'single quotes are part of the value'
+      : 'a value without quotes ends at a blank';
   return `${what}; ${meant.length > maxSuggestionChars ? 'use double quotes' : `did you mean: ${meant}`}`;
 }
 
 /** The first characters of doubtful words, among them the first byte of a curly quote. */
-const oddStarts = "'[{\xe2";
+const suspiciousStarts = "'[{\xe2";
 const blanks = /[ \t\r]*/y;
 const blank = /[ \t]|$/g;
 
 /**
- * Whether a word begins with one of the `oddStarts`. `line` has one character for each byte: to decode a long value as
- * UTF-8 takes much longer than to pass over it.
+ * Whether a word begins with one of the `suspiciousStarts`. `line` has one character for each byte: to decode a long
+ * value as UTF-8 takes much longer than to pass over it.
  */
-function hasOddWord(line: string): boolean {
+function hasSuspiciousWord(line: string): boolean {
   for (let at = 0; ; ) {
     blanks.lastIndex = at;
     at += blanks.exec(line)![0].length;
     if (at === line.length) return false;
-    if (oddStarts.includes(line[at]!)) return true;
+    if (suspiciousStarts.includes(line[at]!)) return true;
     const end = line[at] === '"' ? closingQuote(line, at + 1) : at;
     if (end < 0) return false;
     blank.lastIndex = end;

@@ -9,7 +9,7 @@ import { isUtf8 } from 'node:buffer';
 import { type Address, formatAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { DistributedError } from '../../client/core/errors.js';
-import { type Login, loginFor, loginMs } from '../../client/login.js';
+import { defaultLoginTimeoutMs, type Login, loginFor } from '../../client/login.js';
 import { encodeRequest, type Frame, FrameReader } from '../../client/messaging/resp-lines.js';
 import type { Listener, Subscriber } from '../../client/messaging/subscriber.js';
 import { Failure } from '../../protocol/resp-client.js';
@@ -147,7 +147,7 @@ class Stream {
   async monitor(): Promise<void> {
     const address = this.#nodes[0]!;
     const login = this.#login(address);
-    const connection = await Connection.dial(address, loginMs);
+    const connection = await Connection.dial(address, defaultLoginTimeoutMs);
     await this.#untilAborted((fail) => {
       let next: 'login' | 'confirmation' | 'command' = login ? 'login' : 'confirmation';
       const frames = new FrameReader((frame: Frame) => {

@@ -11,11 +11,11 @@
  */
 import type { ReadStream, WriteStream } from 'node:tty';
 import { blockMsOf } from '../../client/command-kind.js';
-import { asCalled, noteCluster } from '../../terminal/call.js';
+import { noteCluster, withInvocation } from '../../terminal/call.js';
 import { printable } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
-import { bare, quoted } from '../display/words.js';
+import { quoted, quoteIfAmbiguous } from '../display/words.js';
 import { adviceFor } from './advice.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';
@@ -25,7 +25,7 @@ import { History } from './history.js';
 import { completeKey } from './keys.js';
 import { replyLines } from './reply.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
-import { curlyDoubt, isNothing, nameOf, Typed } from './typed.js';
+import { curlyQuoteWarning, InputConverter, isBlankOrComment, nameOf } from './typed.js';
 
 interface TerminalOptions extends ClusterClientOptions {
   readonly input: ReadStream;
@@ -43,7 +43,7 @@ interface TerminalOptions extends ClusterClientOptions {
 
 const outOfMemory = 'ERR out-of-memory ';
 /** Words that users know from other programs, and the commands that they stand for. */
-const habits: ReadonlyMap<string, string> = new Map([
+const commandAliases: ReadonlyMap<string, string> = new Map([
   ['?', 'HELP'],
   ['exit', 'QUIT'],
 ]);
@@ -53,37 +53,37 @@ const blockedNoteMs = 500;
 
 export class Terminal {
   /** Resolves with the exit code when the user has left. */
-  readonly left: Promise<number>;
+  readonly exited: Promise<number>;
   readonly #options: TerminalOptions;
   readonly #client: ClusterClient;
   readonly #history: History;
   readonly #paint = terminalPaint();
   readonly #queue: string[] = [];
   /** The command that the user is typing. */
-  #typed = new Typed();
+  #typed = new InputConverter();
   #editor: LineEditor | undefined;
   /** The command that waits for its reply. */
   #command: string | undefined;
   #blockedNote: NodeJS.Timeout | undefined;
   /** Ends the command, if that is a subscription or MONITOR. */
   #stream: AbortController | undefined;
-  #ending = false;
-  #leave: (code: number) => void = () => {};
+  #isClosing = false;
+  #resolveExit: (code: number) => void = () => {};
 
   constructor(options: TerminalOptions) {
     this.#options = options;
     this.#history = new History(options.historyPath);
-    this.left = new Promise((resolve) => {
-      this.#leave = resolve;
+    this.exited = new Promise((resolve) => {
+      this.#resolveExit = resolve;
     });
     const handlers: ClusterClientHandlers = {
       reply: (line) => this.#onReply(line.toString()),
-      note: (text) => this.#tell(text),
+      note: (text) => this.#printNote(text),
       connected: () => this.#prompt(),
-      isAhead: () => this.#queue.some((line) => !isNothing(line)),
+      isAhead: () => this.#queue.some((line) => !isBlankOrComment(line)),
       drain: () => {},
       quit: () => this.close(),
-      unreachable: (reason) => this.#tell(`${reason}; the next command tries again`),
+      unreachable: (reason) => this.#printNote(`${reason}; the next command tries again`),
     };
     this.#client = new ClusterClient(options, handlers);
   }
@@ -110,15 +110,15 @@ export class Terminal {
 
   /** Closes the connection and restores the terminal. */
   close(): void {
-    if (this.#ending) return;
-    this.#ending = true;
+    if (this.#isClosing) return;
+    this.#isClosing = true;
     clearTimeout(this.#blockedNote);
     process.off('SIGCONT', this.#onContinue);
     this.#stream?.abort();
     this.#client.close();
     this.#editor?.close();
     this.#options.input.pause();
-    this.#leave(0);
+    this.#resolveExit(0);
   }
 
   get #view(): View {
@@ -136,7 +136,7 @@ export class Terminal {
 
   /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
-    if (this.#command !== undefined || this.#ending) return;
+    if (this.#command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     this.#editor?.prompt(`${this.#paint(this.#state.style, `${database}${this.#typed.open ?? ''}>`)} `);
   }
@@ -148,7 +148,7 @@ export class Terminal {
   }
 
   /** Like `note`, but wraps the text. */
-  #tell(text: string): void {
+  #printNote(text: string): void {
     this.#print(wrap(`(${printable(text)})`, this.#view.width));
   }
 
@@ -165,23 +165,23 @@ export class Terminal {
     if (!isFirst) history[0] = command;
     this.#history.add(isFirst ? line : command);
     const { curly } = this.#typed;
-    this.#typed = new Typed();
-    if (curly !== undefined) this.#editor!.print([`(${curlyDoubt(curly)})`]);
+    this.#typed = new InputConverter();
+    if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
     this.#queue.push(command);
     this.#next();
   }
 
   /** Sends the next command of the queue. An empty line only shows a new prompt. */
   #next(): void {
-    while (this.#command === undefined && !this.#ending) {
+    while (this.#command === undefined && !this.#isClosing) {
       const line = this.#queue.shift();
       if (line === undefined) break;
-      const command = habits.get(line.trim().toLowerCase()) ?? line;
-      if (isNothing(command) || this.#answersItself(command)) continue;
+      const command = commandAliases.get(line.trim().toLowerCase()) ?? line;
+      if (isBlankOrComment(command) || this.#runLocalCommand(command)) continue;
       const bytes = Buffer.from(command);
       this.#command = command;
       if (blockMsOf(bytes) > 2 * blockedNoteMs)
-        this.#blockedNote = setTimeout(() => this.#tell('waiting; Ctrl-C ends the wait'), blockedNoteMs);
+        this.#blockedNote = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
       const stream = streamCommandIn(bytes);
       if (stream) void this.#runStream(stream);
       else this.#client.send(bytes);
@@ -196,9 +196,11 @@ export class Terminal {
     const shown: StreamOutput = {
       line: (text) => void ((isRaw || isMonitor) && this.#print([printable(text)])),
       message: (channel, value, line) =>
-        this.#print([isRaw ? line : `${this.#paint('cyan', bare(channel))}  ${this.#paint('green', quoted(value))}`]),
-      started: () => this.#tell(`${what}; Ctrl-C stops`),
-      note: (text) => this.#tell(text),
+        this.#print([
+          isRaw ? line : `${this.#paint('cyan', quoteIfAmbiguous(channel))}  ${this.#paint('green', quoted(value))}`,
+        ]),
+      started: () => this.#printNote(`${what}; Ctrl-C stops`),
+      note: (text) => this.#printNote(text),
       unreadBytes: () => output.writableLength,
     };
     this.#stream = new AbortController();
@@ -210,7 +212,7 @@ export class Terminal {
   }
 
   /** Executes the commands that need no node, and returns whether this was one. */
-  #answersItself(command: string): boolean {
+  #runLocalCommand(command: string): boolean {
     const [name, ...words] = command.trim().toUpperCase().split(/\s+/, 3);
     if (name === 'CLEAR' && words.length === 0) {
       this.#options.output.write(clearScreen);
@@ -226,7 +228,7 @@ export class Terminal {
     clearTimeout(this.#blockedNote);
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
-    if (advice !== undefined) this.#tell(advice);
+    if (advice !== undefined) this.#printNote(advice);
     this.#command = undefined;
     // Deferred, because after the reply to QUIT the terminal closes and must not show another prompt.
     queueMicrotask(() => this.#next());
@@ -239,7 +241,7 @@ export class Terminal {
     if (!reply.startsWith(outOfMemory)) return replyLines(command, reply, this.#view);
     // This reply suggests a shell command, so do not wrap it. It holds no user data, so rewriting it is safe.
     noteCluster(this.#client.address === undefined ? [] : [this.#client.address]);
-    return [this.#paint('red', printable(asCalled(reply)))];
+    return [this.#paint('red', printable(withInvocation(reply)))];
   }
 
   #complete(text: string): ReturnType<EditorHandlers['complete']> {
@@ -251,7 +253,8 @@ export class Terminal {
     const none: Completions = { choices: [], common: word };
     if (address === undefined) return [word, none];
     const failed = (error: Error): Completions => {
-      if (this.#editor!.line.startsWith(text) && !this.#ending) this.#tell(`no keys to complete: ${error.message}`);
+      if (this.#editor!.line.startsWith(text) && !this.#isClosing)
+        this.#printNote(`no keys to complete: ${error.message}`);
       return none;
     };
     return [word, completeKey(address, authLine?.toString(), word, this.#client.database).catch(failed)];
@@ -261,10 +264,10 @@ export class Terminal {
     const editor = this.#editor!;
     const isIdle = this.#command === undefined && this.#typed.open === undefined && editor.line === '';
     this.#queue.length = 0;
-    this.#typed = new Typed();
+    this.#typed = new InputConverter();
     editor.drop('^C');
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
-      this.#tell('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
+      this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
     else if (this.#command === undefined) this.#prompt();
     else if (this.#stream) this.#stream.abort();
@@ -274,7 +277,7 @@ export class Terminal {
   /** Handles Ctrl-Z. */
   #suspend(): void {
     if (this.#options.wholeCluster) {
-      this.#tell('Ctrl-Z would leave the nodes running unattended; Ctrl-C or Ctrl-D stops all');
+      this.#printNote('Ctrl-Z would leave the nodes running unattended; Ctrl-C or Ctrl-D stops all');
       return;
     }
     this.#options.input.setRawMode(false);
@@ -286,7 +289,7 @@ export class Terminal {
 
   /** Another program may have changed the terminal mode. Switching raw mode off and on restores it in any case. */
   readonly #onContinue = (): void => {
-    if (this.#ending) return;
+    if (this.#isClosing) return;
     this.#options.input.setRawMode(false);
     this.#options.input.setRawMode(true);
     this.#client.resume();
@@ -295,7 +298,7 @@ export class Terminal {
 
   /** Handles Ctrl-D. */
   #onEnd(): void {
-    if (this.#ending) return;
+    if (this.#isClosing) return;
     this.#editor!.leaveLine('');
     this.close();
   }

@@ -21,7 +21,7 @@ import { lineCommands } from '../../protocol/line-commands.js';
 type Opener = '"' | "'" | '{' | '[';
 
 /** Whether a line has no command, because it is blank or a comment. */
-export const isNothing = (line: string): boolean => /^\s*(?:#|$)/.test(line);
+export const isBlankOrComment = (line: string): boolean => /^\s*(?:#|$)/.test(line);
 
 /** The name of the command in a line, in upper case. */
 export const nameOf = (line: string): string =>
@@ -32,7 +32,7 @@ export const nameOf = (line: string): string =>
  */
 const curlyQuotes = '“”„‘’';
 
-export const curlyDoubt = (mark: string): string => `${mark} is part of the value here; to quote it use "`;
+export const curlyQuoteWarning = (mark: string): string => `${mark} is part of the value here; to quote it use "`;
 
 const blanks = /[ \t]+/y;
 const plainWord = /[^ \t]+/y;
@@ -89,12 +89,12 @@ const maxWords = 6;
 /** Escapes a text for use between double quotes. */
 const escaped = (text: string): string => JSON.stringify(text).slice(1, -1);
 
-export class Typed {
+export class InputConverter {
   #line = '';
   /** The quote or bracket that continues in the next line. */
   open: Opener | undefined;
   /** The first quote or bracket that the protocol would read in another way, if there is one. */
-  odd: Opener | undefined;
+  firstAmbiguousOpener: Opener | undefined;
   /** The first curly quotation mark where a quote could begin. */
   curly: string | undefined;
   /** The beginnings of the words so far, in lower case, except those within a value. */
@@ -113,39 +113,39 @@ export class Typed {
 
   /** Reads a line, which continues the last one if that left a word open. Returns the command once it is complete. */
   add(text: string): string | undefined {
-    if (this.#line === '' && isNothing(text)) return text;
+    if (this.#line === '' && isBlankOrComment(text)) return text;
     this.#text = text;
     this.#at = 0;
     this.#continueOpenWord();
-    while (this.open === undefined && this.#at < this.#text.length) this.#word();
+    while (this.open === undefined && this.#at < this.#text.length) this.#readWord();
     return this.open === undefined ? this.#line : undefined;
   }
 
   #continueOpenWord(): void {
     const open = this.open;
     this.open = undefined;
-    if (open === '"') this.#quoted();
+    if (open === '"') this.#readQuoted();
     else if (open === "'") {
       this.#text = `'${this.#text}`;
       this.#shellWord();
-    } else if (open !== undefined) this.#brackets(open);
+    } else if (open !== undefined) this.#readBrackets(open);
   }
 
   /** Reads blanks and the word after them. */
-  #word(): void {
+  #readWord(): void {
     this.#line += this.#take(blanks);
     const first = this.#text[this.#at] ?? '';
     const isValue = this.#isValue;
     if (this.#words.length < maxWords) this.#noteWord();
     if (first === "'") {
-      this.odd ??= first;
+      this.firstAmbiguousOpener ??= first;
       this.#line += '"';
       this.#shellWord();
     } else if (first === '"') {
       this.#at++;
       this.#line += first;
-      this.#quoted();
-    } else if ((first === '{' || first === '[') && isValue) this.#value(first);
+      this.#readQuoted();
+    } else if ((first === '{' || first === '[') && isValue) this.#readValue(first);
     else {
       if (first !== '' && curlyQuotes.includes(first)) this.curly ??= first;
       this.#line += this.#take(plainWord);
@@ -177,7 +177,7 @@ export class Typed {
   }
 
   /** Reads up to the closing quote, and on to the next blank. */
-  #quoted(): void {
+  #readQuoted(): void {
     const start = this.#at;
     const end = closingQuote(this.#text, start);
     if (end >= 0) {
@@ -212,17 +212,17 @@ export class Typed {
   }
 
   /** Reads a value up to its closing bracket. A value without blanks needs no quotes, and stays unchanged. */
-  #value(first: '{' | '['): void {
+  #readValue(first: '{' | '['): void {
     const [before, start] = [this.#line, this.#at];
     this.#line += '"';
     this.#depth = 0;
-    this.#brackets(first);
+    this.#readBrackets(first);
     const value = this.#text.slice(start, this.#at);
     if (this.open === undefined && !/[ \t]/.test(value)) this.#line = before + value;
-    else this.odd ??= first;
+    else this.firstAmbiguousOpener ??= first;
   }
 
-  #brackets(first: '{' | '['): void {
+  #readBrackets(first: '{' | '['): void {
     const start = this.#at;
     do {
       const found = this.#jsonMark();
@@ -250,7 +250,7 @@ export class Typed {
   }
 
   #leaveOpen(opener: Opener, rest: string): void {
-    this.odd ??= opener;
+    this.firstAmbiguousOpener ??= opener;
     this.open = opener;
     this.#line += rest;
   }

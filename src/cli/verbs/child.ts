@@ -19,7 +19,7 @@ interface Task {
 }
 
 /** Reports `pid` and later `exitCode`, or else `spawnError` or `isLate`. */
-export function runChild(command: readonly string[], startByMs: number, report: (news: GuardReport) => void): void {
+export function runChild(command: readonly string[], startByMs: number, report: (update: GuardReport) => void): void {
   const task: Task = { command, startByMs, gate: new Int32Array(new SharedArrayBuffer(4)) };
   let pid: number | undefined;
   let signal: number | undefined;
@@ -34,9 +34,9 @@ export function runChild(command: readonly string[], startByMs: number, report: 
   // Without outputs of its own, the thread would open those of the process (see outputs.ts).
   new Worker(new URL(import.meta.url), { workerData: task, stdout: true, stderr: true }).on(
     'message',
-    (news: GuardReport) => {
-      report(signal && news.exitCode === 0 ? { exitCode: 128 + signal } : news);
-      pid ??= news.pid;
+    (update: GuardReport) => {
+      report(signal && update.exitCode === 0 ? { exitCode: 128 + signal } : update);
+      pid ??= update.pid;
       poll();
     },
   );
@@ -57,7 +57,7 @@ function endingSignal(pid: number): number | undefined {
   }
 }
 
-function spawnChild({ command: [file, ...args], gate }: Task, post: (news: GuardReport) => void): void {
+function spawnChild({ command: [file, ...args], gate }: Task, post: (update: GuardReport) => void): void {
   const failed = (error: NodeJS.ErrnoException) => post({ spawnError: error.code ?? error.message });
   try {
     // Node.js makes a process group only together with a session, which has no controlling terminal.
@@ -73,7 +73,7 @@ function spawnChild({ command: [file, ...args], gate }: Task, post: (news: Guard
 
 if (!isMainThread) {
   const task = workerData as Task;
-  const post = (news: GuardReport): void => parentPort!.postMessage(news);
+  const post = (update: GuardReport): void => parentPort!.postMessage(update);
   if (monotonicMs() < task.startByMs) spawnChild(task, post);
   else post({ isLate: true });
 }

@@ -6,7 +6,7 @@ import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js'
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
 import { tlsFor } from '../../client/tls.js';
-import { CliError, logInFirst, noNode } from '../../terminal/report.js';
+import { CliError, logInFirst, noNodeMessage } from '../../terminal/report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
@@ -21,7 +21,7 @@ export async function withCluster<R>(
     Connection.dial(address, timeoutMs, { tls: tlsFor(address) }).catch((error: Error) => {
       failures.set(formatAddress(address), { text: error.message });
       if (!core.wasReached && addresses.every((one) => failures.has(formatAddress(one))))
-        core.end(new DistributedError('unreachable', noNode([...failures.values()])));
+        core.end(new DistributedError('unreachable', noNodeMessage([...failures.values()])));
       throw error;
     });
   // A malformed token throws here, not in the search for a node.

@@ -25,16 +25,16 @@ function finish(report: GuardReport): void {
   process.send!(report, () => process.exit(0));
 }
 
-function onChild(news: GuardReport): void {
-  if (news.pid !== undefined) {
-    group = news.pid;
-    process.send!(news, () => {});
+function onChild(update: GuardReport): void {
+  if (update.pid !== undefined) {
+    group = update.pid;
+    process.send!(update, () => {});
     for (const signal of earlySignals) signalGroup(group, signal);
     if (isLate || !process.connected) endGroup();
-  } else if (news.exitCode !== undefined) {
-    exitCode = news.exitCode;
+  } else if (update.exitCode !== undefined) {
+    exitCode = update.exitCode;
     endGroup();
-  } else finish(news);
+  } else finish(update);
 }
 
 function endGroup(): void {

@@ -21,7 +21,7 @@ import { maxLabelLength } from '../../client/coordination/keys.js';
 import type { Lock } from '../../client/coordination/lock.js';
 import { hasCode } from '../../client/core/errors.js';
 import { Db } from '../../client/db/db.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, printNotice } from '../../terminal/report.js';
 import { stopSignals } from '../../terminal/signals.js';
 import { quoted } from '../display/words.js';
 import { withCluster } from './cluster.js';
@@ -36,7 +36,7 @@ const orderInterval = 0.02;
 /** Print a "waiting" message only after this long. */
 const waitNoteMs = 1_000;
 
-const forwarded = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
+const forwardedSignals = [...stopSignals, 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
 
 export function runLock(name: string, command: readonly string[], flags: LockFlags): Promise<number> {
   // Windows has no process groups, and `taskkill /T` misses the processes whose parent has exited.
@@ -56,7 +56,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
     const lock = await acquire(new Db(core), name, flags, stop.signal);
     if (stop.signal.aborted) return exitCodeOfSignal(stop.signal.reason as NodeJS.Signals);
     if (!lock) {
-      tell(`the lock ${quoted(name)} is taken`);
+      printNotice(`the lock ${quoted(name)} is taken`);
       return exitCodes.lockTaken;
     }
     // Closing the client releases the lock.
@@ -67,7 +67,10 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
 /** Undefined if the lock stays taken, or the signal aborts. */
 async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
   const options = { ttlMs: flags.ttl, label: flags.label, signal };
-  const note = setTimeout(() => process.stderr.isTTY && tell(`waiting for the lock ${quoted(name)}`), waitNoteMs);
+  const note = setTimeout(
+    () => process.stderr.isTTY && printNotice(`waiting for the lock ${quoted(name)}`),
+    waitNoteMs,
+  );
   try {
     return await (flags.wait === 0 ? db.tryLock(name, options) : db.lock(name, { ...options, timeoutMs: flags.wait }));
   } catch (error) {
@@ -86,13 +89,13 @@ async function runGuarded(lock: Lock, name: string, command: readonly string[], 
     execArgv: [],
     env,
   });
-  const order = (message: GuardOrder): void => void guard.send(message, () => {});
+  const sendToGuard = (message: GuardOrder): void => void guard.send(message, () => {});
   // The clock is read first, so a pause between the two readings makes the deadline earlier.
-  const postpone = () => order({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * margin });
+  const postpone = () => sendToGuard({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * margin });
   postpone();
   const timer = setInterval(postpone, Math.min(ttlMs * orderInterval, 1_000));
-  for (const signal of forwarded) process.on(signal, () => order({ signal }));
-  process.on('SIGTSTP', () => tell('a command that holds a lock cannot be suspended; Ctrl-C interrupts it'));
+  for (const signal of forwardedSignals) process.on(signal, () => sendToGuard({ signal }));
+  process.on('SIGTSTP', () => printNotice('a command that holds a lock cannot be suspended; Ctrl-C interrupts it'));
   let report: GuardReport = {};
   guard.on('message', (message: GuardReport) => {
     report = { ...report, ...message };
@@ -105,7 +108,7 @@ async function runGuarded(lock: Lock, name: string, command: readonly string[], 
 function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Lock, name: string, file: string): number {
   if (spawnError !== undefined) {
     const isMissing = spawnError === 'ENOENT';
-    tell(
+    printNotice(
       `cannot run ${quoted(file)}: ${isMissing ? 'not found' : spawnError === 'EACCES' ? 'not permitted' : spawnError}`,
     );
     return isMissing ? exitCodes.notFound : exitCodes.cannotRun;
@@ -114,7 +117,7 @@ function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Loc
     const why = lock.signal.aborted
       ? (lock.signal.reason as Error).message
       : `the lock ${quoted(name)} was not renewed in time`;
-    tell(`${why}; the command was ended`);
+    printNotice(`${why}; the command was ended`);
     return exitCodes.lockLost;
   }
   if (exitCode !== undefined) return exitCode;

@@ -1,6 +1,6 @@
 /** Standard output of the commands for scripts. */
 import { isUtf8 } from 'node:buffer';
-import { tell } from '../../terminal/report.js';
+import { printNotice } from '../../terminal/report.js';
 import { type Paint, terminalPaint, uncoloured } from '../display/style.js';
 import { quoted } from '../display/words.js';
 
@@ -8,8 +8,8 @@ export const isTerminal = process.stdout.isTTY === true;
 export const paint: Paint = isTerminal ? terminalPaint() : uncoloured;
 
 /**
- * Writes to stdout with backpressure. Resolves to false if the write fails or the reader has gone; `withOutput` reports
- * which at exit.
+ * Writes to stdout with backpressure. Resolves to false if the write fails or the reader has gone; `flushOutput`
+ * reports which at exit.
  */
 export const print = (data: string | Buffer): Promise<boolean> =>
   new Promise((resolve) => process.stdout.write(data, (error) => resolve(!error)));
@@ -17,7 +17,7 @@ export const print = (data: string | Buffer): Promise<boolean> =>
 /** Warns if a prefix without matches contains `*`. Redis users type `user:*` and would trust the empty result. */
 export function warnOfPattern(prefix: string): void {
   if (process.stderr.isTTY && prefix.includes('*'))
-    tell(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
+    printNotice(`no key begins with ${quoted(prefix)}; the argument is a prefix, in which * is an ordinary character`);
 }
 
 /** Formats a JSON line. As in an export, non-UTF-8 bytes are base64-encoded in a field named `…Base64`. */

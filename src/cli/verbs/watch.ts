@@ -2,10 +2,10 @@
 import type { WatchEvent } from '../../client/coordination/watch.js';
 import type { Engine } from '../../client/core/engine.js';
 import { Db } from '../../client/db/db.js';
-import { endOf } from '../../client/db/keys.js';
-import { noNode, tell } from '../../terminal/report.js';
+import { prefixEnd } from '../../client/db/keys.js';
+import { noNodeMessage, printNotice } from '../../terminal/report.js';
 import type { Style } from '../display/style.js';
-import { bare, quoted, textOf } from '../display/words.js';
+import { quoted, quoteIfAmbiguous, textOf } from '../display/words.js';
 import { withCluster } from './cluster.js';
 import type { WatchFlags } from './flags.js';
 import { jsonLine, paint, print, warnOfPattern } from './output.js';
@@ -23,10 +23,10 @@ const styles: Readonly<Record<Event['type'], Style>> = {
 /** Resolves when the reader of the output has gone. */
 export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
-    const args = ['RANGE', prefix, endOf(Buffer.from(prefix)), 'LIMIT', '1'];
+    const args = ['RANGE', prefix, prefixEnd(Buffer.from(prefix)), 'LIMIT', '1'];
     const page = (await core.read(args)) as { revision: number; keys: Buffer[] };
     const after = flags.initial ? undefined : (flags.after ?? page.revision);
-    if (process.stderr.isTTY) tell(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
+    if (process.stderr.isTTY) printNotice(`watching ${prefix === '' ? 'all keys' : quoted(prefix)}; Ctrl-C stops`);
     if (page.keys.length === 0) warnOfPattern(prefix);
     reportOutages(core);
     for await (const event of new Db(core).bytes.watch(prefix, { after }))
@@ -43,9 +43,9 @@ function asJson(event: Event): string {
 
 function asText(event: Event): string {
   const args = [paint('dim', `${event.revision}`), paint(styles[event.type], event.type)];
-  if (event.type !== 'reset') args.push(paint('cyan', bare(event.key)));
-  if (event.type === 'set') args.push(bare(textOf(event.value)));
-  if (event.type === 'modify') args.push(paint('dim', bare(event.valueType)));
+  if (event.type !== 'reset') args.push(paint('cyan', quoteIfAmbiguous(event.key)));
+  if (event.type === 'set') args.push(quoteIfAmbiguous(textOf(event.value)));
+  if (event.type === 'modify') args.push(paint('dim', quoteIfAmbiguous(event.valueType)));
   return `${args.join('\t')}\n`;
 }
 
@@ -58,6 +58,6 @@ function reportOutages(core: Engine): void {
     const { failures } = core;
     if (wasDown === (failures !== undefined)) return;
     wasDown = !wasDown;
-    tell(failures ? `${noNode(failures)}; still trying` : 'connected again');
+    printNotice(failures ? `${noNodeMessage(failures)}; still trying` : 'connected again');
   }, outageCheckMs).unref();
 }

@@ -37,22 +37,22 @@ export class Backend {
   /** Joins the key's flights until one has an outcome that is fresh enough for this caller. */
   async load(key: string, compute: () => unknown, ttlMs: number): Promise<Outcome> {
     const { maxStaleMs, maxWaitMs } = this.settings;
-    const began = this.remote.core.now();
-    const miss = { key, compute, ttlMs, waitUntil: began + maxWaitMs };
+    const startedAt = this.remote.core.now();
+    const miss = { key, compute, ttlMs, waitUntil: startedAt + maxWaitMs };
     let outcomes: Promise<Outcome>[] = [];
     for (;;) {
       const latest = this.#flights.get(key);
-      const joined = latest?.admits(began) ? latest : undefined;
-      outcomes.push((joined ?? this.#begin(miss)).outcome);
+      const joined = latest?.canJoin(startedAt) ? latest : undefined;
+      outcomes.push((joined ?? this.#startFlight(miss)).outcome);
       // An abandoned flight may still finish first. A caller never abandons a flight that it started.
       const outcome = await Promise.race(joined ? [...outcomes, joined.abandoned] : outcomes);
       if (!outcome) continue;
-      if (began - outcome.validAt <= maxStaleMs) return outcome;
+      if (startedAt - outcome.validAt <= maxStaleMs) return outcome;
       outcomes = [];
     }
   }
 
-  #begin(miss: Omit<Miss, 'detach'>): Flight {
+  #startFlight(miss: Omit<Miss, 'detach'>): Flight {
     const detach = () => this.#flights.get(miss.key) === flight && this.#flights.delete(miss.key);
     const flight: Flight = new Flight(this, { ...miss, detach });
     this.#flights.set(miss.key, flight);

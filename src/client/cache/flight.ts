@@ -18,8 +18,17 @@ import type { Timer } from '../core/platform.js';
 import type { Word } from '../line-codec.js';
 import type { Copies } from './copies.js';
 import type { Settings } from './options.js';
-import type { Found, Remote } from './remote.js';
-import { type Encoding, isLease, isMarker, newLease, newMarker, type Payload, payloadIn, toStored } from './values.js';
+import type { Remote, RemoteEntry } from './remote.js';
+import {
+  decodePayload,
+  type Encoding,
+  isLease,
+  isMarker,
+  newLease,
+  newMarker,
+  type Payload,
+  toStored,
+} from './values.js';
 
 const maxRenewMs = 1_000;
 /** A marker's TTL, which spans several polls by a waiter. A longer computation renews it like a lease. */
@@ -47,7 +56,7 @@ export interface Miss {
 
 export interface Outcome {
   readonly payload: Payload | undefined;
-  /** When the value was last known to be current. Infinity without a lease, where `admits` checks freshness. */
+  /** When the value was last known to be current. Infinity without a lease, where `canJoin` checks freshness. */
   readonly validAt: number;
   /** Whether the first read found the value. */
   readonly isHit: boolean;
@@ -68,7 +77,7 @@ export class Flight {
   /** When a computation without a lease began, and in which outage. */
   #unleased: { readonly since: number; readonly outage: object | undefined } | undefined;
   /** The most recently requested lease. The key may hold it before the reply arrives. */
-  #requested: string | undefined;
+  #requestedLease: string | undefined;
   #validAt = Number.POSITIVE_INFINITY;
   #renewal: Timer | undefined;
 
@@ -77,13 +86,13 @@ export class Flight {
     this.#host = host;
     this.#remote = remote;
     this.#miss = miss;
-    const stopListening = onAbort(remote.core.signal, () => void this.#release(this.#lease ?? this.#requested));
+    const stopListening = onAbort(remote.core.signal, () => void this.#release(this.#lease ?? this.#requestedLease));
     const fallback = remote.fallback();
     this.outcome = this.#findOrLease(copies)
       .catch((error) => {
-        if (this.#requested && error instanceof DistributedError && !error.definite)
-          remote.releaseInBackground(miss.key, this.#requested, settings.leaseMs);
-        this.#requested = undefined;
+        if (this.#requestedLease && error instanceof DistributedError && !error.definite)
+          remote.releaseInBackground(miss.key, this.#requestedLease, settings.leaseMs);
+        this.#requestedLease = undefined;
         return fallback(error);
       })
       .then((outcome) => outcome ?? this.#compute())
@@ -94,10 +103,10 @@ export class Flight {
   }
 
   /** Whether a call that began at this time may join. Without a lease, the flight would not notice an invalidation. */
-  admits(began: number): boolean {
+  canJoin(startedAt: number): boolean {
     if (!this.#unleased) return true;
     const { since, outage } = this.#unleased;
-    return outage ? outage === this.#remote.outage : began - since <= this.#host.settings.maxStaleMs;
+    return outage ? outage === this.#remote.outage : startedAt - since <= this.#host.settings.maxStaleMs;
   }
 
   /** Returns the cached value, or undefined once the flight has a lease or has seen a marker and should compute. */
@@ -106,7 +115,7 @@ export class Flight {
     const { key, waitUntil } = this.#miss;
     const { leaseMs } = this.#host.settings;
     for (let reads = 0; ; reads++) {
-      const pauseFor = ({ stored }: Found): number =>
+      const pauseFor = ({ stored }: RemoteEntry): number =>
         stored && isLease(stored) ? Math.min(minPollMs * 2 ** reads, maxPollMs, waitUntil - core.now()) : 0;
       const { payload, stored, sentAt, expiresAt } = await copies.read(key, pauseFor);
       if (payload !== undefined) return { payload, validAt: sentAt, isHit: reads === 0 };
@@ -115,11 +124,12 @@ export class Flight {
         this.#renewLater(this.#marker, Math.max(expiresAt - core.now(), 0) / 2);
         return undefined;
       }
-      const held = stored && isLease(stored) ? stored.toString() : undefined;
-      if (held && sentAt < waitUntil) continue;
-      const lease = held ?? newLease(core);
-      this.#requested = held ? undefined : lease;
-      if (!(await this.#confirm('SET', lease, 'PX', `${leaseMs}`, ...(stored ? ['IFEQ', stored] : ['NX'])))) continue;
+      const existingLease = stored && isLease(stored) ? stored.toString() : undefined;
+      if (existingLease && sentAt < waitUntil) continue;
+      const lease = existingLease ?? newLease(core);
+      this.#requestedLease = existingLease ? undefined : lease;
+      if (!(await this.#conditionalWrite('SET', lease, 'PX', `${leaseMs}`, ...(stored ? ['IFEQ', stored] : ['NX']))))
+        continue;
       this.#lease = lease;
       return undefined;
     }
@@ -127,7 +137,7 @@ export class Flight {
 
   async #compute(): Promise<Outcome> {
     const { encoding, settings } = this.#host;
-    const overdue = this.#inBackground(settings.maxWaitMs, this.#abandon);
+    const overdue = this.#backgroundTimer(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
     else this.#unleased = { since: this.#remote.core.now(), outage: this.#remote.outage };
     let stored: Word | undefined;
@@ -140,7 +150,7 @@ export class Flight {
       this.#renewal = undefined;
       await this.#storeOrMark(stored);
     }
-    const payload = stored === undefined ? undefined : payloadIn(encoding, Buffer.from(stored));
+    const payload = stored === undefined ? undefined : decodePayload(encoding, Buffer.from(stored));
     return { payload, validAt: this.#validAt, isHit: false };
   }
 
@@ -152,13 +162,13 @@ export class Flight {
   }
 
   async #release(lease: string | undefined): Promise<void> {
-    if (lease && (await this.#confirm('DELEX', 'IFEQ', lease).catch(withoutCluster)) === undefined)
+    if (lease && (await this.#conditionalWrite('DELEX', 'IFEQ', lease).catch(withoutCluster)) === undefined)
       this.#remote.releaseInBackground(this.#miss.key, lease, this.#host.settings.leaseMs);
   }
 
   #renewLater(lease: string, withinMs = maxRenewMs): void {
     const { leaseMs } = this.#host.settings;
-    this.#renewal = this.#inBackground(Math.min(leaseMs / 5, withinMs), async () => {
+    this.#renewal = this.#backgroundTimer(Math.min(leaseMs / 5, withinMs), async () => {
       const isHeld = await this.#replace(lease, lease, leaseMs);
       if (!this.#renewal || this.#remote.core.signal.aborted) return;
       if (isHeld === false) this.#abandon();
@@ -168,9 +178,11 @@ export class Flight {
 
   /** Sets the key if it still has the lease or marker. Returns undefined if the write is refused or unanswered. */
   async #replace(expected: string, value: Word, ttlMs: number): Promise<boolean | undefined> {
-    const hasHeld = await this.#confirm('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expected).catch(withoutCluster);
-    if (hasHeld === false && this.#lease) this.#loseLease();
-    return hasHeld;
+    const succeeded = await this.#conditionalWrite('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expected).catch(
+      withoutCluster,
+    );
+    if (succeeded === false && this.#lease) this.#loseLease();
+    return succeeded;
   }
 
   /** Drops the lease and warns if it expired, because a computation whose lease always expires is never stored. */
@@ -187,14 +199,14 @@ export class Flight {
   }
 
   /** Sends a conditional write. Its success shows that nothing has outdated the computation so far. */
-  async #confirm(name: string, ...args: readonly (string | Uint8Array)[]): Promise<boolean> {
+  async #conditionalWrite(name: string, ...args: readonly (string | Uint8Array)[]): Promise<boolean> {
     const sentAt = this.#remote.core.now();
-    const hasHeld = Boolean(await this.#remote.write(name, this.#miss.key, ...args));
-    if (hasHeld) this.#validAt = sentAt;
-    return hasHeld;
+    const succeeded = Boolean(await this.#remote.write(name, this.#miss.key, ...args));
+    if (succeeded) this.#validAt = sentAt;
+    return succeeded;
   }
 
-  #inBackground(ms: number, callback: () => void): Timer {
+  #backgroundTimer(ms: number, callback: () => void): Timer {
     const timer = this.#remote.core.after(ms, callback);
     timer.keepAlive?.(false);
     return timer;

@@ -30,13 +30,13 @@ export const jsonEncoding = (onLoss: (type: string) => void): Encoding => ({
     const text = stored.toString('utf8', 1);
     const [value, textBytes] = [JSON.parse(text), sizeOfText(text)];
     // An escaped character beyond Latin-1 doubles the size of its string.
-    const bytes = (/\\u(?!00)/.test(text) ? 2 : 1) * textBytes + weigh(value, new Set(), maxDepth);
+    const bytes = (/\\u(?!00)/.test(text) ? 2 : 1) * textBytes + estimateBytes(value, new Set(), maxDepth);
     const isCompact = bytes <= Math.min(maxGrowth * textBytes + slackBytes, maxBytes);
-    return isCompact ? new Parsed(value, bytes) : new Unparsed(text, textBytes + primitiveBytes);
+    return isCompact ? new ParsedPayload(value, bytes) : new TextPayload(text, textBytes + primitiveBytes);
   },
 });
 
-class Parsed implements Payload {
+class ParsedPayload implements Payload {
   readonly bytes: number;
   readonly #value: unknown;
 
@@ -50,7 +50,7 @@ class Parsed implements Payload {
   }
 }
 
-class Unparsed implements Payload {
+class TextPayload implements Payload {
   readonly bytes: number;
   readonly #text: string;
 
@@ -75,11 +75,11 @@ function clone(value: unknown): unknown {
 }
 
 /** The memory of a parsed value beyond its text. `shapes` collects the lists of property names that were counted. */
-function weigh(value: unknown, shapes: Set<string>, depthLeft: number): number {
+function estimateBytes(value: unknown, shapes: Set<string>, depthLeft: number): number {
   if (typeof value !== 'object' || value === null) return primitiveBytes;
   if (depthLeft === 0) return Number.POSITIVE_INFINITY;
   let bytes = objectBytes;
-  for (const item of Object.values(value)) bytes += weigh(item, shapes, depthLeft - 1);
+  for (const item of Object.values(value)) bytes += estimateBytes(item, shapes, depthLeft - 1);
   if (Array.isArray(value)) return bytes;
   const names = Object.keys(value);
   // Integer names come first. They index a sparse array that belongs to the object alone.

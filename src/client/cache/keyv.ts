@@ -3,9 +3,9 @@
  * Keyv 6 adapts. Each namespace has its own keys below the prefix. All share one change feed and one memory budget.
  */
 import { EventEmitter } from 'node:events';
-import { maxTtlMs, wrong } from '../db/arguments.js';
+import { argumentError, maxTtlMs } from '../db/arguments.js';
 import type { Db } from '../db/db.js';
-import { endOf } from '../db/keys.js';
+import { prefixEnd } from '../db/keys.js';
 import type { Cache, CacheOptions, CacheStats } from './cache.js';
 
 interface Page {
@@ -27,7 +27,7 @@ export class KeyvDistributed extends EventEmitter {
   /** Takes the arguments of `db.cache`. An entry without a TTL of Keyv's gets `options.ttlMs`. */
   constructor(db: Db, prefix: string, options: CacheOptions) {
     super();
-    if (typeof db?.cache !== 'function') throw wrong('db', 'the result of connect()', db);
+    if (typeof db?.cache !== 'function') throw argumentError('db', 'the result of connect()', db);
     [this.#db, this.#prefix, this.#root] = [db, prefix, db.cache(prefix, options)];
     this.namespace = '';
   }
@@ -95,7 +95,7 @@ export class KeyvDistributed extends EventEmitter {
   async *iterator<Value>(): AsyncGenerator<[key: string, value: Awaited<Value>], void> {
     const prefix = Buffer.from(this.#prefix + this.#encodedNamespace);
     for (let from: Buffer | null = prefix; from !== null; ) {
-      const page: Page = await this.#db.command('RANGE', from, endOf(prefix), 'VALUES', { bytes: true });
+      const page: Page = await this.#db.command('RANGE', from, prefixEnd(prefix), 'VALUES', { bytes: true });
       for (const [key, listed] of page.entries) {
         const stored = listed ?? (await this.#db.bytes.get(key.toString()));
         const value = stored && this.#decode(stored);

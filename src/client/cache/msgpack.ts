@@ -7,7 +7,7 @@
  */
 import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isRegExp, isSet } from 'node:util/types';
 import { Packr } from 'msgpackr/pack';
-import { wrong } from '../db/arguments.js';
+import { argumentError } from '../db/arguments.js';
 import { isOpaque, typeNameOf } from '../db/lost-types.js';
 import { BytesPayload, type Encoding, withMark } from './values.js';
 
@@ -24,7 +24,8 @@ const newPackr = () =>
 export const msgpackEncoding: Encoding = {
   mark: '%',
   encode(value) {
-    if (value === undefined || isCode(value)) throw wrong('value', 'something that MessagePack can hold', value);
+    if (value === undefined || isFunctionOrSymbol(value))
+      throw argumentError('value', 'something that MessagePack can hold', value);
     try {
       return withMark('%', newPackr().pack(toPackable(value, 0)));
     } catch (error) {
@@ -32,13 +33,13 @@ export const msgpackEncoding: Encoding = {
     }
   },
   decode(stored) {
-    const payload = new Packed(stored);
+    const payload = new PackedPayload(stored);
     if (payload.copy() === undefined) throw new TypeError('undefined is never stored');
     return payload;
   },
 };
 
-class Packed extends BytesPayload {
+class PackedPayload extends BytesPayload {
   /** Decodes a copy of the bytes, because the buffers in the result are views of its input. */
   override copy(): unknown {
     return fromPackable(newPackr().unpack(super.copy() as Buffer));
@@ -49,7 +50,7 @@ class Packed extends BytesPayload {
 const maxDepth = 256;
 
 /** Functions and symbols are omitted, as in JSON. */
-const isCode = (value: unknown): boolean => typeof value === 'function' || typeof value === 'symbol';
+const isFunctionOrSymbol = (value: unknown): boolean => typeof value === 'function' || typeof value === 'symbol';
 
 /** Built-in objects are rebuilt, because msgpackr does not recognise those of another realm, as under Jest. */
 function toPackable(value: unknown, depth: number): unknown {
@@ -68,14 +69,16 @@ function toPackable(value: unknown, depth: number): unknown {
   if (typeof then === 'function') throw new Error('it contains a Promise; await that first');
   if (typeof toJSON === 'function') return inner(toJSON.call(value));
   if (isOpaque(value)) throw new Error(`it contains the type ${typeNameOf(value)}; convert that to a plain object`);
-  return new Map(Object.entries(value).flatMap(([name, item]) => (isCode(item) ? [] : [[inner(name), inner(item)]])));
+  return new Map(
+    Object.entries(value).flatMap(([name, item]) => (isFunctionOrSymbol(item) ? [] : [[inner(name), inner(item)]])),
+  );
 }
 
 function toPackablePrimitive(value: unknown): unknown {
   if (Object.is(value, -0)) return new Map([[true, '-0']]);
   if (typeof value === 'string' && (value[0] === '\ufeff' || !value.isWellFormed()))
     return new Map([[true, JSON.stringify(value)]]);
-  return isCode(value) ? undefined : value;
+  return isFunctionOrSymbol(value) ? undefined : value;
 }
 
 /** The views for which msgpackr has an extension type. */

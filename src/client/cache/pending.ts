@@ -20,7 +20,7 @@ export interface Target {
 }
 
 /** The failed writes of one cache. */
-interface List {
+interface FailedWrites {
   /** The ticket (sequence number) of the latest failed write for each `Target.key`. */
   readonly tickets: Map<string | undefined, number>;
   weight: number;
@@ -35,12 +35,12 @@ const batchSize = 250;
 const retryMs = 1_000;
 /** The time for which an unreachable cluster delays `close`. */
 const lastAttemptMs = 2_000;
-const closedFirst = 'the client was closed first';
+const closedReason = 'the client was closed first';
 
 export class PendingDeletions {
   readonly #core: Core;
   /** Failed writes by cache prefix. No list is empty. */
-  readonly #lists = new Map<string, List>();
+  readonly #lists = new Map<string, FailedWrites>();
   /** For each key, a promise that resolves when its writes in flight have ended. */
   readonly #writes = new Map<string, Promise<unknown>>();
   #weight = 0;
@@ -85,7 +85,7 @@ export class PendingDeletions {
     const ticket = ++this.#lastTicket;
     try {
       const result = await write();
-      this.#settle(target, ticket);
+      this.#removeSuperseded(target, ticket);
       return result;
     } catch (error) {
       const isUnknown = error instanceof DistributedError && !error.definite;
@@ -97,14 +97,14 @@ export class PendingDeletions {
   #add({ prefix, key }: Target, ticket: number): void {
     const list = this.#lists.get(prefix) ?? { tickets: new Map(), weight: 0, hasWarned: false };
     this.#lists.set(prefix, list);
-    if (!list.tickets.has(key)) this.#count(list, weightOf(key));
+    if (!list.tickets.has(key)) this.#addWeight(list, weightOf(key));
     list.tickets.set(key, Math.max(ticket, list.tickets.get(key) ?? 0));
     while (this.#weight > maxWeight) this.#replaceLongestByClear();
-    if (this.#core.signal.aborted) this.#warn(prefix, closedFirst);
+    if (this.#core.signal.aborted) this.#warn(prefix, closedReason);
     else if (!this.#isRetrying) void this.#retry();
   }
 
-  #count(list: List, weight: number): void {
+  #addWeight(list: FailedWrites, weight: number): void {
     list.weight += weight;
     this.#weight += weight;
   }
@@ -113,13 +113,13 @@ export class PendingDeletions {
     const list = [...this.#lists.values()].reduce((longest, other) =>
       other.weight > longest.weight ? other : longest,
     );
-    this.#count(list, -list.weight);
+    this.#addWeight(list, -list.weight);
     list.tickets.clear();
     list.tickets.set(undefined, this.#lastTicket);
   }
 
   /** Called after a successful write. Removes the earlier failed writes that it supersedes, in all caches. */
-  #settle(target: Target, ticket: number): void {
+  #removeSuperseded(target: Target, ticket: number): void {
     for (const [prefix, { tickets }] of this.#lists) {
       if (target.key !== undefined) this.#remove({ prefix, key: target.key }, ticket);
       else if (prefix.startsWith(target.prefix))
@@ -131,7 +131,7 @@ export class PendingDeletions {
     const list = this.#lists.get(prefix);
     if (!list || (list.tickets.get(key) ?? beforeTicket) >= beforeTicket) return;
     list.tickets.delete(key);
-    this.#count(list, -weightOf(key));
+    this.#addWeight(list, -weightOf(key));
     if (list.tickets.size === 0) this.#lists.delete(prefix);
   }
 
@@ -153,7 +153,7 @@ export class PendingDeletions {
     if (this.#lists.size === 0) return;
     const done = this.#core.delayClose(() => {});
     await this.#deleteAll({ timeoutMs: lastAttemptMs, isUpkeep: true });
-    for (const prefix of this.#lists.keys()) this.#warn(prefix, closedFirst);
+    for (const prefix of this.#lists.keys()) this.#warn(prefix, closedReason);
     done();
   }
 
@@ -180,7 +180,7 @@ export class PendingDeletions {
     const ticket = ++this.#lastTicket;
     try {
       await (key === undefined ? deletePrefix(this.#core, prefix, options) : this.#core.write(['DEL', key], options));
-      this.#settle(target, ticket);
+      this.#removeSuperseded(target, ticket);
     } catch (error) {
       if (!hasCode(error, 'denied', 'too-large', 'syntax', 'unsupported')) return withoutCluster(error) ?? false;
       this.#warn(prefix, error.message);

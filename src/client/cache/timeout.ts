@@ -18,7 +18,7 @@ export class IdleTimeout {
   readonly #core: Core;
   readonly #limitMs: number;
   #controller = new AbortController();
-  #open = 0;
+  #inFlight = 0;
   #timer: Timer | undefined;
   #leftMs = 0;
   #countedAt = 0;
@@ -29,7 +29,7 @@ export class IdleTimeout {
   }
 
   async run<R>(request: (options: CallOptions) => Promise<R>): Promise<R> {
-    if (this.#open++ === 0) {
+    if (this.#inFlight++ === 0) {
       this.#reset();
       this.#step();
     }
@@ -39,9 +39,9 @@ export class IdleTimeout {
       return result;
     } catch (error) {
       if (replyOf(error)) this.#reset();
-      throw hasCode(error, 'cancelled') ? this.#timedOut(error) : error;
+      throw hasCode(error, 'cancelled') ? this.#timeoutError(error) : error;
     } finally {
-      if (--this.#open === 0) this.#timer?.cancel();
+      if (--this.#inFlight === 0) this.#timer?.cancel();
     }
   }
 
@@ -66,8 +66,8 @@ export class IdleTimeout {
     });
   }
 
-  #timedOut({ definite }: DistributedError): DistributedError {
-    const reason = this.#core.trouble ?? 'the node is silent, or reaches no majority';
+  #timeoutError({ definite }: DistributedError): DistributedError {
+    const reason = this.#core.failureSummary ?? 'the node is silent, or reaches no majority';
     const error = new DistributedError('unreachable', `no answer for ${this.#limitMs} ms (${reason})`);
     return definite ? error : withUnknownOutcome(error);
   }

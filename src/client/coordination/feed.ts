@@ -56,7 +56,7 @@ export interface SubscriptionOptions {
 export class Subscription {
   readonly options: SubscriptionOptions;
   cursor: number;
-  isApart = false;
+  isPolledApart = false;
   /** How many consecutive nodes lacked the history that this subscription needs. */
   misses = 0;
   readonly #feed: Feed;
@@ -64,7 +64,7 @@ export class Subscription {
   #buffer: Change[] = [];
   #bytes = 0;
   /** The revision at which `take` returns even without a change. */
-  #goal = Number.POSITIVE_INFINITY;
+  #targetRevision = Number.POSITIVE_INFINITY;
   #failure: { readonly error: unknown } | undefined;
   #wake = (): void => {};
 
@@ -83,15 +83,16 @@ export class Subscription {
   }
 
   get hasGoal(): boolean {
-    return this.#goal !== Number.POSITIVE_INFINITY && this.cursor < this.#goal;
+    return this.#targetRevision !== Number.POSITIVE_INFINITY && this.cursor < this.#targetRevision;
   }
 
   /**
-   * Waits for a change, or until the cursor has reached `goal`. Returns all changes that it has not returned before,
-   * and the revision up to which they are complete. Rejects only after the changes that came before the failure.
+   * Waits for a change, or until the cursor has reached `targetRevision`. Returns all changes that it has not returned
+   * before, and the revision up to which they are complete. Rejects only after the changes that came before the
+   * failure.
    */
   async take(goal = Number.POSITIVE_INFINITY): Promise<{ changes: readonly Change[]; revision: number }> {
-    this.#goal = goal;
+    this.#targetRevision = goal;
     if (this.hasGoal) this.#feed.interrupt();
     while (this.#buffer.length === 0 && this.cursor < goal) {
       if (this.#failure) throw this.#failure.error;
@@ -118,7 +119,7 @@ export class Subscription {
   advance(revision: number): void {
     this.cursor = Math.max(this.cursor, revision);
     this.misses = 0;
-    if (this.#buffer.length > 0 || this.cursor >= this.#goal) this.#wake();
+    if (this.#buffer.length > 0 || this.cursor >= this.#targetRevision) this.#wake();
   }
 
   /** `take` rejects with `error` from now on, once the buffer is empty. */
@@ -136,12 +137,12 @@ class Feed {
   readonly #channel: Channel;
   readonly #subscriptions = new Set<Subscription>();
   /** Start revision of the last shared poll. A subscription with a lower cursor would rewind the others. */
-  #floor = 0;
+  #sharedCursor = 0;
   #isRunning = false;
   #isWaiting = false;
   #mustMove = false;
   /** Aborts when the last subscription ends. Otherwise its poll would keep the process alive in an outage. */
-  #use = new AbortController();
+  #pollController = new AbortController();
 
   private constructor(core: Core) {
     this.#channel = core.channel();
@@ -155,20 +156,20 @@ class Feed {
   /** Polls for a subscription that is new, or no longer full. */
   add(subscription: Subscription): void {
     this.#subscriptions.add(subscription);
-    subscription.isApart ||= subscription.cursor < this.#floor;
+    subscription.isPolledApart ||= subscription.cursor < this.#sharedCursor;
     if (this.#isRunning) this.interrupt();
     else void this.#run();
   }
 
   remove(subscription: Subscription): void {
     if (!this.#subscriptions.delete(subscription) || this.#subscriptions.size > 0) return;
-    this.#use.abort('no subscription is left');
-    this.#use = new AbortController();
+    this.#pollController.abort('no subscription is left');
+    this.#pollController = new AbortController();
   }
 
   /** Interrupts the current long poll with a PING. Any error is reported through the poll itself. */
   interrupt(): void {
-    if (this.#isWaiting) this.#channel.poll(['PING'], { signal: this.#use.signal }).catch(() => {});
+    if (this.#isWaiting) this.#channel.poll(['PING'], { signal: this.#pollController.signal }).catch(() => {});
     this.#isWaiting = false;
   }
 
@@ -176,9 +177,9 @@ class Feed {
     this.#isRunning = true;
     for (;;) {
       const open = [...this.#subscriptions].filter(({ isFull }) => !isFull);
-      const apart = open.filter(({ isApart }) => isApart);
-      const shared = open.filter(({ isApart }) => !isApart);
-      this.#floor = shared.length > 0 ? lowestCursor(shared) : 0;
+      const apart = open.filter(({ isPolledApart }) => isPolledApart);
+      const shared = open.filter(({ isPolledApart }) => !isPolledApart);
+      this.#sharedCursor = shared.length > 0 ? lowestCursor(shared) : 0;
       if (open.length === 0) break;
       const waitMs = apart.length > 0 ? 0 : shared.some(({ hasGoal }) => hasGoal) ? shortWaitMs : longWaitMs;
       const polls = apart.map((subscription) => this.#poll([subscription], 0));
@@ -193,31 +194,31 @@ class Feed {
   }
 
   async #poll(group: readonly Subscription[], waitMs: number): Promise<void> {
-    const audience = new Audience(group);
+    const audience = new SubscriptionIndex(group);
     try {
-      const { revision, changes } = await this.#ask(lowestCursor(group), audience.prefixes, waitMs);
+      const { revision, changes } = await this.#fetchChanges(lowestCursor(group), audience.prefixes, waitMs);
       for (const row of changes) audience.deliver(row);
       for (const subscription of group) {
         subscription.advance(revision);
-        if (revision >= this.#floor || changes.length === 0) subscription.isApart = false;
+        if (revision >= this.#sharedCursor || changes.length === 0) subscription.isPolledApart = false;
       }
     } catch (error) {
       // Splitting cannot fix too many prefixes: each poll would succeed alone, then the shared one would fail again.
       if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
-      else for (const subscription of group) subscription.isApart = true;
+      else for (const subscription of group) subscription.isPolledApart = true;
     }
   }
 
   #fail(subscription: Subscription, error: unknown): void {
-    subscription.isApart = true;
+    subscription.isPolledApart = true;
     const mayBeElsewhere = hasCode(error, 'compacted') && subscription.options.triesAllNodes;
     if (mayBeElsewhere && ++subscription.misses < this.#channel.nodes) this.#mustMove = true;
     else subscription.close(error);
   }
 
   /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next round. */
-  async #ask(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
-    const { signal } = this.#use;
+  async #fetchChanges(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
+    const { signal } = this.#pollController;
     const poll = async (...options: readonly string[]): Promise<Reply> =>
       replyOf(await this.#channel.poll(['CHANGES', 'AFTER', `${after}`, ...options, ...prefixes], { signal }));
     // WAIT is always given, so that a prefix cannot be taken for an option.
@@ -238,7 +239,7 @@ const lowestCursor = (group: readonly Subscription[]): number =>
   group.reduce((lowest, { cursor }) => Math.min(lowest, cursor), Number.POSITIVE_INFINITY);
 
 /** Finds the subscriptions that match a change, with one lookup per distinct prefix length. */
-class Audience {
+class SubscriptionIndex {
   readonly #all: readonly Subscription[];
   readonly #byPrefix = new Map<string, Subscription[]>();
   readonly #lengths = new Set<number>();

@@ -1,8 +1,8 @@
 /** A rate limit with fixed windows: a counter that expires. The first call begins a window. */
 import type { CallOptions } from '../core/core.js';
 import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
-import { naming } from '../db/keys.js';
-import type { Place } from './lock.js';
+import { rethrowWithKey } from '../db/keys.js';
+import type { LockScope } from './lock.js';
 
 /** The longest TTL that a node accepts. */
 const maxWindowMs = 1e13;
@@ -23,7 +23,7 @@ export interface Limit {
   readonly resetMs: number;
 }
 
-export function limit({ core, prefix }: Place, name: string, options: LimitOptions): Promise<Limit> {
+export function limit({ core, prefix }: LockScope, name: string, options: LimitOptions): Promise<Limit> {
   const key = prefix + checkString('key', name);
   checkNames('limit', options, ['max', 'windowMs', 'cost', 'signal', 'timeoutMs']);
   checkOptions('limit', options, 'max', 'windowMs', 'cost');
@@ -36,7 +36,7 @@ export function limit({ core, prefix }: Place, name: string, options: LimitOptio
   const counting = core.write(['INCR', key, `${cost}`], { signal, timeoutMs });
   // The call has been counted even if this read fails, so its error must not say that nothing happened.
   const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
-  return Promise.all([counting.then(Number, naming(key)), timing]).then(async ([count, leftMs]) => {
+  return Promise.all([counting.then(Number, rethrowWithKey(key)), timing]).then(async ([count, leftMs]) => {
     // A counter without a TTL would refuse forever. INCR creates one if the window has ended just after the SET.
     if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
     const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);

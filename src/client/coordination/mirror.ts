@@ -26,9 +26,9 @@ export interface Mirror<T> extends ReadonlyMap<string, T> {
 
 /** Opens a mirror. The options apply only to the initial load, so their signal does not end the mirror later. */
 export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: CallOptions = {}): Promise<Mirror<T>> {
-  const whole = scope.prefix + checkString('prefix', prefix);
+  const fullPrefix = scope.prefix + checkString('prefix', prefix);
   checkOptions('mirror', options);
-  const map = new LiveMap(scope, whole);
+  const map = new LiveMap(scope, fullPrefix);
   return map.changed({ ...options, timeoutMs: options.timeoutMs ?? scope.core.timeoutMs }).then(
     () => map,
     (error) => {
@@ -41,13 +41,13 @@ export function mirror<T, In>(scope: Scope<T, In>, prefix: string, options: Call
 const tooLarge = (key: string): DistributedError =>
   new DistributedError('too-large', `the value of ${JSON.stringify(key)} is too large for a mirror; read it with get`);
 
-function refuse(): never {
+function throwReadOnly(): never {
   throw new TypeError('a mirror is read-only; write with the client');
 }
 
 class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   readonly #scope: Scope<T, In>;
-  readonly #life: Wait;
+  readonly #cancellation: Wait;
   readonly #errors = new Map<string, Error>();
   readonly #listeners = new Set<() => void>();
   #revision = -1;
@@ -57,11 +57,11 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   constructor(scope: Scope<T, In>, prefix: string) {
     super();
     this.#scope = scope;
-    this.#life = new Wait(scope.core, { timeoutMs: Number.POSITIVE_INFINITY }, () =>
+    this.#cancellation = new Wait(scope.core, { timeoutMs: Number.POSITIVE_INFINITY }, () =>
       unreachable(scope.core, 'the mirror ended'),
     );
     this.#follow(prefix)
-      .catch((error) => this.#life.abort(error))
+      .catch((error) => this.#cancellation.abort(error))
       .finally(() => this.#notify());
   }
 
@@ -74,19 +74,19 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   }
 
   get signal(): AbortSignal {
-    return this.#life.signal;
+    return this.#cancellation.signal;
   }
 
   override set(): never {
-    refuse();
+    throwReadOnly();
   }
 
   override delete(): never {
-    refuse();
+    throwReadOnly();
   }
 
   override clear(): never {
-    refuse();
+    throwReadOnly();
   }
 
   changed(options: ChangedOptions = {}): Promise<void> {
@@ -115,11 +115,11 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   }
 
   close(): void {
-    this.#life.abort(new DistributedError('closed', 'the mirror was closed'));
+    this.#cancellation.abort(new DistributedError('closed', 'the mirror was closed'));
   }
 
   async #follow(prefix: string): Promise<void> {
-    for await (const update of follow(this.#scope.core, prefix, this.#life)) {
+    for await (const update of follow(this.#scope.core, prefix, this.#cancellation)) {
       this.signal.throwIfAborted();
       this.#apply(update);
     }
@@ -128,7 +128,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
   /** Applies an update synchronously, so that no code sees it half applied. */
   #apply({ isState, changes, revision }: Update): void {
     let isChanged = isState;
-    if (isState) this.#forget();
+    if (isState) this.#clearState();
     for (const change of changes) {
       const key = change.key.slice(this.#scope.prefix.length);
       // A collection matters only where it replaces a string.
@@ -136,7 +136,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
       if (isLockKey(change.key) || (isCollection && !this.has(key) && !this.#errors.has(key))) continue;
       isChanged = true;
       this.#errors.delete(key);
-      if (change.type === 'flush') this.#forget();
+      if (change.type === 'flush') this.#clearState();
       else if (change.type === 'set') this.#put(key, change.value!);
       else super.delete(key);
       if (isLargeString(change)) this.#errors.set(key, tooLarge(change.key));
@@ -156,7 +156,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     }
   }
 
-  #forget(): void {
+  #clearState(): void {
     super.clear();
     this.#errors.clear();
   }

@@ -3,7 +3,7 @@ import type { Scope } from '../db/codecs.js';
 import type { Change } from './feed.js';
 import { follow } from './follow.js';
 import { isLockKey } from './keys.js';
-import { endless } from './wait.js';
+import { endlessIterator } from './wait.js';
 
 export interface WatchOptions {
   /** Leaves out the present state, and begins with the changes after this revision. */
@@ -32,14 +32,14 @@ export function watch<T, In>(
   prefix: string,
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>> {
-  const whole = scope.prefix + checkString('prefix', prefix);
+  const fullPrefix = scope.prefix + checkString('prefix', prefix);
   checkNames('watch', options, ['after', 'signal']);
   checkOptions('watch', options, 'after');
   const { after, signal } = options;
   if (after !== undefined) checkInteger('after', after, 0);
-  return endless(scope.core, signal, async function* (wait) {
+  return endlessIterator(scope.core, signal, async function* (wait) {
     let isFresh = after === undefined;
-    for await (const update of follow(scope.core, whole, wait, { after, triesAllNodes: true })) {
+    for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
       const changes = update.changes.filter(({ key }) => !isLockKey(key));
       if (update.isState) changes.sort((a, b) => a.revision - b.revision);
       // A watch that resumed at the revision of the state would miss the keys that follow the reset.

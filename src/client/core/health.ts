@@ -36,7 +36,7 @@ export class Health {
   #pipeline: Pipeline | undefined;
   #timer: Timer | undefined;
   /** The time of the first heartbeat since the last one that succeeded. */
-  #askedMs: number | undefined;
+  #unconfirmedSinceMs: number | undefined;
 
   constructor(host: PipelineHost) {
     this.#host = host;
@@ -47,7 +47,7 @@ export class Health {
     if (this.#pipeline || this.state === 'ended') return;
     if (!isConnected) this.state = 'connecting';
     this.#pipeline = new Pipeline(this.#host);
-    void this.#beat(this.#pipeline);
+    void this.#sendHeartbeat(this.#pipeline);
   }
 
   /** Called when any connection reaches the cluster, which may be before the first heartbeat does. */
@@ -61,19 +61,19 @@ export class Health {
     this.#pipeline?.end(reason);
   }
 
-  async #beat(pipeline: Pipeline): Promise<void> {
+  async #sendHeartbeat(pipeline: Pipeline): Promise<void> {
     const { platform } = this.#host.members.options;
-    this.#askedMs ??= platform.now();
-    const deadlineMs = this.#askedMs + graceMs;
+    this.#unconfirmedSinceMs ??= platform.now();
+    const deadlineMs = this.#unconfirmedSinceMs + graceMs;
     try {
       await expectLeader(pipeline, Math.max(deadlineMs - platform.now(), 0) + heartbeatMs);
-      this.#askedMs = undefined;
+      this.#unconfirmedSinceMs = undefined;
       this.#enter('ready');
     } catch (error) {
       const reason = error as DistributedError;
       if (reason.code !== 'unreachable' || platform.now() >= deadlineMs) this.#enter('unavailable', reason);
     }
-    if (this.state !== 'ended') this.#timer = platform.after(heartbeatMs, () => void this.#beat(pipeline));
+    if (this.state !== 'ended') this.#timer = platform.after(heartbeatMs, () => void this.#sendHeartbeat(pipeline));
   }
 
   #enter<State extends keyof DbEvents>(state: State, ...args: Parameters<DbEvents[State]>): void {

@@ -17,7 +17,7 @@ import { window } from '../sequences.js';
 type State = 'none' | 'asked' | 'has' | 'cannot';
 
 /** The result of a request for the session. */
-export type Answered =
+export type SessionOutcome =
   /** The connection can use the session. */
   | 'has'
   /** The session has expired, and with it the outcomes of all lines that were sent in it. A new one is possible. */
@@ -41,10 +41,10 @@ export class Session {
   /** The lowest sequence that may be resent. Sent as FROM, it prevents lower ones from ever being executed. */
   lowest = 1;
   readonly #now: () => number;
-  #usedMs = 0;
-  #number: string | undefined;
+  #lastUsedMs = 0;
+  #sessionId: string | undefined;
   #next = 1;
-  #full = false;
+  #isWindowFull = false;
 
   /** `now`: a monotonic clock, in ms. */
   constructor(now: () => number) {
@@ -53,20 +53,20 @@ export class Session {
 
   /** Whether the session is attached to this connection and cannot have expired. */
   get isReady(): boolean {
-    return this.state === 'has' && (this.#next > this.lowest || this.#now() - this.#usedMs <= idleMs);
+    return this.state === 'has' && (this.#next > this.lowest || this.#now() - this.#lastUsedMs <= idleMs);
   }
 
   /** Resets the state for a new connection. */
   connected(isBehind: boolean): void {
     this.state = 'none';
     this.isBehind = isBehind;
-    this.#full = false;
+    this.#isWindowFull = false;
   }
 
   /** The next sequence; undefined if too many have no reply. */
   next(): number | undefined {
-    this.#full = this.#next - this.lowest >= (this.#full ? batch : window);
-    return this.#full ? undefined : this.#next++;
+    this.#isWindowFull = this.#next - this.lowest >= (this.#isWindowFull ? batch : window);
+    return this.#isWindowFull ? undefined : this.#next++;
   }
 
   /** The text to send in front of a line. */
@@ -75,29 +75,29 @@ export class Session {
   }
 
   /** Returns the command that registers or resumes the session. */
-  ask(): string {
+  requestLine(): string {
     this.state = 'asked';
-    return this.#number === undefined ? 'SESSION' : `SESSION ${this.#number}`;
+    return this.#sessionId === undefined ? 'SESSION' : `SESSION ${this.#sessionId}`;
   }
 
-  /** Handles the reply to the command from `ask`. */
-  answered(reply: string): Answered {
+  /** Handles the reply to the command from `requestLine`. */
+  handleReply(reply: string): SessionOutcome {
     const number = /^\(integer\) (\d+)$/.exec(reply)?.[1];
     if (number !== undefined) {
-      this.#number = number;
+      this.#sessionId = number;
       this.#next = 1;
       this.lowest = 1;
     }
     if (number !== undefined || reply === 'OK') {
       this.state = 'has';
       this.isBehind = false;
-      this.#usedMs = this.#now();
+      this.#lastUsedMs = this.#now();
       return 'has';
     }
     this.state = 'none';
     if (/^(UNKNOWN|ERR (no-leader|timeout|stopping|lost|disk-full)) /.test(reply)) return 'unavailable';
-    if (reply.startsWith('ERR session ') && this.#number !== undefined) {
-      this.#number = undefined;
+    if (reply.startsWith('ERR session ') && this.#sessionId !== undefined) {
+      this.#sessionId = undefined;
       return 'gone';
     }
     this.state = 'cannot';
@@ -105,13 +105,13 @@ export class Session {
   }
 
   /** Records that this sequence and all earlier ones have their final replies. */
-  settled(sequence: number): void {
+  markSettled(sequence: number): void {
     this.lowest = sequence + 1;
-    this.#usedMs = this.#now();
+    this.#lastUsedMs = this.#now();
   }
 
   /** Gives up on all unanswered lines, so their sequences no longer count towards the window. */
-  abandoned(): void {
+  abandonPending(): void {
     this.lowest = this.#next;
   }
 }

@@ -14,7 +14,7 @@
  */
 
 import { isFound } from './discovery.js';
-import type { Found } from './greeting.js';
+import type { FoundNode } from './greeting.js';
 import type { Link } from './link.js';
 import type { Members } from './members.js';
 import type { Timer, Wire } from './platform.js';
@@ -22,7 +22,7 @@ import type { Timer, Wire } from './platform.js';
 interface WatchdogHost {
   readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
-  nudge(): boolean;
+  ping(): boolean;
   /** Called when the node holds writes back. Returns whether the next reply is for a write with a waiting caller. */
   held(): boolean;
   leave(reason: string): void;
@@ -39,11 +39,11 @@ export class Watchdog {
   readonly #host: WatchdogHost;
   #timer: Timer | undefined;
   /** When the client began to wait for a reply. */
-  #sinceMs = 0;
+  #waitingSinceMs = 0;
   /** When a reservation last explained a missing reply. */
-  #heldMs = Number.NEGATIVE_INFINITY;
+  #lastHeldMs = Number.NEGATIVE_INFINITY;
   /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
-  #dueMs = 0;
+  #nextCheckMs = 0;
   #timeoutMs = minTimeoutMs;
 
   constructor(members: Members, link: Link, host: WatchdogHost) {
@@ -52,11 +52,12 @@ export class Watchdog {
     this.#host = host;
   }
 
-  /** Starts watching for a reply. If `wasOwed`, one was already outstanding, so the wait is not restarted. */
-  watch(wasOwed: boolean): void {
+  /** Starts watching for a reply. If `wasWaiting`, one was already outstanding, so the wait is not restarted. */
+  watch(wasWaiting: boolean): void {
     const nowMs = this.#members.options.platform.now();
-    if (!wasOwed) this.#sinceMs = nowMs;
-    if (!this.#timer) this.#checkIn(wasOwed ? Math.max(0, this.#dueMs - nowMs) : (this.#host.limitMs ?? probeMs));
+    if (!wasWaiting) this.#waitingSinceMs = nowMs;
+    if (!this.#timer)
+      this.#scheduleCheck(wasWaiting ? Math.max(0, this.#nextCheckMs - nowMs) : (this.#host.limitMs ?? probeMs));
   }
 
   stop(): void {
@@ -64,13 +65,13 @@ export class Watchdog {
     this.#timer = undefined;
   }
 
-  progressed(): void {
+  resetTimeout(): void {
     this.#timeoutMs = minTimeoutMs;
   }
 
-  #checkIn(ms: number): void {
+  #scheduleCheck(ms: number): void {
     const { platform } = this.#members.options;
-    this.#dueMs = platform.now() + ms;
+    this.#nextCheckMs = platform.now() + ms;
     this.#timer = platform.after(ms, () => this.#check());
   }
 
@@ -79,21 +80,21 @@ export class Watchdog {
     this.#timer = undefined;
     if (!wire) return;
     const nowMs = this.#members.options.platform.now();
-    const unresponsiveMs = nowMs - Math.max(this.#sinceMs, wire.heardMs);
+    const unresponsiveMs = nowMs - Math.max(this.#waitingSinceMs, wire.heardMs);
     const { limitMs } = this.#host;
     const replyTimeoutMs = limitMs ?? probeMs;
     // Timers may fire a little early.
     if (unresponsiveMs < replyTimeoutMs - 2) {
-      this.#checkIn(replyTimeoutMs - unresponsiveMs);
+      this.#scheduleCheck(replyTimeoutMs - unresponsiveMs);
       return;
     }
-    this.#checkIn(replyTimeoutMs);
+    this.#scheduleCheck(replyTimeoutMs);
     if (limitMs !== undefined) this.#leaveUnlessHeld(wire, unresponsiveMs, limitMs);
-    else if (!this.#host.nudge()) this.#probe(wire, unresponsiveMs);
+    else if (!this.#host.ping()) this.#probe(wire, unresponsiveMs);
   }
 
   /** Whether one reservation spans the whole wait. Between two reservations, the node would have replied. */
-  #isHeld({ reservedMs }: Found, unresponsiveMs: number): boolean {
+  #isHeld({ reservedMs }: FoundNode, unresponsiveMs: number): boolean {
     return reservedMs !== undefined && reservedMs + reservationLagMs >= unresponsiveMs && this.#host.held();
   }
 
@@ -109,16 +110,16 @@ export class Watchdog {
   #probe(wire: Wire, unresponsiveMs: number): void {
     const { address, heardMs } = wire;
     const nowMs = this.#members.options.platform.now();
-    const isOverdue = Math.min(unresponsiveMs, nowMs - this.#heldMs) >= this.#timeoutMs;
+    const isOverdue = Math.min(unresponsiveMs, nowMs - this.#lastHeldMs) >= this.#timeoutMs;
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
       if (!isFound(found)) {
         // A search for a new connection finds out whether the cluster is gone.
-        if (isOverdue && this.#members.verdict(found)) this.#host.leave('it is silent');
+        if (isOverdue && this.#members.permanentError(found)) this.#host.leave('it is silent');
         return;
       }
       if (wire.heardMs !== heardMs || (found.wire.address === address && !isOverdue)) {
-        if (wire.heardMs === heardMs && this.#isHeld(found, unresponsiveMs)) this.#heldMs = nowMs;
+        if (wire.heardMs === heardMs && this.#isHeld(found, unresponsiveMs)) this.#lastHeldMs = nowMs;
         found.wire.close();
         return;
       }

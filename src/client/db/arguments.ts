@@ -10,7 +10,7 @@ import type { CallOptions, Fence } from '../core/core.js';
 export const maxTtlMs = 1e13;
 
 /** Builds the TypeError for a bad argument. It never quotes a string, which may be a secret. */
-export function wrong(name: string, expected: string, given: unknown): TypeError {
+export function argumentError(name: string, expected: string, given: unknown): TypeError {
   const isShown = given === null || ['undefined', 'number', 'boolean'].includes(typeof given);
   const object = Array.isArray(given) ? 'an array' : isMap(given) ? 'a Map' : 'an object';
   const kind = typeof given === 'object' ? object : `a ${typeof given}`;
@@ -18,27 +18,27 @@ export function wrong(name: string, expected: string, given: unknown): TypeError
 }
 
 export function checkString(name: string, value: unknown): string {
-  if (typeof value !== 'string') throw wrong(name, 'a string', value);
+  if (typeof value !== 'string') throw argumentError(name, 'a string', value);
   return value;
 }
 
 export function checkInteger(name: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
   const limits = max === Number.MAX_SAFE_INTEGER ? `${min} or more` : `${min} to ${max}`;
-  throw wrong(name, min === Number.MIN_SAFE_INTEGER ? 'a safe integer' : `an integer, ${limits}`, value);
+  throw argumentError(name, min === Number.MIN_SAFE_INTEGER ? 'a safe integer' : `an integer, ${limits}`, value);
 }
 
 export const checkTtl = (ttlMs: unknown): number => checkInteger('ttlMs', ttlMs, 1, maxTtlMs);
 
 export function checkTimeout(timeoutMs: unknown): void {
   if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs > 0))
-    throw wrong('timeoutMs', 'a number above 0', timeoutMs);
+    throw argumentError('timeoutMs', 'a number above 0', timeoutMs);
 }
 
 /** Checks that `options` is an object without other fields than `names`. */
 export function checkNames(method: string, options: unknown, names: readonly string[]): void {
   if (typeof options !== 'object' || options === null || (Array.isArray(options) && options.length > 0))
-    throw wrong(`the options of ${method}`, 'an object', options);
+    throw argumentError(`the options of ${method}`, 'an object', options);
   for (const name in options)
     if (!names.includes(name)) throw new TypeError(`${method} has no option '${name}'; it has ${names.join(', ')}`);
 }
@@ -49,7 +49,7 @@ export function checkOptions(method: string, options: CallOptions | undefined, .
   checkNames(method, options, [...others, 'signal', 'timeoutMs']);
   const { signal, timeoutMs } = options;
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
-    throw wrong('signal', 'an AbortSignal', signal);
+    throw argumentError('signal', 'an AbortSignal', signal);
   checkTimeout(timeoutMs);
 }
 
@@ -59,7 +59,7 @@ const isWord = (arg: unknown): boolean => typeof arg === 'string' || isUint8Arra
 export function fenceOf(options: { readonly fence?: Fence } | undefined): Fence | undefined {
   if (options === undefined || !('fence' in options)) return undefined;
   const { fence } = options;
-  if (!isWord(fence?.key) || !isWord(fence?.value)) throw wrong('fence', 'a lock', fence);
+  if (!isWord(fence?.key) || !isWord(fence?.value)) throw argumentError('fence', 'a lock', fence);
   return fence;
 }
 
@@ -69,5 +69,5 @@ export function checkClientName(name: unknown): void {
 }
 
 export function checkDatabase(database: unknown): void {
-  if (database !== undefined && !isDatabase(database)) throw wrong('database', databaseForm, database);
+  if (database !== undefined && !isDatabase(database)) throw argumentError('database', databaseForm, database);
 }

@@ -10,8 +10,8 @@ import type { CallOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';
-import { checkOptions, checkString, wrong } from './arguments.js';
-import { type Convert, converted, isSet, refuseFence, type Target } from './keys.js';
+import { argumentError, checkOptions, checkString } from './arguments.js';
+import { type Convert, convertReply, isSet, refuseFence, type Target } from './keys.js';
 
 export interface CommandOptions extends CallOptions {
   /** Returns the strings of the reply as Buffers. */
@@ -32,25 +32,31 @@ export type CommandReply =
   | CommandReply[]
   | { [name: string]: CommandReply };
 
-const known = new Map(lineCommands.map((row) => [row.name, row]));
+const commandsByName = new Map(lineCommands.map((row) => [row.name, row]));
 
-const stateful = 'changes the state of a connection';
+const statefulReason = 'changes the state of a connection';
 /** Each pattern is matched against the name and the first argument, each followed by a blank. */
 const refusals: readonly (readonly [RegExp, string])[] = [
-  [/^SELECT /, `${stateful}; use connect(addresses, { database })`],
-  [/^(AUTH|HELLO) /, `${stateful}; use connect(addresses, { user, password })`],
-  [/^(MULTI|EXEC|DISCARD|(UN)?WATCH|BEGIN|COMMIT|ROLLBACK) /, `${stateful}; use db.transaction, db.atomic or EVAL`],
-  [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${stateful}; use db.subscribe, or a client of Redis`],
-  [/^(QUIT|RESET) /, `${stateful}; use db.close`],
-  [/^(SESSION|SEQ|REPLIES) /, `${stateful}, which db manages itself; use Client`],
-  [/^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|CACHING|REPLY)) /, `${stateful}; use a client of Redis`],
+  [/^SELECT /, `${statefulReason}; use connect(addresses, { database })`],
+  [/^(AUTH|HELLO) /, `${statefulReason}; use connect(addresses, { user, password })`],
+  [
+    /^(MULTI|EXEC|DISCARD|(UN)?WATCH|BEGIN|COMMIT|ROLLBACK) /,
+    `${statefulReason}; use db.transaction, db.atomic or EVAL`,
+  ],
+  [/^([PS]?(UN)?SUBSCRIBE|MONITOR) /, `${statefulReason}; use db.subscribe, or a client of Redis`],
+  [/^(QUIT|RESET) /, `${statefulReason}; use db.close`],
+  [/^(SESSION|SEQ|REPLIES) /, `${statefulReason}, which db manages itself; use Client`],
+  [
+    /^(READONLY|READWRITE|ASKING|CLIENT (SET\w+|NO-\w+|TRACKING|CACHING|REPLY)) /,
+    `${statefulReason}; use a client of Redis`,
+  ],
   [/^KEYS /, 'takes a prefix on the line protocol, not a pattern; use db.list, or SCAN with MATCH'],
   [/^CHANGES /, 'can block later calls; use db.watch'],
   [/^WAIT(AOF)? /, 'can block later calls; leave it out, because a write that resolves is on the disks of a majority'],
 ];
 
 /** Subcommands that are safe to repeat, although others of their command are not. */
-const repeatable =
+const repeatableCommands =
   /^(SCRIPT (LOAD|EXISTS|SHOW)|FUNCTION (LIST|DUMP|STATS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
 
 export function command(engine: Engine, name: string, args: CommandArguments): Promise<CommandReply> {
@@ -64,7 +70,7 @@ export function commandInTransaction(target: Target, name: string, args: Command
   const { row, args: words, options, convert } = parseRequest(name, args);
   if (!row.inTransaction)
     throw new TypeError(`${row.name} cannot be part of a transaction; call db.command before or after it`);
-  return converted(target, target[row.class === CommandClass.write ? 'write' : 'read'](words, options), convert);
+  return convertReply(target, target[row.class === CommandClass.write ? 'write' : 'read'](words, options), convert);
 }
 
 interface Request {
@@ -94,7 +100,7 @@ function rowOf(name: string, args: readonly Word[]): Command {
     const refused = pattern.exec(head)?.[0];
     if (refused) throw new TypeError(refused + reason);
   }
-  const row = known.get(name);
+  const row = commandsByName.get(name);
   if (!row) {
     // Show only the first word, because the rest may be a secret value.
     const [first, rest] = name.slice(0, 64).split(' ');
@@ -111,7 +117,7 @@ function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOn
   if (alternative)
     throw new TypeError(`${name} would block later calls; use db.blpop, db.blmove, db.consume, or ${alternative}`);
   if (name === 'PUBLISH' || name === 'SPUBLISH') return 'publish';
-  if (row.class !== CommandClass.write || repeatable.test(headOf(args))) return 'read';
+  if (row.class !== CommandClass.write || repeatableCommands.test(headOf(args))) return 'read';
   return row.takesSequence ? 'write' : 'sendOnce';
 }
 
@@ -132,7 +138,7 @@ const keyword = (arg: Word = ''): string => Buffer.from(arg.slice(0, 32)).toStri
 function argOf(value: unknown, at: number): Word {
   if (typeof value === 'string' || isUint8Array(value)) return value;
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isNaN(value))) return String(value);
-  throw wrong(`argument ${at + 1} of the command`, 'a string, a number or a Uint8Array', value);
+  throw argumentError(`argument ${at + 1} of the command`, 'a string, a number or a Uint8Array', value);
 }
 
 function toReply(answer: Answer, isBytes: boolean): CommandReply {

@@ -1,12 +1,12 @@
 /** `connect` creates a client over sockets. It ignores the process-wide TLS and login settings. */
 import { readFileSync } from 'node:fs';
-import { passwordIn, tokenIn } from '../../base/secret-text.js';
+import { trimPassword, trimToken } from '../../base/secret-text.js';
 import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
 import { realPlatform } from '../core/real-platform.js';
 import { contextOf, type TlsOptions } from '../tls.js';
 import { databasesOf, isUrl, parseUrl } from '../url.js';
-import { checkDatabase, checkNames, wrong } from './arguments.js';
+import { argumentError, checkDatabase, checkNames } from './arguments.js';
 import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 
 export type Addresses = string | Address | readonly (string | Address)[];
@@ -29,23 +29,23 @@ export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db
 
 /** Checks addresses and TLS, and completes the options from the addresses or the environment. */
 export function resolveCluster(addresses: Addresses | undefined, options: ConnectOptions) {
-  const given = addresses === undefined ? addressesOfEnvironment() : listOf(addresses, 'addresses');
+  const given = addresses === undefined ? addressesOfEnvironment() : parseAddresses(addresses, 'addresses');
   const databases = databasesOf([options, ...given]);
   for (const database of databases) checkDatabase(database);
   if (databases.length > 1) throw new TypeError(`a client has one database, not ${databases.join(' and ')}`);
-  const usual = merged(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(given));
-  const { tls, ...others } = merged({ ...options, database: databases[0] }, usual);
+  const defaults = withDefaults(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(given));
+  const { tls, ...others } = withDefaults({ ...options, database: databases[0] }, defaults);
   if (tls !== undefined) checkTls(tls);
   return { nodes: given.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
 }
 
-function listOf(addresses: unknown, name: string): Address[] {
+function parseAddresses(addresses: unknown, name: string): Address[] {
   const list = [addresses].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : [one]));
   if (list.length === 0) throw new TypeError(`${name} must have at least one host:port`);
   try {
     return list.map((one) => {
       const address = isUrl(one) ? parseUrl(one) : toAddress(one as string | Address);
-      if (typeof address.host !== 'string') throw wrong(`the host in ${name}`, 'a string', address.host);
+      if (typeof address.host !== 'string') throw argumentError(`the host in ${name}`, 'a string', address.host);
       return address;
     });
   } catch (error) {
@@ -64,9 +64,9 @@ function optionsOf(addresses: readonly Address[]): ConnectOptions {
 
 const hasLogin = ({ user, password, token }: DbOptions): boolean => (user ?? password ?? token) !== undefined;
 
-function merged(options: ConnectOptions, usual: ConnectOptions): ConnectOptions {
-  const { user, password, token } = hasLogin(options) ? options : usual;
-  return { ...options, tls: options.tls ?? usual.tls, user, password, token };
+function withDefaults(options: ConnectOptions, defaults: ConnectOptions): ConnectOptions {
+  const { user, password, token } = hasLogin(options) ? options : defaults;
+  return { ...options, tls: options.tls ?? defaults.tls, user, password, token };
 }
 
 function checkTls(tls: TlsOptions): void {
@@ -79,12 +79,12 @@ function checkTls(tls: TlsOptions): void {
 }
 
 /** The nodes of `distributed up`. */
-const usualNodes = [0, 1, 2].map((at) => ({ host: defaultAddress.host, port: defaultAddress.port + at }));
+const defaultNodes = [0, 1, 2].map((at) => ({ host: defaultAddress.host, port: defaultAddress.port + at }));
 
 function addressesOfEnvironment(): Address[] {
   const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_PEERS: peers } = process.env;
-  if (addresses) return listOf(addresses, 'DISTRIBUTED_ADDRESSES');
-  return peers ? listOf(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS') : usualNodes;
+  if (addresses) return parseAddresses(addresses, 'DISTRIBUTED_ADDRESSES');
+  return peers ? parseAddresses(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS') : defaultNodes;
 }
 
 /** Reads TLS and login options from the same environment variables as the CLI. */
@@ -94,7 +94,7 @@ function optionsOfEnvironment(): ConnectOptions {
   const tls = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
   return {
     tls: (ca ?? cert ?? key) && tls,
-    ...(user ? { user, password: passwordIn(password) } : { token: tokenIn(token) }),
+    ...(user ? { user, password: trimPassword(password) } : { token: trimToken(token) }),
   };
 }
 

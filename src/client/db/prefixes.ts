@@ -2,13 +2,13 @@
 import { isLockKey } from '../coordination/keys.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
-import { endOf, type Target } from './keys.js';
+import { prefixEnd, type Target } from './keys.js';
 
 /** A page also ends after 1 MiB, so its keys fit one DEL. */
 const batchKeys = 1_000;
 
 async function* batchesOf(target: Target, prefix: string, options?: CallOptions): AsyncGenerator<Buffer[]> {
-  const end = endOf(Buffer.from(prefix));
+  const end = prefixEnd(Buffer.from(prefix));
   for (let from: Buffer | null = Buffer.from(prefix); from !== null; ) {
     const page = await target.read(['RANGE', from, end, 'LIMIT', `${batchKeys}`], options);
     const { keys, next } = page as { keys: Buffer[]; next: Buffer | null };

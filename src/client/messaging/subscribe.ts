@@ -5,7 +5,7 @@ import { maxTimerMs, unreachable, Wait } from '../coordination/wait.js';
 import { onAbort } from '../core/abort.js';
 import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode } from '../core/errors.js';
-import { checkOptions, checkString, wrong } from '../db/arguments.js';
+import { argumentError, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import { isSet } from '../db/keys.js';
 import { type Listener, Subscriber } from './subscriber.js';
@@ -27,9 +27,9 @@ const maxBufferBytes = 16 * 1024 ** 2;
 const messageBytes = 256;
 
 const reset = { type: 'reset' } as const;
-type Buffered = typeof reset | { readonly channel: string; readonly bytes: Buffer };
+type InboxItem = typeof reset | { readonly channel: string; readonly bytes: Buffer };
 
-const sizeOf = (item: Buffered): number =>
+const sizeOf = (item: InboxItem): number =>
   'bytes' in item ? messageBytes + item.channel.length + item.bytes.length : 0;
 
 class Inbox implements Listener {
@@ -38,7 +38,7 @@ class Inbox implements Listener {
   isConfirmed = false;
   readonly #core: Core;
   readonly #wait: Wait;
-  readonly #items = new Fifo<Buffered>();
+  readonly #items = new Fifo<InboxItem>();
   #bytes = 0;
   #wake = (): void => {};
 
@@ -81,7 +81,7 @@ class Inbox implements Listener {
     this.#wait.abort(error as DistributedError);
   }
 
-  #push(item: Buffered): void {
+  #push(item: InboxItem): void {
     this.#items.push(item);
     this.#bytes += sizeOf(item);
     this.#wake();
@@ -101,7 +101,7 @@ class Inbox implements Listener {
       });
   }
 
-  async take(): Promise<Buffered> {
+  async take(): Promise<InboxItem> {
     await this.until(() => this.#items.length > 0);
     // The buffer may have been dropped since the wait ended.
     const item = this.#items.shift();
@@ -117,7 +117,7 @@ export function subscribe<T, In>(
   options: SubscribeOptions = {},
 ): Promise<AsyncIterableIterator<Message<T>>> {
   if (!Array.isArray(channels) || channels.length === 0)
-    throw wrong('channels', 'an array of at least one string', channels);
+    throw argumentError('channels', 'an array of at least one string', channels);
   checkOptions('subscribe', options, 'patterns');
   const isPattern = isSet('patterns', options.patterns);
   const prefix = isPattern ? scope.prefix.replace(/[\\*?[]/g, '\\$&') : scope.prefix;
@@ -131,8 +131,8 @@ async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPa
   const { signal, timeoutMs = core.timeoutMs } = options;
   const wait = new Wait(core, { signal, timeoutMs: Number.POSITIVE_INFINITY }, () => unreachable(core, ''));
   const inbox = new Inbox(core, wait, names, isPattern);
-  const late = () => wait.abort(unreachable(core, 'the subscription has not begun'));
-  const timer = timeoutMs <= maxTimerMs ? core.after(timeoutMs, late) : undefined;
+  const onTimeout = () => wait.abort(unreachable(core, 'the subscription has not begun'));
+  const timer = timeoutMs <= maxTimerMs ? core.after(timeoutMs, onTimeout) : undefined;
   await inbox.until(() => inbox.isConfirmed).finally(() => timer?.cancel());
   const end = (): void => wait.abort(new DistributedError('closed', 'the iteration was ended'));
   const generator = messagesOf(scope, inbox, end);

@@ -52,12 +52,12 @@ export class Subscriber {
   /** The listeners by the names of their channels, and of their patterns. */
   readonly #byName = [new Map<string, Set<Listener>>(), new Map<string, Set<Listener>>()] as const;
   /** The listeners whose subscriptions are confirmed on the current connection. */
-  readonly #confirmed = new Set<Listener>();
+  readonly #confirmedListeners = new Set<Listener>();
   #wire: Wire | undefined;
   readonly #requests = new Fifo<Request>();
   #unansweredPolls = 0;
   /** Stops the poll loop when the last listener leaves. Undefined while the loop is not running. */
-  #use: AbortController | undefined;
+  #pollController: AbortController | undefined;
   #wake = (): void => {};
 
   private constructor(core: Core) {
@@ -75,20 +75,20 @@ export class Subscriber {
     this.#listeners.add(listener);
     for (const name of listener.names) byName.set(name, (byName.get(name) ?? new Set<Listener>()).add(listener));
     this.#subscribe(listener);
-    if (this.#use) return;
-    this.#use = new AbortController();
-    void this.#run(this.#use.signal);
+    if (this.#pollController) return;
+    this.#pollController = new AbortController();
+    void this.#run(this.#pollController.signal);
   }
 
   remove(listener: Listener): void {
     if (!this.#listeners.delete(listener)) return;
-    this.#confirmed.delete(listener);
+    this.#confirmedListeners.delete(listener);
     const byName = this.#byName[listener.isPattern ? 1 : 0];
     for (const name of listener.names) byName.get(name)!.delete(listener);
     const unused = listener.names.filter((name) => byName.get(name)!.size === 0 && byName.delete(name));
     if (this.#listeners.size === 0) {
-      this.#use?.abort();
-      this.#use = undefined;
+      this.#pollController?.abort();
+      this.#pollController = undefined;
       this.#disconnect();
     } else if (unused.length > 0)
       this.#send([listener.isPattern ? 'PUNSUBSCRIBE' : 'UNSUBSCRIBE', ...unused], { replies: unused.length });
@@ -109,9 +109,9 @@ export class Subscriber {
           this.#channel.move();
           continue;
         }
-        await this.#follow(this.#channel.address, signal);
+        await this.#ensureConnected(this.#channel.address, signal);
         const peers = JSON.stringify([status.linkChanges, status.members]);
-        if (peers !== knownPeers) for (const listener of this.#confirmed) listener.gap();
+        if (peers !== knownPeers) for (const listener of this.#confirmedListeners) listener.gap();
         knownPeers = peers;
         await this.#pause(this.#wire ? pollMs : retryMs);
       }
@@ -121,17 +121,17 @@ export class Subscriber {
   }
 
   /** Makes sure that there is a live connection to this node, if one can be had. */
-  async #follow(address: Address | undefined, signal: AbortSignal): Promise<void> {
+  async #ensureConnected(address: Address | undefined, signal: AbortSignal): Promise<void> {
     const wire = this.#wire;
     const isThere = wire && address && formatAddress(wire.address) === formatAddress(address);
     if (isThere && ++this.#unansweredPolls < maxUnansweredPolls) return this.#send(['PING'], { replies: 1 });
     this.#disconnect();
     const opened = address && (await this.#core.openWire(address).catch(() => undefined));
     if (signal.aborted) opened?.wire.close();
-    else if (opened) this.#connected(opened);
+    else if (opened) this.#onConnected(opened);
   }
 
-  #connected({ wire, login, clientName }: Awaited<ReturnType<Core['openWire']>>): void {
+  #onConnected({ wire, login, clientName }: Awaited<ReturnType<Core['openWire']>>): void {
     const frames = new FrameReader((frame) => this.#receive(frame));
     this.#wire = wire;
     this.#unansweredPolls = 0;
@@ -143,7 +143,7 @@ export class Subscriber {
       closed: () => this.#disconnect(),
     });
     const refused = (failure: Failure): void => {
-      if (failure.code === 'WRONGPASS' && !login?.isOptional) this.#failAll(denied(failure));
+      if (failure.code === 'WRONGPASS' && !login?.isOptional) this.#failAll(deniedError(failure));
     };
     if (login) this.#send(['AUTH', login.user, login.password], { replies: 1, refused });
     if (clientName) this.#send(['CLIENT', 'SETNAME', clientName], { replies: 1 });
@@ -155,12 +155,13 @@ export class Subscriber {
       replies: listener.names.length,
       confirmed: () => {
         if (!this.#listeners.has(listener)) return;
-        this.#confirmed.add(listener);
+        this.#confirmedListeners.add(listener);
         listener.subscribed();
       },
       refused: (failure) => {
         if (isTransient(failure)) this.#disconnect();
-        else listener.fail(failure.code === 'ERR' ? new DistributedError('failed', failure.text) : denied(failure));
+        else
+          listener.fail(failure.code === 'ERR' ? new DistributedError('failed', failure.text) : deniedError(failure));
       },
     });
   }
@@ -187,14 +188,14 @@ export class Subscriber {
   #deliver(frame: readonly Buffer[]): void {
     const channel = frame.at(-2)!.toString();
     for (const listener of this.#byName[frame.length === 4 ? 1 : 0].get(frame[1]!.toString()) ?? [])
-      if (this.#confirmed.has(listener)) listener.message(channel, frame.at(-1)!);
+      if (this.#confirmedListeners.has(listener)) listener.message(channel, frame.at(-1)!);
   }
 
   #disconnect(): void {
     this.#wire?.close();
     this.#wire = undefined;
     this.#requests.clear();
-    this.#confirmed.clear();
+    this.#confirmedListeners.clear();
     this.#wake();
   }
 
@@ -221,7 +222,7 @@ export class Subscriber {
   }
 }
 
-const denied = ({ text }: Failure): DistributedError => new DistributedError('denied', text);
+const deniedError = ({ text }: Failure): DistributedError => new DistributedError('denied', text);
 
 /** Whether the error is temporary, as when the node is full or stopping. */
 const isTransient = ({ text }: Failure): boolean => /^(TRYAGAIN|CLUSTERDOWN|LOADING|ERR (busy|max number))/.test(text);

@@ -24,7 +24,7 @@ const eventClasses = {
 } as const;
 
 /** Whether a head has a side tree. Avoids allocation, because a new leader calls it for every hash. */
-export function hasSide(head: string): boolean {
+export function hasSideTree(head: string): boolean {
   let end = headBytesOf(head) + 1;
   while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);
   return end < head.length && end + 3 + head.charCodeAt(end + 1) < head.length;
@@ -137,6 +137,6 @@ export function replace(keyspace: Keyspace, key: string, type: CollectionType): 
 /** Copies the pages of a collection, and returns the head of the copy, which the caller puts under a key. */
 export function copyOf(keyspace: Keyspace, head: string): string {
   const contents = new Contents(keyspace, head);
-  contents.pages.copy(contents.main.numbers(), contents.side.numbers());
+  contents.pages.copy(contents.main.pageNumbers(), contents.side.pageNumbers());
   return contents.flush();
 }

@@ -64,20 +64,20 @@ const runEntries = 16;
 const offsets = new Uint16Array(runEntries + 1);
 
 /** A position in a page, linked to the root through its parents. The root has no parent or page number. */
-interface Place {
-  readonly parent: Place | undefined;
+interface PagePosition {
+  readonly parent: PagePosition | undefined;
   readonly number: number;
   readonly page: string;
   /** The offset of an entry. In a leaf it may also be the end of the page. */
   readonly at: number;
 }
 
-const capacityOf = (leaf: Place): number => (leaf.parent ? maxPageBytes : maxRootBytes(0));
+const capacityOf = (leaf: PagePosition): number => (leaf.parent ? maxPageBytes : maxRootBytes(0));
 
 /** Where in the tree an edit is. */
 type Edge = 'first' | 'last' | 'inside';
 
-function edgeOf(leaf: Place): Edge {
+function edgeOf(leaf: PagePosition): Edge {
   let [isFirst, isLast] = [leaf.at === 0, leaf.at === leaf.page.length];
   for (let place = leaf.parent; place; place = place.parent) {
     isFirst &&= place.at === 0;
@@ -87,7 +87,7 @@ function edgeOf(leaf: Place): Edge {
 }
 
 /** Where to split a page. At an end of the tree the old entries stay together, so appending leaves full pages. */
-function cutOf(page: string, edge: Edge): number {
+function splitOffset(page: string, edge: Edge): number {
   if (edge === 'first') return entryEnd(page, 0);
   return entryBefore(page, edge === 'last' ? page.length : page.length / 2);
 }
@@ -113,7 +113,7 @@ export class Tree {
   #isFound = false;
   /** Caches the last key lookup until the next write, as commands read before writing. `#isFound` refers to it. */
   #lastKey: string | undefined;
-  #lastLeaf: Place | undefined;
+  #lastLeaf: PagePosition | undefined;
 
   /** Pass `size` if it is known, to avoid counting. */
   constructor(pages: Pages, root: string, height: number, size?: number) {
@@ -132,13 +132,13 @@ export class Tree {
   // By key
 
   get(key: string): string | undefined {
-    const { page, at } = this.#byKey(key);
+    const { page, at } = this.#seekKey(key);
     return this.#isFound ? this.#pages.value(page, at) : undefined;
   }
 
   /** Returns the length of a key's value without reading the value. */
   lengthOf(key: string): number | undefined {
-    const { page, at } = this.#byKey(key);
+    const { page, at } = this.#seekKey(key);
     return this.#isFound ? this.#pages.valueLength(page, at) : undefined;
   }
 
@@ -167,7 +167,7 @@ export class Tree {
 
   /** Returns whether the key is new. */
   set(key: string, value: string): boolean {
-    const leaf = this.#byKey(key);
+    const leaf = this.#seekKey(key);
     const isNew = !this.#isFound;
     if (isNew) this.#insert(leaf, key, value);
     else if (this.#pages.hasValue(leaf.page, leaf.at, value)) this.#pages.isChanged = true;
@@ -184,7 +184,7 @@ export class Tree {
     if (items.length > 1) addCost(items.reduce((steps, { key }) => steps + 20 + (read(key).length >> 5), 0));
     items.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
     for (let i = 0; i < items.length; ) {
-      const leaf = this.#byKey(items[i]!.key);
+      const leaf = this.#seekKey(items[i]!.key);
       if (this.#isFound) others.push(items[i++]!);
       else i = this.#insertFrom(leaf, items, i);
     }
@@ -193,7 +193,7 @@ export class Tree {
 
   /** Adds an entry at the end without a search. The key must be greater than all existing keys. */
   append(key: string, value: string): void {
-    this.#insert(this.#byRank(this.size, this.size), key, value);
+    this.#insert(this.#seekRank(this.size, this.size), key, value);
   }
 
   /** Appends ascending keys with one edit per leaf. Produces the same pages as repeated calls to `append`. */
@@ -203,7 +203,7 @@ export class Tree {
 
   /** Returns whether there was such a key. */
   delete(key: string): boolean {
-    const leaf = this.#byKey(key);
+    const leaf = this.#seekKey(key);
     if (!this.#isFound) return false;
     this.#remove(leaf, 1);
     return true;
@@ -226,7 +226,7 @@ export class Tree {
       return undefined;
     };
     while (i < keys.length) {
-      const leaf = this.#byKey(keys[i]!);
+      const leaf = this.#seekKey(keys[i]!);
       if (this.#isFound) this.#filter(leaf, isDeleted);
       else i++;
     }
@@ -236,14 +236,14 @@ export class Tree {
   /** Deletes the entries that pass a test, with one edit of each leaf. */
   deleteWhere(test: (entry: TreeItem) => boolean): void {
     for (let rank = 0; rank < this.size; )
-      rank += this.#filter(this.#byRank(rank, rank), (page, at) => test(this.#entry(page, at)));
+      rank += this.#filter(this.#seekRank(rank, rank), (page, at) => test(this.#entry(page, at)));
   }
 
   /** The number of entries with a smaller key. */
   rank(key: string): number {
-    const leaf = this.#byKey(key);
+    const leaf = this.#seekKey(key);
     let rank = 0;
-    for (let place: Place | undefined = leaf; place; place = place.parent)
+    for (let place: PagePosition | undefined = leaf; place; place = place.parent)
       rank += countOf(place.page, place === leaf, place.at);
     return rank;
   }
@@ -251,7 +251,7 @@ export class Tree {
   // By rank
 
   at(rank: number): TreeItem {
-    const { page, at } = this.#byRank(rank, this.size - 1);
+    const { page, at } = this.#seekRank(rank, this.size - 1);
     return this.#entry(page, at);
   }
 
@@ -259,7 +259,7 @@ export class Tree {
   *entries(from: number, to: number, isReverse = false): Generator<TreeItem> {
     let [low, high] = [Math.max(from, 0), Math.min(to, this.size)];
     while (low < high) {
-      const { page, at } = this.#byRank(isReverse ? high - 1 : low, high - 1);
+      const { page, at } = this.#seekRank(isReverse ? high - 1 : low, high - 1);
       if (isReverse) {
         const starts: number[] = [];
         for (let start = 0; start <= at; start = entryEnd(page, start)) starts.push(start);
@@ -274,7 +274,7 @@ export class Tree {
   /** Visits all entries with ranks in [from, to), which must be in bounds. Faster than the `entries` generator. */
   forEach(from: number, to: number, visit: (entry: TreeItem) => void): void {
     for (let rank = from; rank < to; ) {
-      const { page, at } = this.#byRank(rank, to - 1);
+      const { page, at } = this.#seekRank(rank, to - 1);
       for (let start = at; start < page.length && rank < to; start = entryEnd(page, start), rank++)
         visit(this.#entry(page, start));
     }
@@ -294,7 +294,7 @@ export class Tree {
   }
 
   insertAt(rank: number, value: string): void {
-    this.#insert(this.#byRank(rank, this.size), '', value);
+    this.#insert(this.#seekRank(rank, this.size), '', value);
   }
 
   /** Inserts values at an end, one after the other, with one edit of each leaf. */
@@ -303,12 +303,12 @@ export class Tree {
   }
 
   setAt(rank: number, value: string): void {
-    this.#replace(this.#byRank(rank, this.size - 1), value);
+    this.#replace(this.#seekRank(rank, this.size - 1), value);
   }
 
   /** Returns the old value. */
   deleteAt(rank: number): string {
-    const leaf = this.#byRank(rank, this.size - 1);
+    const leaf = this.#seekRank(rank, this.size - 1);
     const old = this.#pages.value(leaf.page, leaf.at);
     this.#remove(leaf, 1);
     return old;
@@ -333,24 +333,24 @@ export class Tree {
 
   /** Deletes up to `limit` entries from `rank` on, within one leaf and `maxFreedPages`. Returns the count. */
   deleteInLeaf(rank: number, limit: number): number {
-    return this.#remove(this.#byRank(rank, this.size - 1), limit);
+    return this.#remove(this.#seekRank(rank, this.size - 1), limit);
   }
 
   /** The numbers of all pages below a page. */
-  *numbers(page = this.root, height = this.height): Generator<number> {
+  *pageNumbers(page = this.root, height = this.height): Generator<number> {
     for (let at = 0; at < page.length; at = entryEnd(page, at)) {
       const end = keyEnd(page, at);
       if (hasLargeKey(page, at))
-        for (const [number] of this.#pages.referenced(page, end - referenceBytes)) yield number;
-      if (hasLargeValue(page, at)) for (const [number] of this.#pages.referenced(page, end)) yield number;
+        for (const [number] of this.#pages.referencedPages(page, end - referenceBytes)) yield number;
+      if (hasLargeValue(page, at)) for (const [number] of this.#pages.referencedPages(page, end)) yield number;
       if (height === 0) continue;
       yield childAt(page, at);
-      yield* this.numbers(this.#pages.read(childAt(page, at)), height - 1);
+      yield* this.pageNumbers(this.#pages.read(childAt(page, at)), height - 1);
     }
   }
 
   /** The logical bytes of the pages below a page, estimated from about `samples` children of each inner page. */
-  weigh(samples: number, page = this.root, height = this.height): number {
+  estimateBytes(samples: number, page = this.root, height = this.height): number {
     const starts: number[] = [];
     for (let at = 0; at < page.length; at = entryEnd(page, at)) starts.push(at);
     addCost(starts.length);
@@ -361,7 +361,7 @@ export class Tree {
     for (let i = stride / 2; i < starts.length; i += stride) {
       const at = starts[Math.floor(i)]!;
       const child = this.#pages.read(childAt(page, at));
-      bytes += sizeOf(child.length) + this.weigh(samples, child, height - 1);
+      bytes += sizeOf(child.length) + this.estimateBytes(samples, child, height - 1);
       count += countAt(page, at);
     }
     return own + Math.round(bytes * (countOf(page, false) / count));
@@ -399,9 +399,14 @@ export class Tree {
   }
 
   /** The place of the key in its leaf, or of the next greater one. */
-  #byKey(key: string): Place {
+  #seekKey(key: string): PagePosition {
     if (this.#lastLeaf && key === this.#lastKey) return this.#lastLeaf;
-    let place: Place = { parent: undefined, number: 0, page: this.root, at: this.#search(this.root, key, this.height) };
+    let place: PagePosition = {
+      parent: undefined,
+      number: 0,
+      page: this.root,
+      at: this.#search(this.root, key, this.height),
+    };
     for (let height = this.height - 1; height >= 0; height--) {
       const number = childAt(place.page, place.at);
       const page = this.#pages.read(number);
@@ -442,10 +447,10 @@ export class Tree {
   }
 
   /** Finds the leaf position of a rank. A rank equal to the tree's size gives the end of the last leaf. */
-  #byRank(rank: number, maxRank: number): Place {
+  #seekRank(rank: number, maxRank: number): PagePosition {
     if (!(rank >= 0 && rank <= maxRank))
       throw new InvariantError(`a collection of ${this.size} entries has no rank ${rank}`);
-    let parent: Place | undefined;
+    let parent: PagePosition | undefined;
     let number = 0;
     let page = this.root;
     let left = rank;
@@ -477,7 +482,7 @@ export class Tree {
   /** Inserts entries at an end, one after the other. */
   #extend(end: 'first' | 'last', from: number, to: number, entryAt: (index: number) => string): void {
     for (let i = from; i < to; ) {
-      const leaf = this.#byRank(end === 'first' ? 0 : this.size, this.size);
+      const leaf = this.#seekRank(end === 'first' ? 0 : this.size, this.size);
       const first = i;
       let { page } = leaf;
       // The entry that overfills the leaf is the one that a split at this end cuts off.
@@ -488,12 +493,12 @@ export class Tree {
     }
   }
 
-  #insert(leaf: Place, key: string, value: string): void {
+  #insert(leaf: PagePosition, key: string, value: string): void {
     this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, this.#pages.entry(key, value)), 1);
   }
 
   /** Inserts an item at its place, and the next new ones that fit the leaf. Returns the index after them. */
-  #insertFrom(leaf: Place, items: readonly TreeItem[], first: number): number {
+  #insertFrom(leaf: PagePosition, items: readonly TreeItem[], first: number): number {
     const pages = this.#pages;
     const { page } = leaf;
     let copied = leaf.at;
@@ -515,7 +520,7 @@ export class Tree {
   }
 
   /** Whether a key belongs to a later leaf. */
-  #isBeyond(leaf: Place, key: string): boolean {
+  #isBeyond(leaf: PagePosition, key: string): boolean {
     for (let place = leaf.parent; place; place = place.parent) {
       const next = entryEnd(place.page, place.at);
       if (next < place.page.length) return this.#pages.compare(place.page, next, key) <= 0;
@@ -523,14 +528,14 @@ export class Tree {
     return false;
   }
 
-  #replace(leaf: Place, value: string): void {
+  #replace(leaf: PagePosition, value: string): void {
     const { page, at } = leaf;
     this.#pages.freeValue(page, at);
     const entry = entryOf(keyField(page, at), this.#pages.field(value, false));
     this.#write(leaf, spliced(page, at, entryEnd(page, at), entry), 0);
   }
 
-  #remove(leaf: Place, limit: number): number {
+  #remove(leaf: PagePosition, limit: number): number {
     const { page, at } = leaf;
     let end = at;
     let count = 0;
@@ -546,9 +551,9 @@ export class Tree {
   }
 
   /** Deletes matching entries from a leaf position on, until `isDeleted` returns undefined. Returns the number kept. */
-  #filter(leaf: Place, isDeleted: (page: string, at: number) => boolean | undefined): number {
+  #filter(leaf: PagePosition, isDeleted: (page: string, at: number) => boolean | undefined): number {
     const { page } = leaf;
-    let [kept, keptFrom, stayed, removed] = ['', 0, 0, 0];
+    let [kept, keptFrom, keptCount, removed] = ['', 0, 0, 0];
     for (let at = leaf.at; at < page.length; at = entryEnd(page, at)) {
       const verdict = isDeleted(page, at);
       if (verdict === undefined) break;
@@ -558,11 +563,11 @@ export class Tree {
         kept += page.slice(keptFrom, at);
         keptFrom = entryEnd(page, at);
         removed++;
-      } else stayed++;
+      } else keptCount++;
     }
-    addCost(removed + (stayed >> 1));
+    addCost(removed + (keptCount >> 1));
     if (removed > 0) this.#write(leaf, kept + page.slice(keptFrom), -removed);
-    return stayed;
+    return keptCount;
   }
 
   /**
@@ -570,10 +575,10 @@ export class Tree {
    * any. Returns the number of entries removed.
    */
   #cut(edge: number, from: number, to: number): number {
-    const way: Place[] = [];
-    for (let place = this.#byRank(edge, edge).parent; place; place = place.parent) way.unshift(place);
+    const path: PagePosition[] = [];
+    for (let place = this.#seekRank(edge, edge).parent; place; place = place.parent) path.unshift(place);
     let base = 0;
-    for (const [depth, place] of way.entries()) {
+    for (const [depth, place] of path.entries()) {
       const { page } = place;
       let [start, rank] = [0, base];
       for (; start < page.length && rank < from; start = entryEnd(page, start)) rank += countAt(page, start);
@@ -598,7 +603,7 @@ export class Tree {
   }
 
   /** Replaces a page's contents, which gained `added` entries, and updates its ancestors. Only a leaf may grow. */
-  #write(first: Place, contents: string, added: number, isLeaf = true): void {
+  #write(first: PagePosition, contents: string, added: number, isLeaf = true): void {
     this.#pages.isChanged = true;
     this.#lastLeaf = undefined;
     if (this.#size !== undefined) this.#size += added;
@@ -609,18 +614,18 @@ export class Tree {
       const { parent } = place;
       const count = countAt(parent.page, parent.at) + added;
       assert(page === '' ? count === 0 : count > 0, 'collection: the count of a page disagrees with its entries');
-      let above: string | undefined;
-      if (page === '') above = this.#drop(place, parent);
-      else if (page.length > maxPageBytes) above = this.#split(place, parent, page, count, first);
+      let parentPage: string | undefined;
+      if (page === '') parentPage = this.#drop(place, parent);
+      else if (page.length > maxPageBytes) parentPage = this.#split(place, parent, page, count, first);
       else if (shrinks && page.length < minPageBytes)
-        above = this.#merge(place, parent, page, count, isLeaf && place === first);
-      if (above === undefined) {
+        parentPage = this.#merge(place, parent, page, count, isLeaf && place === first);
+      if (parentPage === undefined) {
         this.#pages.write(place.number, page, place.page.length);
         if (added === 0) return;
         const end = entryEnd(parent.page, parent.at);
-        above = spliced(parent.page, end - 4, end, u32(count));
+        parentPage = spliced(parent.page, end - 4, end, u32(count));
       }
-      page = above;
+      page = parentPage;
     }
     this.#setRoot(page, shrinks);
   }
@@ -649,17 +654,23 @@ export class Tree {
 
   // Each method below returns the parent's new contents. `count` is the number of leaf entries under `page`.
 
-  #drop(place: Place, { page: above, at }: Place): string {
+  #drop(place: PagePosition, { page: parentPage, at }: PagePosition): string {
     this.#pages.write(place.number, null, place.page.length);
-    this.#pages.freeKey(above, at);
-    const rest = spliced(above, at, entryEnd(above, at), '');
+    this.#pages.freeKey(parentPage, at);
+    const rest = spliced(parentPage, at, entryEnd(parentPage, at), '');
     return at > 0 ? rest : this.#asPage(rest);
   }
 
-  #split(place: Place, { page: above, at }: Place, page: string, count: number, leaf: Place): string {
+  #split(
+    place: PagePosition,
+    { page: parentPage, at }: PagePosition,
+    page: string,
+    count: number,
+    leaf: PagePosition,
+  ): string {
     const pages = this.#pages;
     const isLeaf = place === leaf;
-    const cut = cutOf(page, edgeOf(leaf));
+    const cut = splitOffset(page, edgeOf(leaf));
     assert(cut > 0 && cut < page.length, 'collection: a split leaves an empty page');
     const left = page.slice(0, cut);
     const right = isLeaf ? page.slice(cut) : withFirstKey(page.slice(cut), emptyField);
@@ -673,27 +684,33 @@ export class Tree {
     const leftCount = countOf(left, isLeaf);
     assert(leftCount + countOf(right, isLeaf) === count, 'collection: a split changes the number of entries');
     const entries =
-      childEntry(keyField(above, at), keepsLeft ? place.number : added, leftCount) +
+      childEntry(keyField(parentPage, at), keepsLeft ? place.number : added, leftCount) +
       childEntry(key, keepsLeft ? added : place.number, count - leftCount);
-    return spliced(above, at, entryEnd(above, at), entries);
+    return spliced(parentPage, at, entryEnd(parentPage, at), entries);
   }
 
   /** Merges a page into a neighbour. Returns undefined if neither neighbour has space. */
-  #merge(place: Place, { page: above, at }: Place, page: string, count: number, isLeaf: boolean): string | undefined {
+  #merge(
+    place: PagePosition,
+    { page: parentPage, at }: PagePosition,
+    page: string,
+    count: number,
+    isLeaf: boolean,
+  ): string | undefined {
     const pages = this.#pages;
-    for (const otherAt of [at > 0 ? entryBefore(above, at) : above.length, entryEnd(above, at)]) {
-      if (otherAt === above.length) continue;
-      const number = childAt(above, otherAt);
+    for (const otherAt of [at > 0 ? entryBefore(parentPage, at) : parentPage.length, entryEnd(parentPage, at)]) {
+      if (otherAt === parentPage.length) continue;
+      const number = childAt(parentPage, otherAt);
       const other = pages.read(number);
       const [leftAt, rightAt, left, right] = otherAt < at ? [otherAt, at, other, page] : [at, otherAt, page, other];
-      const merged = left + (isLeaf ? right : withFirstKey(right, keyField(above, rightAt)));
+      const merged = left + (isLeaf ? right : withFirstKey(right, keyField(parentPage, rightAt)));
       if (merged.length > maxMergedBytes) continue;
-      assert(countOf(merged, isLeaf) - count === countAt(above, otherAt), 'collection: a merge changes the count');
-      if (isLeaf) pages.freeKey(above, rightAt);
+      assert(countOf(merged, isLeaf) - count === countAt(parentPage, otherAt), 'collection: a merge changes the count');
+      if (isLeaf) pages.freeKey(parentPage, rightAt);
       pages.write(place.number, null, place.page.length);
       pages.write(number, merged, other.length);
-      const entry = childEntry(keyField(above, leftAt), number, count + countAt(above, otherAt));
-      return spliced(above, leftAt, entryEnd(above, rightAt), entry);
+      const entry = childEntry(keyField(parentPage, leftAt), number, count + countAt(parentPage, otherAt));
+      return spliced(parentPage, leftAt, entryEnd(parentPage, rightAt), entry);
     }
     return undefined;
   }

@@ -3,7 +3,7 @@ import { type TimeUnit, timeUnits } from '../arguments.js';
 import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
 import { Failure } from '../replies/reply.js';
-import { wrongNumber } from '../table/lookup.js';
+import { wrongArgCount } from '../table/lookup.js';
 import { maxFieldDateMs } from './deadlines.js';
 
 type Args = readonly string[];
@@ -20,7 +20,7 @@ export function countedFields(args: Args): Args {
 }
 
 /** Parses a field deadline; -1 if past. In a long request a TTL counts from the run, as a commit cannot edit pages. */
-export function deadlineIn({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
+export function parseFieldDeadline({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
   const time = integer(arg);
   if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
   const date = time * unit.ms + (unit.isDate ? 0 : wallTime);
@@ -35,7 +35,7 @@ interface Grammar {
   readonly width: number;
   readonly conditions: Args;
   /** The alternative to EX, PX, EXAT and PXAT. Undefined if the command takes no expiry options. */
-  readonly timeless?: string;
+  readonly noExpiryOption?: string;
   readonly badCount: Failure;
   readonly tooShort?: string;
   readonly secondCondition?: string;
@@ -51,12 +51,12 @@ export const grammars = {
     badCount: new Failure('ERR Parameter `numFields` should be greater than 0'),
     tooShort: 'ERR FIELDS requires at least numfields and one field argument',
   },
-  hgetex: { from: 2, width: 1, conditions: [], timeless: 'PERSIST', badCount: invalidCount },
+  hgetex: { from: 2, width: 1, conditions: [], noExpiryOption: 'PERSIST', badCount: invalidCount },
   hsetex: {
     from: 2,
     width: 2,
     conditions: ['FNX', 'FXX'],
-    timeless: 'KEEPTTL',
+    noExpiryOption: 'KEEPTTL',
     badCount: invalidCount,
     secondCondition: 'ERR Only one of FXX or FNX arguments can be specified',
   },
@@ -64,9 +64,9 @@ export const grammars = {
 
 interface Options {
   /** The fields, in HSETEX each with its value. */
-  listed: Args;
+  fieldArgs: Args;
   condition?: string;
-  /** 0 if the grammar's `timeless` option (PERSIST or KEEPTTL) was given. */
+  /** 0 if the grammar's `noExpiryOption` option (PERSIST or KEEPTTL) was given. */
   deadline?: number;
 }
 
@@ -75,35 +75,35 @@ const maxShownBytes = 64 * 1024;
 const isUnit = (option: string): option is keyof typeof timeUnits => Object.hasOwn(timeUnits, option);
 
 export function optionsOf(keyspace: Keyspace, args: Args, grammar: Grammar): Options {
-  const { timeless } = grammar;
-  const options: Options = { listed: [] };
-  let areAtOdds = false;
+  const { noExpiryOption } = grammar;
+  const options: Options = { fieldArgs: [] };
+  let hasConflict = false;
   for (let i = grammar.from; i < args.length; i++) {
     const option = args[i]!.slice(0, 8).toUpperCase();
     if (option === 'FIELDS') {
-      if (options.listed.length > 0) throw new Failure('ERR FIELDS keyword specified multiple times');
-      options.listed = listedAfter(args, i, grammar);
-      i += 1 + options.listed.length;
+      if (options.fieldArgs.length > 0) throw new Failure('ERR FIELDS keyword specified multiple times');
+      options.fieldArgs = parseFieldArgs(args, i, grammar);
+      i += 1 + options.fieldArgs.length;
     } else if (grammar.conditions.includes(option)) {
       // HEXPIRE allows a repeated condition, and reports conflicting ones only after all other errors.
       if (options.condition && grammar.secondCondition) throw new Failure(grammar.secondCondition);
-      areAtOdds ||= option !== (options.condition ?? option);
+      hasConflict ||= option !== (options.condition ?? option);
       options.condition = option;
-    } else if (timeless && (option === timeless || isUnit(option))) {
+    } else if (noExpiryOption && (option === noExpiryOption || isUnit(option))) {
       if (options.deadline !== undefined)
-        throw new Failure(`ERR Only one of EX, PX, EXAT, PXAT or ${timeless} arguments can be specified`);
+        throw new Failure(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
       if (isUnit(option) && ++i === args.length) throw new Failure('ERR missing expire time');
-      options.deadline = isUnit(option) ? deadlineIn(keyspace, args, args[i]!, timeUnits[option]) : 0;
+      options.deadline = isUnit(option) ? parseFieldDeadline(keyspace, args, args[i]!, timeUnits[option]) : 0;
     } else throw new Failure(`ERR unknown argument: ${args[i]!.slice(0, maxShownBytes).split('\0')[0]}`);
   }
-  if (options.listed.length === 0) throw new Failure('ERR missing FIELDS argument');
-  if (areAtOdds) throw new Failure('ERR Multiple condition flags specified');
+  if (options.fieldArgs.length === 0) throw new Failure('ERR missing FIELDS argument');
+  if (hasConflict) throw new Failure('ERR Multiple condition flags specified');
   return options;
 }
 
-function listedAfter(args: Args, at: number, { width, badCount, tooShort }: Grammar): Args {
+function parseFieldArgs(args: Args, at: number, { width, badCount, tooShort }: Grammar): Args {
   if (at + 2 >= args.length && tooShort) throw new Failure(tooShort);
-  if (at + 1 === args.length) throw wrongNumber(args[0]!);
+  if (at + 1 === args.length) throw wrongArgCount(args[0]!);
   const count = integer(args[at + 1]!, badCount, 1);
   if (count >= 2 ** 31) throw badCount;
   const end = at + 2 + count * width;

@@ -16,7 +16,7 @@ export const maxFieldDateMs = 2 ** 46 - 1;
 const bigEndian = (n: number): string => String.fromCharCode(n >>> 16, (n >>> 8) & 255, n & 255);
 
 /** Encodes a time as big-endian bytes, which sort chronologically. */
-export const timeText = (ms: number): string => bigEndian(Math.floor(ms / 2 ** 24)) + bigEndian(ms % 2 ** 24);
+export const encodeTime = (ms: number): string => bigEndian(Math.floor(ms / 2 ** 24)) + bigEndian(ms % 2 ** 24);
 
 export function timeAt(text: string, at: number): number {
   let ms = 0;
@@ -24,7 +24,7 @@ export function timeAt(text: string, at: number): number {
   return ms;
 }
 
-const byTime = (deadline: number, field: string): string => `\0${timeText(deadline)}${field}`;
+const byTime = (deadline: number, field: string): string => `\0${encodeTime(deadline)}${field}`;
 const byField = (field: string): string => `\x01${field}`;
 
 export const hasDeadlines = ({ side }: Contents): boolean => side.root !== '';
@@ -42,7 +42,7 @@ export const dateOfDeadline = ({ logTime, wallTime }: Keyspace, deadline: number
 export function setDeadline(hash: Contents, field: string, deadline: number): number {
   const { side } = hash;
   const old = deadlineOfField(hash, field);
-  if (deadline !== 0) side.set(byField(field), timeText(deadline));
+  if (deadline !== 0) side.set(byField(field), encodeTime(deadline));
   else if (old !== 0) side.delete(byField(field));
   if (old !== 0) side.delete(byTime(old, field));
   if (deadline !== 0) side.set(byTime(deadline, field), '');

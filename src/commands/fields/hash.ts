@@ -92,11 +92,11 @@ export function remove(hash: Collection, field: string): boolean {
   if (!main.delete(field)) return false;
   setDeadline(hash, field, 0);
   if (meta === '') return true;
-  const gone = meta.charCodeAt(main.rank(field));
+  const removedPlace = meta.charCodeAt(main.rank(field));
   let rest = '';
   for (let rank = 0; rank < meta.length; rank++) {
     const place = meta.charCodeAt(rank);
-    if (place !== gone) rest += String.fromCharCode(place > gone ? place - 1 : place);
+    if (place !== removedPlace) rest += String.fromCharCode(place > removedPlace ? place - 1 : place);
   }
   addCost(meta.length >> 2);
   hash.meta = rest;

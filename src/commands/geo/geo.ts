@@ -10,7 +10,16 @@ import { addMember, type Result } from '../sets.js';
 import { openSorted, sortedSetCommands, store } from '../sorted-sets.js';
 import { distanceBetween, distanceWithin, type Shape, scoreRanges } from './areas.js';
 import { geohashOf, type Point, pointOf, scoreAt } from './grid.js';
-import { pointIn, positionOf, type Query, queryOf, type Syntax, showFixed, sourceAt, unitNamed } from './query.js';
+import {
+  parsePoint,
+  parseQuery,
+  positionOf,
+  type Query,
+  type Syntax,
+  showFixed,
+  sourceAt,
+  unitNamed,
+} from './query.js';
 
 /** The cost of converting one position, in budget steps. */
 const pointCost = 16;
@@ -18,7 +27,7 @@ const pointCost = 16;
 const showPoint = (point: Point, limit: ReplyLimit): Reply =>
   point.map((degrees) => double(limit.add(showFixed(degrees, 17).replace(/\.?0+$/, ''))));
 
-const geoadd: Command = (keyspace, args, isHeard) => {
+const geoadd: Command = (keyspace, args, isReplyUsed) => {
   const options = new Set<string>();
   let at = 2;
   while (/^(NX|XX|CH)$/i.test(args[at] ?? '')) options.add(args[at++]!.toUpperCase());
@@ -26,9 +35,9 @@ const geoadd: Command = (keyspace, args, isHeard) => {
   const scored = ['zadd', args[1]!, ...options];
   for (; at < args.length; at += 3) {
     addCost(pointCost);
-    scored.push(String(scoreAt(pointIn(args, at))), args[at + 2]!);
+    scored.push(String(scoreAt(parsePoint(args, at))), args[at + 2]!);
   }
-  return sortedSetCommands.zadd!(keyspace, scored, isHeard);
+  return sortedSetCommands.zadd!(keyspace, scored, isReplyUsed);
 };
 
 /** GEOPOS and GEOHASH. */
@@ -105,7 +114,7 @@ function showMatches(matches: readonly Match[], { given }: Query): Reply {
 function search(syntax: Syntax): Command {
   return (keyspace, args) => {
     const set = openSorted(keyspace, args[sourceAt(syntax)]!);
-    const query = queryOf(syntax, args, set);
+    const query = parseQuery(syntax, args, set);
     const matches = set.exists ? select(set, query) : [];
     if (query.destination === undefined) return showMatches(matches, query);
     const result: Result = new Map();

@@ -14,7 +14,7 @@ export const showFixed = (number: number, places: number): string =>
   (number < 0 || Object.is(number, -0) ? '-' : '') +
   (Number.isFinite(number) ? fixed(Math.abs(number), places) : 'inf');
 
-export function pointIn(args: readonly string[], at: number): Point {
+export function parsePoint(args: readonly string[], at: number): Point {
   const point = [score(args[at]!, notFloat), score(args[at + 1]!, notFloat)] as const;
   if (Math.abs(point[0]) <= maxLongitude && Math.abs(point[1]) <= maxLatitude) return point;
   throw new Failure(`ERR invalid longitude,latitude pair ${point.map((one) => showFixed(one, 6)).join(',')}`);
@@ -38,14 +38,14 @@ const badRadius = new Failure('ERR need numeric radius');
 const badWidth = new Failure('ERR need numeric width');
 const badHeight = new Failure('ERR need numeric height');
 
-function circleIn(args: readonly string[], at: number): Shape {
+function parseCircle(args: readonly string[], at: number): Shape {
   const radius = score(args[at]!, badRadius);
   if (radius < 0) throw new Failure('ERR radius cannot be negative');
   const unit = unitNamed(args[at + 1]!);
   return { isBox: false, halfWidth: radius * unit, halfHeight: radius * unit, unit };
 }
 
-function boxIn(args: readonly string[], at: number): Shape {
+function parseBox(args: readonly string[], at: number): Shape {
   const [width, height] = [score(args[at]!, badWidth), score(args[at + 1]!, badHeight)];
   if (width < 0 || height < 0) throw new Failure('ERR height or width cannot be negative');
   const unit = unitNamed(args[at + 2]!);
@@ -87,7 +87,7 @@ interface Option {
 }
 type Options = Readonly<Record<string, Option>>;
 
-function countIn(arg: string): number {
+function parseCount(arg: string): number {
   const count = integer(arg);
   if (count <= 0) throw new Failure('ERR COUNT must be > 0');
   return count;
@@ -95,37 +95,44 @@ function countIn(arg: string): number {
 
 const details = ['WITHDIST', 'WITHHASH', 'WITHCOORD'] as const;
 
-const common: Options = {
+const commonOptions: Options = {
   ...Object.fromEntries([...details, 'ANY'].map((name) => [name, { length: 0 }])),
   ASC: { length: 0, read: () => ({ order: 1 }) },
   DESC: { length: 0, read: () => ({ order: -1 }) },
-  COUNT: { length: 1, read: (args, at) => ({ count: countIn(args[at]!) }) },
+  COUNT: { length: 1, read: (args, at) => ({ count: parseCount(args[at]!) }) },
 };
 /** src/protocol/redis-keys.ts finds the destination by the same lengths. */
-const ofRadiusStore: Options = {
-  ...common,
+const radiusStoreOptions: Options = {
+  ...commonOptions,
   STORE: { length: 1, read: (args, at) => ({ destination: args[at]!, storesDistances: false }) },
   STOREDIST: { length: 1, read: (args, at) => ({ destination: args[at]!, storesDistances: true }) },
 };
-const ofSearch: Options = {
-  ...common,
+const searchOptions: Options = {
+  ...commonOptions,
   FROMMEMBER: { length: 1, excludes: 'FROMLONLAT', read: (args, at, set) => ({ centre: centreAt(set, args[at]!) }) },
-  FROMLONLAT: { length: 2, excludes: 'FROMMEMBER', read: (args, at) => ({ centre: pointIn(args, at) }) },
-  BYRADIUS: { length: 2, excludes: 'BYBOX', read: (args, at) => ({ shape: circleIn(args, at) }) },
-  BYBOX: { length: 3, excludes: 'BYRADIUS', read: (args, at) => ({ shape: boxIn(args, at) }) },
+  FROMLONLAT: { length: 2, excludes: 'FROMMEMBER', read: (args, at) => ({ centre: parsePoint(args, at) }) },
+  BYRADIUS: { length: 2, excludes: 'BYBOX', read: (args, at) => ({ shape: parseCircle(args, at) }) },
+  BYBOX: { length: 3, excludes: 'BYRADIUS', read: (args, at) => ({ shape: parseBox(args, at) }) },
 };
-const ofSearchStore: Options = { ...ofSearch, STOREDIST: { length: 0, read: () => ({ storesDistances: true }) } };
+const searchStoreOptions: Options = {
+  ...searchOptions,
+  STOREDIST: { length: 0, read: () => ({ storesDistances: true }) },
+};
 
 /** Parses the positional arguments. Also returns the index of the first option, and the allowed options. */
-function headOf({ area, stores }: Syntax, args: readonly string[], set: Collection): [Partial<Query>, number, Options] {
-  if (area === 'options') return stores ? [{ destination: args[1]! }, 3, ofSearchStore] : [{}, 2, ofSearch];
-  const options = stores ? ofRadiusStore : common;
-  if (area === 'point') return [{ centre: pointIn(args, 2), shape: circleIn(args, 4) }, 6, options];
-  return [set.exists ? { centre: centreAt(set, args[2]!), shape: circleIn(args, 3) } : {}, 5, options];
+function parsePositional(
+  { area, stores }: Syntax,
+  args: readonly string[],
+  set: Collection,
+): [Partial<Query>, number, Options] {
+  if (area === 'options') return stores ? [{ destination: args[1]! }, 3, searchStoreOptions] : [{}, 2, searchOptions];
+  const options = stores ? radiusStoreOptions : commonOptions;
+  if (area === 'point') return [{ centre: parsePoint(args, 2), shape: parseCircle(args, 4) }, 6, options];
+  return [set.exists ? { centre: centreAt(set, args[2]!), shape: parseCircle(args, 3) } : {}, 5, options];
 }
 
-export function queryOf(syntax: Syntax, args: readonly string[], set: Collection): Query {
-  const [head, first, options] = headOf(syntax, args, set);
+export function parseQuery(syntax: Syntax, args: readonly string[], set: Collection): Query {
+  const [head, first, options] = parsePositional(syntax, args, set);
   const given = new Set<string>();
   const query: Query = { given, ...head };
   for (let at = first; at < args.length; ) {

@@ -41,7 +41,7 @@ const accepts = (item: Item, byte: number): boolean =>
 // Compiling
 
 /** The set that begins at `at`, after its bracket, and the offset after it. As in Redis, it need not be closed. */
-function setAt(pattern: string, at: number): readonly [set: ByteSet, end: number] {
+function parseSet(pattern: string, at: number): readonly [set: ByteSet, end: number] {
   const set = [0, 0, 0, 0, 0, 0, 0, 0];
   const isNegated = pattern[at] === '^';
   let i = isNegated ? at + 1 : at;
@@ -59,14 +59,14 @@ function setAt(pattern: string, at: number): readonly [set: ByteSet, end: number
 }
 
 /** The part that begins at `start`, and the offset of the star after it; beyond the pattern if there is none. */
-function partAt(pattern: string, start: number): readonly [part: Part, end: number] {
+function parsePart(pattern: string, start: number): readonly [part: Part, end: number] {
   let at = start;
   while (at < pattern.length && !'*?[\\'.includes(pattern[at]!)) at++;
   if (at === pattern.length || pattern[at] === '*') return [pattern.slice(start, at), at];
   const items: Item[] = [];
   for (at = start; at < pattern.length && pattern[at] !== '*'; ) {
     if (pattern[at] === '[') {
-      const [set, end] = setAt(pattern, at + 1);
+      const [set, end] = parseSet(pattern, at + 1);
       items.push(set);
       at = end;
     } else if (pattern[at] === '\\' && at + 1 < pattern.length) {
@@ -78,11 +78,11 @@ function partAt(pattern: string, start: number): readonly [part: Part, end: numb
 }
 
 /** Compiles a pattern, or refuses it. */
-export function globOf(pattern: string, meter?: Meter): Glob | Failure {
+export function compileGlob(pattern: string, meter?: Meter): Glob | Failure {
   meter?.spend(workPerMatch * (4 + pattern.length));
   const parts: Part[] = [];
   for (let at = 0; at <= pattern.length; ) {
-    const [part, end] = partAt(pattern, at);
+    const [part, end] = parsePart(pattern, at);
     if (part !== '' || at === 0 || end >= pattern.length) parts.push(part);
     at = end + 1;
   }
@@ -92,7 +92,7 @@ export function globOf(pattern: string, meter?: Meter): Glob | Failure {
 
 // Matching
 
-function isAt(part: Part, name: string, at: number): boolean {
+function matchesAt(part: Part, name: string, at: number): boolean {
   if (typeof part === 'string') return name.startsWith(part, at);
   return part.every((item, i) => accepts(item, name.charCodeAt(at + i)));
 }
@@ -101,7 +101,7 @@ function isAt(part: Part, name: string, at: number): boolean {
 const maxNativeSearch = 200;
 
 /** One KMP step: returns the matched length after `byte`. `borders` is the failure table. */
-function extended(part: string, borders: Int32Array, matched: number, byte: number): number {
+function extendMatch(part: string, borders: Int32Array, matched: number, byte: number): number {
   let length = matched;
   while (length > 0 && part.charCodeAt(length) !== byte) length = borders[length - 1]!;
   return part.charCodeAt(length) === byte ? length + 1 : 0;
@@ -114,9 +114,9 @@ function findString(part: string, name: string, from: number): number {
     return at < 0 ? -1 : at + part.length;
   }
   const borders = new Int32Array(part.length);
-  for (let i = 1; i < part.length; i++) borders[i] = extended(part, borders, borders[i - 1]!, part.charCodeAt(i));
+  for (let i = 1; i < part.length; i++) borders[i] = extendMatch(part, borders, borders[i - 1]!, part.charCodeAt(i));
   for (let at = from, matched = 0; at < name.length; at++) {
-    matched = extended(part, borders, matched, name.charCodeAt(at));
+    matched = extendMatch(part, borders, matched, name.charCodeAt(at));
     if (matched === part.length) return at + 1;
   }
   return -1;
@@ -133,24 +133,24 @@ const states = new Int32Array(maxSearchedItems / 32);
  * occurs.
  */
 function findItems(part: readonly Item[], name: string, from: number, meter?: Meter): number {
-  const args = (part.length + 31) >> 5;
+  const wordCount = (part.length + 31) >> 5;
   hasMask.fill(0);
   states.fill(0);
   for (let at = from; at < name.length; at++) {
     const byte = name.charCodeAt(at);
-    const mask = byte * args;
+    const mask = byte * wordCount;
     if (hasMask[byte] === 0) {
       hasMask[byte] = 1;
-      for (let word = 0; word < args; word++) masks[mask + word] = 0;
+      for (let word = 0; word < wordCount; word++) masks[mask + word] = 0;
       for (let i = 0; i < part.length; i++) if (accepts(part[i]!, byte)) masks[mask + (i >> 5)]! |= 1 << i;
       meter?.spend(part.length);
     }
-    for (let word = 0, carry = 1; word < args; word++) {
+    for (let word = 0, carry = 1; word < wordCount; word++) {
       const state = states[word]!;
       states[word] = ((state << 1) | carry) & masks[mask + word]!;
       carry = state >>> 31;
     }
-    if ((states[args - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
+    if ((states[wordCount - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
   }
   return -1;
 }
@@ -178,10 +178,10 @@ export class Glob {
     const last = parts[parts.length - 1]!;
     const fits = parts.length === 1 ? name.length === this.#minLength : name.length >= this.#minLength;
     meter?.spend(workPerMatch + (fits ? this.#minLength : 0));
-    if (!fits || !isAt(first, name, 0)) return false;
+    if (!fits || !matchesAt(first, name, 0)) return false;
     if (parts.length === 1) return true;
     const end = name.length - last.length;
-    if (!isAt(last, name, end)) return false;
+    if (!matchesAt(last, name, end)) return false;
     for (let i = 1, at = first.length; i < parts.length - 1; i++) {
       const part = parts[i]!;
       const isString = typeof part === 'string';

@@ -6,7 +6,7 @@ import { mayRun, type Permissions, type Rule } from '../../protocol/permissions.
 import type { Allowed } from '../keyspace.js';
 import { Failure } from '../replies/reply.js';
 import { integerIn } from '../table/lookup.js';
-import { type Glob, globOf, type Meter } from './glob.js';
+import { compileGlob, type Glob, type Meter } from './glob.js';
 
 const syntaxError = new Failure('ERR syntax error');
 /** SCAN's COUNT is capped at this value. */
@@ -77,7 +77,7 @@ export const scopeName = (permissions: Allowed, database: number): string =>
 export type KeyRange = readonly [start: string, end: string];
 
 /** The ranges of the keys in a scope that begin with `prefix` and are not before `from`, sorted and disjoint. */
-export function visible({ prefixes, keys }: Scope, prefix: string, from = ''): readonly KeyRange[] {
+export function visibleRanges({ prefixes, keys }: Scope, prefix: string, from = ''): readonly KeyRange[] {
   const parts = prefixes.some((one) => prefix.startsWith(one)) ? [prefix] : prefixes;
   return [...parts.map((one): KeyRange => [one, endOf(one)]), ...keys.map((key): KeyRange => [key, `${key}\0`])]
     .filter(([start, end]) => start.startsWith(prefix) && (end === '' || from < end))
@@ -95,7 +95,7 @@ export interface Scan {
   readonly type: string | undefined;
 }
 
-export function scanOf([, cursor, ...args]: readonly string[], meter: Meter): Scan | Failure {
+export function parseScanArgs([, cursor, ...args]: readonly string[], meter: Meter): Scan | Failure {
   // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
   const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
   if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
@@ -113,11 +113,11 @@ export function scanOf([, cursor, ...args]: readonly string[], meter: Meter): Sc
       options.count = Math.min(count, maxCount);
     }
   }
-  const glob = globOf(options.pattern, meter);
+  const glob = compileGlob(options.pattern, meter);
   if (glob instanceof Failure) return glob;
   return { cursor: digits[1], count: options.count, glob, type: options.type };
 }
 
-export function flushProblem([, mode, more]: readonly string[]): Failure | undefined {
+export function checkFlushArgs([, mode, more]: readonly string[]): Failure | undefined {
   return more !== undefined || !/^(sync|async)?$/i.test(mode ?? '') ? syntaxError : undefined;
 }

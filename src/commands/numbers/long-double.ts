@@ -13,14 +13,14 @@ export interface LongDouble {
 
 const mantissaBits = 64;
 /** Numbers overflow at 2 to this power. */
-const beyond = 16_384;
+const maxExponent = 16_384;
 /** 2 to this power is the smallest number above 0. */
-const smallest = -16_445;
+const minExponent = -16_445;
 const decimals = 17;
 /** Longer strings are rejected as numbers. */
-export const longestText = 5_119;
+export const maxNumberLength = 5_119;
 /** Powers of ten beyond this make every number infinite or 0, and are not computed. */
-const maxTens = 10_000;
+const maxPowerOfTen = 10_000;
 
 const infinite = (sign: bigint): LongDouble => ({ mantissa: sign, exponent: Number.POSITIVE_INFINITY });
 
@@ -51,13 +51,13 @@ function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDoub
   let by = estimate;
   if (bitsOf(by > 0 ? n / (d << BigInt(by)) : (n << BigInt(-by)) / d) > mantissaBits) by++;
   const mantissa = scale(by);
-  if (bitsOf(mantissa) + by + exponent > beyond) return infinite(sign);
+  if (bitsOf(mantissa) + by + exponent > maxExponent) return infinite(sign);
   return { mantissa: sign * mantissa, exponent: by + exponent };
 }
 
 /** Parses a number. Returns undefined if the text is invalid. */
 export function parse(text: string): LongDouble | undefined {
-  if (text.length > longestText) return undefined;
+  if (text.length > maxNumberLength) return undefined;
   const [, minus, rest] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
   if (rest === undefined) return undefined;
   const sign = minus === undefined ? 1n : -1n;
@@ -67,19 +67,19 @@ export function parse(text: string): LongDouble | undefined {
   const digits = whole + part;
   if (digits === '') return undefined;
   const n = BigInt(hex ? `0x${digits}` : digits);
-  if (hex) return inRange(nearest(sign, n, 1n, bounded(Number(power)) - 4 * part.length));
-  const tens = bounded(Number(power)) - part.length;
+  if (hex) return inRange(nearest(sign, n, 1n, clampPower(Number(power)) - 4 * part.length));
+  const tens = clampPower(Number(power)) - part.length;
   return inRange(tens < 0 ? nearest(sign, n, 10n ** BigInt(-tens), 0) : nearest(sign, n * 10n ** BigInt(tens), 1n, 0));
 }
 
 /** As in Redis, a number that overflows or underflows is invalid. */
 function inRange(number: LongDouble): LongDouble | undefined {
-  const isTooSmall = number.mantissa !== 0n && bitsOf(number.mantissa) + number.exponent < smallest;
+  const isTooSmall = number.mantissa !== 0n && bitsOf(number.mantissa) + number.exponent < minExponent;
   return isFiniteNumber(number) && !isTooSmall ? number : undefined;
 }
 
-function bounded(power: number): number {
-  return Math.max(-maxTens, Math.min(maxTens, power));
+function clampPower(power: number): number {
+  return Math.max(-maxPowerOfTen, Math.min(maxPowerOfTen, power));
 }
 
 /** Adds two finite numbers, rounding to the nearest long double. */

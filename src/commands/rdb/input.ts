@@ -23,9 +23,9 @@ export class Input {
   #bytes: Buffer = Buffer.alloc(0);
   #at = 0;
   /** The number of bytes consumed before `#bytes`. `#crc` covers them. */
-  #passed = 0;
-  #arrived: Buffer[] = [];
-  #arrivedBytes = 0;
+  #consumedBytes = 0;
+  #pendingChunks: Buffer[] = [];
+  #pendingBytes = 0;
   #isEnded = false;
 
   /** `charge` receives the length of each string before it is unpacked, and may throw. */
@@ -35,8 +35,8 @@ export class Input {
   }
 
   push(bytes: Buffer): void {
-    this.#arrived.push(bytes);
-    this.#arrivedBytes += bytes.length;
+    this.#pendingChunks.push(bytes);
+    this.#pendingBytes += bytes.length;
   }
 
   end(): void {
@@ -44,7 +44,7 @@ export class Input {
   }
 
   get offset(): number {
-    return this.#passed + this.#at;
+    return this.#consumedBytes + this.#at;
   }
 
   /** The checksum of all bytes read so far. */
@@ -54,12 +54,12 @@ export class Input {
   }
 
   *byte(): Parser<number> {
-    if (this.#left < 1) yield* this.#need(1);
+    if (this.#bytesLeft < 1) yield* this.#need(1);
     return this.#bytes[this.#at++]!;
   }
 
   *bytes(count: number): Parser<Buffer> {
-    if (this.#left < count) yield* this.#need(count);
+    if (this.#bytesLeft < count) yield* this.#need(count);
     this.#at += count;
     return this.#bytes.subarray(this.#at - count, this.#at);
   }
@@ -91,7 +91,7 @@ export class Input {
   /** Reads a string as Latin-1 text. */
   *string(): Parser<string> {
     const length = this.#bytes[this.#at] ?? compressed;
-    if (length >= 64 || length >= this.#left) return (yield* this.blob()).toString('latin1');
+    if (length >= 64 || length >= this.#bytesLeft) return (yield* this.blob()).toString('latin1');
     this.#charge(length);
     this.#at += 1 + length;
     return this.#bytes.toString('latin1', this.#at - length, this.#at);
@@ -121,55 +121,55 @@ export class Input {
   }
 
   *#skip(count: number): Parser<Buffer> {
-    for (let left = count; left > 0; ) left -= (yield* this.bytes(Math.min(left, this.#left || 1))).length;
+    for (let left = count; left > 0; ) left -= (yield* this.bytes(Math.min(left, this.#bytesLeft || 1))).length;
     this.hasSkipped = true;
     return Buffer.alloc(0);
   }
 
-  get #left(): number {
+  get #bytesLeft(): number {
     return this.#bytes.length - this.#at;
   }
 
   *#need(count: number): Parser<void> {
     yield* this.#fill(count);
-    if (this.#left < count) throw new BadRdb('it is cut short, or a length in it is wrong; copy it again');
+    if (this.#bytesLeft < count) throw new BadRdb('it is cut short, or a length in it is wrong; copy it again');
   }
 
   /** Joins the pieces only when there are enough, so that a long string is copied once. */
   *#fill(count: number): Parser<void> {
-    while (this.#left + this.#arrivedBytes < count && !this.#isEnded) yield;
+    while (this.#bytesLeft + this.#pendingBytes < count && !this.#isEnded) yield;
     this.#compact();
-    const pieces = this.#left > 0 ? [this.#bytes, ...this.#arrived] : this.#arrived;
+    const pieces = this.#bytesLeft > 0 ? [this.#bytes, ...this.#pendingChunks] : this.#pendingChunks;
     this.#bytes = pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
-    this.#arrived = [];
-    this.#arrivedBytes = 0;
+    this.#pendingChunks = [];
+    this.#pendingBytes = 0;
   }
 
   #compact(): void {
     this.#crc.add(this.#bytes.subarray(0, this.#at));
     this.#bytes = this.#bytes.subarray(this.#at);
-    this.#passed += this.#at;
+    this.#consumedBytes += this.#at;
     this.#at = 0;
   }
 }
 
 /** LZF. A control byte below 32 precedes literal bytes; any other begins the length and distance of a repetition. */
 function decompress(packed: Buffer, length: number): Buffer {
-  const wrong = () => damaged('a compressed string does not unpack');
+  const corrupt = () => damaged('a compressed string does not unpack');
   const bytes = Buffer.allocUnsafe(length);
   let to = 0;
   for (let at = 0; at < packed.length; ) {
     const control = packed[at++]!;
     if (control < 32) {
-      if (at + control >= packed.length || to + control >= length) throw wrong();
+      if (at + control >= packed.length || to + control >= length) throw corrupt();
       for (let i = 0; i <= control; i++) bytes[to++] = packed[at++]!;
       continue;
     }
     const end = to + 2 + (control >> 5) + (control >> 5 === 7 ? packed[at++]! : 0);
     let from = to - 1 - ((control & 31) << 8) - packed[at++]!;
-    if (at > packed.length || from < 0 || end > length) throw wrong();
+    if (at > packed.length || from < 0 || end > length) throw corrupt();
     while (to < end) bytes[to++] = bytes[from++]!;
   }
-  if (to !== length) throw wrong();
+  if (to !== length) throw corrupt();
   return bytes;
 }

@@ -129,7 +129,7 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
     check(!unowned.has(id), 'pending entries');
     unowned.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
   }
-  function* owned(consumer: string, seenMs: number, activeMs: number, count: number): Parser<void, Element> {
+  function* readConsumer(consumer: string, seenMs: number, activeMs: number, count: number): Parser<void, Element> {
     yield { section: 'consumers', row: [group, consumer, timeText(seenMs), activeMs < 0 ? '-1' : timeText(activeMs)] };
     for (let left = count; left > 0; left--) {
       const id = yield* readRawId(input);
@@ -142,11 +142,11 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
   for (let left = yield* input.length(); left > 0; left--) {
     const [name, seenMs] = [yield* input.string(), yield* input.time()];
     const activeMs = revision >= 3 ? yield* input.time() : seenMs;
-    yield* owned(name, seenMs, activeMs, yield* input.length());
+    yield* readConsumer(name, seenMs, activeMs, yield* input.length());
   }
   // XPENDING of Redis shows the entries that XNACK has released under the empty name too.
   const released = revision >= 5 ? yield* input.length() : 0;
-  if (released > 0) yield* owned('', 0, -1, released);
+  if (released > 0) yield* readConsumer('', 0, -1, released);
   check(unowned.size === 0, 'pending entries');
 }
 

@@ -88,7 +88,7 @@ const stream = (revision: number): CollectionFormat => ['stream', (input) => rea
 
 type Formats = Readonly<Record<number, CollectionFormat>>;
 
-const common: Formats = {
+const commonFormats: Formats = {
   1: ['list', repeated(single)],
   2: ['set', repeated(single)],
   3: ['zset', repeated(withTextScore)],
@@ -108,8 +108,13 @@ const common: Formats = {
   20: ['set', packedSingles],
   21: stream(3),
 };
-const ofRedis: Formats = { 24: ['hash', expiringHash], 25: ['hash', packedExpiringHash], 26: stream(4), 27: stream(5) };
-const ofValkey: Formats = { 22: ['hash', repeated(valkeyField)] };
+const redisFormats: Formats = {
+  24: ['hash', expiringHash],
+  25: ['hash', packedExpiringHash],
+  26: stream(4),
+  27: stream(5),
+};
+const valkeyFormats: Formats = { 22: ['hash', repeated(valkeyField)] };
 
 export const collectionFormat = (encoding: number, version: number): CollectionFormat | undefined =>
-  common[encoding] ?? (version === VALKEY_VERSION ? ofValkey : ofRedis)[encoding];
+  commonFormats[encoding] ?? (version === VALKEY_VERSION ? valkeyFormats : redisFormats)[encoding];

@@ -5,16 +5,16 @@ import {
   FailureAfterEffects,
   Fields,
   LongReply,
+  MultipleReplies,
   NestedFields,
   Pairs,
-  Prose,
   Push,
   Ready,
   ReadyLine,
   type Reply,
-  Several,
+  Resp3Scalar,
   Status,
-  Typed,
+  VerbatimText,
 } from './reply.js';
 
 /** Subclasses precede their base classes. The indexes are stored in batches and rounds, so never reorder them. */
@@ -24,13 +24,13 @@ const classes = [
   Failure,
   NestedFields,
   Fields,
-  Prose,
+  VerbatimText,
   Push,
   Ready,
   ReadyLine,
-  Several,
+  MultipleReplies,
   Status,
-  Typed,
+  Resp3Scalar,
   Pairs,
 ];
 
@@ -42,9 +42,9 @@ interface PackedObject {
 export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
 
 /** A reply that crosses between threads. Batches never carry a long one. */
-export type Crossing = Packed | Pick<LongReply, 'chunks' | 'lengths'>;
+export type ThreadReply = Packed | Pick<LongReply, 'chunks' | 'lengths'>;
 
-export const arrived = (reply: Crossing): Reply =>
+export const fromThreadReply = (reply: ThreadReply): Reply =>
   typeof reply === 'object' && reply && 'chunks' in reply ? new LongReply(reply.chunks, reply.lengths) : unpack(reply);
 
 export function pack(reply: Reply): Packed {

@@ -19,7 +19,7 @@ import { errorText, Interpreter, type ScriptHost, seal, setServerApi } from './i
 import { loadingLibrary } from './library.js';
 import type { FunctionIndex, Library } from './library-records.js';
 import { type Registration, registerFunction, splitLibrary } from './registration.js';
-import { isOverrun, mayWrite, overrun, type Script } from './run.js';
+import { isOverrun, overrun, type Script, writeFlagError } from './run.js';
 
 const chunk = 'user_function';
 /** Every FCALL reruns the top level, so the top level must leave most of a round's budget to the function. */
@@ -90,7 +90,7 @@ export function runFunction(call: Script, index: FunctionIndex | undefined, host
   if (!library) return notFound;
   const { name, flags } = library.functions.find((one) => one.name.toLowerCase() === key)!;
   const isReadOnly = flags.includes('no-writes');
-  if (call.isReadOnly && !isReadOnly) return mayWrite;
+  if (call.isReadOnly && !isReadOnly) return writeFlagError;
   if (flags.includes('allow-oom')) host.grant(Quarters.consumers);
   interpreter ??= new Interpreter(chunk, [], freeCompileSteps);
   const enter = (main: LuaFunction, machine: Machine) => {

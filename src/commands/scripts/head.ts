@@ -1,7 +1,7 @@
 /** Parses the shebang line of a Redis 7 script: `#!lua`, optionally with `flags=`. */
 import { Failure } from '../replies/reply.js';
 
-export interface Head {
+export interface Shebang {
   /** The source after the shebang. It keeps the newline, so that line numbers are unchanged. */
   readonly code: string;
   /** Undefined if the script has no shebang. */
@@ -19,7 +19,7 @@ export const scriptFlags = [
   'allow-key-locking',
 ];
 
-export function headOf(source: string): Head | Failure {
+export function parseShebang(source: string): Shebang | Failure {
   if (!source.startsWith('#!')) return { code: source, isReadOnly: undefined, allowsOom: false };
   const end = source.indexOf('\n');
   if (end < 0) return new Failure('ERR Invalid script shebang');

@@ -38,12 +38,12 @@ const places = Array.from({ length: 15 }, (_, i) => 16 + i);
 /** Maximum size of the libraries' JSON. The remaining record space holds the change ids. */
 export const MAX_LIBRARY_BYTES = 950 * 1024;
 
-type System = (key: string) => Uint8Array | undefined;
+type ReadSystemRecord = (key: string) => Uint8Array | undefined;
 
-const valueAt = (system: System, place: number): Uint8Array => system(scriptKey(place)) ?? new Uint8Array(0);
+const valueAt = (system: ReadSystemRecord, place: number): Uint8Array => system(scriptKey(place)) ?? new Uint8Array(0);
 
 /** Reads the library state from the records, reusing `known` if it is still current. */
-export function libraryStateIn(system: System, known = noLibraries): LibraryState {
+export function libraryStateIn(system: ReadSystemRecord, known = noLibraries): LibraryState {
   const start = Buffer.from(valueAt(system, places[0]!).subarray(0, 64)).toString('latin1');
   if (start === '') return noLibraries;
   if (start.startsWith(`{"generation":${known.generation},"changes":[${known.changes[0]}`)) return known;
@@ -51,7 +51,7 @@ export function libraryStateIn(system: System, known = noLibraries): LibraryStat
 }
 
 /** Returns the records that must be rewritten to store this JSON. */
-export function changedRecords(system: System, json: string): ScriptRecord[] {
+export function changedRecords(system: ReadSystemRecord, json: string): ScriptRecord[] {
   return places.flatMap((place, i) => {
     const value = Buffer.from(json.slice(i * MAX_MEMBERS_BYTES, (i + 1) * MAX_MEMBERS_BYTES), 'latin1');
     return value.equals(valueAt(system, place)) ? [] : { place, value };

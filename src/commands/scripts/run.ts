@@ -6,10 +6,10 @@ import type { Machine } from '../../lua/machine.js';
 import { LuaError, type LuaFunction, LuaTable } from '../../lua/values.js';
 import { Quarters } from '../../store/reserve.js';
 import { Failure, type Reply } from '../replies/reply.js';
-import { headOf } from './head.js';
+import { parseShebang } from './head.js';
 import { Interpreter, type ScriptHost, syntaxFailure } from './interpreter.js';
 
-export const mayWrite = new Failure('ERR Can not execute a script with write flag using *_ro command.');
+export const writeFlagError = new Failure('ERR Can not execute a script with write flag using *_ro command.');
 
 /** Returned instead of a reply when the step budget runs out. Nothing has changed. */
 export const overrun = new Failure('ERR the script took too many steps; nothing was done');
@@ -38,8 +38,8 @@ export const labelOf = ({ source, isFunction }: Script): string => (isFunction ?
 const interpreter = new Interpreter('user_script', ['KEYS', 'ARGV']);
 
 /** Checks that a script compiles. Returns the error or `overrun`, or undefined if it is valid. */
-export function problemOf(source: string, budget: Budget): Failure | undefined {
-  const head = headOf(source);
+export function compileError(source: string, budget: Budget): Failure | undefined {
+  const head = parseShebang(source);
   if (head instanceof Failure) return head;
   try {
     interpreter.compile(head.code, budget);
@@ -56,9 +56,9 @@ export function problemOf(source: string, budget: Budget): Failure | undefined {
  * JavaScript error (such as stack overflow) is thrown, and the caller then rolls back.
  */
 export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply {
-  const head = headOf(script.source);
+  const head = parseShebang(script.source);
   if (head instanceof Failure) return head;
-  if (script.isReadOnly && head.isReadOnly === false) return mayWrite;
+  if (script.isReadOnly && head.isReadOnly === false) return writeFlagError;
   if (head.allowsOom) host.grant(Quarters.consumers);
   const enter = (main: LuaFunction, { globals }: Machine) => {
     globals.set('KEYS', LuaTable.of(script.keys));

@@ -10,14 +10,14 @@ import {
   NestedFields,
   ok,
   Pairs,
-  Prose,
   Ready,
   type Reply,
+  Resp3Scalar,
   readyValue,
   ScriptFailure,
   Status,
   sizeOf,
-  Typed,
+  VerbatimText,
 } from '../replies/reply.js';
 
 const tooDeep = new Failure('ERR reached lua stack limit');
@@ -31,14 +31,14 @@ export function toValue(result: Reply, resp = 2): Value {
   if (Array.isArray(result)) return LuaTable.of(result.map(inner));
   if (result instanceof Status) return LuaTable.from({ ok: result.text });
   if (result instanceof Failure) return LuaTable.from({ err: result.text });
-  if (result instanceof Typed)
+  if (result instanceof Resp3Scalar)
     return resp === 3 && result.mark === ','
       ? LuaTable.from({ double: Number(result.text.replace('inf', 'Infinity')) })
       : inner(result.plain);
   if (result instanceof Pairs) return inner(resp === 3 ? result.entries : flat(result.entries));
   if (result instanceof NestedFields && resp === 2) return inner(result.entries);
   if (result instanceof Ready) return inner(readyValue(result));
-  if (result instanceof Prose)
+  if (result instanceof VerbatimText)
     return resp === 3
       ? LuaTable.from({ verbatim_string: LuaTable.from({ string: result.text, format: result.format }) })
       : result.text;
@@ -103,7 +103,7 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
   if (depth > 100) return tooDeep;
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return Number.isSafeInteger(value) ? value : toInteger(value);
-  if (typeof value === 'boolean' && resp === 3) return new Typed('#', value ? 't' : 'f', value ? 1 : 0);
+  if (typeof value === 'boolean' && resp === 3) return new Resp3Scalar('#', value ? 't' : 'f', value ? 1 : 0);
   if (value === true) return 1;
   if (!(value instanceof LuaTable)) return null;
   const [status, failure] = [value.get('ok'), value.get('err')];
@@ -121,16 +121,16 @@ function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | un
   const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
   if (typeof double === 'number') {
     const text = showDouble(double);
-    return new Typed(',', text, text);
+    return new Resp3Scalar(',', text, text);
   }
   if (map instanceof LuaTable) return new Fields(map.keys().map((key) => [inner(key), inner(map.get(key))]));
   if (set instanceof LuaTable) return new Elements(set.keys().map(inner));
   if (typeof large === 'string') {
     const text = large.replace(/[\r\n]/g, ' ');
-    return new Typed('(', text, text);
+    return new Resp3Scalar('(', text, text);
   }
   if (!(verbatim instanceof LuaTable)) return undefined;
   const [format, text] = [verbatim.get('format'), verbatim.get('string')];
   if (typeof format !== 'string' || typeof text !== 'string') return undefined;
-  return new Prose(text, format.slice(0, 3).padEnd(3));
+  return new VerbatimText(text, format.slice(0, 3).padEnd(3));
 }

@@ -39,24 +39,24 @@ function optionsOf(args: readonly string[], first: number) {
 /** The reply for one id. */
 const Outcome = { absent: -1, deleted: 1, needed: 2 } as const;
 
-const needs = (group: Group, id: Id): boolean => id > group.lastId || group.findPending(id) !== undefined;
+const isNeededBy = (group: Group, id: Id): boolean => id > group.lastId || group.findPending(id) !== undefined;
 
 /** XDELEX, and XACKDEL, which deletes only what its group has pending. */
 function deleteByPolicy(acknowledges: boolean): Command {
   return (keyspace, args) => {
     const stream = new Stream(keyspace, args[1]!);
     const { policy, texts } = optionsOf(args, acknowledges ? 3 : 2);
-    const own = acknowledges ? Group.find(stream, args[2]!) : undefined;
-    if (!stream.exists || (acknowledges && !own)) return texts.map(() => Outcome.absent);
+    const ackGroup = acknowledges ? Group.find(stream, args[2]!) : undefined;
+    if (!stream.exists || (acknowledges && !ackGroup)) return texts.map(() => Outcome.absent);
     const ids = texts.map((text) => idOf(text));
     const groups = policy === 'KEEPREF' ? [] : [...Group.all(stream)];
     const { size } = stream.entries;
     const outcomes = ids.map((id) => {
       addCost(1 + groups.length);
-      if (own && !own.acknowledge(id)) return Outcome.absent;
+      if (ackGroup && !ackGroup.acknowledge(id)) return Outcome.absent;
       if (policy === 'DELREF') for (const group of groups) group.acknowledge(id);
-      else if (groups.some((group) => needs(group, id))) return Outcome.needed;
-      return stream.delete(id) || own ? Outcome.deleted : Outcome.absent;
+      else if (groups.some((group) => isNeededBy(group, id))) return Outcome.needed;
+      return stream.delete(id) || ackGroup ? Outcome.deleted : Outcome.absent;
     });
     stream.save(stream.entries.size < size ? 'xdel' : undefined);
     return outcomes;

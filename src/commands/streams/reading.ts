@@ -71,7 +71,7 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
 }
 
 /** Tracks the space left in a reply, which ends before the first entry that does not fit. One entry always fits. */
-class Space {
+class ReplySpace {
   isFull = false;
   #bytes: number;
   #isEmpty = true;
@@ -93,7 +93,7 @@ class Space {
 }
 
 /** The entries after an id that fit. */
-function entriesAfter({ entries }: Stream, id: Id, count: number, space: Space) {
+function entriesAfter({ entries }: Stream, id: Id, count: number, space: ReplySpace) {
   const from = entries.rank(after(id));
   const ids: Id[] = [];
   const replies: Reply[] = [];
@@ -107,7 +107,7 @@ function entriesAfter({ entries }: Stream, id: Id, count: number, space: Space) 
   return ids.length > 0 ? { ids, replies } : undefined;
 }
 
-function deliverNew(group: Group, time: number, options: Options, space: Space): Reply | undefined {
+function deliverNew(group: Group, time: number, options: Options, space: ReplySpace): Reply | undefined {
   const { count, consumer, needsAck } = options;
   const found = entriesAfter(group.stream, group.lastId, count, space);
   if (!found) {
@@ -122,7 +122,7 @@ function deliverNew(group: Group, time: number, options: Options, space: Space):
 }
 
 /** Delivers the pending entries of a consumer again. */
-function deliverPending(group: Group, id: Id, time: number, options: Options, space: Space): Reply | undefined {
+function deliverPending(group: Group, id: Id, time: number, options: Options, space: ReplySpace): Reply | undefined {
   const { count, consumer } = options;
   group.touch(consumer, time);
   const replies: Reply[] = [];
@@ -139,7 +139,7 @@ function deliverPending(group: Group, id: Id, time: number, options: Options, sp
 }
 
 /** Reads one stream. Returns undefined to omit it from the reply. */
-function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, space: Space): Reply | undefined {
+function readStream(keyspace: Keyspace, key: string, id: Id, options: Options, space: ReplySpace): Reply | undefined {
   const stream = new Stream(keyspace, key);
   if (options.group === undefined)
     return id < stream.lastId ? entriesAfter(stream, id, options.count, space)?.replies : undefined;
@@ -155,7 +155,7 @@ function read(hasGroup: boolean): Command {
     const firstId = (end + 1 + args.length) / 2;
     const keys = args.slice(end + 1, firstId);
     const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstId + i]!, options));
-    const space = new Space(keys);
+    const space = new ReplySpace(keys);
     // Atomic, so that a reply too long for the line protocol marks nothing as delivered.
     const found = keyspace.atomically(() =>
       keys.flatMap((key, i) => {
@@ -178,7 +178,7 @@ function read(hasGroup: boolean): Command {
 }
 
 /** Returns a blocked call's group, and its normalized arguments up to STREAMS. */
-export function waitingRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
+export function describeBlockedRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
   const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup');
   const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
   const counting = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
@@ -186,7 +186,7 @@ export function waitingRead(args: readonly string[]): { group: string | undefine
 }
 
 /** Whether a call would not block: the stream has an entry after `id` or for the group, or has lost that group. */
-export function answersRead(stream: Stream, group: string | undefined, id: Id): boolean {
+export function isReadReady(stream: Stream, group: string | undefined, id: Id): boolean {
   const last = group === undefined ? id : Group.find(stream, group)?.lastId;
   if (last === undefined) return true;
   return last < stream.lastId && stream.entries.rank(after(last)) < stream.entries.size;

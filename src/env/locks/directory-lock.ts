@@ -65,7 +65,7 @@ const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
  * Socket errors that are temporary or specific to this process. Another process may be able to make one there: when the
  * disk has space, or where /proc is mounted (libuv reports a missing directory as EACCES).
  */
-const PASSING_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
+const TRANSIENT_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
 /** Length of an abstract socket name without its leading zero byte. It fills sun_path, so that no runtime pads it. */
 const ABSTRACT_NAME = 107;
 
@@ -79,19 +79,19 @@ interface LockFile {
   release?(): void;
 }
 /** Acquires the lock of the first release; undefined: another process holds it. */
-type FirstLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
+type LegacyLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
 
 /** Locks the directory; undefined: another process holds the lock. Rejects with a DiskError. */
 export async function lockDataDir(
   path: string,
-  firstLock: FirstLock = LINUX ? lockByName : lockByProcessId,
+  legacyLock: LegacyLock = LINUX ? lockByName : lockByProcessId,
 ): Promise<DataDirLock | undefined> {
   const file = join(path, LOCK_FILE);
   try {
     const locked = LINUX ? await openAndLock(path, file) : openLocked(file);
     if (!locked) return undefined;
     const { fd, gap } = locked;
-    const first = await firstLock(path, fd).catch((error: unknown) => {
+    const first = await legacyLock(path, fd).catch((error: unknown) => {
       locked.release?.();
       closeSync(fd);
       throw error;
@@ -102,7 +102,7 @@ export async function lockDataDir(
       closeSync(fd);
     };
     // If the file was removed or replaced before it was locked, the lock excludes no other process.
-    if (first && isStill(file, fd)) return gap === undefined ? { release } : { release, gap: `${path} ${gap}` };
+    if (first && isSameFile(file, fd)) return gap === undefined ? { release } : { release, gap: `${path} ${gap}` };
     release();
     return undefined;
   } catch (error) {
@@ -110,7 +110,7 @@ export async function lockDataDir(
   }
 }
 
-function isStill(file: string, fd: number): boolean {
+function isSameFile(file: string, fd: number): boolean {
   // On Windows no process can remove or replace a file that is open exclusively. Also, some versions of libuv report
   // the volume's number with 64 bits for a name and with 32 bits for an open file (libuv pull request 4698).
   if (process.platform === 'win32') return true;
@@ -129,7 +129,7 @@ function openLocked(file: string): LockFile | undefined {
   } catch (error) {
     if (['EAGAIN', 'EBUSY'].includes(errno(error) ?? '')) return undefined;
     if (errno(error) !== 'ENOTSUP') throw error;
-    return { fd: openSync(file, flags, 0o600), gap: gapBecause('its file system does not lock files') };
+    return { fd: openSync(file, flags, 0o600), gap: partialLockWarning('its file system does not lock files') };
   }
 }
 
@@ -138,7 +138,7 @@ async function openAndLock(path: string, file: string): Promise<LockFile | undef
   const fd = openSync(file, constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
     const locked = await flock(fd);
-    const beside = locked === false ? undefined : await lockBeside(path, locked);
+    const beside = locked === false ? undefined : await addSocketLock(path, locked);
     if (beside) return { fd, ...beside };
   } catch (error) {
     closeSync(fd);
@@ -149,19 +149,19 @@ async function openAndLock(path: string, file: string): Promise<LockFile | undef
 }
 
 /** Locks the directory by sockets, if they work there. `locked`: whether the file is locked, or why it is not. */
-async function lockBeside(path: string, locked: true | string): Promise<Omit<LockFile, 'fd'> | undefined> {
+async function addSocketLock(path: string, locked: true | string): Promise<Omit<LockFile, 'fd'> | undefined> {
   try {
     return await lockBySocket(path);
   } catch (error) {
     const why = errno(error) ?? String(error);
-    if (locked !== true) return { gap: gapBecause(`${locked}, and sockets in it fail (${why})`) };
+    if (locked !== true) return { gap: partialLockWarning(`${locked}, and sockets in it fail (${why})`) };
     // If sockets fail for every process, a process that lacks `flock` logs its own warning.
-    if (!PASSING_ERRORS.includes(why)) return {};
+    if (!TRANSIENT_ERRORS.includes(why)) return {};
     return { gap: `is not locked against processes in containers without the program flock: a socket fails (${why})` };
   }
 }
 
-function gapBecause(why: string): string {
+function partialLockWarning(why: string): string {
   return `is locked against other processes here, but not against those in other containers: ${why}`;
 }
 

@@ -34,20 +34,20 @@ import { closeSync, linkSync, openSync, readdirSync, rmSync, writeFileSync } fro
 import { connect, createServer, type Server } from 'node:net';
 import { errno } from '../disk-errors.js';
 
-const numbered = /^lock-([1-9]\d{0,14})$/;
+const lockNamePattern = /^lock-([1-9]\d{0,14})$/;
 
 /** The number in the name of a lock. NaN for any other file, which is neither higher nor lower than a number. */
-const numberOf = (name: string): number => Number(numbered.exec(name)?.[1]);
+const numberOf = (name: string): number => Number(lockNamePattern.exec(name)?.[1]);
 
 /** The highest number in the directory; 0 if there is none. */
-function highest(directory: string): number {
+function highestLockNumber(directory: string): number {
   return readdirSync(directory)
     .map(numberOf)
     .reduce((max, number) => (number > max ? number : max), 0);
 }
 
 /** Whether a process listens on this socket. A process that is frozen, busy or owned by another user counts. */
-function answers(path: string): Promise<boolean> {
+function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path, () => {
       socket.destroy();
@@ -99,14 +99,14 @@ function listen(path: string): Promise<Server> {
 async function takeNumber(directory: string, socketPath: string): Promise<number | undefined> {
   try {
     for (;;) {
-      const last = highest(directory);
-      if (last > 0 && (await answers(`${directory}/lock-${last}`))) return undefined;
+      const last = highestLockNumber(directory);
+      if (last > 0 && (await isListening(`${directory}/lock-${last}`))) return undefined;
       const own = last + 1;
       const linked = tryLink(socketPath, `${directory}/lock-${own}`);
       // Only a process that has locked the directory removes the files of others.
       if (linked === 'missing') return undefined;
       if (linked === 'exists') continue;
-      if (highest(directory) === own) {
+      if (highestLockNumber(directory) === own) {
         for (const name of readdirSync(directory)) if (numberOf(name) < own) remove(`${directory}/${name}`);
         return own;
       }

@@ -8,7 +8,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { otherFormOf, pemText } from '../../base/secret-text.js';
+import { describeNonPem, pemText } from '../../base/secret-text.js';
 import { dateText } from '../date-text.js';
 import type { PeerValidator } from '../env.js';
 import { holderOf, isIssuedBy, secureOptions, seenByPeers } from './peer-certificate.js';
@@ -24,13 +24,13 @@ export interface CredentialFiles {
 }
 
 /** Contents of the files, and the context that Node.js made of them. */
-export interface Loaded {
+export interface LoadedCredentials {
   readonly cert: string;
   readonly key: string;
   /** The CA certificates for both clients and nodes. */
   readonly ca: string;
   /** The CAs that may sign node certificates. Undefined if all may. */
-  readonly ofNodes: readonly X509Certificate[] | undefined;
+  readonly nodeCas: readonly X509Certificate[] | undefined;
   readonly context: SecureContext;
   /** SHA-256 of the certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
@@ -38,7 +38,7 @@ export interface Loaded {
   readonly begins: number;
   readonly expires: number;
   /** Name of the CA whose certificate expires first. Undefined if the node's own certificate does. */
-  readonly expiringCa: string | undefined;
+  readonly expiringAuthority: string | undefined;
 }
 
 /** A file is missing, or is not what it should be. The message names it. */
@@ -52,9 +52,9 @@ export class Credentials {
   readonly #warn: (text: string) => void;
   readonly #inform: (text: string) => void;
   #validatePeer: PeerValidator = ({ fault }) => fault && `the certificate ${fault}`;
-  #loaded: Loaded;
+  #loaded: LoadedCredentials;
   /** Fingerprint of the files, to detect a change. */
-  #stamp: string;
+  #filesStamp: string;
   #checkedMs = performance.now();
   /** Wall-clock time at which to retry rejected files, because a certificate becomes valid or expires. */
   #retryMs = Number.POSITIVE_INFINITY;
@@ -68,18 +68,18 @@ export class Credentials {
     this.#files = files;
     this.#warn = warn;
     for (const path of Object.values(files)) checkName(path ?? '');
-    this.#stamp = stampOf(files);
+    this.#filesStamp = stampOf(files);
     this.#loaded = read(files);
   }
 
   /** The files in use. Changed ones replace them some milliseconds after the call that notices the change. */
-  get current(): Loaded {
+  get current(): LoadedCredentials {
     const now = performance.now();
     if (this.#isChecking || now - this.#checkedMs < CHECK_MS) return this.#loaded;
     this.#checkedMs = now;
     const stamp = stampOf(this.#files);
-    if (stamp === this.#stamp && Date.now() < this.#retryMs) return this.#loaded;
-    this.#stamp = stamp;
+    if (stamp === this.#filesStamp && Date.now() < this.#retryMs) return this.#loaded;
+    this.#filesStamp = stamp;
     this.#retryMs = Number.POSITIVE_INFINITY;
     void this.#reload();
     return this.#loaded;
@@ -115,7 +115,7 @@ export class Credentials {
   }
 
   /** Why a peer would refuse these files, for each end of a connection. */
-  async #faultsOf(loaded: Loaded): Promise<(string | undefined)[]> {
+  async #faultsOf(loaded: LoadedCredentials): Promise<(string | undefined)[]> {
     return (await seenByPeers(loaded)).map(this.#validatePeer);
   }
 
@@ -145,23 +145,23 @@ function stampOfOne(path: string): string {
 }
 
 /** As for OpenSSL, a certificate begins at the start of a line. The rest is comment. */
-const beginnings = /^-----BEGIN CERTIFICATE-----/gm;
-const certificates = new RegExp(`${beginnings.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
+const beginPattern = /^-----BEGIN CERTIFICATE-----/gm;
+const certificates = new RegExp(`${beginPattern.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
-function read(paths: CredentialFiles): Loaded {
+function read(paths: CredentialFiles): LoadedCredentials {
   const peerCa = paths.peerCa === undefined ? undefined : readCaCertificates(paths.peerCa);
-  const files = { ...readOwn(paths), ca: `${readCaCertificates(paths.ca)}\n${peerCa ?? ''}` };
+  const files = { ...readCertAndKey(paths), ca: `${readCaCertificates(paths.ca)}\n${peerCa ?? ''}` };
   const own = new X509Certificate(files.cert);
   const chain = chainOf(own, certificatesIn(files.ca), certificatesIn(files.cert));
   const first = chain.reduce((a, b) => (expiryOf(b) < expiryOf(a) ? b : a));
   return {
     ...files,
-    ofNodes: peerCa === undefined ? undefined : certificatesIn(peerCa),
+    nodeCas: peerCa === undefined ? undefined : certificatesIn(peerCa),
     context: createSecureContext({ ...files, secureOptions }),
     fingerprint: own.fingerprint256,
     begins: Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom))),
     expires: expiryOf(first),
-    expiringCa: first === own ? undefined : holderOf(first),
+    expiringAuthority: first === own ? undefined : holderOf(first),
   };
 }
 
@@ -186,7 +186,7 @@ function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Cer
 }
 
 /** Reads a certificate and its key. Throws a CredentialError if they are not right. */
-export function readOwn(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<Loaded, 'cert' | 'key'> {
+export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<LoadedCredentials, 'cert' | 'key'> {
   const [certFile, keyFile] = [readPem(paths.cert), readPem(paths.key)];
   const [cert, key] = [certFile.text, keyFile.text];
   // A context alone proves too little: it takes an empty text for none, and keeps a key of another type beside the
@@ -210,7 +210,7 @@ export function readCaCertificates(path: string): string {
   const ca = file.text;
   checkPart(file, 'certificates of authorities', () => {
     // `createSecureContext` silently stops at a damaged certificate, as in a half-written file.
-    if (certificatesIn(ca).length !== ca.match(beginnings)?.length) throw new Error('none, or one is cut off');
+    if (certificatesIn(ca).length !== ca.match(beginPattern)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });
   });
   return ca;
@@ -243,7 +243,7 @@ function checkPart<T>({ path, bytes }: PemFile, what: string, use: () => T): T {
   try {
     return use();
   } catch {
-    const form = otherFormOf(bytes);
+    const form = describeNonPem(bytes);
     throw new CredentialError(`${path} does not hold ${what} in PEM format${form ? `: ${form}` : ''}`);
   }
 }

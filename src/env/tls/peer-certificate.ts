@@ -7,7 +7,7 @@ import type { Certificate, Encryption } from '../env.js';
 import { faultOfCertificate } from '../reasons.js';
 
 /** Maximum number of a peer's chain certificates to consider, since each costs signature checks. */
-const MAX_SENT = 10;
+const MAX_CHAIN_LENGTH = 10;
 /**
  * A client may not resume a session: its certificate would not be checked again, and may have expired since. Neither
  * end may renegotiate (TLS 1.2): that costs a whole handshake, and no limit on connections would count it.
@@ -17,12 +17,12 @@ export const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RE
 export const serverOptions = { secureOptions, requestCert: true, rejectUnauthorized: false } as const;
 
 /**
- * Returns the peer's identity. `ofNodes` lists the CAs that may sign node certificates; undefined allows all.
+ * Returns the peer's identity. `nodeCas` lists the CAs that may sign node certificates; undefined allows all.
  *
  * This avoids `getPeerX509Certificate()`: in Node.js 20 and 22 it leaks each further certificate that was sent.
  */
-export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificate[] | undefined): Encryption {
-  const shown = socket.getPeerCertificate(socket.authorized && ofNodes !== undefined);
+export function encryptionOf(socket: TLSSocket, nodeCas: readonly X509Certificate[] | undefined): Encryption {
+  const shown = socket.getPeerCertificate(socket.authorized && nodeCas !== undefined);
   if (!shown?.raw) return { certificate: undefined, fault: undefined };
   if (!socket.authorized) return { certificate: undefined, fault: faultOfCode(socket.authorizationError) };
   const found = new X509Certificate(shown.raw);
@@ -31,7 +31,7 @@ export function encryptionOf(socket: TLSSocket, ofNodes: readonly X509Certificat
     uris: urisIn(found.subjectAltName ?? ''),
     begins: Date.parse(found.validFrom),
     expires: Date.parse(found.validTo),
-    isOfNodes: ofNodes === undefined || comesFrom(ofNodes, found, issuersOf(shown as DetailedPeerCertificate), socket),
+    isOfNodes: nodeCas === undefined || chainsTo(nodeCas, found, issuersOf(shown as DetailedPeerCertificate), socket),
     isFor: (host) => (isIP(host) ? found.checkIP(host) : found.checkHost(host, { subject: 'never' })) !== undefined,
   };
   return { certificate, fault: undefined };
@@ -52,19 +52,19 @@ const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>
  * Whether a verified certificate comes from these CAs. If its chain was sent out of order, Node.js may list it
  * only in part. Only the leaking call shows the rest, so that call is made once for each such certificate.
  */
-function comesFrom(
+function chainsTo(
   caCertificates: readonly X509Certificate[],
   found: X509Certificate,
   listed: readonly DetailedPeerCertificate[],
   socket: TLSSocket,
 ): boolean {
-  const parsed = listed.slice(0, MAX_SENT).map(({ raw }) => new X509Certificate(raw));
+  const parsed = listed.slice(0, MAX_CHAIN_LENGTH).map(({ raw }) => new X509Certificate(raw));
   if (isSignedBy(caCertificates, found, parsed)) return true;
   if (listed.at(-1)?.issuerCertificate) return false;
   const verdicts = outOfOrder.get(caCertificates) ?? new Map<string, boolean>();
   const verdict =
     verdicts.get(found.fingerprint256) ??
-    isSignedBy(caCertificates, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_SENT));
+    isSignedBy(caCertificates, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_CHAIN_LENGTH));
   outOfOrder.set(caCertificates, verdicts.set(found.fingerprint256, verdict));
   return verdict;
 }
@@ -114,18 +114,18 @@ function faultOfCode(code: Error | string | undefined): string {
 }
 
 /** A node's PEM texts, and the CAs that may sign node certificates. */
-interface Own {
+interface OwnCredentials {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
-  readonly ofNodes: readonly X509Certificate[] | undefined;
+  readonly nodeCas: readonly X509Certificate[] | undefined;
 }
 
 /**
  * Runs a handshake in memory between two ends with these files, so that OpenSSL applies every rule that it applies at
  * a peer. Returns what a peer learns when it dials this node, and when it accepts a connection from this node.
  */
-export async function seenByPeers({ cert, key, ca, ofNodes }: Own): Promise<readonly Encryption[]> {
+export async function seenByPeers({ cert, key, ca, nodeCas }: OwnCredentials): Promise<readonly Encryption[]> {
   const pipeTo = (other: () => Duplex): Duplex =>
     new Duplex({
       read() {},
@@ -148,11 +148,11 @@ export async function seenByPeers({ cert, key, ca, ofNodes }: Own): Promise<read
     });
     return await Promise.all([
       new Promise<Encryption>((resolve, reject) => {
-        client.on('error', reject).once('secureConnect', () => resolve(encryptionOf(client, ofNodes)));
+        client.on('error', reject).once('secureConnect', () => resolve(encryptionOf(client, nodeCas)));
       }),
       new Promise<Encryption>((resolve, reject) => {
         server.on('tlsClientError', reject).once('secureConnection', (socket) => {
-          resolve(encryptionOf(socket.on('error', reject), ofNodes));
+          resolve(encryptionOf(socket.on('error', reject), nodeCas));
         });
         server.emit('connection', accepting);
       }),

@@ -51,9 +51,9 @@ export class RealTls implements Tls {
       allowHalfOpen: true,
       handshakeTimeout: handshakeMs,
     });
-    this.#server.on('secureConnection', (socket) => this.#secured(socket));
+    this.#server.on('secureConnection', (socket) => this.#onSecured(socket));
     this.#server.on('tlsClientError', (error, socket) => {
-      const handshake = this.#handshakes.get(nameOf(socket));
+      const handshake = this.#handshakes.get(connectionKey(socket));
       if (handshake) handshake.fault = this.#explain(error);
       socket.destroy();
     });
@@ -67,8 +67,8 @@ export class RealTls implements Tls {
     return this.#credentials.current.expires;
   }
 
-  get expiringCa(): string | undefined {
-    return this.#credentials.current.expiringCa;
+  get expiringAuthority(): string | undefined {
+    return this.#credentials.current.expiringAuthority;
   }
 
   checkOwn(validatePeer: PeerValidator): void {
@@ -83,9 +83,9 @@ export class RealTls implements Tls {
       this.#server.setSecureContext({ cert, key, ca, secureOptions });
     }
     const raw = socket.release(first);
-    // A FIN during the handshake means that the client is gone. `#secured` allows half-open connections again.
+    // A FIN during the handshake means that the client is gone. `#onSecured` allows half-open connections again.
     raw.allowHalfOpen = false;
-    const name = nameOf(raw);
+    const name = connectionKey(raw);
     const handshake = { remote: socket.remote, ready, isOver: false, fault: 'the client closed the connection' };
     this.#handshakes.set(name, handshake);
     raw.once('close', () => {
@@ -95,8 +95,8 @@ export class RealTls implements Tls {
     this.#server.emit('connection', raw);
   }
 
-  #secured(socket: TLSSocket): void {
-    const name = nameOf(socket);
+  #onSecured(socket: TLSSocket): void {
+    const name = connectionKey(socket);
     const handshake = this.#handshakes.get(name);
     this.#handshakes.delete(name);
     if (!handshake) {
@@ -111,7 +111,7 @@ export class RealTls implements Tls {
   }
 
   #encryptionOf(socket: TLSSocket): Encryption {
-    return encryptionOf(socket, this.#credentials.current.ofNodes);
+    return encryptionOf(socket, this.#credentials.current.nodeCas);
   }
 
   #explain(error: Error & { readonly code?: string }): string {
@@ -144,6 +144,6 @@ export class RealTls implements Tls {
 }
 
 /** A key that is unique among live connections. Connections that have already closed may share one. */
-function nameOf({ remoteAddress, remotePort, localAddress }: NetSocket): string {
+function connectionKey({ remoteAddress, remotePort, localAddress }: NetSocket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

@@ -34,7 +34,7 @@ export class Activity {
   /** The timed calls of each command. */
   readonly times = new Map<string, { calls: number; micros: number }>();
   /** The long requests in progress, oldest first. */
-  readonly long = new Set<Trace>();
+  readonly longRequests = new Set<Trace>();
   readonly #replica: ReplicaApi;
   readonly #denials: Denials;
 
@@ -44,7 +44,7 @@ export class Activity {
   }
 
   /** Records the cost of a call that has been answered. */
-  ran(client: Client, call: Call, cost: Cost | undefined): void {
+  recordCall(client: Client, call: Call, cost: Cost | undefined): void {
     if (!cost) return;
     if (cost.denial) this.#denials.add(client, cost.denial, contextOf(call));
     const { meters, env } = this.#replica;
@@ -52,7 +52,7 @@ export class Activity {
     meters.hits += cost.hits;
     meters.misses += cost.misses;
     this.#addTime(commandOf(call), micros);
-    if (micros >= 1_000 * spikeMs) meters.spike('command', micros / 1_000);
+    if (micros >= 1_000 * spikeMs) meters.recordSpike('command', micros / 1_000);
     if (!this.slowLog.isSlow(micros)) return;
     meters.slowRequests++;
     this.slowLog.add(client, call, micros, env.clock.wall());
@@ -67,15 +67,15 @@ export class Activity {
   }
 
   beginLong(trace: Trace): void {
-    this.long.add(trace);
+    this.longRequests.add(trace);
   }
 
   /** Records the end of a long request, even if it failed or was killed. */
   endLong(trace: Trace): void {
-    if (!this.long.delete(trace)) return;
+    if (!this.longRequests.delete(trace)) return;
     const { meters } = this.#replica;
     const { client, call, run, wait, reservation, touched } = trace;
-    this.ran(client, call, { hits: 0, misses: 0, ...touched, micros: Math.round(1_000 * run.ms) });
+    this.recordCall(client, call, { hits: 0, misses: 0, ...touched, micros: Math.round(1_000 * run.ms) });
     meters.longRuns.add(run.ms);
     meters.longWaits.add(wait.ms);
     if (reservation.ms > 0) meters.reservations.add(reservation.ms);

@@ -5,10 +5,10 @@
  * Invariants: a line has no value and no error message, which could quote one. Its text is printable ASCII.
  */
 
-import { databaseIn } from '../../commands/arguments.js';
+import { parseDatabase } from '../../commands/arguments.js';
 import { describeFlush } from '../../commands/database.js';
 import type { Limits } from '../../commands/limits.js';
-import { flushProblem } from '../../commands/listing/scan.js';
+import { checkFlushArgs } from '../../commands/listing/scan.js';
 import { Failure, Ready, type Reply, Status } from '../../commands/replies/reply.js';
 import { commandNamed } from '../../commands/table/lookup.js';
 import type { ReplicaApi } from '../../replica/api.js';
@@ -43,7 +43,7 @@ export function outcomeOf(reply: Reply): Outcome {
 export class Audit {
   readonly #executor: Dependencies;
   /** The calls whose flushes have been logged at their commit. */
-  readonly #logged = new WeakSet<Task>();
+  readonly #loggedCalls = new WeakSet<Task>();
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
@@ -62,10 +62,10 @@ export class Audit {
   }
 
   /** Logs the flushes of a run whose round this node has applied, even if its client has had a timeout. */
-  committed({ client, identity, tasks }: Run, { stop, details, replies, index }: Progress): void {
+  logCommittedFlushes({ client, identity, tasks }: Run, { stop, details, replies, index }: Progress): void {
     if (!client || stop !== 'later') return;
     const log = (call: Task | undefined, command: string): void => {
-      if (call) this.#logged.add(call);
+      if (call) this.#loggedCalls.add(call);
       this.log({ identity, remote: client.remote }, command, 'ok', index);
     };
     const first = tasks[0];
@@ -78,7 +78,7 @@ export class Audit {
   }
 
   /** Logs the flush commands that no commit has reported, because they failed or ran on an older leader. */
-  answered(client: Client, call: Call, reply: Reply, index?: number): void {
+  logUnreportedFlushes(client: Client, call: Call, reply: Reply, index?: number): void {
     const { program, sequenced } = call;
     if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;
     // The reply to a retry comes from its session, in a later entry than the flush.
@@ -95,13 +95,13 @@ export class Audit {
       if (name === 'SELECT') database = Number(args[1]);
       if (!isFlush(args)) continue;
       if (!this.#isValid(name, args)) outcomes.set(name, outcomes.get(name) ?? 'failed');
-      else if (!this.#logged.has(call)) outcomes.set(describeFlush(args, database), outcome);
+      else if (!this.#loggedCalls.has(call)) outcomes.set(describeFlush(args, database), outcome);
     }
     return outcomes;
   }
 
   #isValid(name: string, args: Args): boolean {
-    if (name !== 'SWAPDB') return !flushProblem(args);
-    return args.slice(1).every((arg) => typeof databaseIn(arg, this.#executor.limits.databases) === 'number');
+    if (name !== 'SWAPDB') return !checkFlushArgs(args);
+    return args.slice(1).every((arg) => typeof parseDatabase(arg, this.#executor.limits.databases) === 'number');
   }
 }

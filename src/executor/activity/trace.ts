@@ -33,27 +33,27 @@ export function commandOf({ program, sent }: Call): string {
 class Stopwatch {
   readonly #clock: Clock;
   #sumMs = 0;
-  #since: number | undefined;
+  #startedAt: number | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  get isOn(): boolean {
-    return this.#since !== undefined;
+  get isRunning(): boolean {
+    return this.#startedAt !== undefined;
   }
 
   get ms(): number {
-    return this.#sumMs + (this.#since === undefined ? 0 : this.#clock.monotonic() - this.#since);
+    return this.#sumMs + (this.#startedAt === undefined ? 0 : this.#clock.monotonic() - this.#startedAt);
   }
 
   start(): void {
-    this.#since ??= this.#clock.monotonic();
+    this.#startedAt ??= this.#clock.monotonic();
   }
 
   stop(): void {
     this.#sumMs = this.ms;
-    this.#since = undefined;
+    this.#startedAt = undefined;
   }
 }
 
@@ -77,7 +77,7 @@ export class Trace {
   }
 
   /** Times a run that has just begun on a thread. */
-  running<T>(run: Promise<T>): Promise<T> {
+  timeRun<T>(run: Promise<T>): Promise<T> {
     this.wait.stop();
     this.run.start();
     return run.finally(() => {
@@ -87,12 +87,12 @@ export class Trace {
   }
 
   /** Called when the leader has reserved a footprint of `keys` keys. */
-  reserved(keys: number): void {
+  onReserved(keys: number): void {
     this.#reservedKeys = Math.max(this.#reservedKeys, keys);
     this.reservation.start();
   }
 
-  released(): void {
+  onReleased(): void {
     this.reservation.stop();
   }
 

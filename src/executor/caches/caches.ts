@@ -65,7 +65,7 @@ export class Caches {
     for (const cache of this.list) cache.keys = cache.bytes = 0;
     const bounds = [...new Set(this.list.flatMap(({ prefix }) => [prefix, endOf(prefix)]))].sort();
     for (const [i, from] of bounds.entries()) {
-      const cache = this.of(from);
+      const cache = this.cacheOf(from);
       if (!cache) continue;
       const { keys, bytes } = store.measureKeys([from, bounds[i + 1] ?? ''], sampledKeys / this.list.length);
       cache.keys! += keys;
@@ -75,7 +75,7 @@ export class Caches {
   }
 
   /** The innermost cache that has this key. */
-  of(key: string): Cache | undefined {
+  cacheOf(key: string): Cache | undefined {
     return this.list.findLast(({ prefix }) => key.startsWith(prefix));
   }
 
@@ -91,16 +91,16 @@ export class Caches {
   }
 
   /** Called for each applied entry, to reload the settings and count evictions. */
-  applied(record: Uint8Array): void {
+  onApplied(record: Uint8Array): void {
     if (isConfig(record)) this.refresh();
     const round = this.list.length > 0 && isRound(record) && readRound(record);
     if (!round) return;
     // Evictions come before the requests of their round.
     for (const effect = new EffectReader(round.effects); effect.next() && effect.code !== EffectCode.put; )
-      if (effect.flags & EffectFlag.evicts) effect.keyPasses(this.#count);
+      if (effect.flags & EffectFlag.evicts) effect.keyPasses(this.#countEviction);
   }
 
-  readonly #count: KeyTest = (bytes, start, end) => {
+  readonly #countEviction: KeyTest = (bytes, start, end) => {
     const cache = this.find(bytes, start, end);
     if (cache) cache.evictions++;
     this.evictions++;

@@ -38,11 +38,11 @@ export class EntryLimit {
     if ((caches.list.length === 0 && this.#applied === 0) || store.loading) return;
     if (this.#applied === store.applied || replica.now() - this.#checkedAt < checkMs) return;
     [this.#checkedAt, this.#applied] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
-    store.limitEntries?.(Math.max(this.#space() / maxExpansion, minEntryBytes));
+    store.limitEntries?.(Math.max(this.#availableBytes() / maxExpansion, minEntryBytes));
   }
 
   /** A lower bound for the free or evictable bytes under both limits. Counting stops at `ampleBytes`. */
-  #space(): number {
+  #availableBytes(): number {
     const { caches, replica } = this.#executor;
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();
     if (caches.list.length === 0 || limitBytes === 0) return ampleBytes;

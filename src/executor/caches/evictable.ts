@@ -4,7 +4,7 @@ import { trashHeads } from '../../commands/collections/trash.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { noPages, PAGE_KEY_BYTES, pageBytesOf, ValueType } from '../../store/collections.js';
 import { residentSize } from '../../store/resident.js';
-import { type Found, type KeyRange, logicalSize, type Store } from '../../store/store.js';
+import { type KeyRange, type LiveRecord, logicalSize, type Store } from '../../store/store.js';
 
 const keysPerPage = 64;
 /** Limits a round's scan to a few milliseconds. */
@@ -13,7 +13,8 @@ const maxTrashHeads = 4_096;
 /** The assumed size of a trimmed collection's pages, which are not counted: about what one round frees. */
 const uncountedBytes = 1024 ** 2;
 
-export const hasPages = ({ type, value }: Found): boolean => type !== ValueType.string && !value.startsWith(noPages);
+export const hasPages = ({ type, value }: LiveRecord): boolean =>
+  type !== ValueType.string && !value.startsWith(noPages);
 
 /** The logical bytes that are freed once the trash has reclaimed the collection with this head. */
 export function trashBytesOf(head: string): number {

@@ -101,7 +101,7 @@ export class Evictor {
   #residentOffset = 0;
   #isResidentNearer = false;
   /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
-  #bound = 0;
+  #usedBytesBound = 0;
   #term = 0;
   /** The growth of the plain entries that wait. */
   #expectedBytes = 0;
@@ -134,10 +134,10 @@ export class Evictor {
   /** Updates the memory usage and the levels. Returns false if there is no memory limit. */
   #measure(): boolean {
     const { replica, caches } = this.#executor;
-    if (this.#measuredAt !== replica.store.applied || this.#lowering?.to !== caches.nextLimit) {
+    if (this.#measuredAt !== replica.store.applied || this.#lowering?.targetLimit !== caches.nextLimit) {
       const { applied, logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();
       const { nextLimit } = caches;
-      if (this.#lowering?.to !== nextLimit) {
+      if (this.#lowering?.targetLimit !== nextLimit) {
         this.#lowering = nextLimit ? new Lowering(nextLimit, logicalBytes) : undefined;
         this.#round = undefined;
       }
@@ -145,13 +145,13 @@ export class Evictor {
       const allowedBytes = Math.min(this.#lowering?.allowedBytes ?? limitBytes, limitBytes);
       this.#levels = { ...levelsOf(allowedBytes, residentLimitBytes), mark, target };
       this.#residentOffset = (nextLimit ?? limitBytes) - (residentLimitBytes || Number.POSITIVE_INFINITY);
-      [this.#measuredAt, this.#usedBytes] = [applied, this.#effective(logicalBytes, residentBytes)];
+      [this.#measuredAt, this.#usedBytes] = [applied, this.#effectiveBytes(logicalBytes, residentBytes)];
       this.#isResidentNearer = this.#usedBytes > logicalBytes;
     }
     return this.#levels.limit > 0;
   }
 
-  #effective(logicalBytes: number, residentBytes: number): number {
+  #effectiveBytes(logicalBytes: number, residentBytes: number): number {
     return Math.max(logicalBytes, residentBytes + this.#residentOffset);
   }
 
@@ -161,30 +161,31 @@ export class Evictor {
     if (!replica.raft?.acceptsProposals || replica.snapshots.loading)
       [this.#lowering, this.#measuredAt] = [undefined, -1];
     else if (caches.nextLimit && this.#measure() && this.#lowering) {
-      const { to, allowedBytes } = this.#lowering;
+      const { targetLimit, allowedBytes } = this.#lowering;
       const isStuck = !this.isActive || (this.#round?.isExhausted && !reservations.keys);
-      if (!isStuck && this.#usedBytes > (allowedBytes === to ? to : this.#levels.mark)) return;
-      this.#levels = levelsOf(to);
+      if (!isStuck && this.#usedBytes > (allowedBytes === targetLimit ? targetLimit : this.#levels.mark)) return;
+      this.#levels = levelsOf(targetLimit);
       this.#lowering.finish(replica);
     }
   }
 
   /** Whether a round has to come before further plain entries. */
-  get isDue(): boolean {
+  get needsRound(): boolean {
     if (!this.isActive) return false;
     const { mark, ceiling } = this.#levels;
-    if (this.#expectedBytes > 0 && this.#bound + this.#expectedBytes + this.#setAsideFor(0) > ceiling) return true;
+    if (this.#expectedBytes > 0 && this.#usedBytesBound + this.#expectedBytes + this.#setAsideFor(0) > ceiling)
+      return true;
     return this.#usedBytes > mark && this.#executor.replica.now() >= this.#pausedUntil;
   }
 
   /** Registers the waiting plain entries. `isApplied`: the store has applied the whole log. */
   expect(entries: readonly Proposal[], isApplied: boolean): void {
     const { replica } = this.#executor;
-    if (this.#term !== replica.raft!.term) [this.#bound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
+    if (this.#term !== replica.raft!.term) [this.#usedBytesBound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
     this.#term = replica.raft!.term;
-    if (isApplied) this.#bound = this.#usedBytes;
+    if (isApplied) this.#usedBytesBound = this.#usedBytes;
     // A config entry that is not applied yet may lower the limit by which the entries after it are checked.
-    else if (replica.raft!.membership.index > replica.store.applied) this.#bound = Number.POSITIVE_INFINITY;
+    else if (replica.raft!.membership.index > replica.store.applied) this.#usedBytesBound = Number.POSITIVE_INFINITY;
     if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
     this.#round = undefined;
     this.#expectedBytes = 0;
@@ -204,15 +205,15 @@ export class Evictor {
     const neededBytes =
       this.#usedBytes - round.trashBytes + (this.#claim ? this.#claim.bytes + this.#claim.otherBytes : 0);
     const wantedBytes = neededBytes > this.#levels.mark ? neededBytes - this.#levels.target : 0;
-    const chosen = this.#choose(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
+    const chosen = this.#chooseVictims(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
     if (chosen.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
       this.#pausedUntil = replica.now() + pauseMs;
     if (this.#claim) this.#claim.setAside = Math.min(this.#claim.setAside + round.evictedBytes / 2, this.#claim.bytes);
-    this.#lowering?.evicted(round.evictedBytes);
+    this.#lowering?.onEvicted(round.evictedBytes);
     return chosen;
   }
 
-  #choose(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
+  #chooseVictims(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
     const demand = { bytes: wantedBytes, maxKeys: maxRoundKeys, isUrgent: this.#claim !== undefined };
     const candidates = victims(this.#executor, logTime, demand);
     const keys: string[] = [];
@@ -243,16 +244,17 @@ export class Evictor {
 
   /** Called after the round is appended, with upper bounds for the resulting logical and resident bytes. */
   endRound(usedBytes: number, residentBytes: number): void {
-    this.#bound = this.#effective(usedBytes, residentBytes);
+    this.#usedBytesBound = this.#effectiveBytes(usedBytes, residentBytes);
   }
 
   /** Whether a task must wait for a later round. The sizes include its `growth`. */
   defers(usedBytes: number, residentBytes: number, growth: number): boolean {
     if (!this.isActive) return false;
     assert(this.#round !== undefined, 'evictor: a task is checked before the victims are chosen');
-    const lack = this.#effective(usedBytes, residentBytes) + this.#setAsideFor(growth) - this.#levels.limit;
-    const waits = this.#decide(growth, lack > 0 && this.#canFree(lack));
-    if (lack <= 0) this.#round.addedBytes += growth;
+    const missingBytes =
+      this.#effectiveBytes(usedBytes, residentBytes) + this.#setAsideFor(growth) - this.#levels.limit;
+    const waits = this.#updateClaim(growth, missingBytes > 0 && this.#canFree(missingBytes));
+    if (missingBytes <= 0) this.#round.addedBytes += growth;
     return waits;
   }
 
@@ -262,17 +264,18 @@ export class Evictor {
     const growth = this.#growths.get(entry);
     assert(growth !== undefined, 'evictor: an entry was not expected');
     const { total, largest } = growth;
-    const space = this.#levels.ceiling - this.#bound - this.#setAsideFor(total);
-    if (total > 0 && (total <= space ? this.#decide(total, false) : this.#holds(total, largest, space))) return false;
+    const space = this.#levels.ceiling - this.#usedBytesBound - this.#setAsideFor(total);
+    if (total > 0 && (total <= space ? this.#updateClaim(total, false) : this.#mustWait(total, largest, space)))
+      return false;
     if (this.#round && total <= space) this.#round.addedBytes += total;
-    this.#bound += total;
+    this.#usedBytesBound += total;
     this.#expectedBytes -= total;
     assert(this.#expectedBytes >= 0, 'evictor: more was admitted than expected');
     return true;
   }
 
   /** True if an entry that may need more than `space` must wait for eviction. Its commands are checked one by one. */
-  #holds(total: number, largest: number, space: number): boolean {
+  #mustWait(total: number, largest: number, space: number): boolean {
     // Only a round knows the caches and the trash.
     if (!this.#round) return true;
     const { limit, ceiling } = this.#levels;
@@ -280,9 +283,9 @@ export class Evictor {
     if (canFit === undefined) return true;
     const growth = canFit ? total : total - largest;
     // If not all commands can fit, the entry still waits until the caches are empty.
-    const lack = Math.min(growth - space, this.#round.trashBytes + this.#round.addedBytes + 1);
-    const helps = growth > 0 && lack > 0 && this.#canFree(lack);
-    return this.#decide(growth, helps);
+    const missingBytes = Math.min(growth - space, this.#round.trashBytes + this.#round.addedBytes + 1);
+    const helps = growth > 0 && missingBytes > 0 && this.#canFree(missingBytes);
+    return this.#updateClaim(growth, helps);
   }
 
   /** Whether eviction and the trash can free `bytes` after this round. Undefined if that is not known yet. */
@@ -300,7 +303,7 @@ export class Evictor {
   }
 
   /** Creates or ends a write's claim, and returns whether the write waits. Undefined `needsEviction` awaits a scan. */
-  #decide(growth: number, needsEviction: boolean | undefined): boolean {
+  #updateClaim(growth: number, needsEviction: boolean | undefined): boolean {
     if (needsEviction === undefined) return true;
     if (this.#claim && growth < this.#claim.bytes) {
       if (needsEviction) this.#claim.otherBytes = Math.max(this.#claim.otherBytes, growth);

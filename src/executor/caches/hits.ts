@@ -21,7 +21,7 @@ export class Hits {
   readonly usage = new Usage();
   readonly #replica: ReplicaApi;
   readonly #caches: Caches;
-  readonly #notingSource: Required<Source>;
+  readonly #recordingSource: Required<Source>;
   readonly #batch = new Set<number>();
   readonly #lookups = new Map<string, { hits: number; misses: number }>();
   #reportedAt = Number.NEGATIVE_INFINITY;
@@ -30,13 +30,13 @@ export class Hits {
     const { store, peers } = replica;
     this.#replica = replica;
     this.#caches = caches;
-    this.#notingSource = {
+    this.#recordingSource = {
       read: (key, timeMs) => {
         const found = store.read(key, timeMs);
-        if (found && caches.of(key)) this.#note(hashOfText(key));
+        if (found && caches.cacheOf(key)) this.#recordHit(hashOfText(key));
         return found;
       },
-      noteLookup: (key, isFound) => this.#noteLookup(caches.of(key), isFound),
+      noteLookup: (key, isFound) => this.#noteLookup(caches.cacheOf(key), isFound),
       revisionOf: (key, timeMs) => store.revisionOf(key, timeMs),
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
@@ -44,14 +44,14 @@ export class Hits {
       sampleKeys: (...given) => store.sampleKeys(...given),
     };
     peers.on('hits', (report) => {
-      this.#count(report);
+      this.#applyReport(report);
       return 0;
     });
   }
 
   /** The data source for executor requests: the store, wrapped to record hits if there are caches. */
   get source(): Source {
-    return this.#caches.list.length === 0 ? this.#replica.store : this.#notingSource;
+    return this.#caches.list.length === 0 ? this.#replica.store : this.#recordingSource;
   }
 
   /** Sends the recent hits to the other nodes. Called at the end of each loop iteration. */
@@ -59,20 +59,20 @@ export class Hits {
     const replica = this.#replica;
     if (this.#caches.list.length === 0 || replica.now() - this.#reportedAt < reportMs) return;
     this.#reportedAt = replica.now();
-    replica.store.takeHits?.(this.#noteBytes);
+    replica.store.takeHits?.(this.#onKernelLookup);
     if (this.#batch.size === 0 && this.#lookups.size === 0) return;
     const report: ArgsOf<'hits'> = [Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')];
     for (const [prefix, { hits, misses }] of this.#lookups) report.push(prefix, String(hits), String(misses));
-    this.#count(report);
+    this.#applyReport(report);
     void replica.peers.ask(['hits', ...report]);
     this.#batch.clear();
     this.#lookups.clear();
   }
 
-  readonly #noteBytes: OnLookup = (bytes, start, end, isFound) => {
+  readonly #onKernelLookup: OnLookup = (bytes, start, end, isFound) => {
     const cache = this.#caches.find(bytes, start, end);
     this.#noteLookup(cache, isFound);
-    if (cache && isFound) this.#note(hashOfBytes(bytes, start, end));
+    if (cache && isFound) this.#recordHit(hashOfBytes(bytes, start, end));
   };
 
   #noteLookup(cache: Cache | undefined, isFound: boolean): void {
@@ -81,13 +81,13 @@ export class Hits {
     this.#lookups.get(cache.prefix)![isFound ? 'hits' : 'misses']++;
   }
 
-  #note(hash: number): void {
+  #recordHit(hash: number): void {
     if (this.#batch.size < maxBatchHashes) this.#batch.add(hash);
   }
 
-  #count([text, ...lookups]: ArgsOf<'hits'>): void {
+  #applyReport([text, ...lookups]: ArgsOf<'hits'>): void {
     for (let at = 0; at + 2 < lookups.length; at += 3) {
-      const cache = this.#caches.of(lookups[at]!);
+      const cache = this.#caches.cacheOf(lookups[at]!);
       if (!cache) continue;
       cache.hits += Number(lookups[at + 1]);
       cache.misses += Number(lookups[at + 2]);

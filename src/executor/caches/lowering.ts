@@ -11,27 +11,27 @@ import { type Goal, limitGoal } from '../../replica/membership/changes.js';
 import { nextLimitIn } from '../../replica/settings.js';
 
 export class Lowering {
-  readonly to: number;
+  readonly targetLimit: number;
   /** Writes wait while the data exceeds this size. It falls more slowly than rounds evict, so only a flood waits. */
   allowedBytes: number;
   #isFinishing = false;
 
-  constructor(to: number, usedBytes: number) {
-    this.to = to;
-    this.allowedBytes = Math.max(to, usedBytes + 16 * MIB);
+  constructor(targetLimit: number, usedBytes: number) {
+    this.targetLimit = targetLimit;
+    this.allowedBytes = Math.max(targetLimit, usedBytes + 16 * MIB);
   }
 
   /** Lowers the threshold after a round has evicted `bytes`. A large collection frees its bytes only later. */
-  evicted(bytes: number): void {
-    this.allowedBytes = Math.max(this.to, this.allowedBytes - Math.min(bytes, MIB) / 2);
+  onEvicted(bytes: number): void {
+    this.allowedBytes = Math.max(this.targetLimit, this.allowedBytes - Math.min(bytes, MIB) / 2);
   }
 
   /** Sets the limit, unless another one has been asked for by then. */
   finish({ store, changes, wake }: ReplicaApi): void {
     if (this.#isFinishing) return;
-    [this.#isFinishing, this.allowedBytes] = [true, this.to];
+    [this.#isFinishing, this.allowedBytes] = [true, this.targetLimit];
     const goal: Goal = (members) =>
-      nextLimitIn(store) === this.to ? limitGoal(store, this.to)(members) : { kind: 'reached' };
+      nextLimitIn(store) === this.targetLimit ? limitGoal(store, this.targetLimit)(members) : { kind: 'reached' };
     changes.add(goal, () => {
       this.#isFinishing = false;
     });

@@ -19,18 +19,18 @@ const maxBuckets = 2 ** 19;
 /** FNV-1a, over the bytes of a key in an array or in Latin-1 text. */
 const hashBasis = 0x811c9dc5;
 const hashStep = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193);
-const mixed = (hash: number): number => Math.imul(hash ^ (hash >>> 15), 0x85ebca6b) >> 3;
+const finalizeHash = (hash: number): number => Math.imul(hash ^ (hash >>> 15), 0x85ebca6b) >> 3;
 
 export function hashOfBytes(bytes: Uint8Array, start: number, end: number): number {
   let hash = hashBasis;
   for (let at = start; at < end; at++) hash = hashStep(hash, bytes[at]!);
-  return mixed(hash);
+  return finalizeHash(hash);
 }
 
 export function hashOfText(key: string): number {
   let hash = hashBasis;
   for (let at = 0; at < key.length; at++) hash = hashStep(hash, key.charCodeAt(at));
-  return mixed(hash);
+  return finalizeHash(hash);
 }
 
 export class Usage {
@@ -52,7 +52,7 @@ export class Usage {
     this.#grow(limitBytes);
     for (const hash of hashes) {
       const known = this.#find(hash);
-      const at = known < 0 ? this.#idlestBeside(hash, now) : known;
+      const at = known < 0 ? this.#slotToReplace(hash, now) : known;
       this.#slots[at] = (hash << 3) | (known < 0 ? 1 : Math.min(this.#readsAt(at) + 1, maxReads));
       this.#slots[at + 1] = now;
     }
@@ -84,7 +84,7 @@ export class Usage {
   }
 
   /** A free slot of the hash's bucket, or else the idlest one. */
-  #idlestBeside(hash: number, now: number): number {
+  #slotToReplace(hash: number, now: number): number {
     const first = this.#bucketOf(hash);
     let idlest = first;
     for (let at = first; at < first + bucketWords; at += 2) {

@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { residentSize } from '../../store/resident.js';
-import { type Found, logicalSize, type SampledKey } from '../../store/store.js';
+import { type LiveRecord, logicalSize, type SampledKey } from '../../store/store.js';
 import type { Reservations } from '../long/reservations.js';
 import type { Caches } from './caches.js';
 import { evictableKeys, hasPages, trashBytesOf } from './evictable.js';
@@ -73,7 +73,7 @@ export function victims(executor: Dependencies, logTime: number, demand: Demand)
   return [...chosen.values()].sort((a, b) => b.idleness - a.idleness);
 }
 
-function victimOf(key: string, idleness: number, found: Found | undefined): Victim {
+function victimOf(key: string, idleness: number, found: LiveRecord | undefined): Victim {
   assert(found !== undefined, 'evictor: a victim does not exist');
   const { length } = found.value;
   if (hasPages(found)) return { key, idleness, bytes: trashBytesOf(found.value), residentBytes: undefined };

@@ -1,5 +1,5 @@
 /** Keys ordered by time, within a memory limit. When full, it drops the keys with the latest times. */
-import { TIME_BYTES, timeAt, timeText } from '../../commands/fields/deadlines.js';
+import { encodeTime, TIME_BYTES, timeAt } from '../../commands/fields/deadlines.js';
 import { SortedKeys } from '../../commands/listing/sorted-keys.js';
 
 /** Heap overhead per key. */
@@ -37,7 +37,7 @@ export class Schedule {
   }
 
   set(key: string, time: number): void {
-    const text = timeText(time) + key;
+    const text = encodeTime(time) + key;
     if (this.#entries.get(key) === text) return;
     this.delete(key);
     // A copy, because the key may be a slice that keeps a whole batch alive.

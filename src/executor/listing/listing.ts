@@ -8,8 +8,8 @@
 
 import type { Allowed } from '../../commands/keyspace.js';
 import type { Limits } from '../../commands/limits.js';
-import { globOf } from '../../commands/listing/glob.js';
-import { type KeyRange, scanOf, scopeName, scopeOf, visible } from '../../commands/listing/scan.js';
+import { compileGlob } from '../../commands/listing/glob.js';
+import { type KeyRange, parseScanArgs, scopeName, scopeOf, visibleRanges } from '../../commands/listing/scan.js';
 import { Failure, type Reply, shortReplyBytes } from '../../commands/replies/reply.js';
 import { clientKey, databaseOf, storedKey, storedRange } from '../../protocol/databases.js';
 import type { ReplicaApi } from '../../replica/api.js';
@@ -32,7 +32,7 @@ export interface Page {
   readonly isLast: boolean;
 }
 
-interface Tools {
+interface ListingContext {
   readonly executor: Dependencies;
   /** The client's permissions. */
   readonly permissions: Allowed;
@@ -48,7 +48,7 @@ type Listing = (
   database?: number,
 ) => Promise<Reply | undefined>;
 
-function listing(list: (args: readonly string[], tools: Tools) => Promise<Reply | undefined>): Listing {
+function listing(list: (args: readonly string[], tools: ListingContext) => Promise<Reply | undefined>): Listing {
   return async (args, executor, permissions, timed, database = 0) => {
     await executor.reading.behindBarrier(() => {}, false);
     const began = executor.replica.now();
@@ -71,14 +71,14 @@ const pageKeys = 1_000;
 const maxPageBytes = 1024 ** 2;
 
 /** A page ends at this many key bytes. Keys are read `keysAtOnce` at a time, which is a few MiB at most. */
-const enoughBytes = 4 * 1024 ** 2;
+const targetPageBytes = 4 * 1024 ** 2;
 const keysAtOnce = 100;
 
 /**
  * The first keys of a range, sorted. They are of one state, unless very many deleted keys lie between them:
  * then the node serves others meanwhile.
  */
-async function nextKeys({ executor, database }: Tools, [first, to]: KeyRange, limit: number) {
+async function nextKeys({ executor, database }: ListingContext, [first, to]: KeyRange, limit: number) {
   const { store } = executor.replica;
   const keys: string[] = [];
   let from = first;
@@ -86,7 +86,7 @@ async function nextKeys({ executor, database }: Tools, [first, to]: KeyRange, li
   /** Returns undefined while the page is incomplete. */
   const readSome = (): Page | undefined => {
     const isMapped = executor.limits.databases !== 'off';
-    while (keys.length < limit && bytes < enoughBytes) {
+    while (keys.length < limit && bytes < targetPageBytes) {
       const wanted = Math.min(keysAtOnce, limit - keys.length);
       let isPaused = false;
       const [start, end] = isMapped ? storedRange(database, from, to) : [from, to];
@@ -110,7 +110,7 @@ async function nextKeys({ executor, database }: Tools, [first, to]: KeyRange, li
 }
 
 /** All keys of a range, page by page. */
-async function* allKeys(tools: Tools, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
+async function* allKeys(tools: ListingContext, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
   for (let from = start; ; ) {
     const page = await nextKeys(tools, [from, end], pageKeys);
     yield page.keys;
@@ -120,17 +120,17 @@ async function* allKeys(tools: Tools, [start, end]: KeyRange): AsyncGenerator<re
 }
 
 /** All keys with a prefix that the client may read, page by page. */
-async function* visibleKeys(tools: Tools, prefix: string): AsyncGenerator<readonly string[]> {
-  for (const part of visible(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
+async function* visibleKeys(tools: ListingContext, prefix: string): AsyncGenerator<readonly string[]> {
+  for (const part of visibleRanges(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
 }
 
-async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply | undefined> {
-  const glob = globOf(pattern!, tools.executor.matcher);
+async function keys([, pattern]: readonly string[], tools: ListingContext): Promise<Reply | undefined> {
+  const glob = compileGlob(pattern!, tools.executor.matcher);
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
   for await (const page of visibleKeys(tools, glob.prefix)) {
-    for (const key of await tools.executor.matcher.names(glob, page)) {
+    for (const key of await tools.executor.matcher.matchingNames(glob, page)) {
       bytes += key.length;
       found.push(key);
     }
@@ -140,14 +140,14 @@ async function keys([, pattern]: readonly string[], tools: Tools): Promise<Reply
 }
 
 /** DBSIZE of a client that may not read all keys. The kernel answers the others. */
-async function dbsize(_: readonly string[], tools: Tools): Promise<Reply> {
+async function dbsize(_: readonly string[], tools: ListingContext): Promise<Reply> {
   let count = 0;
   for await (const page of visibleKeys(tools, '')) count += page.length;
   return count;
 }
 
 /** Picks a random key of the database. Returns undefined if sampling finds none. */
-function drawKey({ executor, database }: Tools): string | undefined {
+function drawKey({ executor, database }: ListingContext): string | undefined {
   const { store, env } = executor.replica;
   const key = store.randomKey(env.random.float());
   if (key === undefined || executor.limits.databases === 'off') return key;
@@ -157,7 +157,7 @@ function drawKey({ executor, database }: Tools): string | undefined {
 }
 
 /** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
-async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
+async function randomKey(_: readonly string[], tools: ListingContext): Promise<Reply> {
   const { reading } = tools.executor;
   const { env } = tools.executor.replica;
   const key = tools.permissions === 'all' ? await reading.again(() => drawKey(tools)) : undefined;
@@ -170,7 +170,7 @@ async function randomKey(_: readonly string[], tools: Tools): Promise<Reply> {
 // SCAN
 
 /** Up to `count` keys from these ranges. */
-async function pageOf(tools: Tools, parts: readonly KeyRange[], count: number): Promise<Page> {
+async function pageOf(tools: ListingContext, parts: readonly KeyRange[], count: number): Promise<Page> {
   let keys: readonly string[] = [];
   let bytes = 0;
   for (const part of parts) {
@@ -183,7 +183,11 @@ async function pageOf(tools: Tools, parts: readonly KeyRange[], count: number): 
   return { keys, isLast: true };
 }
 
-function ofType({ executor, database }: Tools, keys: readonly string[], name: string): Promise<string[]> {
+function filterByType(
+  { executor, database }: ListingContext,
+  keys: readonly string[],
+  name: string,
+): Promise<string[]> {
   const { store } = executor.replica;
   const stored = (key: string) => (executor.limits.databases === 'off' ? key : storedKey(database, key));
   return executor.reading.again(() =>
@@ -191,16 +195,16 @@ function ofType({ executor, database }: Tools, keys: readonly string[], name: st
   );
 }
 
-async function scan(args: readonly string[], tools: Tools): Promise<Reply> {
-  const what = scanOf(args, tools.executor.matcher);
+async function scan(args: readonly string[], tools: ListingContext): Promise<Reply> {
+  const what = parseScanArgs(args, tools.executor.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
   const scope = scopeName(tools.permissions, tools.database);
   const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope, cursor);
   const from = after === undefined ? '' : `${after}\0`;
-  const page = await pageOf(tools, visible(scopeOf(tools.permissions), glob.prefix, from), count);
-  const names = await tools.executor.matcher.names(glob, page.keys);
-  const found = type === undefined ? names : await ofType(tools, names, type);
+  const page = await pageOf(tools, visibleRanges(scopeOf(tools.permissions), glob.prefix, from), count);
+  const names = await tools.executor.matcher.matchingNames(glob, page.keys);
+  const found = type === undefined ? names : await filterByType(tools, names, type);
   const { cursors, replica } = tools.executor;
   return [page.isLast ? '0' : cursors.add(scope, page.keys.at(-1)!, replica.env.random), found];
 }

@@ -5,7 +5,7 @@
  */
 
 import { Fifo } from '../../base/fifo.js';
-import { type Glob, globOf, type Meter } from '../../commands/listing/glob.js';
+import { compileGlob, type Glob, type Meter } from '../../commands/listing/glob.js';
 import { Failure } from '../../commands/replies/reply.js';
 import type { Timers } from '../../env/env.js';
 
@@ -38,9 +38,9 @@ export class Matcher implements Meter {
   }
 
   /** The names that match a pattern. */
-  async names(glob: Glob, names: readonly string[]): Promise<readonly string[]> {
+  async matchingNames(glob: Glob, matchingNames: readonly string[]): Promise<readonly string[]> {
     const found: string[] = [];
-    await this.each(names, (name) => {
+    await this.each(matchingNames, (name) => {
       if (glob.matches(name, this)) found.push(name);
     });
     return found;
@@ -83,7 +83,7 @@ export function refusalOfPatterns(patterns: readonly string[]): Failure | undefi
   if (setBytes > maxSetPatternBytes) return tooManySets;
   for (const pattern of patterns) {
     // A pattern that is short enough to stay compiled cannot be too complex.
-    const glob = pattern.length > maxCompiledBytes ? globOf(pattern) : undefined;
+    const glob = pattern.length > maxCompiledBytes ? compileGlob(pattern) : undefined;
     if (glob instanceof Failure) return glob;
   }
   return undefined;
@@ -94,7 +94,7 @@ export class Patterns {
   readonly #matcher: Matcher;
   readonly #globs = new Map<string, Glob | string>();
   /** The last call of `inOrder`, while it is unfinished. */
-  #last: Promise<unknown> | undefined;
+  #lastDelivery: Promise<unknown> | undefined;
 
   constructor(matcher: Matcher) {
     this.#matcher = matcher;
@@ -103,7 +103,7 @@ export class Patterns {
   /** Adds patterns, which must have passed `refusalOfPatterns`. */
   add(patterns: readonly string[]): void {
     for (const pattern of patterns)
-      this.#globs.set(pattern, pattern.length > maxCompiledBytes ? pattern : (globOf(pattern) as Glob));
+      this.#globs.set(pattern, pattern.length > maxCompiledBytes ? pattern : (compileGlob(pattern) as Glob));
   }
 
   delete(pattern: string): void {
@@ -114,7 +114,7 @@ export class Patterns {
   sum(channel: string, initial: number, each: (pattern: string) => number): Count {
     let sum = initial;
     const done = this.#matcher.each([...this.#globs.values()], (kept) => {
-      const glob = typeof kept === 'string' ? (globOf(kept, this.#matcher) as Glob) : kept;
+      const glob = typeof kept === 'string' ? (compileGlob(kept, this.#matcher) as Glob) : kept;
       const count = glob.matches(channel, this.#matcher) ? each(glob.pattern) : 0;
       if (count > 0) this.#matcher.spend(workPerMatch + count * workPerSubscriber);
       sum += count;
@@ -124,12 +124,12 @@ export class Patterns {
 
   /** Runs a delivery when the earlier ones are complete, so that no message overtakes another. */
   inOrder(run: () => Count): Count {
-    const result = this.#last ? this.#last.then(run) : run();
+    const result = this.#lastDelivery ? this.#lastDelivery.then(run) : run();
     if (!(result instanceof Promise)) return result;
     const last = result.then(() => {
-      if (this.#last === last) this.#last = undefined;
+      if (this.#lastDelivery === last) this.#lastDelivery = undefined;
     });
-    this.#last = last;
+    this.#lastDelivery = last;
     return result;
   }
 }

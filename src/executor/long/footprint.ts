@@ -7,8 +7,8 @@
 
 import { latin1View } from '../../base/latin1.js';
 import type { Changes } from '../../commands/keyspace.js';
-import { Glob, globOf } from '../../commands/listing/glob.js';
-import { clientKey, isMarked, MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
+import { compileGlob, Glob } from '../../commands/listing/glob.js';
+import { clientKey, hasDatabaseMark, MAX_STORED_KEY_BYTES } from '../../protocol/databases.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
 import { ID_BYTES } from '../../store/collections.js';
 import { mayWrite } from '../../store/entry-operations.js';
@@ -49,7 +49,7 @@ export function hashOfKey(bytes: Uint8Array, start: number, end: number, seed: n
 }
 
 /** Joins the ranges of one pattern that overlap or touch. */
-function joined(ranges: readonly Range[], pattern: string): Range[] {
+function joinRanges(ranges: readonly Range[], pattern: string): Range[] {
   const merged: [string, string, string][] = [];
   for (const [from, to] of ranges.toSorted(([a], [b]) => (a < b ? -1 : Number(a > b)))) {
     const last = merged.at(-1);
@@ -59,29 +59,29 @@ function joined(ranges: readonly Range[], pattern: string): Range[] {
   return merged;
 }
 
-const areFew = (ranges: readonly Range[]): boolean =>
+const areWithinLimits = (ranges: readonly Range[]): boolean =>
   ranges.length <= maxRanges && ranges.reduce((sum, [from, to]) => sum + from.length + to.length, 0) <= maxBoundBytes;
 
 export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
   const patterns = [...new Set(ranges.map(([, , pattern]) => pattern))];
   const rangesOf = (pattern: string) =>
-    joined(
+    joinRanges(
       ranges.filter(([, , other]) => other === pattern),
       pattern,
     );
   const exact = patterns.length <= maxPatterns ? patterns.flatMap(rangesOf) : undefined;
-  if (exact && areFew(exact)) return exact;
-  const wide = joined(ranges, anyKey);
-  return areFew(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
+  if (exact && areWithinLimits(exact)) return exact;
+  const wide = joinRanges(ranges, anyKey);
+  return areWithinLimits(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
 }
 
 /** Whether a stored key matches a client's pattern, with databases or without. */
 export const mayMatch = (glob: Glob, key: string): boolean =>
-  glob.matches(key) || (isMarked(key) && glob.matches(clientKey(key)));
+  glob.matches(key) || (hasDatabaseMark(key) && glob.matches(clientKey(key)));
 
 function testOf(pattern: string): (key: string) => boolean {
   if (pattern === anyButLocks) return (key) => !isLockKey(key);
-  const glob = pattern === anyKey ? undefined : globOf(pattern);
+  const glob = pattern === anyKey ? undefined : compileGlob(pattern);
   return glob instanceof Glob ? (key) => mayMatch(glob, key) : () => true;
 }
 

@@ -31,7 +31,7 @@ const retryMs = 20;
 const textOf = (view: ArrayBufferView): string =>
   Buffer.from(view.buffer, view.byteOffset, view.byteLength).toString('latin1');
 
-export class Holder {
+export class ReservationHolder {
   readonly id: number;
   /** The footprints that the leader has accepted. */
   readonly footprints = new Set<Footprint>();
@@ -44,7 +44,7 @@ export class Holder {
   #leader: NodeId = 0;
   #term = 0;
   #isRefused = false;
-  #renewing: Timer | undefined;
+  #renewalTimer: Timer | undefined;
 
   constructor({ replica, reservations }: Dependencies, trace: Trace) {
     this.#trace = trace;
@@ -69,7 +69,7 @@ export class Holder {
       if (answer === refused) await sleep(replica, retryMs);
       else answeredAt = replica.now();
     }
-    this.#renewing = replica.env.timers.every(renewMs, () => this.#tellAll('keep'));
+    this.#renewalTimer = replica.env.timers.every(renewMs, () => this.#broadcast('keep'));
   }
 
   /** Reserves the keys of a footprint, and waits until this node has applied the writes that were in flight. */
@@ -78,9 +78,9 @@ export class Holder {
     const replica = this.#replica;
     const began = replica.now();
     let index = await this.#send(this.#leader, footprint);
-    if (!this.#accepts(index)) return false;
+    if (!this.#checkAnswer(index)) return false;
     this.footprints.add(footprint);
-    this.#trace.reserved(footprint.hashes.length);
+    this.#trace.onReserved(footprint.hashes.length);
     const timeoutMs = 2 * (replica.now() - began) + followerTimeoutMs;
     let pending = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
@@ -111,7 +111,7 @@ export class Holder {
   /** Asks the leader to pause the log time `leadMs` from now. */
   async holdTime(leadMs: number): Promise<void> {
     const logTime = await this.#ask(this.#leader, 'time', `${leadMs}`);
-    if (this.#accepts(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
+    if (this.#checkAnswer(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
   }
 
   /** Resolves when the leader has probably reached the time that it holds. */
@@ -128,16 +128,16 @@ export class Holder {
       const piece = inFlight.length < piecesInFlight ? pieces.shift() : undefined;
       if (piece)
         inFlight.push(this.#ask(this.#leader, 'piece', `${number++}`, `${runTime}`, piece.ttls, textOf(piece.record)));
-      else if (!this.#accepts(await inFlight.shift()!)) return false;
+      else if (!this.#checkAnswer(await inFlight.shift()!)) return false;
     }
     return true;
   }
 
   end(): void {
-    this.#trace.released();
-    this.#renewing?.cancel();
+    this.#trace.onReleased();
+    this.#renewalTimer?.cancel();
     this.#isRefused = true;
-    this.#tellAll('end');
+    this.#broadcast('end');
   }
 
   get #members(): NodeId[] {
@@ -145,11 +145,11 @@ export class Holder {
     return [id, ...roster.peers.map((peer) => peer.id).filter((other) => other !== id)];
   }
 
-  #tellAll(verb: 'keep' | 'end'): void {
+  #broadcast(verb: 'keep' | 'end'): void {
     for (const member of this.#members) void this.#ask(member, verb);
   }
 
-  #accepts(answer: number): boolean {
+  #checkAnswer(answer: number): boolean {
     this.#isRefused ||= answer === refused;
     return !this.#isRefused;
   }

@@ -56,21 +56,22 @@ export class KeyLog {
 
   /** Tests the keys in insertion order. */
   every(holds: (key: string, revision: number) => boolean): boolean {
-    for (let at = 0; at < this.#end; at = this.#after(at))
+    for (let at = 0; at < this.#end; at = this.#nextOffset(at))
       if (!holds(this.#keyAt(at), this.#view.getFloat64(at + 8, true))) return false;
     return true;
   }
 
   copyHashes(target: Float64Array, first: number): void {
-    for (let at = 0, to = first; at < this.#end; at = this.#after(at)) target[to++] = this.#view.getFloat64(at, true);
+    for (let at = 0, to = first; at < this.#end; at = this.#nextOffset(at))
+      target[to++] = this.#view.getFloat64(at, true);
   }
 
-  #after(at: number): number {
+  #nextOffset(at: number): number {
     return at + HEAD_BYTES + this.#view.getUint32(at + 16, true);
   }
 
   #keyAt(at: number): string {
-    return this.#bytes.latin1Slice(at + HEAD_BYTES, this.#after(at));
+    return this.#bytes.latin1Slice(at + HEAD_BYTES, this.#nextOffset(at));
   }
 
   #grow(minBytes: number): void {

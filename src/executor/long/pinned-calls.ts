@@ -1,6 +1,6 @@
 /** Calls of a thread (task.ts) on the store's present state, which stays pinned meanwhile. */
 
-import { arrived, pack } from '../../commands/replies/packed.js';
+import { fromThreadReply, pack } from '../../commands/replies/packed.js';
 import type { Reply } from '../../commands/replies/reply.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import type { WasmStore } from '../../store/wasm-store.js';
@@ -9,7 +9,7 @@ import type { Client } from '../client.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { ClusterCursors } from '../listing/cluster-cursors.js';
 import type { Attempt, AttemptResult } from './attempt.js';
-import type { Order, Output, Pinned } from './task.js';
+import type { AttemptInput, Output, Pinned } from './task.js';
 import { outOfMemory, type Worker } from './worker-pool.js';
 
 interface Dependencies {
@@ -26,7 +26,7 @@ export async function callPinned(
   { replica }: Dependencies,
   worker: Worker,
   logTime: number,
-  order?: Omit<Order, keyof Pinned>,
+  order?: Omit<AttemptInput, keyof Pinned>,
 ): Promise<Output | typeof lost> {
   // Only the kernel hands requests to the executor.
   const store = replica.store as WasmStore;
@@ -58,5 +58,5 @@ export async function attemptOnThread(
   for (const bug of output.bugs ?? []) executor.internalErrors.report(bug);
   executor.cursors.addAll(output.cursors);
   if (output.kind !== 'done') return output;
-  return { ...output, reply: arrived(output.reply), messages: unpackMessages(output.published ?? []) };
+  return { ...output, reply: fromThreadReply(output.reply), messages: unpackMessages(output.published ?? []) };
 }

@@ -48,7 +48,7 @@ const verbArgs = <Args extends string[]>([, , , ...args]: [string, string, strin
 
 interface Claim {
   readonly id: number;
-  heardAt: number;
+  renewedAt: number;
   /** Resolves the pending `take` request. */
   granted?: () => void;
 }
@@ -58,9 +58,9 @@ interface Reservation extends Claim {
   readonly since: number;
   readonly keys: KeySet;
   /** The hashes of the footprint that is arriving. */
-  arriving?: Float64Array | undefined;
+  incomingHashes?: Float64Array | undefined;
   /** On the leader: the last entry that may have written one of the keys, and the effects of the holder. */
-  touchedAt: number;
+  lastWriteIndex: number;
   upload?: Upload | undefined;
 }
 
@@ -93,7 +93,7 @@ export class Reservations {
   }
 
   /** Resolves when a request that a round has returned may be sent again. Rejects with a Failure. */
-  async ended(): Promise<void> {
+  async waitForEnd(): Promise<void> {
     if (this.#isStopped) throw refusedFor('stopping');
     if (this.#current) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     else await sleep(this.#replica, retryMs);
@@ -107,7 +107,7 @@ export class Reservations {
     // A run that has only read sends no pieces, so those of an earlier run may be left.
     const upload = chain.pieces === 0 ? undefined : current.upload;
     if (current.keys.footprints.length !== chain.footprints || (upload?.count ?? 0) !== chain.pieces) return undefined;
-    if (current.touchedAt > chain.index || logTime >= chain.untilTime) return undefined;
+    if (current.lastWriteIndex > chain.index || logTime >= chain.untilTime) return undefined;
     if (logTime < chain.fromTime) return 'early';
     return upload ? (upload.entriesAt(logTime) ?? 'early') : [];
   }
@@ -120,15 +120,15 @@ export class Reservations {
   /** Called for each applied entry. The leader records whether it wrote a reserved key. */
   applied(record: Uint8Array): void {
     const current = this.#current;
-    if (current && this.#leads && current.keys.isTouchedByEntry(record)) current.touchedAt = indexOf(record);
+    if (current && this.#isLeader && current.keys.isTouchedByEntry(record)) current.lastWriteIndex = indexOf(record);
   }
 
   /** Ends reservations and claims from an earlier term or an unresponsive holder. */
   tick(): void {
     const renewalCutoff = this.#replica.now() - renewalTimeoutMs;
-    this.#queue = this.#leads ? this.#queue.filter(({ heardAt }) => heardAt > renewalCutoff) : [];
+    this.#queue = this.#isLeader ? this.#queue.filter(({ renewedAt }) => renewedAt > renewalCutoff) : [];
     const current = this.#current;
-    if (current && (current.heardAt <= renewalCutoff || current.term !== this.#replica.raft?.term)) this.end();
+    if (current && (current.renewedAt <= renewalCutoff || current.term !== this.#replica.raft?.term)) this.end();
   }
 
   stop(): void {
@@ -155,7 +155,7 @@ export class Reservations {
     });
   }
 
-  get #leads(): boolean {
+  get #isLeader(): boolean {
     return this.#replica.raft?.role === 'leader';
   }
 
@@ -166,14 +166,14 @@ export class Reservations {
     const [id, term] = [Number(idText), Number(termText)];
     this.tick();
     if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
-    if (verb === 'take') return this.#leads ? this.#take(id) : refused;
+    if (verb === 'take') return this.#isLeader ? this.#take(id) : refused;
     if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);
     // The leader has accepted the footprint before any other member gets it.
-    if (verb === 'keys' && !this.#leads && this.#current?.id !== id) this.#begin(id);
+    if (verb === 'keys' && !this.#isLeader && this.#current?.id !== id) this.#begin(id);
     const current = this.#current;
     if (current?.id !== id) return refused;
-    current.heardAt = this.#replica.now();
-    if (this.#leads) this.#replica.options.observer?.reserved?.(verb);
+    current.renewedAt = this.#replica.now();
+    if (this.#isLeader) this.#replica.options.observer?.reserved?.(verb);
     if (request[0] === 'keys') return this.#addKeys(current, verbArgs(request));
     if (request[0] === 'time') return this.#holdTime(Number(request[3]));
     if (request[0] === 'piece') return this.#addPiece(current, verbArgs(request));
@@ -182,19 +182,19 @@ export class Reservations {
   }
 
   #begin(id: number): void {
-    assert(!this.#leads || !this.#current, 'reservation: the leader grants two at once');
+    assert(!this.#isLeader || !this.#current, 'reservation: the leader grants two at once');
     this.end();
     const [now, { term }] = [this.#replica.now(), this.#replica.raft!];
-    this.#current = { id, term, since: now, heardAt: now, keys: new KeySet(), touchedAt: 0 };
+    this.#current = { id, term, since: now, renewedAt: now, keys: new KeySet(), lastWriteIndex: 0 };
   }
 
   /** Resolves with 1 if granted. After 0, the holder asks again and keeps its place in the queue. */
   async #take(id: number): Promise<number> {
     if (this.#current?.id === id) return 1;
     const { env, options } = this.#replica;
-    const claim = this.#queue.find((one) => one.id === id) ?? { id, heardAt: 0 };
+    const claim = this.#queue.find((one) => one.id === id) ?? { id, renewedAt: 0 };
     if (!this.#queue.includes(claim)) this.#queue.push(claim);
-    claim.heardAt = this.#replica.now();
+    claim.renewedAt = this.#replica.now();
     await new Promise<void>((resolve) => {
       const timer = env.timers.after(Math.min(renewMs, options.requestTimeoutMs / 2), resolve);
       claim.granted = () => {
@@ -207,7 +207,7 @@ export class Reservations {
   }
 
   #grantNext(): void {
-    const next = this.#current || this.#pause || !this.#leads ? undefined : this.#queue.shift();
+    const next = this.#current || this.#pause || !this.#isLeader ? undefined : this.#queue.shift();
     if (!next) return;
     this.#begin(next.id);
     next.granted?.();
@@ -220,8 +220,8 @@ export class Reservations {
   ): number | Promise<number> {
     const { store } = this.#replica;
     const part = Buffer.from(text, 'latin1');
-    if (first === '0') current.arriving = new Float64Array(Number(count));
-    const hashes = current.arriving;
+    if (first === '0') current.incomingHashes = new Float64Array(Number(count));
+    const hashes = current.incomingHashes;
     const end = 8 * Number(first) + part.length;
     if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refused;
     part.copy(new Uint8Array(hashes.buffer), end - part.length);
@@ -232,14 +232,14 @@ export class Reservations {
       (_, at): Range => [bounds[2 * at]!, bounds[2 * at + 1]!, patterns[at] ?? anyKey],
     );
     current.keys.add({ seed: Number(seed), hashes, ranges });
-    current.arriving = undefined;
-    current.touchedAt = store.applied;
+    current.incomingHashes = undefined;
+    current.lastWriteIndex = store.applied;
     store.holdWrites?.(current.keys.has);
-    return this.#settled();
+    return this.#awaitEarlierWrites();
   }
 
   /** Waits for the writes that were in flight when the keys arrived, because they would cause conflicts. */
-  async #settled(): Promise<number> {
+  async #awaitEarlierWrites(): Promise<number> {
     const replica = this.#replica;
     const since = replica.now();
     await replica.conditions.until(() => !replica.outbox.hasWritesSince(since), maxSettleMs);

@@ -7,14 +7,16 @@ type Subject = 'script' | 'command' | 'transaction';
 export class RunFailure extends Failure {
   readonly #reason: (subject: Subject) => string;
 
-  /** `ERR` ends a run, and `TRYAGAIN` refuses one. The text is that for a script; `of` gives it for any request. */
+  /**
+   * `ERR` ends a run, and `TRYAGAIN` refuses one. The text is that for a script; `forProgram` gives it for any request.
+   */
   constructor(code: 'ERR' | 'TRYAGAIN', reason: (subject: Subject) => string) {
     super(`${code} ${reason('script')}; nothing was done`);
     this.#reason = reason;
   }
 
   /** The error as the reply to this program. */
-  of(program: Program): Failure {
+  forProgram(program: Program): Failure {
     if ('operations' in program) return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
     const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;
     return new Failure(`${code} ${this.#reason(Array.isArray(program) ? 'command' : 'script')}; nothing was done`);
@@ -22,9 +24,9 @@ export class RunFailure extends Failure {
 }
 
 /** The error for a run that was terminated from outside. */
-export const ended = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);
+export const endedFailure = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);
 
-export const contended = new RunFailure(
+export const contentionFailure = new RunFailure(
   'TRYAGAIN',
   (subject) => `keys of the ${subject} changed each time while it ran`,
 );

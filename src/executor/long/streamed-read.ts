@@ -11,7 +11,7 @@
 
 import { assert } from '../../base/assert.js';
 import { lengthOf, partKey } from '../../commands/collections/large-strings.js';
-import { type ExecutionContext, type Item, Keyspace, type Stored } from '../../commands/keyspace.js';
+import { type ExecutionContext, type Item, Keyspace, type StoredItem } from '../../commands/keyspace.js';
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
@@ -41,11 +41,11 @@ interface Dependencies {
 const minTurnBytes = 256 * 1024;
 const maxTurnBytes = 2 * 1024 ** 2;
 /** Readers are served oldest first, a few at a time. If all progressed together, all would finish last. */
-const readersTogether = 4;
+const maxConcurrentReaders = 4;
 /** After a reader has kept the node waiting this long, the next reader may start alongside it. */
 const maxLagMs = 100;
 /** A read polls a full socket at intervals that double up to this limit. */
-const maxCloggedMs = 64;
+const maxPollMs = 64;
 
 export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =>
   client.protocol === 'resp' &&
@@ -58,7 +58,7 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
 /** A keyspace without writes returns the records of its source. */
-const revisionOf = (item: Item | undefined): number => (item as Stored | undefined)?.revision ?? 0;
+const revisionOf = (item: Item | undefined): number => (item as StoredItem | undefined)?.revision ?? 0;
 
 /** Streams one reply. */
 class Stream {
@@ -66,14 +66,14 @@ class Stream {
   readonly #executor: Dependencies;
   readonly #client: Client;
   readonly #keys: readonly string[];
-  readonly #isMany: boolean;
+  readonly #isMget: boolean;
   /** The pinned state, acquired in the first turn. */
   #pin: Pin | undefined;
   /** The revision of each key that is measured (0: absent), and the bytes of their values. */
   readonly #revisions: number[] = [];
   #bytes = 0;
   /** The number of keys written. Within a large string: the parts written and the bytes left. */
-  #written = 0;
+  #writtenKeys = 0;
   #parts = 0;
   #leftBytes = 0;
 
@@ -81,11 +81,11 @@ class Stream {
     this.#executor = executor;
     this.#client = client;
     this.#keys = keys;
-    this.#isMany = name!.toLowerCase() === 'mget';
+    this.#isMget = name!.toLowerCase() === 'mget';
   }
 
   get isDone(): boolean {
-    return this.#written === this.#keys.length;
+    return this.#writtenKeys === this.#keys.length;
   }
 
   get pool(): ReplyPool {
@@ -125,12 +125,12 @@ class Stream {
   }
 
   #write(keyspace: Keyspace): boolean {
-    let [text, bytes, takesMore] = [this.#isMany && !this.hasBegun ? `*${this.#keys.length}\r\n` : '', 0, true];
+    let [text, bytes, takesMore] = [this.#isMget && !this.hasBegun ? `*${this.#keys.length}\r\n` : '', 0, true];
     while (!this.isDone && (this.#bytes <= shortReplyBytes || bytes < (takesMore ? maxTurnBytes : minTurnBytes))) {
-      const revision = this.#revisions[this.#written];
-      const item = revision === 0 ? undefined : keyspace.get(this.#keys[this.#written]!);
+      const revision = this.#revisions[this.#writtenKeys];
+      const item = revision === 0 ? undefined : keyspace.get(this.#keys[this.#writtenKeys]!);
       if (revisionOf(item) !== revision) return false;
-      const next = item?.type === ValueType.largeString ? this.#nextPart(keyspace, item) : this.#whole(item);
+      const next = item?.type === ValueType.largeString ? this.#nextPart(keyspace, item) : this.#encodeWholeValue(item);
       bytes += next.length;
       if (typeof next === 'string') text += next;
       if (typeof next === 'string' && text.length < minTurnBytes) continue;
@@ -142,8 +142,8 @@ class Stream {
     return true;
   }
 
-  #whole(item: Item | undefined): string {
-    this.#written++;
+  #encodeWholeValue(item: Item | undefined): string {
+    this.#writtenKeys++;
     return encode(item?.value ?? null, this.#client.version === 3);
   }
 
@@ -155,7 +155,7 @@ class Stream {
     }
     if (this.#leftBytes === 0) {
       this.#parts = 0;
-      this.#written++;
+      this.#writtenKeys++;
       return '\r\n';
     }
     const page = this.#pin!.viewOfPage(partKey(item, this.#parts - 2));
@@ -169,12 +169,12 @@ class Stream {
   }
 
   #stringAt(keyspace: Keyspace, key: string): Item | undefined {
-    const item = this.#isMany ? keyspace.get(key) : keyspace.string(key);
+    const item = this.#isMget ? keyspace.get(key) : keyspace.string(key);
     return item && isString(item.type) ? item : undefined;
   }
 
   get hasBegun(): boolean {
-    return this.#written > 0 || this.#parts > 0;
+    return this.#writtenKeys > 0 || this.#parts > 0;
   }
 
   release(): void {
@@ -184,14 +184,14 @@ class Stream {
 
 export class StreamedReads {
   readonly #executor: Dependencies;
-  readonly #readers = new Admission(readersTogether);
+  readonly #readers = new Admission(maxConcurrentReaders);
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 
   /** Whether a call reads one large string, which is cheaper to stream than to build, however long it is. */
-  prefers(call: Call, client: Client): boolean {
+  shouldStream(call: Call, client: Client): boolean {
     const { store } = this.#executor.replica;
     if (!isStreamable(call, client) || store.loading) return false;
     const key = storedKey(client.database, (call.program as readonly string[])[1]!);
@@ -215,7 +215,7 @@ export class StreamedReads {
       leave();
       stream.release();
     }
-    if (stream.isDone) activity.ran(client, { program: args }, stream.cost);
+    if (stream.isDone) activity.recordCall(client, { program: args }, stream.cost);
     else server.connections.disconnect(client);
     return stream.isDone;
   }
@@ -232,7 +232,7 @@ export class StreamedReads {
     let lagMs = 0;
     let wait: { readonly pool: ReplyPool; readonly since: number } | undefined;
     do {
-      for (let ms = 1, idleMs = 0; !connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxCloggedMs)) {
+      for (let ms = 1, idleMs = 0; !connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxPollMs)) {
         if (idleMs >= replica.options.transactionIdleMs) return;
         if (lagMs >= maxLagMs) leave();
         await sleep(replica, ms);

@@ -14,7 +14,7 @@
 import { sha1 } from '../../env/sha1.js';
 import { MAX_MEMBERS_BYTES, type ScriptRecord, scriptKey } from '../../store/config.js';
 
-const places = 16;
+const ringSize = 16;
 
 interface Scripts {
   readonly number: number;
@@ -24,7 +24,7 @@ interface Scripts {
 
 const none: Scripts = { number: 0, first: 0, scripts: [] };
 
-interface Found {
+interface ParsedRecord {
   readonly value: Uint8Array;
   readonly content: Scripts;
   /** The script sources by digest. */
@@ -32,25 +32,25 @@ interface Found {
 }
 
 export class KeptScripts {
-  readonly #found: (Found | undefined)[] = Array.from({ length: places }, () => undefined);
+  readonly #records: (ParsedRecord | undefined)[] = Array.from({ length: ringSize }, () => undefined);
   /** The scripts since the last SCRIPT FLUSH, by their digests. */
   #sources = new Map<string, string>();
 
   /** Reloads the scripts from the replicated records. */
   read(system: (key: string) => Uint8Array | undefined): void {
-    for (let place = 0; place < places; place++) {
+    for (let place = 0; place < ringSize; place++) {
       const value = system(scriptKey(place));
-      const before = this.#found[place];
-      if (!value) this.#found[place] = undefined;
-      else if (!before || Buffer.compare(before.value, value) !== 0) this.#found[place] = foundIn(value);
+      const before = this.#records[place];
+      if (!value) this.#records[place] = undefined;
+      else if (!before || Buffer.compare(before.value, value) !== 0) this.#records[place] = parseRecord(value);
     }
     const { first } = this;
-    const current = this.#found.filter((found) => found && found.content.number >= first);
+    const current = this.#records.filter((found) => found && found.content.number >= first);
     this.#sources = new Map(current.flatMap((found) => [...found!.sources]));
   }
 
   get #newest(): Scripts {
-    return this.#found.reduce(
+    return this.#records.reduce(
       (newest, found) => (found && found.content.number >= newest.number ? found.content : newest),
       none,
     );
@@ -81,12 +81,12 @@ export class KeptScripts {
   }
 }
 
-function foundIn(value: Uint8Array): Found {
+function parseRecord(value: Uint8Array): ParsedRecord {
   const content = JSON.parse(Buffer.from(value).toString()) as Scripts;
   return { value, content, sources: new Map(content.scripts.map((source) => [sha1(source), source])) };
 }
 
 function recordOf(content: Scripts): ScriptRecord | undefined {
   const value = Buffer.from(JSON.stringify(content));
-  return value.length <= MAX_MEMBERS_BYTES ? { place: content.number % places, value } : undefined;
+  return value.length <= MAX_MEMBERS_BYTES ? { place: content.number % ringSize, value } : undefined;
 }

@@ -1,5 +1,5 @@
 /** Texts by name, of which the newest are kept: up to `maxEntries`, with up to `maxBytes` bytes together. */
-export class Recent {
+export class RecentTexts {
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   readonly #texts = new Map<string, string>();

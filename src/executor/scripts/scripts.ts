@@ -7,14 +7,14 @@
  */
 
 import { Failure } from '../../commands/replies/reply.js';
-import { overrun, problemOf } from '../../commands/scripts/run.js';
+import { compileError, overrun } from '../../commands/scripts/run.js';
 import { sha1 } from '../../env/sha1.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import type { InternalErrors } from '../internal-errors.js';
 import { shortBudget } from '../run-request.js';
 import type { Server } from '../server.js';
 import { KeptScripts } from './kept.js';
-import { Recent } from './recent.js';
+import { RecentTexts } from './recent.js';
 
 interface Dependencies {
   readonly internalErrors: InternalErrors;
@@ -29,14 +29,14 @@ const maxShared = 10_000;
 
 export class Scripts {
   readonly #executor: Dependencies;
-  readonly #sent = new Recent(10_000, 64 * 1024 ** 2);
+  readonly #localSources = new RecentTexts(10_000, 64 * 1024 ** 2);
   /** The source that was added last, so that a repeated script is not hashed again. */
-  #last: string | undefined;
+  #lastSource: string | undefined;
   readonly #kept = new KeptScripts();
   /** The index of the config entry as of which `#kept` was read. */
-  #asOf = -1;
+  #cachedAtIndex = -1;
   /** Digests of scripts that this node has handed to the leader by itself. */
-  readonly #shared = new Set<string>();
+  readonly #sharedDigests = new Set<string>();
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
@@ -51,10 +51,10 @@ export class Scripts {
   #refresh(): void {
     const { raft, store, snapshots } = this.#executor.replica;
     const index = raft?.membership.index ?? 0;
-    if (index === this.#asOf || snapshots.loading) return;
+    if (index === this.#cachedAtIndex || snapshots.loading) return;
     const { first } = this.#kept;
     this.#kept.read((key) => store.system(key));
-    if (store.applied >= index) this.#asOf = index;
+    if (store.applied >= index) this.#cachedAtIndex = index;
     // A SCRIPT FLUSH has run on some node.
     if (this.#kept.first !== first) this.#forgetSent();
   }
@@ -63,17 +63,17 @@ export class Scripts {
   add(source: string): void {
     // Handle a pending SCRIPT FLUSH first, or it would discard this newer source.
     this.#refresh();
-    if (source === this.#last) return;
-    this.#last = source;
-    this.#sent.add(sha1(source), source);
+    if (source === this.#lastSource) return;
+    this.#lastSource = source;
+    this.#localSources.add(sha1(source), source);
   }
 
   /** `digest` is in lower case. A source that was sent counts if it compiles, which only the leader may have tried. */
   source(digest: string): string | undefined {
     const kept = this.kept.source(digest);
-    const sent = kept === undefined ? this.#sent.get(digest) : undefined;
-    if (sent === undefined || this.#shared.has(digest)) return kept ?? sent;
-    const problem = problemOf(sent, shortBudget(this.#executor.replica.workClock));
+    const sent = kept === undefined ? this.#localSources.get(digest) : undefined;
+    if (sent === undefined || this.#sharedDigests.has(digest)) return kept ?? sent;
+    const problem = compileError(sent, shortBudget(this.#executor.replica.workClock));
     return problem === undefined || problem === overrun ? sent : undefined;
   }
 
@@ -83,19 +83,19 @@ export class Scripts {
   }
 
   #forgetSent(): void {
-    this.#sent.clear();
-    this.#shared.clear();
-    this.#last = undefined;
+    this.#localSources.clear();
+    this.#sharedDigests.clear();
+    this.#lastSource = undefined;
   }
 
   /** Replicates a script that a client runs by digest, because the client will do so on other nodes too. */
   share(digest: string, source: string): void {
-    if (this.#shared.has(digest)) return;
-    if (this.#shared.size >= maxShared) this.#shared.clear();
-    this.#shared.add(digest);
+    if (this.#sharedDigests.has(digest)) return;
+    if (this.#sharedDigests.size >= maxShared) this.#sharedDigests.clear();
+    this.#sharedDigests.add(digest);
     this.keep(source).catch((error) => {
       this.#executor.internalErrors.ignoreFailure(error);
-      this.#shared.delete(digest);
+      this.#sharedDigests.delete(digest);
     });
   }
 
@@ -106,7 +106,7 @@ export class Scripts {
     const answer = await this.#executor.server.askLeader({ request: 'script', ...text }, requestTimeoutMs);
     const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
     if (again) throw notKept;
-    if (index > 0) await this.#executor.replica.users.until(index);
+    if (index > 0) await this.#executor.replica.users.waitUntilApplied(index);
     // The leader refuses a script that fits no record, and every change while a member runs an older version.
     else if (source === undefined) this.#forgetSent();
     else this.add(source);

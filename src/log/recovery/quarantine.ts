@@ -25,7 +25,7 @@ export function sizeOf(disk: Disk, path: string): number {
 }
 
 /** Formats a number of bytes for messages: `3.2 MiB`. */
-export function readable(bytes: number): string {
+export function readableSize(bytes: number): string {
   const unit = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
   const number = bytes / 1024 ** unit;
   return `${number < 10 ? Number(number.toFixed(1)) : Math.round(number)} ${UNITS[unit]}`;
@@ -45,7 +45,7 @@ export function describeKeptFiles(disk: Disk, directory: string): string {
   try {
     const found = disk.list(directory).filter((name) => QUARANTINED.test(name));
     if (found.length === 0) return '';
-    const each = found.map((name) => `${name} (${readable(sizeOfAll(disk, join(directory, name)))})`);
+    const each = found.map((name) => `${name} (${readableSize(sizeOfAll(disk, join(directory, name)))})`);
     const what = `the quarantined files in ${directory}: ${each.join(', ')}`;
     return `. No node reads ${what}. Inspect them, then move them to another disk or delete them`;
   } catch (error) {

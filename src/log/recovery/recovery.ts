@@ -38,8 +38,9 @@
  *
  * ## Making it durable again
  *
- * `scan` changes nothing, so a corrupt log stays as it was found. `settle` runs only after the whole directory has
- * proved valid. It does not trust the page cache, which may hold data that a failed write never brought to the disk:
+ * `scan` changes nothing, so a corrupt log stays as it was found. `persistScanResult` runs only after the whole
+ * directory has proved valid. It does not trust the page cache, which may hold data that a failed write never brought
+ * to the disk:
  *
  * 1. It removes obsolete segments, and the segments after the last one of the log. It removes the latter from the
  *    highest number down, and syncs the directory after each.
@@ -60,13 +61,13 @@ import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
   batchBytes,
-  payloadsAddUp,
+  payloadCrcsMatch,
   readBatchHeader,
   type SegmentBytes,
   verifyBody,
 } from '../segments/batch.js';
 import type { EntryTable } from '../segments/entry-table.js';
-import { isPattern, type Place, SECTOR } from '../segments/sector.js';
+import { isPattern, SECTOR, type SegmentId } from '../segments/sector.js';
 import {
   FIRST_GENERATION,
   parseSegmentName,
@@ -79,7 +80,7 @@ import type { LedgerRow } from '../space/ledger.js';
 import type { LogOptions } from '../types.js';
 
 export interface LogEnd {
-  readonly place: Place;
+  readonly place: SegmentId;
   readonly path: string;
   /** Bytes of the segment. */
   readonly size: number;
@@ -94,22 +95,22 @@ export interface ScanResult {
   readonly end: LogEnd | undefined;
   readonly nextBatch: number;
   /** Paths of the empty segments after `end`, in order. */
-  readonly behind: readonly string[];
+  readonly emptyTailPaths: readonly string[];
   /**
    * Paths of obsolete segments: those of lower generations, those that compaction should have removed, and empty ones
    * of higher generations.
    */
-  readonly leftOver: readonly string[];
+  readonly obsoletePaths: readonly string[];
   /** One row for each segment of the log, in order. */
   readonly rows: readonly LedgerRow[];
   /** The indexes at which a CONFIG entry was ever written, in order. */
   readonly configs: readonly number[];
-  /** Describes the torn batch that `settle` will cut off. */
+  /** Describes the torn batch that `persistScanResult` will cut off. */
   readonly torn: string | undefined;
 }
 
 /** A position at which a batch may begin. Offset 0 stands for the whole segment. */
-export interface Stop {
+export interface ScanPosition {
   readonly segment: number;
   readonly offset: number;
 }
@@ -124,27 +125,27 @@ interface ScanOptions extends DataDir, Pick<LogOptions, 'onScan' | 'configType'>
   /** Receives every entry in the order of writing. */
   readonly table: EntryTable;
   /** The scan ignores everything from here on (salvage.ts). */
-  readonly stop?: Stop | undefined;
+  readonly stop?: ScanPosition | undefined;
 }
 
 /** The segments in the directory. */
-interface Listed {
+interface SegmentListing {
   /** Segments of the log: the newest ones of its generation, in order and without a gap. */
-  readonly log: readonly Place[];
+  readonly log: readonly SegmentId[];
   /** The older segments of that generation, in order. */
-  readonly below: readonly Place[];
-  readonly leftOver: string[];
+  readonly below: readonly SegmentId[];
+  readonly obsoletePaths: string[];
   /** Segments of higher generations. */
-  readonly higher: readonly Place[];
+  readonly higher: readonly SegmentId[];
 }
 
-function listSegments({ disk, directory, identity, generation, stop }: ScanOptions): Listed {
+function listSegments({ disk, directory, identity, generation, stop }: ScanOptions): SegmentListing {
   const path = (segment: number): string => join(directory, segmentName(generation, segment));
-  const places: Place[] = [];
-  const leftOver: string[] = [];
+  const places: SegmentId[] = [];
+  const obsoletePaths: string[] = [];
   for (const name of disk.list(directory)) {
     const parsed = parseSegmentName(name);
-    if (parsed && parsed.generation < generation) leftOver.push(join(directory, name));
+    if (parsed && parsed.generation < generation) obsoletePaths.push(join(directory, name));
     else if (parsed) places.push({ identity, ...parsed });
   }
   const end = stop ? stop.segment + (stop.offset > 0 ? 1 : 0) : Number.POSITIVE_INFINITY;
@@ -153,13 +154,13 @@ function listSegments({ disk, directory, identity, generation, stop }: ScanOptio
     .sort((a, b) => a.segment - b.segment);
   let from = Math.max(0, own.length - 1);
   while (from > 0 && own[from - 1]!.segment === own[from]!.segment - 1) from--;
-  leftOver.push(...own.slice(0, from).map(({ segment }) => path(segment)));
+  obsoletePaths.push(...own.slice(0, from).map(({ segment }) => path(segment)));
   const higher = stop ? [] : places.filter((place) => place.generation > generation);
-  return { log: own.slice(from), below: own.slice(0, from), leftOver, higher };
+  return { log: own.slice(from), below: own.slice(0, from), obsoletePaths, higher };
 }
 
 /** The segment that the scan is reading. */
-interface Reading extends SegmentBytes {
+interface ScannedSegment extends SegmentBytes {
   readonly path: string;
 }
 
@@ -180,7 +181,7 @@ export class Scan {
    * The place that the scan is reading; undefined if it is not in the log. When `run` throws, everything before this
    * place is valid.
    */
-  at: Stop | undefined;
+  at: ScanPosition | undefined;
 
   constructor(options: ScanOptions) {
     this.#options = options;
@@ -188,21 +189,21 @@ export class Scan {
 
   /** Throws LogError `corrupt`. */
   run(): ScanResult {
-    const { log, below, leftOver, higher } = listSegments(this.#options);
+    const { log, below, obsoletePaths, higher } = listSegments(this.#options);
     this.#checkStart(log[0], below);
     for (const place of log) {
       this.at = { segment: place.segment, offset: 0 };
-      this.#segment(this.#read(place));
+      this.#scanSegment(this.#read(place));
       this.#options.onScan?.(this.#rows.length / log.length);
     }
     this.at = undefined;
     this.#checkSnapshot();
-    for (const place of higher) leftOver.push(this.#checkEmpty(place));
+    for (const place of higher) obsoletePaths.push(this.#checkEmpty(place));
     return {
       end: this.#end,
       nextBatch: this.#nextBatch,
-      behind: this.#emptySegments,
-      leftOver,
+      emptyTailPaths: this.#emptySegments,
+      obsoletePaths,
       rows: this.#rows.slice(0, this.#rows.length - this.#emptySegments.length),
       configs: [...this.#configs].sort((a, b) => a - b),
       torn: this.#torn,
@@ -210,7 +211,7 @@ export class Scan {
   }
 
   /** Determines what recovery knows about the start of the log. Throws if the first segment is missing. */
-  #checkStart(first: Place | undefined, below: readonly Place[]): void {
+  #checkStart(first: SegmentId | undefined, below: readonly SegmentId[]): void {
     const { snapshot, generation, table, directory } = this.#options;
     if (first && first.segment > 1 && (!snapshot || snapshot.begins)) {
       let segment = 1;
@@ -245,7 +246,7 @@ export class Scan {
   }
 
   /** Returns the path of a segment whose generation no snapshot names. Throws if something was written to it. */
-  #checkEmpty(place: Place): string {
+  #checkEmpty(place: SegmentId): string {
     const { disk, directory } = this.#options;
     const path = join(directory, segmentName(place.generation, place.segment));
     const file = readWhole(disk, path) ?? new Uint8Array(0);
@@ -256,7 +257,7 @@ export class Scan {
     return path;
   }
 
-  #read(place: Place): Reading {
+  #read(place: SegmentId): ScannedSegment {
     const { disk, directory, crc32c } = this.#options;
     const path = join(directory, segmentName(place.generation, place.segment));
     const file = readWhole(disk, path) ?? new Uint8Array(0);
@@ -265,11 +266,11 @@ export class Scan {
     return { place, path, file };
   }
 
-  #segment(reading: Reading): void {
+  #scanSegment(reading: ScannedSegment): void {
     const { path, place, file } = reading;
     const size = file.length;
     this.#rows.push({ segment: place.segment, path, size, highest: 0, end: SEGMENT_HEADER_BYTES });
-    const end = this.#foundTorn ? this.#nothingAfter(reading, SEGMENT_HEADER_BYTES) : this.#readBatches(reading);
+    const end = this.#foundTorn ? this.#checkNoBatchAfter(reading, SEGMENT_HEADER_BYTES) : this.#readBatches(reading);
     if (end) {
       this.#end = end;
       this.#emptySegments = [];
@@ -280,7 +281,7 @@ export class Scan {
    * Reads the batches of a segment up to their end, and checks that nothing follows there. Returns undefined if the
    * segment adds nothing to the log.
    */
-  #readBatches(reading: Reading): LogEnd | undefined {
+  #readBatches(reading: ScannedSegment): LogEnd | undefined {
     const { place, path, file } = reading;
     let offset = SEGMENT_HEADER_BYTES;
     let last: number | undefined;
@@ -290,7 +291,7 @@ export class Scan {
       this.at = { segment: place.segment, offset };
       const header = this.#header(reading, offset);
       if (!header) {
-        this.#nothingAfter(reading, offset + SECTOR);
+        this.#checkNoBatchAfter(reading, offset + SECTOR);
         break;
       }
       const end = offset + batchBytes(header.length);
@@ -309,7 +310,7 @@ export class Scan {
   }
 
   /** Reads the header at `offset`. Returns undefined if the sector holds the pattern. */
-  #header(reading: Reading, offset: number): BatchHeader | undefined {
+  #header(reading: ScannedSegment, offset: number): BatchHeader | undefined {
     const { place, path, file } = reading;
     const header = readBatchHeader(reading, offset, this.#options.crc32c);
     if (!header) {
@@ -327,19 +328,19 @@ export class Scan {
   }
 
   /** Accepts a batch with an invalid body as the torn last one. Throws if it is corrupt. */
-  #acceptTorn(reading: Reading, offset: number, end: number): void {
+  #acceptTorn(reading: ScannedSegment, offset: number, end: number): void {
     let unwritten = false;
     for (let at = offset + BATCH_HEADER_BYTES; at < end; at += SECTOR) {
       unwritten ||= isPattern(reading.place, reading.file, at);
     }
     if (!unwritten) throw corrupt(reading.path, offset, `batch ${this.#nextBatch} was written and has changed`);
-    this.#nothingAfter(reading, end);
+    this.#checkNoBatchAfter(reading, end);
     this.#foundTorn = true;
     this.#torn = `batch ${this.#nextBatch} at offset ${offset} of ${reading.path}`;
   }
 
   /** Throws if there is a valid header in this segment at offset `from` or later. */
-  #nothingAfter(reading: Reading, from: number): undefined {
+  #checkNoBatchAfter(reading: ScannedSegment, from: number): undefined {
     const { path, file } = reading;
     for (let at = from; at + BATCH_HEADER_BYTES <= file.length; at += SECTOR) {
       const header = readBatchHeader(reading, at, this.#options.crc32c);
@@ -347,13 +348,13 @@ export class Scan {
     }
   }
 
-  #readRecords(reading: Reading, offset: number, header: BatchHeader): void {
+  #readRecords(reading: ScannedSegment, offset: number, header: BatchHeader): void {
     const { path, file, place } = reading;
     const { table, crc32c } = this.#options;
     const row = this.#rows.at(-1)!;
     const end = offset + BATCH_HEADER_BYTES + header.length;
     const body = file.subarray(0, end);
-    const verify = payloadsAddUp(reading, header, offset, crc32c) ? verifyHeader : verifyRecord;
+    const verify = payloadCrcsMatch(reading, header, offset, crc32c) ? verifyHeader : verifyRecord;
     let at = offset + BATCH_HEADER_BYTES;
     let count = 0;
     for (; at < end; count++) {
@@ -381,9 +382,9 @@ export function scan(options: ScanOptions): ScanResult {
 }
 
 /** Makes durable what `scan` found, and clears everything after it. Rejects with DiskError. */
-export async function settle(disk: Disk, directory: string, found: ScanResult): Promise<void> {
-  for (const path of found.leftOver) disk.unlink(path);
-  for (const path of [...found.behind].reverse()) {
+export async function persistScanResult(disk: Disk, directory: string, found: ScanResult): Promise<void> {
+  for (const path of found.obsoletePaths) disk.unlink(path);
+  for (const path of [...found.emptyTailPaths].reverse()) {
     disk.unlink(path);
     disk.syncDir(directory);
   }

@@ -9,9 +9,9 @@
  * `meta` leaves first and the new one comes last, so an earlier release, which knows no marks, refuses a directory with
  * files of both.
  */
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk } from '../../env/env.js';
-import { join, readWhole, TEMPORARY, writeWhole } from '../files.js';
+import { join, readWhole, TEMP_SUFFIX, writeAtomically } from '../files.js';
 import { META_FILE } from '../meta.js';
 
 const STAGING = 'restoring';
@@ -23,7 +23,7 @@ export const stagingOf = (directory: string): string => join(directory, STAGING)
 
 /** Lists the directory, omitting lock files, `lost+found` and the files of an unfinished replacement. */
 export function contentOf(disk: Disk, directory: string): string[] {
-  const others = [STAGING, REPLACING, REPLACING + TEMPORARY, INSTALLING, 'lost+found'];
+  const others = [STAGING, REPLACING, REPLACING + TEMP_SUFFIX, INSTALLING, 'lost+found'];
   return disk.list(directory).filter((name) => !others.includes(name) && !/^lock(-|$)/.test(name));
 }
 
@@ -46,7 +46,7 @@ export function commitReplacement(disk: Disk, directory: string): string {
   let number = 1;
   while (disk.exists(join(directory, `before-recovery-${number}`))) number++;
   const kept = `before-recovery-${number}`;
-  writeWhole(disk, directory, REPLACING, Buffer.from(kept));
+  writeAtomically(disk, directory, REPLACING, Buffer.from(kept));
   return join(directory, kept);
 }
 
@@ -54,7 +54,7 @@ export function commitReplacement(disk: Disk, directory: string): string {
 export function finishReplacement(disk: Disk, directory: string): void {
   const kept = readWhole(disk, join(directory, REPLACING));
   if (kept) {
-    const isFile = (name: string): boolean => diskFailure(() => disk.list(join(directory, name))) !== undefined;
+    const isFile = (name: string): boolean => catchDiskError(() => disk.list(join(directory, name))) !== undefined;
     const old = metaFirst(contentOf(disk, directory).filter(isFile));
     move(disk, old, directory, join(directory, Buffer.from(kept).toString()));
     disk.rename(join(directory, REPLACING), join(directory, INSTALLING));

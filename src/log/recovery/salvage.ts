@@ -28,7 +28,7 @@
 import type { Disk } from '../../env/env.js';
 import type { LogEvent } from '../../env/log-event.js';
 import { BOOTSTRAP_FILE, readBootstrap } from '../bootstrap-record.js';
-import { type DataDir, join, readWhole, unlessCorrupt, writeWhole } from '../files.js';
+import { type DataDir, join, readWhole, unlessCorrupt, writeAtomically } from '../files.js';
 import { EntryTable } from '../segments/entry-table.js';
 import {
   FIRST_GENERATION,
@@ -41,7 +41,7 @@ import {
 import { encodeSnapshotHeader, parseSnapshotName, snapshotName } from '../snapshots/snapshot-file.js';
 import { type FoundSnapshots, readSnapshots, type StoredSnapshot } from '../snapshots/snapshots.js';
 import { encodeVote, readVotes, VOTE_FILES, type VoteCopy } from '../vote.js';
-import { Scan, type Stop } from './recovery.js';
+import { Scan, type ScanPosition } from './recovery.js';
 
 /** The mark is the existence of this file. Its text is for the operator, except for the prefix `FORGOTTEN`. */
 export const DAMAGED_FILE = 'damaged';
@@ -59,13 +59,14 @@ interface SalvageOptions extends DataDir {
   readonly onWarning: (message: string, event: LogEvent) => void;
 }
 
-export function isMarked(disk: Disk, directory: string): boolean {
+export function isMarkedDamaged(disk: Disk, directory: string): boolean {
   return disk.exists(join(directory, DAMAGED_FILE));
 }
 
 /** Marks the directory as damaged, durably. */
 export function markDamaged(disk: Disk, directory: string, why: string): void {
-  if (!isMarked(disk, directory)) writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${why}\n`));
+  if (!isMarkedDamaged(disk, directory))
+    writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${why}\n`));
 }
 
 /** Prefix of the mark's text if the votes were lost too. */
@@ -75,17 +76,17 @@ const FORGOTTEN = 'forgotten: ';
  * Marks a directory that is valid but older than what its node has promised since, as after a restore from a backup.
  */
 export function markForgotten(disk: Disk, directory: string, why: string): void {
-  writeWhole(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
+  writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
 }
 
-export function hasForgotten(disk: Disk, directory: string): boolean {
+export function isMarkedForgotten(disk: Disk, directory: string): boolean {
   const mark = readWhole(disk, join(directory, DAMAGED_FILE));
   return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN);
 }
 
 /** Removes the mark, durably. Throws DiskError. */
-export function unmark(disk: Disk, directory: string): void {
-  if (!isMarked(disk, directory)) return;
+export function clearDamagedMark(disk: Disk, directory: string): void {
+  if (!isMarkedDamaged(disk, directory)) return;
   disk.unlink(join(directory, DAMAGED_FILE));
   disk.syncDir(directory);
 }
@@ -96,7 +97,7 @@ function directoryNumbers(disk: Disk, directory: string): number[] {
 }
 
 /** The directory for damaged files. It is created when the first file goes there. */
-export class Evidence {
+export class QuarantineDirectory {
   readonly #options: Pick<SalvageOptions, 'disk' | 'directory' | 'onWarning'>;
   #directory: string | undefined;
 
@@ -123,7 +124,7 @@ export class Evidence {
   copy(name: string): void {
     const { disk, directory } = this.#options;
     const bytes = readWhole(disk, join(directory, name));
-    if (bytes) writeWhole(disk, this.#createDirectory(), name, bytes);
+    if (bytes) writeAtomically(disk, this.#createDirectory(), name, bytes);
   }
 
   #createDirectory(): string {
@@ -149,28 +150,28 @@ export class Evidence {
 
 export class Salvage {
   readonly #options: SalvageOptions;
-  readonly #evidence: Evidence;
+  readonly #quarantine: QuarantineDirectory;
 
   constructor(options: SalvageOptions) {
     this.#options = options;
-    this.#evidence = new Evidence(options);
+    this.#quarantine = new QuarantineDirectory(options);
   }
 
   /** Makes the directory valid. The caller has already marked it. Rejects with DiskError. */
   async run(verified: string | undefined): Promise<void> {
     const snapshots = readSnapshots(this.#options, verified);
-    for (const { path } of snapshots.bad) this.#evidence.move(nameOf(path));
+    for (const { path } of snapshots.bad) this.#quarantine.move(nameOf(path));
     const table = new EntryTable();
     const term = await this.#salvageLog(snapshots, table);
     const bootstrap = unlessCorrupt(() => readBootstrap(this.#options));
-    if (!bootstrap) this.#evidence.move(BOOTSTRAP_FILE);
+    if (!bootstrap) this.#quarantine.move(BOOTSTRAP_FILE);
     this.#salvageVotes(term, bootstrap !== undefined);
   }
 
   /** Makes the log valid, and returns the highest term in log and snapshot. */
   async #salvageLog({ newest }: FoundSnapshots, table: EntryTable): Promise<number> {
     const generation = newest?.generation ?? FIRST_GENERATION;
-    const stop = this.#firstBad(generation, newest, table);
+    const stop = this.#findFirstInvalid(generation, newest, table);
     if (stop === 'nothing') {
       await this.#replaceLog(newest);
       return newest?.info.term ?? 0;
@@ -178,9 +179,9 @@ export class Salvage {
     for (const { name, generation: of, segment } of this.#segments()) {
       const behind =
         stop && of === generation && (segment > stop.segment || (segment === stop.segment && stop.offset === 0));
-      if (of > generation || behind) this.#evidence.move(name);
+      if (of > generation || behind) this.#quarantine.move(name);
     }
-    if (stop && stop.offset > 0) await this.#cut(generation, stop);
+    if (stop && stop.offset > 0) await this.#truncateSegment(generation, stop);
     return table.term(table.last);
   }
 
@@ -188,9 +189,13 @@ export class Salvage {
    * Finds the first invalid place in the log. Returns undefined if there is none, and `nothing` if no part of the log
    * is of use. Fills the table with the valid entries.
    */
-  #firstBad(generation: number, newest: StoredSnapshot | undefined, table: EntryTable): Stop | 'nothing' | undefined {
+  #findFirstInvalid(
+    generation: number,
+    newest: StoredSnapshot | undefined,
+    table: EntryTable,
+  ): ScanPosition | 'nothing' | undefined {
     const snapshot = newest && { index: newest.info.index, term: newest.info.term, begins: newest.begins };
-    let stop: Stop | undefined;
+    let stop: ScanPosition | undefined;
     for (;;) {
       table.reset(0, 0);
       // Passing a `stop` excludes higher generations, which are useless without their snapshot.
@@ -212,10 +217,10 @@ export class Salvage {
   }
 
   /** Keeps a copy of the segment, then fills everything from `stop` on with the pattern. */
-  async #cut(generation: number, { segment, offset }: Stop): Promise<void> {
+  async #truncateSegment(generation: number, { segment, offset }: ScanPosition): Promise<void> {
     const { disk, directory, identity } = this.#options;
     const name = segmentName(generation, segment);
-    this.#evidence.copy(name);
+    this.#quarantine.copy(name);
     const file = disk.open(join(directory, name));
     const size = file.size();
     file.close();
@@ -229,7 +234,7 @@ export class Salvage {
   async #replaceLog(newest: StoredSnapshot | undefined): Promise<void> {
     const { identity, segmentBytes } = this.#options;
     const all = this.#segments();
-    for (const { name } of all) this.#evidence.move(name);
+    for (const { name } of all) this.#quarantine.move(name);
     const highest = Math.max(0, newest?.generation ?? 0, ...all.map((each) => each.generation));
     const generation = newest ? highest + 1 : FIRST_GENERATION;
     const size = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
@@ -268,14 +273,14 @@ export class Salvage {
     let copy: VoteCopy;
     if (found) copy = { ...found.newest, generation: found.newest.generation + 1, bootstrapped };
     else {
-      const starts = LOST_STARTS + this.#evidence.number * STARTS_PER_LOSS;
+      const starts = LOST_STARTS + this.#quarantine.number * STARTS_PER_LOSS;
       copy = { generation: 1, term, vote: 0, starts, bootstrapped, nonce: 0 };
       onWarning(`term and vote are lost; continuing in term ${term}`, { event: 'vote.lost', term });
     }
     const bytes = encodeVote(copy, identity, crc32c);
     for (const name of VOTE_FILES) {
-      if (!found) this.#evidence.move(name);
-      writeWhole(disk, directory, name, bytes);
+      if (!found) this.#quarantine.move(name);
+      writeAtomically(disk, directory, name, bytes);
     }
   }
 

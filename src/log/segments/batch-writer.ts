@@ -18,8 +18,8 @@ import { SEGMENT_HEADER_BYTES } from './segment.js';
 import type { OpenSegment, SegmentSupply } from './segment-supply.js';
 
 /** A staging buffer of more than this many bytes is released after the write. */
-const KEEP_STAGING = 8 * 1024 * 1024;
-const FIRST_STAGING = 64 * 1024;
+const MAX_KEPT_STAGING_BYTES = 8 * 1024 * 1024;
+const INITIAL_STAGING_BYTES = 64 * 1024;
 
 interface WriterOptions {
   readonly supply: SegmentSupply;
@@ -44,17 +44,17 @@ export class BatchWriter {
   readonly #options: WriterOptions;
   #current: OpenSegment;
   #offset: number;
-  #number: number;
-  #staging = new Uint8Array(FIRST_STAGING);
+  #nextBatchNumber: number;
+  #staging = new Uint8Array(INITIAL_STAGING_BYTES);
   /** The callback of the current write; undefined when there is none. */
   #done: ((error?: DiskError) => void) | undefined;
   readonly #finish = (error?: DiskError): void => {
     const done = this.#done!;
     this.#done = undefined;
-    if (this.#staging.length > KEEP_STAGING) this.#staging = new Uint8Array(FIRST_STAGING);
+    if (this.#staging.length > MAX_KEPT_STAGING_BYTES) this.#staging = new Uint8Array(INITIAL_STAGING_BYTES);
     done(error);
   };
-  readonly #wrote = (error?: DiskError): void => {
+  readonly #onWritten = (error?: DiskError): void => {
     assert(this.#writing, 'log: a write has ended twice');
     this.#options.times.end();
     this.#writing = false;
@@ -67,7 +67,7 @@ export class BatchWriter {
   #waitingForSegment = false;
   /** The current batch as it is written, and its offset in the current segment. */
   #bytes: Uint8Array = this.#staging;
-  #at = 0;
+  #batchOffset = 0;
   #writing = false;
   #diskWasFull = false;
 
@@ -75,7 +75,7 @@ export class BatchWriter {
     this.#options = options;
     this.#current = options.current;
     this.#offset = options.offset;
-    this.#number = options.number;
+    this.#nextBatchNumber = options.number;
   }
 
   get segment(): number {
@@ -83,7 +83,7 @@ export class BatchWriter {
   }
 
   /** Unused bytes at the end of the current segment. */
-  get left(): number {
+  get unusedBytes(): number {
     return this.#current.size - this.#offset;
   }
 
@@ -145,20 +145,20 @@ export class BatchWriter {
     const bytes = this.#stage(entries, length, place.segment, offset);
     assert(offset % SECTOR === 0, 'log: a batch does not begin at a sector');
     assert(offset + bytes.length <= this.#current.size, 'log: a batch does not fit in its segment');
-    const fields = { number: this.#number, length, count: entries.length, firstIndex: entries[0]!.index };
+    const fields = { number: this.#nextBatchNumber, length, count: entries.length, firstIndex: entries[0]!.index };
     assert(entries[fields.count - 1]!.index === fields.firstIndex + fields.count - 1, 'log: a batch has a gap');
     writeBatchHeader(bytes, fields, place, offset, this.#options.crc32c);
-    this.#number++;
+    this.#nextBatchNumber++;
     this.#offset += bytes.length;
     this.#bytes = bytes;
-    this.#at = offset;
+    this.#batchOffset = offset;
     this.#submit();
   }
 
   #submit(): void {
     this.#writing = true;
     this.#options.times.begin();
-    this.#current.file.write(this.#bytes, this.#at, this.#wrote);
+    this.#current.file.write(this.#bytes, this.#batchOffset, this.#onWritten);
   }
 
   #stage(entries: readonly Entry[], length: number, segment: number, offset: number): Uint8Array {

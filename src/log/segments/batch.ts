@@ -25,7 +25,7 @@ import { getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
 import { RECORD_HEADER_BYTES, verifyHeader } from '../record.js';
 import type { Crc32c } from '../types.js';
 import { joinedCrc } from './joined-crc.js';
-import { type Place, padToSector, placeSeed, SECTOR } from './sector.js';
+import { padToSector, placeSeed, SECTOR, type SegmentId } from './sector.js';
 
 export const BATCH_HEADER_BYTES = SECTOR;
 export const BATCH_MAGIC = 0x31424c44;
@@ -58,7 +58,7 @@ export interface BatchHeader {
 /** The bytes of a segment, from its beginning. */
 export interface SegmentBytes {
   readonly file: Uint8Array;
-  readonly place: Place;
+  readonly place: SegmentId;
 }
 
 /** The size on disk of a batch with `length` bytes of records. */
@@ -70,7 +70,7 @@ export function batchBytes(length: number): number {
 export function writeBatchHeader(
   bytes: Uint8Array,
   fields: Omit<BatchHeader, 'bodyCrc'>,
-  place: Place,
+  place: SegmentId,
   offset: number,
   crc32c: Crc32c,
 ): void {
@@ -113,7 +113,7 @@ export function verifyBody(from: SegmentBytes, header: BatchHeader, offset: numb
  * Whether the records' stored CRCs combine to the already verified body CRC, in which case the payloads need no
  * separate check. Always false for short records.
  */
-export function payloadsAddUp(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
+export function payloadCrcsMatch(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
   const { file, place } = from;
   if (header.length < LONG_BYTES * header.count) return false;
   const end = offset + BATCH_HEADER_BYTES + header.length;

@@ -16,7 +16,7 @@ const OPEN_FILES = 8;
  * The largest gap in bytes that one read spans. Records of neighbouring batches are separated by padding and a header,
  * which take less than this.
  */
-const GAP = 1024;
+const MAX_GAP_BYTES = 1024;
 
 export class EntryReader {
   readonly #dataDir: DataDir;
@@ -42,7 +42,7 @@ export class EntryReader {
     let end = first.offset + first.length;
     while (last < to) {
       const next = this.#table.location(last + 1);
-      if (next.segment !== first.segment || next.offset < end || next.offset - end > GAP) break;
+      if (next.segment !== first.segment || next.offset < end || next.offset - end > MAX_GAP_BYTES) break;
       end = next.offset + next.length;
       last++;
     }

@@ -30,7 +30,7 @@ export const PATTERN_BLOCK_BYTES = 32;
 export const PatternOffset = { magic: 0, generation: 4, segment: 8, sector: 12, identity: 16 } as const;
 
 /** Identifies a segment. These fields go into its fill pattern and seed its CRCs, so misplaced data is never valid. */
-export interface Place {
+export interface SegmentId {
   /** 16 bytes: the directory's identity. */
   readonly identity: Uint8Array;
   readonly generation: number;
@@ -45,7 +45,7 @@ export function padToSector(bytes: number): number {
 const scratch = new Uint8Array(SECTOR);
 
 /** Fills `into` (whole sectors) with the pattern of the sectors from `offset` of the file on. */
-export function fillPattern(place: Place, offset: number, into: Uint8Array): void {
+export function fillPattern(place: SegmentId, offset: number, into: Uint8Array): void {
   putU32(into, PatternOffset.magic, PATTERN_MAGIC);
   putU32(into, PatternOffset.generation, place.generation);
   putU32(into, PatternOffset.segment, place.segment);
@@ -57,7 +57,7 @@ export function fillPattern(place: Place, offset: number, into: Uint8Array): voi
 }
 
 /** Whether the sector at `offset` still holds its pattern. `file` is the whole file, or its beginning. */
-export function isPattern(place: Place, file: Uint8Array, offset: number): boolean {
+export function isPattern(place: SegmentId, file: Uint8Array, offset: number): boolean {
   if (getU32(file, offset) !== PATTERN_MAGIC) return false;
   fillPattern(place, offset, scratch);
   for (let i = 0; i < SECTOR; i++) if (file[offset + i] !== scratch[i]) return false;
@@ -69,7 +69,7 @@ const seedBytes = new Uint8Array(32);
 /**
  * The CRC of a place in the log: identity, generation, segment and offset. It seeds the CRCs of the data at that place.
  */
-export function placeSeed(place: Place, offset: number, crc32c: Crc32c): number {
+export function placeSeed(place: SegmentId, offset: number, crc32c: Crc32c): number {
   seedBytes.set(place.identity);
   putU32(seedBytes, 16, place.generation);
   putU32(seedBytes, 20, place.segment);

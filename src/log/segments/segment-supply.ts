@@ -6,16 +6,16 @@
  * because nothing is ever written to a spare.
  */
 import { assert } from '../../base/assert.js';
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import { DiskError, type DiskFile } from '../../env/env.js';
 import { type DataDir, join } from '../files.js';
 import { batchBytes } from './batch.js';
-import { type Place, SECTOR } from './sector.js';
+import { SECTOR, type SegmentId } from './sector.js';
 import { SEGMENT_HEADER_BYTES, SegmentCreation, segmentName } from './segment.js';
 
 /** The segment that the log is writing. */
 export interface OpenSegment {
-  readonly place: Place;
+  readonly place: SegmentId;
   readonly size: number;
   /** Opened with O_DSYNC. */
   readonly file: DiskFile;
@@ -45,12 +45,12 @@ interface SupplyOptions extends DataDir {
   readonly onError: (error: DiskError) => void;
 }
 
-type Taken = (error: DiskError | undefined, segment?: OpenSegment) => void;
+type SegmentCallback = (error: DiskError | undefined, segment?: OpenSegment) => void;
 
 export class SegmentSupply {
   readonly #options: SupplyOptions;
   /** Number of the spare segment, which may not exist yet. */
-  #next: number;
+  #nextSegment: number;
   /** Size in bytes of the spare segment; 0 if there is none. */
   spareBytes = 0;
   #creation: SegmentCreation | undefined;
@@ -58,9 +58,9 @@ export class SegmentSupply {
   /** Whether the disk had no space for a spare segment. */
   lacksSpare = false;
   /** The callback that waits for the next segment. */
-  #taker: Taken | undefined;
+  #waiter: SegmentCallback | undefined;
   /** Minimum size of the segment that the waiting callback needs. */
-  #takerBytes = 0;
+  #waiterBytes = 0;
   /**
    * Maximum bytes of a segment for a batch that waits, unless the batch needs more. If the disk has no space for a
    * segment twice in a row, this becomes half its size, because the reported free space may be wrong. It doubles with
@@ -74,17 +74,17 @@ export class SegmentSupply {
 
   constructor(options: SupplyOptions) {
     this.#options = options;
-    this.#next = options.current + 1;
+    this.#nextSegment = options.current + 1;
   }
 
   /** Bytes of the next segment that are on disk so far. */
   get bytes(): number {
-    return this.#creation ? this.#creationBytes - this.#creation.left : this.spareBytes;
+    return this.#creation ? this.#creationBytes - this.#creation.unwrittenBytes : this.spareBytes;
   }
 
   /** Whether a batch waits for a segment that does not fit on the disk. */
   get stalled(): boolean {
-    return this.#taker !== undefined && this.#creation === undefined;
+    return this.#waiter !== undefined && this.#creation === undefined;
   }
 
   /**
@@ -92,7 +92,7 @@ export class SegmentSupply {
    * for space comes first: it would be handed the spare, which may be too small for it.
    */
   prepare(): void {
-    if (this.closed || this.#creation || this.#taker || this.spareBytes > 0) return;
+    if (this.closed || this.#creation || this.#waiter || this.spareBytes > 0) return;
     const bytes = this.#options.spaceForSpare();
     this.lacksSpare = bytes === 0;
     if (bytes > 0) this.#create(bytes);
@@ -101,7 +101,7 @@ export class SegmentSupply {
   /** Tries again to create the segment that did not fit on the disk. */
   retry(): void {
     if (this.closed) return;
-    if (this.stalled) this.#createForTaker();
+    if (this.stalled) this.#createForWaiter();
     else this.prepare();
   }
 
@@ -109,23 +109,23 @@ export class SegmentSupply {
    * Provides the next segment, which has space for a batch with `length` bytes of records. Calls `taken` at once if the
    * spare is large enough, otherwise when a segment is ready.
    */
-  take(length: number, taken: Taken): void {
-    assert(this.#taker === undefined, 'log: two takers of one segment');
+  take(length: number, taken: SegmentCallback): void {
+    assert(this.#waiter === undefined, 'log: two takers of one segment');
     const needed = SEGMENT_HEADER_BYTES + batchBytes(length);
     if (this.spareBytes >= needed) {
       this.#handOut(taken);
       return;
     }
-    this.#taker = taken;
-    this.#takerBytes = needed;
-    if (!this.#creation) this.#createForTaker();
-    else if (this.#creationBytes < needed) this.#stopCreation(this.#creation, () => this.#createForTaker());
+    this.#waiter = taken;
+    this.#waiterBytes = needed;
+    if (!this.#creation) this.#createForWaiter();
+    else if (this.#creationBytes < needed) this.#stopCreation(this.#creation, () => this.#createForWaiter());
     else this.#creation.hurry();
   }
 
-  #createForTaker(): void {
+  #createForWaiter(): void {
     const { segmentBytes, minBytes, hasSegment, onWait } = this.#options;
-    const bytes = Math.max(this.#takerBytes, Math.min(segmentBytes(), Math.max(this.#maxBytes, minBytes)));
+    const bytes = Math.max(this.#waiterBytes, Math.min(segmentBytes(), Math.max(this.#maxBytes, minBytes)));
     if (hasSegment(bytes)) this.#create(bytes);
     else onWait();
   }
@@ -138,7 +138,7 @@ export class SegmentSupply {
     if (this.spareBytes === 0) return false;
     const { disk, directory, generation } = this.#options;
     this.spareBytes = 0;
-    disk.unlink(join(directory, segmentName(generation, this.#next)));
+    disk.unlink(join(directory, segmentName(generation, this.#nextSegment)));
     disk.syncDir(directory);
     return true;
   }
@@ -146,7 +146,7 @@ export class SegmentSupply {
   /** Stops creating segments. Calls `done` when no write is in progress any more. */
   close(done: () => void): void {
     this.closed = true;
-    this.#taker = undefined;
+    this.#waiter = undefined;
     if (this.#creation) this.#stopCreation(this.#creation, done);
     else done();
   }
@@ -160,13 +160,13 @@ export class SegmentSupply {
 
   #create(size: number): void {
     const { identity, generation } = this.#options;
-    const place = { identity, generation, segment: this.#next };
+    const place = { identity, generation, segment: this.#nextSegment };
     this.#creationBytes = size;
-    const error = diskFailure(() => {
+    const error = catchDiskError(() => {
       this.release();
       const spec = { ...this.#options, place, size, background: true };
       this.#creation = new SegmentCreation(spec, (error) => this.#onCreated(error));
-      if (this.#taker) this.#creation.hurry();
+      if (this.#waiter) this.#creation.hurry();
     });
     if (error) this.#onCreated(error);
   }
@@ -182,8 +182,8 @@ export class SegmentSupply {
       return;
     }
     this.#maxBytes *= 2;
-    const taker = this.#taker;
-    this.#taker = undefined;
+    const taker = this.#waiter;
+    this.#waiter = undefined;
     if (!error) this.spareBytes = this.#creationBytes;
     if (!error) this.#options.onChange(undefined, 0);
     if (taker) {
@@ -192,12 +192,12 @@ export class SegmentSupply {
     } else if (error) this.#options.onError(error);
   }
 
-  #handOut(taken: Taken): void {
+  #handOut(taken: SegmentCallback): void {
     const { disk, directory, identity, generation } = this.#options;
-    const place = { identity, generation, segment: this.#next };
+    const place = { identity, generation, segment: this.#nextSegment };
     let file: DiskFile;
     try {
-      file = disk.open(join(directory, segmentName(generation, this.#next)), { dsync: true });
+      file = disk.open(join(directory, segmentName(generation, this.#nextSegment)), { dsync: true });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       taken(error);
@@ -205,7 +205,7 @@ export class SegmentSupply {
     }
     const size = this.spareBytes;
     this.spareBytes = 0;
-    this.#next++;
+    this.#nextSegment++;
     this.#options.onChange(undefined, 0);
     taken(undefined, { place, size, file });
   }

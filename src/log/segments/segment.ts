@@ -20,11 +20,11 @@
  */
 
 import { equalBytes, getU32, getU64, putU32, putU64 } from '../../base/bytes.js';
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk, DiskError, DiskFile } from '../../env/env.js';
-import { type DataDir, join, TEMPORARY } from '../files.js';
+import { type DataDir, join, TEMP_SUFFIX } from '../files.js';
 import type { Crc32c } from '../types.js';
-import { fillPattern, type Place, SECTOR } from './sector.js';
+import { fillPattern, SECTOR, type SegmentId } from './sector.js';
 
 export const SEGMENT_HEADER_BYTES = SECTOR;
 export const SEGMENT_MAGIC = 0x31534c44;
@@ -66,7 +66,7 @@ export function parseSegmentName(name: string): { generation: number; segment: n
   return match ? { generation: Number(match[1]), segment: Number(match[2]) } : undefined;
 }
 
-export function encodeSegmentHeader(place: Place, size: number, crc32c: Crc32c): Uint8Array {
+export function encodeSegmentHeader(place: SegmentId, size: number, crc32c: Crc32c): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   putU32(bytes, SegmentOffset.magic, SEGMENT_MAGIC);
   putU32(bytes, SegmentOffset.format, SEGMENT_FORMAT);
@@ -82,7 +82,7 @@ export function encodeSegmentHeader(place: Place, size: number, crc32c: Crc32c):
  * Checks the header of a segment, of which `file` is the whole content. Returns what is wrong with it, or undefined if
  * it is the header of `place`.
  */
-export function segmentFault(file: Uint8Array, place: Place, crc32c: Crc32c): string | undefined {
+export function segmentFault(file: Uint8Array, place: SegmentId, crc32c: Crc32c): string | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return 'the segment is cut short';
   if (getU32(file, SegmentOffset.magic) !== SEGMENT_MAGIC) return 'the segment does not begin with DLS1';
   const crc = crc32c(file.subarray(8, SEGMENT_HEADER_BYTES)) >>> 0;
@@ -100,8 +100,8 @@ export function segmentFault(file: Uint8Array, place: Place, crc32c: Crc32c): st
   return undefined;
 }
 
-interface Filling {
-  readonly place: Place;
+interface FillOptions {
+  readonly place: SegmentId;
   readonly from: number;
   readonly to: number;
   /** Called after each chunk, which ends at `end`. True stops the filling. */
@@ -111,7 +111,7 @@ interface Filling {
 }
 
 /** Fills part of a file (at least one sector) with its pattern, chunk by chunk. Chunks are aligned to their size. */
-function fillFile(file: DiskFile, filling: Filling, done: (error?: DiskError) => void): void {
+function fillFile(file: DiskFile, filling: FillOptions, done: (error?: DiskError) => void): void {
   const { place, to } = filling;
   let chunk = new Uint8Array(0);
   const next = (at: number): void => {
@@ -133,7 +133,7 @@ function fillFile(file: DiskFile, filling: Filling, done: (error?: DiskError) =>
  * Durably overwrites the file between `from` and `to` with the pattern, so that no old data can come back. Rejects with
  * DiskError.
  */
-export async function refill(disk: Disk, path: string, place: Place, from: number, to: number): Promise<void> {
+export async function refill(disk: Disk, path: string, place: SegmentId, from: number, to: number): Promise<void> {
   if (from >= to) return;
   const file = disk.open(path);
   try {
@@ -150,7 +150,7 @@ export async function refill(disk: Disk, path: string, place: Place, from: numbe
 
 /** Describes a segment to create. */
 interface SegmentSpec extends DataDir {
-  readonly place: Place;
+  readonly place: SegmentId;
   readonly size: number;
   /** True: many small durable writes, which never block the event loop for long. False: one sync at the end. */
   readonly background: boolean;
@@ -160,18 +160,18 @@ interface SegmentSpec extends DataDir {
 export class SegmentCreation {
   readonly #spec: SegmentSpec;
   readonly #path: string;
-  #ended: (error?: DiskError) => void;
+  #onEnded: (error?: DiskError) => void;
   #stopped = false;
   #isUrgent = false;
   /** Bytes that are not written yet. */
-  left: number;
+  unwrittenBytes: number;
 
   /** Starts creating the file. Calls `done` once, later. Throws DiskError if the file cannot be created. */
   constructor(spec: SegmentSpec, done: (error?: DiskError) => void) {
     this.#spec = spec;
-    this.left = spec.size;
+    this.unwrittenBytes = spec.size;
     this.#path = join(spec.directory, segmentName(spec.place.generation, spec.place.segment));
-    this.#ended = done;
+    this.#onEnded = done;
     this.#begin();
   }
 
@@ -181,22 +181,22 @@ export class SegmentCreation {
   }
 
   /**
-   * Cancels the creation. Calls `ended` instead of `done`, after the current write has ended and the unfinished file is
-   * removed.
+   * Cancels the creation. Calls `onEnded` instead of `done`, after the current write has ended and the unfinished file
+   * is removed.
    */
   stop(ended: () => void): void {
     this.#stopped = true;
-    this.#ended = ended;
+    this.#onEnded = ended;
   }
 
   #begin(): void {
     const { disk, place, size, crc32c, background } = this.#spec;
-    const temporary = this.#path + TEMPORARY;
+    const temporary = this.#path + TEMP_SUFFIX;
     if (disk.exists(temporary)) disk.unlink(temporary);
     const file = disk.open(temporary, { create: true, exclusive: true, dsync: background });
     file.write(encodeSegmentHeader(place, size, crc32c), 0, (failed) => {
       const stopped = (end: number): boolean => {
-        this.left = size - end;
+        this.unwrittenBytes = size - end;
         return this.#stopped;
       };
       const filling = { place, from: SEGMENT_HEADER_BYTES, to: size, stopped, isUrgent: () => this.#isUrgent };
@@ -206,17 +206,17 @@ export class SegmentCreation {
   }
 
   #end(file: DiskFile, failed: DiskError | undefined): void {
-    const failedNow = diskFailure(() => {
+    const failedNow = catchDiskError(() => {
       if (!failed && !this.#stopped && !this.#spec.background) file.syncSync();
       file.close();
-      if (failed || this.#stopped) this.#spec.disk.unlink(this.#path + TEMPORARY);
+      if (failed || this.#stopped) this.#spec.disk.unlink(this.#path + TEMP_SUFFIX);
       else this.#publish();
     });
-    this.#ended(failed ?? failedNow);
+    this.#onEnded(failed ?? failedNow);
   }
 
   #publish(): void {
-    this.#spec.disk.rename(this.#path + TEMPORARY, this.#path);
+    this.#spec.disk.rename(this.#path + TEMP_SUFFIX, this.#path);
     this.#spec.disk.syncDir(this.#spec.directory);
   }
 }

@@ -42,7 +42,7 @@ export class WriteQueue {
   readonly #host: WriteQueueHost;
   #files: WriteFiles;
   /** First entry that is not part of any write yet; the one after the last if there is none. */
-  #unwritten: number;
+  #firstUnwritten: number;
   /** First index and last entry of the write in flight. `#inFlight` is undefined if there is none. */
   #inFlightFirst = 0;
   #inFlight: Entry | undefined;
@@ -52,7 +52,7 @@ export class WriteQueue {
   /** `flush` was called for entries that the write in flight does not contain. */
   #flushRequested = false;
   /** No write of this generation has ended yet. */
-  #isFirst = true;
+  #isFirstWrite = true;
   /** Callers that wait until all entries up to `index` are durable. */
   #waiters: { readonly index: number; readonly resolve: () => void }[] = [];
   /** Called when the last write in flight has ended. */
@@ -61,24 +61,24 @@ export class WriteQueue {
   constructor(host: WriteQueueHost, files: WriteFiles) {
     this.#host = host;
     this.#files = files;
-    this.#unwritten = host.table.last + 1;
+    this.#firstUnwritten = host.table.last + 1;
   }
 
   /** Queues the newly appended entry at `index`. */
   add(index: number): void {
     assert(index === this.#host.table.last, 'log: a new entry is not the last one');
-    this.#unwritten = Math.min(this.#unwritten, index);
+    this.#firstUnwritten = Math.min(this.#firstUnwritten, index);
     this.pendingBytes += this.#host.table.length(index);
   }
 
   /** Whether the entry at `index` is not part of any write. */
   isUnwritten(index: number): boolean {
-    return index >= this.#unwritten;
+    return index >= this.#firstUnwritten;
   }
 
   /** Writes all entries, now or after the write in flight. */
   flush(): void {
-    if (this.#unwritten > this.#host.table.last) return;
+    if (this.#firstUnwritten > this.#host.table.last) return;
     this.#flushRequested = true;
     if (!this.#inFlight) this.#start();
   }
@@ -93,25 +93,25 @@ export class WriteQueue {
     this.#inFlight = last;
     this.#inFlightBytes = 0;
     for (let i = 0; i < batch.length; i++) this.#inFlightBytes += batch[i]!.bytes.length;
-    this.#unwritten = last.index + 1;
-    this.#flushRequested = this.#unwritten <= this.#host.table.last;
+    this.#firstUnwritten = last.index + 1;
+    this.#flushRequested = this.#firstUnwritten <= this.#host.table.last;
     const { writer, supply } = this.#files;
-    writer.write(batch, this.#ended);
+    writer.write(batch, this.#onWriteEnded);
     // Prepares the spare segment at the first write rather than in `openLog`: only then has the host set `onFailed`.
-    if (this.#isFirst && !this.#host.hasFailed()) supply.prepare();
+    if (this.#isFirstWrite && !this.#host.hasFailed()) supply.prepare();
   }
 
   /** The entries of the next write. All of them are in the cache, which never evicts an entry before it is durable. */
   #nextBatch(): Entry[] {
     const { table, options } = this.#host;
     const { cache } = this.#files;
-    const first = cache.get(this.#unwritten);
+    const first = cache.get(this.#firstUnwritten);
     assert(first !== undefined, 'log: an unwritten entry is not in the cache');
     const batch = [first];
     let bytes = first.bytes.length;
     // On a small disk, segments are small; a batch should fit in one.
     const maxBytes = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
-    for (let index = this.#unwritten + 1; index <= table.last; index++) {
+    for (let index = this.#firstUnwritten + 1; index <= table.last; index++) {
       bytes += table.length(index);
       if (bytes > maxBytes) break;
       batch.push(cache.get(index)!);
@@ -119,16 +119,16 @@ export class WriteQueue {
     return batch;
   }
 
-  readonly #ended = (error: DiskError | undefined): void => {
+  readonly #onWriteEnded = (error: DiskError | undefined): void => {
     const last = this.#inFlight!;
     this.#inFlight = undefined;
-    this.pendingBytes = this.#unwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
+    this.pendingBytes = this.#firstUnwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
     this.#host.written(error);
     this.#start();
     if (!this.#host.hasFailed()) {
       assert(this.pendingBytes >= 0, 'log: wrote more bytes than were appended');
-      this.#isFirst = false;
-      this.#files.cache.evict(this.#host.options.cacheBytes, this.#pinned);
+      this.#isFirstWrite = false;
+      this.#files.cache.evict(this.#host.options.cacheBytes, this.#firstPinned);
       this.#host.persisted(last.index, last.term);
       this.#wake(this.lastDurable);
     }
@@ -136,12 +136,12 @@ export class WriteQueue {
   };
 
   /** First entry that must stay in memory. All entries before it are durable. */
-  get #pinned(): number {
-    return this.#inFlight ? Math.min(this.#inFlightFirst, this.#unwritten) : this.#unwritten;
+  get #firstPinned(): number {
+    return this.#inFlight ? Math.min(this.#inFlightFirst, this.#firstUnwritten) : this.#firstUnwritten;
   }
 
   get lastDurable(): number {
-    return this.#pinned - 1;
+    return this.#firstPinned - 1;
   }
 
   /**
@@ -188,9 +188,9 @@ export class WriteQueue {
   restart(files: WriteFiles, first: number): void {
     assert(this.#inFlight === undefined, 'log: a generation begins during a write');
     this.#files = files;
-    this.#unwritten = first;
+    this.#firstUnwritten = first;
     this.pendingBytes = 0;
-    this.#isFirst = true;
+    this.#isFirstWrite = true;
     this.release();
   }
 }

@@ -196,7 +196,7 @@ export function sealBlock(block: Uint8Array, number: number, length: number, see
   putU32(block, BlockOffset.crc, crc32c(block.subarray(BlockOffset.number), seed));
 }
 
-/** Whether `block` is valid, and is block `number` of the snapshot with `length` bytes of content. */
+/** Whether `block` is valid, and is block `blockNumber` of the snapshot with `length` bytes of content. */
 export function verifyBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): boolean {
   if (block.length !== blockBytes(length)) return false;
   return (
@@ -211,15 +211,15 @@ function blockCount(size: number): number {
   return Math.ceil(size / BLOCK_CONTENT);
 }
 
-/** Bytes of content in block `number` of a snapshot with `size` bytes of content. */
-export function contentOf(size: number, number: number): number {
+/** Bytes of content in block `blockNumber` of a snapshot with `size` bytes of content. */
+export function blockContentBytes(size: number, number: number): number {
   return Math.min(BLOCK_CONTENT, size - number * BLOCK_CONTENT);
 }
 
 /** Size on disk of all blocks that hold `size` bytes of content. */
 export function bodyBytes(size: number): number {
   const last = blockCount(size) - 1;
-  return last < 0 ? 0 : last * BLOCK_BYTES + blockBytes(contentOf(size, last));
+  return last < 0 ? 0 : last * BLOCK_BYTES + blockBytes(blockContentBytes(size, last));
 }
 
 export function encodeTrailer(trailer: Trailer, seed: number, crc32c: Crc32c): Uint8Array {
@@ -288,10 +288,10 @@ export class SnapshotBody {
   /** The write buffer, which grows to the size of the largest write. */
   #buffer = new Uint8Array(BLOCK_BYTES);
   /** The sealed blocks at the start of the buffer, which are not written yet. None between two calls. */
-  #sealed = 0;
-  /** Content bytes in the block that is being filled, which will be block `#number`. */
-  #filled = 0;
-  #number: number;
+  #sealedBlocks = 0;
+  /** Content bytes in the block that is being filled, which will be block `#blockNumber`. */
+  #filledBytes = 0;
+  #blockNumber: number;
   /** Bytes of content so far. */
   size: number;
   #busy = false;
@@ -302,21 +302,21 @@ export class SnapshotBody {
     this.#dataDir = dataDir;
     this.#seed = snapshotSeed(dataDir.identity, info, dataDir.crc32c);
     this.#firstBlock = headerBytes(info.meta);
-    this.#number = Math.ceil(done / BLOCK_CONTENT);
+    this.#blockNumber = Math.ceil(done / BLOCK_CONTENT);
     this.size = done;
   }
 
   /** Appends content. The caller must not change `bytes` before the promise resolves. Rejects with DiskError. */
   append(bytes: Uint8Array): Promise<void> {
     return this.#exclusively(async () => {
-      this.#reserve(Math.min(Math.floor((this.#filled + bytes.length) / BLOCK_CONTENT), MAX_WRITE_BLOCKS));
+      this.#reserve(Math.min(Math.floor((this.#filledBytes + bytes.length) / BLOCK_CONTENT), MAX_WRITE_BLOCKS));
       for (let at = 0; at < bytes.length; ) {
-        const part = bytes.subarray(at, at + BLOCK_CONTENT - this.#filled);
-        this.#buffer.set(part, this.#sealed * BLOCK_BYTES + BLOCK_HEADER_BYTES + this.#filled);
-        this.#filled += part.length;
+        const part = bytes.subarray(at, at + BLOCK_CONTENT - this.#filledBytes);
+        this.#buffer.set(part, this.#sealedBlocks * BLOCK_BYTES + BLOCK_HEADER_BYTES + this.#filledBytes);
+        this.#filledBytes += part.length;
         this.size += part.length;
         at += part.length;
-        if (this.#filled < BLOCK_CONTENT) break;
+        if (this.#filledBytes < BLOCK_CONTENT) break;
         const end = this.#seal();
         if (end === this.#buffer.length || bytes.length - at < BLOCK_CONTENT) await this.#flush(end);
       }
@@ -326,7 +326,7 @@ export class SnapshotBody {
   /** Writes the last block and the trailer. Rejects with DiskError. */
   end({ count, stateHash }: SnapshotTrailer): Promise<void> {
     return this.#exclusively(async () => {
-      if (this.#filled > 0) await this.#flush(this.#seal());
+      if (this.#filledBytes > 0) await this.#flush(this.#seal());
       const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#dataDir.crc32c);
       await write(this.#file, trailer, this.#firstBlock + bodyBytes(this.size));
     });
@@ -336,7 +336,7 @@ export class SnapshotBody {
    * Writes the header. This is the last write, because only now is it known which generation of the log continues the
    * snapshot. Rejects with DiskError.
    */
-  async head(header: SnapshotHeader): Promise<void> {
+  async writeHeader(header: SnapshotHeader): Promise<void> {
     await write(this.#file, encodeSnapshotHeader(header, this.#dataDir.identity, this.#dataDir.crc32c), 0);
   }
 
@@ -346,38 +346,44 @@ export class SnapshotBody {
 
   #reserve(blocks: number): void {
     if (this.#buffer.length >= blocks * BLOCK_BYTES) return;
-    const begun = this.#buffer.subarray(0, BLOCK_HEADER_BYTES + this.#filled);
+    const begun = this.#buffer.subarray(0, BLOCK_HEADER_BYTES + this.#filledBytes);
     this.#buffer = new Uint8Array(blocks * BLOCK_BYTES);
     this.#buffer.set(begun);
   }
 
   /** Ends the block that is being filled. Returns its end in the buffer. */
   #seal(): number {
-    const start = this.#sealed++ * BLOCK_BYTES;
-    const end = start + blockBytes(this.#filled);
-    sealBlock(this.#buffer.subarray(start, end), this.#number++, this.#filled, this.#seed, this.#dataDir.crc32c);
-    this.#filled = 0;
+    const start = this.#sealedBlocks++ * BLOCK_BYTES;
+    const end = start + blockBytes(this.#filledBytes);
+    sealBlock(
+      this.#buffer.subarray(start, end),
+      this.#blockNumber++,
+      this.#filledBytes,
+      this.#seed,
+      this.#dataDir.crc32c,
+    );
+    this.#filledBytes = 0;
     return end;
   }
 
   async #flush(end: number): Promise<void> {
-    const position = this.#firstBlock + (this.#number - this.#sealed) * BLOCK_BYTES;
+    const position = this.#firstBlock + (this.#blockNumber - this.#sealedBlocks) * BLOCK_BYTES;
     await write(this.#file, this.#buffer.subarray(0, end), position);
-    this.#sealed = 0;
+    this.#sealedBlocks = 0;
   }
 
   async #exclusively(work: () => Promise<void>): Promise<void> {
     assert(!this.#busy, 'log: two writes to a snapshot at once');
     this.#busy = true;
     await work();
-    assert(this.#sealed === 0, 'log: a whole block of a snapshot is left unwritten');
+    assert(this.#sealedBlocks === 0, 'log: a whole block of a snapshot is left unwritten');
     this.#busy = false;
   }
 }
 
 // Reading: each block is verified before any of its content is returned.
 
-export function superseded(path: string): LogError {
+export function supersededError(path: string): LogError {
   return new LogError('superseded', `${path}: a newer snapshot or another log has replaced it`);
 }
 
@@ -398,10 +404,10 @@ export class SnapshotFile implements SnapshotReader {
   readonly #crc32c: Crc32c;
   readonly #seed: number;
   /** Offset of the first block. */
-  readonly #body: number;
+  readonly #bodyOffset: number;
   #block: Uint8Array = new Uint8Array(0);
   /** Number of the block in `#block`; -1 if there is none. */
-  #number = -1;
+  #blockNumber = -1;
   /** Number of leading blocks that have been verified. */
   #validBlocks = 0;
   closed = false;
@@ -409,7 +415,7 @@ export class SnapshotFile implements SnapshotReader {
   private constructor(file: DiskFile, header: SnapshotHeader, body: number, identity: Uint8Array, crc32c: Crc32c) {
     this.#file = file;
     this.#crc32c = crc32c;
-    this.#body = body;
+    this.#bodyOffset = body;
     this.#seed = snapshotSeed(identity, header.info, crc32c);
     this.generation = header.generation;
     this.begins = header.begins;
@@ -443,7 +449,7 @@ export class SnapshotFile implements SnapshotReader {
   }
 
   read(offset: number, into: Uint8Array): number {
-    if (this.closed) throw superseded(this.path);
+    if (this.closed) throw supersededError(this.path);
     const end = Math.min(offset + into.length, this.size);
     for (let at = offset; at < end; ) {
       const number = Math.floor(at / BLOCK_CONTENT);
@@ -479,15 +485,15 @@ export class SnapshotFile implements SnapshotReader {
   }
 
   #content(number: number): Uint8Array {
-    const length = contentOf(this.size, number);
-    if (this.#number !== number) {
-      const position = this.#body + number * BLOCK_BYTES;
-      this.#number = -1;
+    const length = blockContentBytes(this.size, number);
+    if (this.#blockNumber !== number) {
+      const position = this.#bodyOffset + number * BLOCK_BYTES;
+      this.#blockNumber = -1;
       if (this.#block.length !== blockBytes(length)) this.#block = new Uint8Array(blockBytes(length));
       const block = this.#block.subarray(0, this.#file.readSync(this.#block, position));
       if (!verifyBlock(block, number, length, this.#seed, this.#crc32c))
         throw corrupt(this.path, position, `block ${number} of the snapshot has changed`);
-      this.#number = number;
+      this.#blockNumber = number;
       if (number === this.#validBlocks) this.#validBlocks++;
     }
     return this.#block.subarray(BLOCK_HEADER_BYTES, BLOCK_HEADER_BYTES + length);
@@ -498,7 +504,7 @@ export class SnapshotFile implements SnapshotReader {
     const at = Math.max(0, end - TRAILER_BYTES);
     const trailer = decodeTrailer(readAt(this.#file, at, TRAILER_BYTES), this.#seed, this.#crc32c);
     if (!trailer) throw corrupt(this.path, at, 'it does not end with the trailer of a snapshot');
-    if (this.#body + bodyBytes(trailer.size) + TRAILER_BYTES !== end)
+    if (this.#bodyOffset + bodyBytes(trailer.size) + TRAILER_BYTES !== end)
       throw corrupt(this.path, at, `the snapshot has ${end} bytes, but its trailer says otherwise`);
     if (trailer.stateHash !== info.stateHash) throw corrupt(this.path, at, 'header and trailer disagree');
     return trailer;
@@ -536,7 +542,7 @@ export async function verifiedBytes(
 ): Promise<number> {
   const body = headerBytes(meta);
   for (let number = 0; number < blockCount(size); number++) {
-    const length = contentOf(size, number);
+    const length = blockContentBytes(size, number);
     const position = body + number * BLOCK_BYTES;
     const good = tryReadAt(file, position, blockBytes(length));
     if (!good || !verifyBlock(good, number, length, seed, crc32c)) return number * BLOCK_CONTENT;

@@ -22,9 +22,9 @@
  * - The space for one more snapshot stays free, except for writes that cannot wait for a snapshot.
  * - This class only measures. It removes neither segments nor files that were kept as evidence.
  */
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk, DiskError } from '../../env/env.js';
-import { readable } from '../recovery/quarantine.js';
+import { readableSize } from '../recovery/quarantine.js';
 import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
 /** Size of the largest chain of entries. Reporting a higher limit would make no difference. */
@@ -73,9 +73,9 @@ export class DiskFreeSpace {
   readonly #host: SpaceHost;
   #reserve: number;
   /** Free bytes as the disk reports them. */
-  #reported = 0;
+  #reportedFreeBytes = 0;
   /** Free bytes, capped by `#limit`. */
-  #free = 0;
+  #freeBytes = 0;
   /** The result of the last measurement. */
   space: Space;
   /** Maximum bytes that the directory can hold, as far as writes have shown. */
@@ -122,13 +122,14 @@ export class DiskFreeSpace {
    * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
    */
   isTightFor(bytes: number): boolean {
-    const freeSpace = this.#host.unusedSegmentBytes() + this.#free - this.#remainingReserve - this.space.segmentBytes;
+    const freeSpace =
+      this.#host.unusedSegmentBytes() + this.#freeBytes - this.#remainingReserve - this.space.segmentBytes;
     return this.space.entryBytes > 0 && 3 * bytes > freeSpace;
   }
 
   get #lacksSpace(): boolean {
     const { batchWaits, lacksSpare } = this.#host;
-    return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#free;
+    return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#freeBytes;
   }
 
   /** Describes for the operator why there is no space for client data. */
@@ -136,12 +137,12 @@ export class DiskFreeSpace {
     const reserve = this.#remainingReserve;
     const waiting = this.#host.batchWaits() ? this.#segmentWanted : 0;
     const forLog = Math.max(this.space.neededBytes - reserve, waiting);
-    const missing = reserve + forLog - this.#free;
-    if (missing <= 0 || this.#free < this.#reported)
-      return `a write found no space, although the disk reports ${readable(this.#reported)} free`;
-    const snapshot = reserve > 0 ? [`${readable(reserve)} for the next snapshot`] : [];
-    const uses = forLog > 0 ? [...snapshot, `${readable(forLog)} for the log`] : snapshot;
-    return `${readable(this.#free)} are free, and ${readable(missing)} more are needed: ${uses.join(' and ')}`;
+    const missing = reserve + forLog - this.#freeBytes;
+    if (missing <= 0 || this.#freeBytes < this.#reportedFreeBytes)
+      return `a write found no space, although the disk reports ${readableSize(this.#reportedFreeBytes)} free`;
+    const snapshot = reserve > 0 ? [`${readableSize(reserve)} for the next snapshot`] : [];
+    const uses = forLog > 0 ? [...snapshot, `${readableSize(forLog)} for the log`] : snapshot;
+    return `${readableSize(this.#freeBytes)} are free, and ${readableSize(missing)} more are needed: ${uses.join(' and ')}`;
   }
 
   reserve(bytes: number): void {
@@ -153,17 +154,17 @@ export class DiskFreeSpace {
   expectFile(bytes: number): void {
     this.#expectedBytes = bytes;
     this.update();
-    if (bytes <= this.#free) this.#expectedBytes = 0;
+    if (bytes <= this.#freeBytes) this.#expectedBytes = 0;
   }
 
   /** Size in bytes of the spare segment that there is space for now; 0 if there is none. */
   spaceForSpare(): number {
     this.space = this.#measure();
-    if (this.#free >= this.space.spareBytes) return this.space.segmentBytes;
+    if (this.#freeBytes >= this.space.spareBytes) return this.space.segmentBytes;
     if (this.space.entryBytes > 0 || this.#checksWithLimit < CHECKS_BETWEEN_TRIALS) return 0;
     this.#checksWithLimit = 0;
-    const { spareBytes, segmentBytes } = this.#spaceWith(this.#reported);
-    this.#isTrial = this.#reported >= spareBytes;
+    const { spareBytes, segmentBytes } = this.#spaceWith(this.#reportedFreeBytes);
+    this.#isTrial = this.#reportedFreeBytes >= spareBytes;
     return this.#isTrial ? segmentBytes : 0;
   }
 
@@ -176,7 +177,7 @@ export class DiskFreeSpace {
     this.space = this.#measure();
     this.#segmentWanted = bytes;
     this.#isTrial = false;
-    if (this.#free >= bytes + this.#remainingReserve) return true;
+    if (this.#freeBytes >= bytes + this.#remainingReserve) return true;
     const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
     return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
@@ -196,7 +197,7 @@ export class DiskFreeSpace {
    */
   reportWrite(hadSpace: boolean, written = 0): void {
     this.space = this.#measure();
-    const isContradictory = !hadSpace && this.#free >= this.space.spareBytes;
+    const isContradictory = !hadSpace && this.#freeBytes >= this.space.spareBytes;
     if (hadSpace) this.#checksWithWaitingBatch = 0;
     if (isContradictory && this.#lastWrite === 'doubtful') {
       this.#limit = this.#usedBytes + written;
@@ -240,27 +241,29 @@ export class DiskFreeSpace {
   #setLimits(): void {
     const { canShorten, unusedSegmentBytes, segmentBytes } = this.#host;
     const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
-    this.entryBytes = isFull ? 0 : levelOf(this.space.entryBytes);
+    this.entryBytes = isFull ? 0 : floorToPowerOfTwo(this.space.entryBytes);
     // Keep the last bytes for entries without commands: a new leader must append one before it can commit anything.
     const kept = Math.min(MIN_SEGMENT, segmentBytes);
-    this.deletionBytes = levelOf(unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#free) - kept);
+    this.deletionBytes = floorToPowerOfTwo(
+      unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#freeBytes) - kept,
+    );
     this.#wasPressed = this.pressed;
   }
 
   #measure(): Space {
     const { disk, directory, removalBytes } = this.#host;
-    const error = diskFailure(() => {
+    const error = catchDiskError(() => {
       const own = this.#usedBytes;
       if (this.#limit !== Number.POSITIVE_INFINITY) this.#limit = Math.max(this.#limit, own);
-      this.#reported = disk.free(directory) + removalBytes();
-      this.#free = Math.max(0, Math.min(this.#reported, this.#limit * GROWTH - own));
+      this.#reportedFreeBytes = disk.free(directory) + removalBytes();
+      this.#freeBytes = Math.max(0, Math.min(this.#reportedFreeBytes, this.#limit * GROWTH - own));
     });
     if (error) {
-      this.#reported = 0;
-      this.#free = 0;
+      this.#reportedFreeBytes = 0;
+      this.#freeBytes = 0;
       this.#host.onDataDirLost(error);
     }
-    return this.#spaceWith(this.#free);
+    return this.#spaceWith(this.#freeBytes);
   }
 
   #spaceWith(free: number): Space {
@@ -270,6 +273,6 @@ export class DiskFreeSpace {
 }
 
 /** Rounds down to a power of two, so that small changes are not reported to other nodes. */
-function levelOf(bytes: number): number {
+function floorToPowerOfTwo(bytes: number): number {
   return bytes < 1 ? 0 : Math.min(2 ** Math.floor(Math.log2(bytes)), MAX_ENTRY_BYTES);
 }

@@ -51,7 +51,7 @@ export class SegmentLedger {
   }
 
   /** Notes that a record was written to the newest segment and ends at `end`. */
-  note(index: number, end: number): void {
+  recordWrite(index: number, end: number): void {
     const row = this.rows.at(-1)!;
     assert(end > row.end, 'log: a record would overwrite another one');
     row.highest = Math.max(row.highest, index);

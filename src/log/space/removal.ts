@@ -12,19 +12,19 @@ interface RemovalOptions {
  * Removes files one by one, and lets other work run in between. Files that a crash leaves behind do no harm: the next
  * start removes them.
  */
-export class Removal {
+export class FileRemover {
   readonly #options: RemovalOptions;
   readonly #paths: string[] = [];
   #running = false;
-  readonly #removed: () => void;
+  readonly #onRemoved: () => void;
   /** Sizes in bytes of the files that still exist, by path. */
   readonly #sizes = new Map<string, number>();
   closed = false;
 
-  /** Calls `removed` after each file, because there is free space again. */
+  /** Calls `onRemoved` after each file, because there is free space again. */
   constructor(options: RemovalOptions, removed: () => void) {
     this.#options = options;
-    this.#removed = removed;
+    this.#onRemoved = removed;
   }
 
   /** Bytes that the pending removals will free. */
@@ -57,7 +57,7 @@ export class Removal {
         event: 'disk.removal-failed',
         path,
       });
-    this.#removed();
+    this.#onRemoved();
     if (this.#paths.length > 0) this.#next();
   }
 }

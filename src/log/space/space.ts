@@ -34,7 +34,7 @@ function minSpace(segmentBytes: number): number {
   return Math.min(MIN_SPACE, MIN_SEGMENTS * segmentBytes);
 }
 
-interface Measured {
+interface SpaceMeasurement {
   /** Free bytes on the disk, including files that are being removed; Infinity if unknown. */
   readonly free: number;
   /** Total size of all segments in bytes. */
@@ -58,7 +58,7 @@ export interface Space {
   readonly spareBytes: number;
 }
 
-export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: Measured): Space {
+export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: SpaceMeasurement): Space {
   const total = Math.max(0, free + held - reserve);
   const share = Math.min(total / SEGMENTS, maxSegment);
   const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maxSegment));

@@ -26,7 +26,7 @@ import type { PinnedState } from '../snapshots/pinned-state.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
 import { Feed } from './feed.js';
 import { FrameKind } from './file.js';
-import { type Barrier, type Receiver, Sending, type Steps } from './sending.js';
+import { type Barrier, FrameSender, type Receiver, type Steps } from './sending.js';
 import { SAVED } from './transfer.js';
 
 /**
@@ -35,7 +35,7 @@ import { SAVED } from './transfer.js';
  */
 export const maxTransfers = 8;
 /** While a snapshot is being written, the client gets a keep-alive frame at this interval. */
-const aliveMs = 1_000;
+const keepAliveMs = 1_000;
 /** The timeout for one step of a snapshot. The whole snapshot has none. */
 const snapshotTimeoutMs = 120_000;
 
@@ -63,8 +63,8 @@ export class Backups {
     this.#start(this.#feeds, (closed) => new Feed(this.#replica, receiver, closed, request));
   }
 
-  #start<T extends Sending>(open: Set<T>, create: (closed: () => void) => T): void {
-    if (open.size >= maxTransfers) [...open].sort((a, b) => a.movedAt - b.movedAt)[0]!.close();
+  #start<T extends FrameSender>(open: Set<T>, create: (closed: () => void) => T): void {
+    if (open.size >= maxTransfers) [...open].sort((a, b) => a.lastProgressAt - b.lastProgressAt)[0]!.close();
     const sending: T = create(() => void open.delete(sending));
     open.add(sending);
     sending.start();
@@ -72,15 +72,15 @@ export class Backups {
   }
 
   /** The log should keep all entries after this index, for the feeds. */
-  get needed(): number {
-    return Math.min(...[...this.#feeds].map((feed) => feed.needed));
+  get retainAfterIndex(): number {
+    return Math.min(...[...this.#feeds].map((feed) => feed.retainAfterIndex));
   }
 
   /** Receives Raft's read index, or -1 if no node could answer. `logTime` is the leader's, if known. */
-  answer(id: number, index: number, logTime: number | undefined): void {
+  onReadIndex(id: number, index: number, logTime: number | undefined): void {
     if (this.#transfers.size + this.#feeds.size === 0) return;
-    for (const transfer of this.#transfers) transfer.answer(id, index, logTime);
-    for (const feed of this.#feeds) feed.answer(id, index, logTime);
+    for (const transfer of this.#transfers) transfer.onReadIndex(id, index, logTime);
+    for (const feed of this.#feeds) feed.onReadIndex(id, index, logTime);
   }
 
   stop(): void {
@@ -89,16 +89,17 @@ export class Backups {
   }
 }
 
-class Transfer extends Sending {
+class Transfer extends FrameSender {
   protected readonly subject = 'backup';
   #reader: SnapshotReader | undefined;
   #pinned: PinnedState | undefined;
   /** The beginning of what the client has sent after its request. */
-  #heard = '';
+  #receivedText = '';
 
-  protected hear(bytes: Uint8Array): void {
-    if (this.#heard.length < SAVED.length) this.#heard += String.fromCharCode(...bytes.subarray(0, SAVED.length));
-    if (this.phase !== 'sent' || this.#heard !== SAVED) return;
+  protected onData(bytes: Uint8Array): void {
+    if (this.#receivedText.length < SAVED.length)
+      this.#receivedText += String.fromCharCode(...bytes.subarray(0, SAVED.length));
+    if (this.phase !== 'sent' || this.#receivedText !== SAVED) return;
     const { backups, env, options } = this.replica;
     const { client } = this.receiver;
     this.close();
@@ -141,7 +142,7 @@ class Transfer extends Sending {
       if (!snapshots.isTaking || isStuck) this.#pinned = snapshots.pin();
       if (this.#pinned) return;
       if (isStuck) throw new NodeError(`its disk has written nothing of a snapshot for ${snapshotTimeoutMs / 1_000} s`);
-      yield replica.now() - this.movedAt >= aliveMs ? this.encoder.frame(FrameKind.alive) : undefined;
+      yield replica.now() - this.lastProgressAt >= keepAliveMs ? this.encoder.frame(FrameKind.alive) : undefined;
     }
   }
 

@@ -45,7 +45,7 @@ export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: Snaps
  * Wraps a backup so that its chunks end with a NodeError unless they have the keys and the state hash of its header.
  * Checksums show that the bytes are as they were written; this shows that they were right then.
  */
-export function checked({ header, chunks }: Backup, name: string): Backup {
+export function withStateCheck({ header, chunks }: Backup, name: string): Backup {
   const { state } = header;
   const wrong = (what: string) => new NodeError(`${name} is damaged: ${what}; use another backup`);
   async function* check(): AsyncGenerator<Uint8Array> {

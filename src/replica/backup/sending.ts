@@ -50,16 +50,16 @@ export class Unavailable extends NodeError {
 
 const lineOf = (value: object): Uint8Array => Buffer.from(`${JSON.stringify(value)}\n`);
 
-export abstract class Sending {
+export abstract class FrameSender {
   /** When the socket last took bytes. */
-  movedAt: number;
+  lastProgressAt: number;
   protected readonly replica: Replica;
   protected readonly receiver: Receiver;
   protected readonly encoder: FrameEncoder;
   protected phase: 'barrier' | 'frames' | 'sent' | 'failed' | 'closed' = 'barrier';
   /** The name of the transferred data in log messages. */
   protected abstract readonly subject: string;
-  readonly #closed: () => void;
+  readonly #onClosed: () => void;
   readonly #steps = this.run();
   /** The number of the open request for a read index. */
   #readId: number | undefined;
@@ -72,15 +72,15 @@ export abstract class Sending {
     this.replica = replica;
     this.receiver = receiver;
     this.encoder = new FrameEncoder(replica.store.crc32c);
-    this.#closed = closed;
-    this.movedAt = replica.now();
+    this.#onClosed = closed;
+    this.lastProgressAt = replica.now();
   }
 
   /** Generates the steps of the transfer. A NodeError or LogError is reported to the client. */
   protected abstract run(): Steps;
 
   /** Receives what the client sends after its request. */
-  protected abstract hear(bytes: Uint8Array): void;
+  protected abstract onData(bytes: Uint8Array): void;
 
   /** Frees resources after the last step. May be called more than once. */
   protected abstract release(): void;
@@ -88,7 +88,7 @@ export abstract class Sending {
   start(): void {
     const { socket } = this.receiver;
     socket.on({
-      data: (bytes) => this.hear(bytes),
+      data: (bytes) => this.onData(bytes),
       end: () => this.close(),
       drain: () => (this.#awaitsDrain ? this.#next() : undefined),
       close: () => this.close(),
@@ -97,7 +97,7 @@ export abstract class Sending {
     this.replica.env.timers.defer(this.#next);
   }
 
-  answer(id: number, index: number, logTime: number | undefined): void {
+  onReadIndex(id: number, index: number, logTime: number | undefined): void {
     if (id !== this.#readId) return;
     this.#readId = undefined;
     if (index < 0) return;
@@ -110,7 +110,7 @@ export abstract class Sending {
     if (this.phase === 'closed') return;
     this.#end('closed');
     this.receiver.socket.destroy();
-    this.#closed();
+    this.#onClosed();
   }
 
   /** The answer to the request, after which frames follow. */
@@ -160,7 +160,7 @@ export abstract class Sending {
       return;
     }
     try {
-      if (this.replica.snapshots.wrong) throw new NodeError('its state differs from that of the other members');
+      if (this.replica.snapshots.hasDiverged) throw new NodeError('its state differs from that of the other members');
       const { done, value } = this.#steps.next();
       if (done) this.#end('sent');
       else if (typeof value === 'object') this.#send(value);
@@ -176,7 +176,7 @@ export abstract class Sending {
 
   #send(bytes: Uint8Array): void {
     const { socket } = this.receiver;
-    this.movedAt = this.replica.now();
+    this.lastProgressAt = this.replica.now();
     socket.write(bytes);
     this.#awaitsDrain = socket.queued > 0;
     if (!this.#awaitsDrain) this.replica.env.timers.defer(this.#next);

@@ -34,11 +34,11 @@ import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { SpaceNotice } from '../../transport/types.js';
 import type { Goal } from '../membership/changes.js';
 import {
-  dueExcess,
   excessGoal,
   gradualLimitGoal,
   lacksResidentLimit,
   limitGoal,
+  pendingExcess,
   residentLimitGoal,
 } from '../membership/changes.js';
 import type { Replica } from '../replica.js';
@@ -46,7 +46,7 @@ import { nextLimitIn } from '../settings.js';
 import { arenaLimit, inMiB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
-const closeShare = 0.9;
+const lowerLimitAtShare = 0.9;
 /**
  * The leader leaves a limit that is above the capacity by less than this factor, because the estimate varies a little.
  */
@@ -63,9 +63,9 @@ export class Capacity {
   readonly #arenaLimits = new Map<NodeId, number>();
   #now = 0;
   /** Logical bytes that this node can hold. 0 if unknown, or if the data uses at most half of that. */
-  own = 0;
+  ownCapacityBytes = 0;
   /** The limit that this node has already reported as too high for its memory. */
-  #warnedOf = 0;
+  #warnedLimitBytes = 0;
   /** Whether a settings change is in progress. */
   #isChanging = false;
 
@@ -100,17 +100,17 @@ export class Capacity {
   #obstacleTo(bytes: number): string | undefined {
     const id = memberIds(this.#replica.consensus.membership).find((id) => (this.#arenaLimitOf(id) ?? 0) < bytes);
     if (id === undefined) return undefined;
-    const most = this.#arenaLimitOf(id);
-    if (most === undefined) return `node ${id} has not told the leader its memory; start it or remove it first`;
+    const maxLimit = this.#arenaLimitOf(id);
+    if (maxLimit === undefined) return `node ${id} has not told the leader its memory; start it or remove it first`;
     const remedy = `give it ${Math.ceil((2 * bytes) / (1024 * MIB))}GiB of memory`;
-    if (most) return `node ${id} is too small for a limit above ${inMiB(most)}; ${remedy}`;
+    if (maxLimit) return `node ${id} is too small for a limit above ${inMiB(maxLimit)}; ${remedy}`;
     return `node ${id} is too small for a limit above 3GiB; ${remedy}, and run it without ulimit -v and --store js`;
   }
 
   /** Notes a member's report. */
-  heard(notice: SpaceNotice): void {
+  onSpaceNotice(notice: SpaceNotice): void {
     const { from, holds } = notice;
-    this.#replica.freeSpace.heard(notice);
+    this.#replica.freeSpace.onSpaceNotice(notice);
     this.#arenaLimits.set(from, notice.arenaLimit ?? 0);
     if (holds > 0) this.#reports.set(from, { bytes: holds, at: this.#now });
     else this.#reports.delete(from);
@@ -122,35 +122,35 @@ export class Capacity {
     const { store, raft } = this.#replica;
     const { logicalBytes, limitBytes } = store.stats();
     const capacity = this.measure();
-    this.own = logicalBytes > capacity / 2 ? capacity : 0;
-    if (this.own > 0) this.#warn(limitBytes);
-    if (raft?.role === 'leader') this.#limit(logicalBytes, limitBytes);
-    else if (this.own > 0) this.#replica.freeSpace.tellLeader();
+    this.ownCapacityBytes = logicalBytes > capacity / 2 ? capacity : 0;
+    if (this.ownCapacityBytes > 0) this.#warn(limitBytes);
+    if (raft?.role === 'leader') this.#adjustLimit(logicalBytes, limitBytes);
+    else if (this.ownCapacityBytes > 0) this.#replica.freeSpace.reportToLeader();
   }
 
   #warn(limitBytes: number): void {
-    if (!isAbove(limitBytes, this.own)) this.#warnedOf = 0;
-    else if (this.#warnedOf !== limitBytes) {
-      this.#warnedOf = limitBytes;
-      const what = `this node has memory for about ${inMiB(this.own)} of such data, less than the cluster's memory limit`;
+    if (!isAbove(limitBytes, this.ownCapacityBytes)) this.#warnedLimitBytes = 0;
+    else if (this.#warnedLimitBytes !== limitBytes) {
+      this.#warnedLimitBytes = limitBytes;
+      const what = `this node has memory for about ${inMiB(this.ownCapacityBytes)} of such data, less than the cluster's memory limit`;
       this.#replica.options.log(
         'warn',
         `${what}: give it more, or the limit will be lowered when the data comes close to that`,
-        { event: 'memory.below-limit', capacityBytes: this.own, limitBytes },
+        { event: 'memory.below-limit', capacityBytes: this.ownCapacityBytes, limitBytes },
       );
     }
   }
 
   /** The leader lowers the limit if the smallest voter needs that, and keeps the reserve above the data. */
-  #limit(logicalBytes: number, limitBytes: number): void {
+  #adjustLimit(logicalBytes: number, limitBytes: number): void {
     const { options, store, raft } = this.#replica;
     const { voters } = raft!.membership.membership;
     if (this.#isChanging || this.#adjustResidentLimit()) return;
     const { id, bytes } = [options.id, ...voters]
       .map((id) => ({ id, bytes: this.#capacityOf(id) || Number.POSITIVE_INFINITY }))
       .reduce((smallest, other) => (other.bytes < smallest.bytes ? other : smallest));
-    if (!isAbove(limitBytes, bytes) || logicalBytes < closeShare * bytes) {
-      if (dueExcess(store) !== undefined) this.#change(excessGoal(store));
+    if (!isAbove(limitBytes, bytes) || logicalBytes < lowerLimitAtShare * bytes) {
+      if (pendingExcess(store) !== undefined) this.#change(excessGoal(store));
       return;
     }
     const raise = 'once it has more, raise the limit with: distributed cluster memory-limit SIZE';
@@ -167,7 +167,7 @@ export class Capacity {
   #capacityOf(id: NodeId): number {
     const report = this.#reports.get(id);
     const reported = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
-    const holds = id === this.#replica.id ? this.own : reported;
+    const holds = id === this.#replica.id ? this.ownCapacityBytes : reported;
     const withArenas = this.#arenaLimitOf(id);
     if (withArenas === undefined || this.#replica.store.stats().residentLimitBytes === 0) return holds;
     return withArenas || holds || HEAP_LIMIT_BYTES;
@@ -180,9 +180,9 @@ export class Capacity {
     let next = lacksResidentLimit(store, limitBytes) ? HEAP_LIMIT_BYTES : 0;
     const capacity = residentLimitBytes > 0 && this.arenaLimit > 0 ? Math.floor(store.capacity(true)) : 0;
     if (capacity > 0 && residentBytes > Math.min(capacity, residentLimitBytes) / 2) {
-      const due = Math.min(Math.max(capacity, residentBytes), HEAP_LIMIT_BYTES);
+      const targetLimit = Math.min(Math.max(capacity, residentBytes), HEAP_LIMIT_BYTES);
       const isTooLow = Math.min(capacity, HEAP_LIMIT_BYTES) > tolerance * residentLimitBytes;
-      if (isTooLow || residentLimitBytes > residentTolerance * due) next = due;
+      if (isTooLow || residentLimitBytes > residentTolerance * targetLimit) next = targetLimit;
     }
     if (next > 0) this.#change(residentLimitGoal(store, next));
     return next > 0;

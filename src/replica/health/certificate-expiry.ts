@@ -7,7 +7,7 @@ import { dateText } from '../../env/date-text.js';
 import type { Env } from '../../env/env.js';
 
 export const dayMs = 86_400_000;
-export const earlyMs = 28 * dayMs;
+export const warningPeriodMs = 28 * dayMs;
 
 export class CertificateExpiry {
   readonly #env: Pick<Env, 'clock' | 'network'>;
@@ -24,12 +24,12 @@ export class CertificateExpiry {
   tick(): void {
     const { clock, network } = this.#env;
     if (!network.tls) return;
-    const { expires, expiringCa } = network.tls;
+    const { expires, expiringAuthority } = network.tls;
     const left = expires - clock.wall();
-    if (left > earlyMs || clock.monotonic() - this.#warnedMs < dayMs) return;
+    if (left > warningPeriodMs || clock.monotonic() - this.#warnedMs < dayMs) return;
     this.#warnedMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
-    const holder = expiringCa === undefined ? 'this node' : `${expiringCa}, an authority of this node,`;
+    const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
     this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {
       event: 'certificate.expiring',
       expires: dateText(expires),

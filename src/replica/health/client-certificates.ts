@@ -7,7 +7,7 @@ import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
 import type { Clock, Socket } from '../../env/env.js';
 import { NODE_PREFIX } from '../../protocol/certificate-names.js';
-import { dayMs, earlyMs } from './certificate-expiry.js';
+import { dayMs, warningPeriodMs } from './certificate-expiry.js';
 
 const scanEveryMs = 3_600_000;
 /** Further certificates get no warning until earlier ones are forgotten. */
@@ -38,7 +38,8 @@ export class ClientCertificates {
     const { holder, uris, begins, expires } = encryption.certificate;
     const leftMs = expires - this.#clock.wall();
     // Short-lived certificates are usually renewed when a third of their time is left.
-    if (leftMs > Math.min(earlyMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX))) return;
+    if (leftMs > Math.min(warningPeriodMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX)))
+      return;
     const [name, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];
     const known = this.#expiring.get(name);
     if (!known && this.#expiring.size >= maxCertificates) return;

@@ -30,13 +30,13 @@ import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/entry-operations.js';
 import { hasCommands } from '../../store/store.js';
-import type { SpaceFor, SpaceNotice } from '../../transport/types.js';
+import type { EntrySpace, SpaceNotice } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
 /** Size of the largest chain, which counts as one entry here. */
 const maxBytes = 1024 ** 3;
-const unlimited: SpaceFor = { entryBytes: maxBytes, deletionBytes: maxBytes };
-const none: SpaceFor = { entryBytes: 0, deletionBytes: 0 };
+const unlimited: EntrySpace = { entryBytes: maxBytes, deletionBytes: maxBytes };
+const noSpace: EntrySpace = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with free space after its own disk has been full for this long. */
 const handOverAfterMs = 1_000;
@@ -48,19 +48,19 @@ const cutOffAfterMs = 2_000;
 export class ClusterSpace {
   readonly #replica: Replica;
   /** What members have reported; a member without a report has space for everything. */
-  readonly #reports = new Map<NodeId, SpaceFor>();
+  readonly #reports = new Map<NodeId, EntrySpace>();
   /** Members without a link. */
-  readonly #down = new Set<NodeId>();
+  readonly #downPeers = new Set<NodeId>();
   #leader: NodeId = 0;
   /** What a majority has space for, according to the leader. */
-  #fromLeader = unlimited;
+  #leaderReport = unlimited;
   /** The entry sizes that this node currently accepts: those that a majority has space for. */
   #accepted = unlimited;
   /** This node will not apply anything new until its disk has free space. */
-  cutOff = false;
+  isCutOff = false;
   /** The last applied index that `#checkCutOff` saw, and when it last advanced. */
   #applied = 0;
-  #movedAt = 0;
+  #lastProgressAt = 0;
   #ownFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
 
@@ -71,25 +71,25 @@ export class ClusterSpace {
   /** Whether this node accepts the entry. */
   accepts(record: Uint8Array): boolean {
     if (!hasCommands(record)) return true;
-    if (this.cutOff) return false;
+    if (this.isCutOff) return false;
     const { entryBytes, deletionBytes } = this.#accepted;
     return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
   }
 
   /** How large an entry a majority has space for. */
-  get accepted(): SpaceFor {
+  get accepted(): EntrySpace {
     return this.#accepted;
   }
 
   /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
   get refuses(): 'all' | 'data' | undefined {
-    if (this.cutOff) return 'all';
+    if (this.isCutOff) return 'all';
     if (this.#accepted.entryBytes > 0) return undefined;
     return this.#accepted.deletionBytes > 0 ? 'data' : 'all';
   }
 
   /** Sends this node's report to the leader, if another node leads. */
-  tellLeader(): void {
+  reportToLeader(): void {
     if (this.#leader !== this.#replica.id) this.#sendReport(this.#leader);
   }
 
@@ -98,8 +98,8 @@ export class ClusterSpace {
   }
 
   /** Called when the free space on this node's disk changes. */
-  ownChanged(): void {
-    this.tellLeader();
+  onLocalSpaceChanged(): void {
+    this.reportToLeader();
     this.#update();
     if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
   }
@@ -109,17 +109,17 @@ export class ClusterSpace {
     const { leader } = this.#replica.consensus;
     if (leader !== this.#leader) {
       this.#leader = leader;
-      this.#fromLeader = unlimited;
+      this.#leaderReport = unlimited;
       this.#ownFullSince = undefined;
       if (leader === this.#replica.id) this.#endCutOff('this node leads now, and accepts writes');
-      this.tellLeader();
+      this.reportToLeader();
     }
     this.#update();
   }
 
-  link(peer: NodeId, up: boolean): void {
-    if (up) this.#down.delete(peer);
-    else this.#down.add(peer);
+  onLinkChanged(peer: NodeId, up: boolean): void {
+    if (up) this.#downPeers.delete(peer);
+    else this.#downPeers.add(peer);
     this.#update();
     if (up) this.#sendReport(peer);
   }
@@ -129,10 +129,10 @@ export class ClusterSpace {
    * when that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
    * other without end.
    */
-  heard({ from, term, own, majority, freeSpace }: SpaceNotice): void {
+  onSpaceNotice({ from, term, own, majority, freeSpace }: SpaceNotice): void {
     const isLeader = from === this.#leader;
-    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : none);
-    if (isLeader) this.#fromLeader = report;
+    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : noSpace);
+    if (isLeader) this.#leaderReport = report;
     else this.#reports.set(from, report);
     this.#update();
     const { raft } = this.#replica.consensus;
@@ -140,7 +140,7 @@ export class ClusterSpace {
   }
 
   /** Repeats reports, and checks for a full disk. To be called every second. */
-  repeat(now: number): void {
+  tick(now: number): void {
     const { id, consensus, log } = this.#replica;
     const hasOwn = this.#hasOwnSpace;
     const isShort = Math.min(this.#accepted.entryBytes, log.freeSpace.entryBytes) < maxBytes;
@@ -158,7 +158,7 @@ export class ClusterSpace {
     const { consensus, log } = this.#replica;
     if (now - this.#handedOverAt < handOverAgainMs && log.reclaim()) return;
     // No client can write during a handover, so choose only a member that can take over at once.
-    const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#down.has(peer);
+    const hasSpace = (peer: NodeId): boolean => this.#spaceOf(peer).entryBytes > 0 && !this.#downPeers.has(peer);
     const successor = consensus.raft?.chooseSuccessor(hasSpace) ?? 0;
     if (successor === 0) return;
     this.#handedOverAt = now;
@@ -169,67 +169,72 @@ export class ClusterSpace {
     const { id, store, outbox, reads } = this.#replica;
     if (store.applied !== this.#applied) {
       this.#applied = store.applied;
-      this.#movedAt = now;
+      this.#lastProgressAt = now;
       this.#endCutOff('this node receives new entries again, and accepts writes');
     }
     const since = outbox.since ?? reads.behindSince;
-    if (this.cutOff || this.#hasOwnSpace || since === undefined || now - Math.max(since, this.#movedAt) < cutOffAfterMs)
+    if (
+      this.isCutOff ||
+      this.#hasOwnSpace ||
+      since === undefined ||
+      now - Math.max(since, this.#lastProgressAt) < cutOffAfterMs
+    )
       return;
     if (this.#leader === 0 || this.#leader === id) return;
-    this.cutOff = true;
+    this.isCutOff = true;
     this.#log(
       'warn',
       'its own disk is full, and it has fallen behind: writes are refused here until there is free space',
       { event: 'disk.cut-off' },
     );
-    this.#changed();
+    this.#onAcceptanceChanged();
   }
 
   #endCutOff(why: string): void {
-    if (!this.cutOff) return;
-    this.cutOff = false;
+    if (!this.isCutOff) return;
+    this.isCutOff = false;
     this.#log('info', why, { event: 'disk.cut-off-ended' });
-    this.#changed();
+    this.#onAcceptanceChanged();
   }
 
   #log(level: LogLevel, text: string, event: LogEvent): void {
     this.#replica.options.log(level, text, event);
   }
 
-  /** Called when the accepted sizes or `cutOff` change. */
-  #changed(): void {
+  /** Called when the accepted sizes or `isCutOff` change. */
+  #onAcceptanceChanged(): void {
     this.#replica.store.acceptOnlyDeletions(this.refuses === 'data');
     this.#replica.wake();
   }
 
   #sendReport(peer: NodeId): void {
     const { id, log, consensus, capacity } = this.#replica;
-    const leads = this.#leader === id;
-    if (peer === 0 || peer === id || (peer !== this.#leader && !leads)) return;
-    const freeSpace = leads ? this.#accepted : log.freeSpace;
-    const majority = !leads || freeSpace.entryBytes > 0;
-    const { own: holds, arenaLimit } = capacity;
-    consensus.tell(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
+    const isLeader = this.#leader === id;
+    if (peer === 0 || peer === id || (peer !== this.#leader && !isLeader)) return;
+    const freeSpace = isLeader ? this.#accepted : log.freeSpace;
+    const majority = !isLeader || freeSpace.entryBytes > 0;
+    const { ownCapacityBytes: holds, arenaLimit } = capacity;
+    consensus.sendToPeer(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
   }
 
   #update(): void {
-    const leads = this.#leader === this.#replica.id;
-    const freeSpace = leads ? this.#majority() : this.#fromLeader;
+    const isLeader = this.#leader === this.#replica.id;
+    const freeSpace = isLeader ? this.#majoritySpace() : this.#leaderReport;
     const before = this.#accepted;
     if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
     this.#accepted = freeSpace;
-    if (leads) for (const peer of memberIds(this.#replica.consensus.membership)) this.#sendReport(peer);
-    this.#changed();
+    if (isLeader) for (const peer of memberIds(this.#replica.consensus.membership)) this.#sendReport(peer);
+    this.#onAcceptanceChanged();
   }
 
-  #spaceOf(peer: NodeId): SpaceFor {
+  #spaceOf(peer: NodeId): EntrySpace {
     return peer === this.#replica.id ? this.#replica.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
   }
 
-  #majority(): SpaceFor {
+  #majoritySpace(): EntrySpace {
     const { voters = [], outgoing = [] } = this.#replica.consensus.membership ?? {};
-    const largest = (of: (freeSpace: SpaceFor) => number): number =>
-      Math.min(this.#ofMajority(voters, of), this.#ofMajority(outgoing, of));
+    const largest = (of: (freeSpace: EntrySpace) => number): number =>
+      Math.min(this.#majorityBytes(voters, of), this.#majorityBytes(outgoing, of));
     return {
       entryBytes: largest((freeSpace) => freeSpace.entryBytes),
       deletionBytes: largest((freeSpace) => freeSpace.deletionBytes),
@@ -240,9 +245,9 @@ export class ClusterSpace {
    * The largest entry that a majority has space for. A member without a link has no known state: it counts as full,
    * unless every voter's last report says that it has free space.
    */
-  #ofMajority(voters: readonly NodeId[], of: (freeSpace: SpaceFor) => number): number {
+  #majorityBytes(voters: readonly NodeId[], of: (freeSpace: EntrySpace) => number): number {
     const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));
-    const up = voters.filter((voter) => !this.#down.has(voter)).map((voter) => of(this.#spaceOf(voter)));
+    const up = voters.filter((voter) => !this.#downPeers.has(voter)).map((voter) => of(this.#spaceOf(voter)));
     return Math.max(all, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
   }
 }

@@ -10,62 +10,62 @@ import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 
 /** The delay before the first warning, longer than an election takes. */
-const tellAfterMs = 3_000;
+const warnAfterMs = 3_000;
 /** The delay before advising recovery, longer than a restart of the other members takes. */
 const adviseAfterMs = 60_000;
 
 /** The part of Raft that this class needs. */
 export type Follower = Pick<Raft, 'leader' | 'abstaining' | 'membership'>;
 
-export class Leaderless {
-  readonly #tell: NodeLog;
-  #since: number | undefined;
-  #told = false;
-  #advised = false;
+export class LeaderlessWarning {
+  readonly #log: NodeLog;
+  #leaderlessSince: number | undefined;
+  #hasWarned = false;
+  #hasAdvised = false;
 
-  constructor(tell: NodeLog) {
-    this.#tell = tell;
+  constructor(log: NodeLog) {
+    this.#log = log;
   }
 
   /** To be called every second. `isUp`: whether there is a link to a peer. */
   tick(now: number, raft: Follower | undefined, own: NodeId, isUp: (peer: NodeId) => boolean): void {
     if (raft?.leader !== 0) {
-      this.#since = undefined;
-      this.#told = false;
-      this.#advised = false;
+      this.#leaderlessSince = undefined;
+      this.#hasWarned = false;
+      this.#hasAdvised = false;
       return;
     }
-    this.#since ??= now;
-    const isHere = (id: NodeId): boolean => id === own || isUp(id);
-    if (!this.#advised && now - this.#since >= adviseAfterMs && lacksMajority(raft, isHere)) {
-      this.#advised = true;
+    this.#leaderlessSince ??= now;
+    const isReachable = (id: NodeId): boolean => id === own || isUp(id);
+    if (!this.#hasAdvised && now - this.#leaderlessSince >= adviseAfterMs && lacksMajority(raft, isReachable)) {
+      this.#hasAdvised = true;
       const how = 'stop this node, and run: distributed recover --data-dir FOLDER';
-      this.#tell('warn', `no majority for a minute; if most data folders are lost for good, ${how}`, {
+      this.#log('warn', `no majority for a minute; if most data folders are lost for good, ${how}`, {
         event: 'leader.no-majority',
         unavailable: true,
       });
     }
-    if (this.#told || now - this.#since < tellAfterMs) return;
-    this.#told = true;
-    this.#tell('warn', `no leader: ${why(raft, isHere)}`, {
+    if (this.#hasWarned || now - this.#leaderlessSince < warnAfterMs) return;
+    this.#hasWarned = true;
+    this.#log('warn', `no leader: ${explainNoLeader(raft, isReachable)}`, {
       event: 'leader.missing',
       unavailable: true,
     });
   }
 }
 
-function lacksMajority(raft: Follower, isHere: (id: NodeId) => boolean): boolean {
+function lacksMajority(raft: Follower, isReachable: (id: NodeId) => boolean): boolean {
   const { voters, outgoing } = raft.membership.membership;
-  return [voters, outgoing].some((ids) => ids.length > 0 && ids.filter(isHere).length < majorityOf(ids));
+  return [voters, outgoing].some((ids) => ids.length > 0 && ids.filter(isReachable).length < majorityOf(ids));
 }
 
-function why(raft: Follower, isHere: (id: NodeId) => boolean): string {
+function explainNoLeader(raft: Follower, isReachable: (id: NodeId) => boolean): string {
   const { voters: incoming, outgoing } = raft.membership.membership;
   // A joint change also needs a majority of the voters from before it.
-  const isShort = outgoing.length > 0 && outgoing.filter(isHere).length < majorityOf(outgoing);
+  const isShort = outgoing.length > 0 && outgoing.filter(isReachable).length < majorityOf(outgoing);
   const voters = isShort ? outgoing : incoming;
-  const here = voters.filter(isHere).length;
-  const away = voters.filter((id) => !isHere(id));
+  const here = voters.filter(isReachable).length;
+  const away = voters.filter((id) => !isReachable(id));
   const needed = majorityOf(voters);
   if (here < needed)
     return `${here} of ${voters.length} voters are here, and ${needed} are needed; not here: node ${away.join(', ')}`;

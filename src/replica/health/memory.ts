@@ -24,8 +24,8 @@ import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
  * The part of the process's memory that the store cannot have: it is for the program, and for buffers of the log and
  * sockets.
  */
-const ownBytes = 192 * MIB;
-const ownShare = 1 / 16;
+const overheadBytes = 192 * MIB;
+const overheadShare = 1 / 16;
 /** The extra memory that a burst of large requests needs. */
 const burstBytes = 80 * MIB;
 const minHeapBytes = 64 * MIB;
@@ -36,7 +36,7 @@ const safeLimitBytes = 2_048 * MIB;
 /** Maximum bytes for the store, of those that the process may use; undefined: as many as the store can address. */
 export function heapBytes(memoryBytes: number | undefined): number | undefined {
   if (memoryBytes === undefined) return undefined;
-  const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - ownShare) - ownBytes));
+  const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - overheadShare) - overheadBytes));
   return bytes < largestHeapBytes ? bytes : undefined;
 }
 
@@ -60,32 +60,37 @@ export function arenaLimit(bytes = 0): number {
 
 /** The memory left for arenas beside the largest heap. Neither returns memory, so they cannot share any. */
 export function arenaBytes(memoryBytes = 0): number {
-  const bytes = Math.floor(memoryBytes * (1 - ownShare) - ownBytes - largestHeapBytes);
+  const bytes = Math.floor(memoryBytes * (1 - overheadShare) - overheadBytes - largestHeapBytes);
   return arenaLimit(bytes) > 0 ? bytes : 0;
 }
 
-type Sized = Pick<NodeOptions, 'memoryBytes'>;
+type MemoryOptions = Pick<NodeOptions, 'memoryBytes'>;
 
 /** A share of the process's memory, from `minMiB` to `maxMiB`, in bytes. */
-function shareOf({ memoryBytes = Number.POSITIVE_INFINITY }: Sized, share: number, minMiB: number, maxMiB: number) {
+function shareOf(
+  { memoryBytes = Number.POSITIVE_INFINITY }: MemoryOptions,
+  share: number,
+  minMiB: number,
+  maxMiB: number,
+) {
   return Math.floor(Math.min(Math.max(memoryBytes * share, minMiB * MIB), maxMiB * MIB));
 }
 
-/** Size of the ring of changes. The default comes out of `ownBytes`, and holds the largest change. */
+/** Size of the ring of changes. The default comes out of `overheadBytes`, and holds the largest change. */
 export const ringBytes = (options: NodeOptions): number => options.changeRingBytes ?? shareOf(options, 1 / 128, 2, 32);
 
 /** Bytes of entries that the log keeps in memory after they are written. */
-export const logCacheBytes = (options: Sized): number => shareOf(options, 1 / 64, 8, 32);
+export const logCacheBytes = (options: MemoryOptions): number => shareOf(options, 1 / 64, 8, 32);
 
 /** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
-export function clientPoolBytes(options: Sized) {
+export function clientPoolBytes(options: MemoryOptions) {
   const { memoryBytes = Number.POSITIVE_INFINITY } = options;
   // A share of what the program and a thread leave, because the allocator keeps the peak of each.
   const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
   return {
     http_bodies: shareOf(options, 1 / 64, 4, 128),
     large_http_bodies: shareOf(options, 1 / 64, 8, 256),
-    backlogs: Math.min(48 * MIB + shareOf(options, ownShare, 16, 208), Math.floor(memoryBytes / 8)),
+    backlogs: Math.min(48 * MIB + shareOf(options, overheadShare, 16, 208), Math.floor(memoryBytes / 8)),
     requests: shareOf(options, 1 / 64, 4, 64),
     // A large request is copied several times on its way into the log.
     large_requests: Math.floor(Math.max(longBytes / 4, longBytes / 2 - 4 * MIB)),
@@ -99,14 +104,16 @@ export function clientPoolBytes(options: Sized) {
 }
 
 /** Threads for long requests: one for each 256 MiB. */
-export const threadCount = (options: Sized): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
+export const threadCount = (options: MemoryOptions): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
 
 /** Whether a thread may begin beside another. Each takes some 80 MiB with its garbage, even for a modest request. */
-export const fitsAnotherThread = ({ memoryBytes = Number.POSITIVE_INFINITY }: Sized, residentBytes = 0): boolean =>
-  memoryBytes - residentBytes >= 192 * MIB;
+export const fitsAnotherThread = (
+  { memoryBytes = Number.POSITIVE_INFINITY }: MemoryOptions,
+  residentBytes = 0,
+): boolean => memoryBytes - residentBytes >= 192 * MIB;
 
 /** Bytes of objects and buffers that may arise from one full garbage collection to the next. */
-export const garbageBytes = (options: Sized): number => shareOf(options, 1 / 20, 24, 64);
+export const garbageBytes = (options: MemoryOptions): number => shareOf(options, 1 / 20, 24, 64);
 
 /** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the heap. */
 export function fittingLimit(memoryBytes: number | undefined): number | undefined {

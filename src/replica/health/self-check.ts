@@ -25,29 +25,29 @@ export class SelfCheck {
   readonly #hashes = new Map<number, Map<NodeId, string>>();
   /** Entries whose difference the log has reported. */
   readonly #reported = new Set<number>();
-  #own = 0;
+  #lastCheckedIndex = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
   }
 
   /** Whether the store, now at `applied`, has passed a new entry to compare. */
-  passed(applied: number): boolean {
-    return applied - (applied % interval) > this.#own;
+  hasNewCheckpoint(applied: number): boolean {
+    return applied - (applied % interval) > this.#lastCheckedIndex;
   }
 
   /** Sends and compares this node's own hash. */
   own({ index, stateHash }: { readonly index: number; readonly stateHash: string }): void {
-    if (index <= this.#own) return;
-    this.#own = index;
+    if (index <= this.#lastCheckedIndex) return;
+    this.#lastCheckedIndex = index;
     const { id, consensus } = this.#replica;
     for (const to of memberIds(consensus.membership))
-      if (to !== id) consensus.tell(to, { type: 'state', index, hash: stateHash });
-    this.heard(id, index, stateHash);
+      if (to !== id) consensus.sendToPeer(to, { type: 'state', index, hash: stateHash });
+    this.onHash(id, index, stateHash);
   }
 
   /** Compares a member's hash. */
-  heard(from: NodeId, index: number, hash: string): void {
+  onHash(from: NodeId, index: number, hash: string): void {
     let hashes = this.#hashes.get(index);
     if (hashes === undefined) {
       hashes = new Map();
@@ -62,7 +62,7 @@ export class SelfCheck {
 
   /** Forgets this node's earlier hashes, after it has loaded another state. */
   reset(index: number): void {
-    this.#own = index;
+    this.#lastCheckedIndex = index;
     for (const hashes of this.#hashes.values()) hashes.delete(this.#replica.id);
   }
 
@@ -79,7 +79,7 @@ export class SelfCheck {
     const voters = this.#replica.consensus.membership?.voters ?? [];
     const own = hashes.get(this.#replica.id);
     // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.
-    const wrong = this.#replica.snapshots.wrong;
+    const wrong = this.#replica.snapshots.hasDiverged;
     if (!wrong && !this.#differs(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
     const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);

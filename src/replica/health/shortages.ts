@@ -23,16 +23,16 @@ const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
 class Refusals {
   #count = 0;
   #freeBytes = Number.POSITIVE_INFINITY;
-  #last: { readonly atMs: number; readonly freeBytes: number } | undefined;
+  #lastRefusal: { readonly atMs: number; readonly freeBytes: number } | undefined;
 
   /** Whether a write was refused lately, with as much free space as there is now, or up to `slackBytes` less. */
-  persist(count: number, freeBytes: number, slackBytes: number, now: number): boolean {
+  areOngoing(count: number, freeBytes: number, slackBytes: number, now: number): boolean {
     // Space may have been freed between the refusal and this call.
-    if (count > this.#count) this.#last = { atMs: now, freeBytes: Math.min(freeBytes, this.#freeBytes) };
+    if (count > this.#count) this.#lastRefusal = { atMs: now, freeBytes: Math.min(freeBytes, this.#freeBytes) };
     this.#count = count;
     this.#freeBytes = freeBytes;
-    if (!this.#last || now - this.#last.atMs >= refusalMs) return false;
-    return freeBytes < ampleBytes && freeBytes <= this.#last.freeBytes + slackBytes;
+    if (!this.#lastRefusal || now - this.#lastRefusal.atMs >= refusalMs) return false;
+    return freeBytes < ampleBytes && freeBytes <= this.#lastRefusal.freeBytes + slackBytes;
   }
 }
 
@@ -54,8 +54,8 @@ export class Shortages {
     const { bytes, limitBytes } = nearerLimit(store.stats());
     const { entryBytes } = freeSpace.accepted;
     const left = limitBytes - bytes;
-    const lacksMemory = this.#memory.refusals.persist(count('out-of-memory'), left, freedShare * limitBytes, now);
-    const lacksDisk = this.#disks.refusals.persist(count('disk-full'), entryBytes, 0, now) && !freeSpace.cutOff;
+    const lacksMemory = this.#memory.refusals.areOngoing(count('out-of-memory'), left, freedShare * limitBytes, now);
+    const lacksDisk = this.#disks.refusals.areOngoing(count('disk-full'), entryBytes, 0, now) && !freeSpace.isCutOff;
     // One write that takes half the limit is no sign of a shortage.
     const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
     return {
@@ -70,8 +70,8 @@ export class Shortages {
   /** To be called every second. */
   tick(now: number): void {
     const { memory, disk } = this.measure();
-    if (this.#memory.alarm.isNews(levels.indexOf(memory), now)) this.#logMemory(memory);
-    if (this.#disks.alarm.isNews(Number(disk.majorityFull), now)) this.#logDisks(disk.majorityFull);
+    if (this.#memory.alarm.shouldLog(levels.indexOf(memory), now)) this.#logMemory(memory);
+    if (this.#disks.alarm.shouldLog(Number(disk.majorityFull), now)) this.#logDisks(disk.majorityFull);
   }
 
   #logMemory(level: MemoryLevel): void {

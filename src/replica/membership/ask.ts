@@ -1,6 +1,6 @@
 /** Asks a node one question over the cluster exchange (src/protocol/cluster.ts). */
 import type { Env, Socket } from '../../env/env.js';
-import { isAbsent, whyClosed } from '../../env/reasons.js';
+import { isUnreachable, whyClosed } from '../../env/reasons.js';
 import { parseAddress } from '../../protocol/address.js';
 import {
   CLUSTER_REPLY_BYTES,
@@ -13,7 +13,7 @@ import {
   parseReply,
   tryStatus,
 } from '../../protocol/cluster.js';
-import { faultOfNode } from './certificates.js';
+import { nodeCertificateProblem } from './certificates.js';
 
 /**
  * The outcome: what the node answered, or `unreachable` with the reason why there is no answer. `isUnresponsive`:
@@ -38,14 +38,14 @@ export function askNode(
   const { host, port } = parseAddress(address);
   const pieces: Uint8Array[] = [];
   let length = 0;
-  let over = false;
+  let isFinished = false;
   const close = (): void => {
-    over = true;
+    isFinished = true;
     timer.cancel();
     socket.destroy();
   };
   const finish = (answer: Answer): void => {
-    if (over) return;
+    if (isFinished) return;
     close();
     done(answer);
   };
@@ -53,7 +53,7 @@ export function askNode(
     finish({ kind: 'unreachable', reason: `${address}: ${reason}`, isUnresponsive });
   const timer = env.timers.after(timeoutMs, () => fail(`no answer within ${timeoutMs / 1000} s`, true));
   const socket: Socket = env.network.dial(host, port, () => {
-    const fault = faultOfNode(socket.encryption, address);
+    const fault = nodeCertificateProblem(socket.encryption, address);
     if (fault === undefined) socket.write(Buffer.from(encodeRequest(request)));
     else fail(fault);
   });
@@ -62,14 +62,14 @@ export function askNode(
       pieces.push(bytes);
       length += bytes.length;
       if (length > CLUSTER_REPLY_BYTES) fail('the answer is too long');
-      else if (bytes.includes(0x0a)) finish(read(address, Buffer.concat(pieces).toString()));
+      else if (bytes.includes(0x0a)) finish(parseAnswer(address, Buffer.concat(pieces).toString()));
     },
     end: () => fail(whyClosed(undefined)),
     drain: () => {},
-    close: (error) => fail(whyClosed(error), isAbsent(error)),
+    close: (error) => fail(whyClosed(error), isUnreachable(error)),
   });
   return () => {
-    if (!over) close();
+    if (!isFinished) close();
   };
 }
 
@@ -87,7 +87,7 @@ export function askStatus(
   });
 }
 
-function read(address: string, text: string): Answer {
+function parseAnswer(address: string, text: string): Answer {
   const line = text.slice(0, text.indexOf('\n'));
   try {
     const reply = parseReply(line);

@@ -26,8 +26,8 @@ import { type Incarnation, type Incarnations, originIn } from './incarnations.js
 interface BootstrapActions {
   readonly joining: boolean;
   readonly clusterDiscovery: Pick<ClusterDiscovery, 'foreign' | 'claimed'>;
-  heardOf(address: string): void;
-  bootstrapped(bootstrap: BootstrapRecord): void;
+  onMemberSeen(address: string): void;
+  onBootstrapped(bootstrap: BootstrapRecord): void;
   fail(error: Error): void;
 }
 
@@ -37,7 +37,7 @@ export class FirstStart {
   /** The newest incarnation of each directory whose hello this node accepted. */
   readonly #incarnations: Pick<Incarnations, 'get' | 'set'>;
   /** Members that said that they are empty, and the directory identity of each. */
-  readonly #empty = new Map<number, Uint8Array>();
+  readonly #emptyPeers = new Map<number, Uint8Array>();
 
   constructor(host: ReplicaHost, choice: BootstrapActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
     this.#host = host;
@@ -48,11 +48,11 @@ export class FirstStart {
   /** Returns undefined to accept the peer, or the refusal to send it. */
   validateHello(hello: Hello): Refusal | undefined {
     const refusal = this.#validateIncarnation(hello) ?? this.#validateMembership(hello);
-    if (refusal === undefined) this.#note(hello);
+    if (refusal === undefined) this.#recordIncarnation(hello);
     return refusal;
   }
 
-  #note({ identity, starts, nonce }: Hello): void {
+  #recordIncarnation({ identity, starts, nonce }: Hello): void {
     const seen = this.#incarnations.get(toHex(identity));
     if (seen?.starts !== starts || seen.nonce !== nonce) this.#incarnations.set(toHex(identity), { starts, nonce });
   }
@@ -61,12 +61,12 @@ export class FirstStart {
     // `#incarnations` knows a directory from its first accepted hello; the store also knows directories that never
     // linked to this node.
     return (
-      this.#isOlder(hello, this.#incarnations.get(toHex(hello.identity))) ??
-      this.#isOlder(hello, originIn(this.#host.store, hello.identity))
+      this.#refuseIfOlder(hello, this.#incarnations.get(toHex(hello.identity))) ??
+      this.#refuseIfOlder(hello, originIn(this.#host.store, hello.identity))
     );
   }
 
-  #isOlder(hello: Hello, seen: Incarnation | undefined): Refusal | undefined {
+  #refuseIfOlder(hello: Hello, seen: Incarnation | undefined): Refusal | undefined {
     if (!seen || hello.starts > seen.starts || (hello.starts === seen.starts && hello.nonce === seen.nonce))
       return undefined;
     const right = 'start it with the newest copy or, if the others serve, with an empty folder';
@@ -85,7 +85,7 @@ export class FirstStart {
       // This node may be an initial member that crashed before it had the record. The others may need its vote to admit
       // nodes.
       if (hello.bootstrap && this.#isInitialMember(hello.bootstrap)) return this.#adopt(hello.bootstrap, hello);
-      if (hello.bootstrap) this.#choice.heardOf(hello.address);
+      if (hello.bootstrap) this.#choice.onMemberSeen(hello.address);
       return refuseForNow(`node ${this.#host.options.id} has asked to join the cluster, and waits for the answer`);
     }
     if (hello.bootstrap) return this.#adopt(hello.bootstrap, hello);
@@ -109,7 +109,7 @@ export class FirstStart {
     const { id } = options;
     const ids = new Set(bootstrap.members.map((m) => m.id));
     if (ids.size !== bootstrap.members.length || ids.has(0))
-      return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${describe(bootstrap.members)}`);
+      return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${formatPeers(bootstrap.members)}`);
     const listed = bootstrap.members.find((m) => m.id === id);
     if (listed && equalBytes(listed.identity, log.dataDir.identity)) {
       return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the founding record`);
@@ -117,7 +117,7 @@ export class FirstStart {
     if (listed?.address === address || bootstrap.members.some((m) => m.address === address)) {
       const members = [hello.address, ...bootstrap.members.map((m) => m.address)];
       this.#choice.clusterDiscovery.claimed(hello.address, members, toHex(bootstrap.clusterId));
-    } else this.#choice.heardOf(hello.address);
+    } else this.#choice.onMemberSeen(hello.address);
     return refuseForNow(`node ${id} is not a member of the cluster of node ${hello.id}, as far as it knows`);
   }
 
@@ -126,42 +126,42 @@ export class FirstStart {
     if (!peers) return refuse(`node ${id} is a cluster of one; start it with --peers to make it a member`);
     if (!samePeers(peers, hello.peers))
       return refuse(
-        `node ${hello.id} was started with other --peers (${describe(hello.peers)}) than node ${id} (${describe(peers)})`,
+        `node ${hello.id} was started with other --peers (${formatPeers(hello.peers)}) than node ${id} (${formatPeers(peers)})`,
       );
-    this.#empty.set(hello.id, hello.identity);
-    this.#foundIfComplete(peers);
+    this.#emptyPeers.set(hello.id, hello.identity);
+    this.#bootstrapIfComplete(peers);
     return undefined;
   }
 
-  #foundIfComplete(peers: readonly PeerAddress[]): void {
+  #bootstrapIfComplete(peers: readonly PeerAddress[]): void {
     const { options, log } = this.#host;
     const { id } = options;
     if (log.damaged || peers.some((p) => p.id < id)) return;
-    if (!peers.every((p) => p.id === id || this.#empty.has(p.id))) return;
-    this.#found(
+    if (!peers.every((p) => p.id === id || this.#emptyPeers.has(p.id))) return;
+    this.#bootstrapCluster(
       peers.map((p) => ({
         id: p.id,
         address: p.address,
-        identity: p.id === id ? log.dataDir.identity : this.#empty.get(p.id)!,
+        identity: p.id === id ? log.dataDir.identity : this.#emptyPeers.get(p.id)!,
       })),
     );
   }
 
   /** Forgets that a disconnected member was empty, because it may come back with another data directory. */
   forget(id: number): void {
-    this.#empty.delete(id);
+    this.#emptyPeers.delete(id);
   }
 
   /** Bootstraps a cluster of one, unless this node has learned in the meantime that it belongs to another cluster. */
-  foundAlone(): void {
+  bootstrapAlone(): void {
     const { options, address, log } = this.#host;
     const { id } = options;
     // A damaged directory without a bootstrap record has lost it, and already belongs to a cluster.
     if (this.#host.log.bootstrap || this.#choice.joining || log.damaged) return;
-    this.#found([{ id, address, identity: log.dataDir.identity }]);
+    this.#bootstrapCluster([{ id, address, identity: log.dataDir.identity }]);
   }
 
-  #found(members: BootstrapRecord['members']): void {
+  #bootstrapCluster(members: BootstrapRecord['members']): void {
     const bootstrap: BootstrapRecord = {
       clusterId: this.#host.env.random.bytes(16),
       members: [...members].sort((a, b) => a.id - b.id),
@@ -170,7 +170,7 @@ export class FirstStart {
   }
 
   /** Persists the bootstrap record of the cluster that has admitted this node. */
-  joined(bootstrap: BootstrapRecord): void {
+  onJoined(bootstrap: BootstrapRecord): void {
     if (!this.#host.log.bootstrap) this.#makeDurable(bootstrap);
   }
 
@@ -181,17 +181,17 @@ export class FirstStart {
       this.#choice.fail(error as Error);
       return false;
     }
-    this.#choice.bootstrapped(bootstrap);
+    this.#choice.onBootstrapped(bootstrap);
     return true;
   }
 }
 
 /** `1=127.0.0.1:8080,2=…`, the format of --peers. */
-export function describe(peers: readonly PeerAddress[]): string {
+export function formatPeers(peers: readonly PeerAddress[]): string {
   return peers.map((p) => `${p.id}=${p.address}`).join(',');
 }
 
 export function samePeers(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
-  const sorted = (peers: readonly PeerAddress[]) => describe([...peers].sort((x, y) => x.id - y.id));
+  const sorted = (peers: readonly PeerAddress[]) => formatPeers([...peers].sort((x, y) => x.id - y.id));
   return sorted(a) === sorted(b);
 }

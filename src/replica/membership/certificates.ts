@@ -22,25 +22,26 @@ export function validateCertificate(
     if (!tls?.isRequired) return undefined;
     return refuse('this node links with TLS only; give the other node --tls-cert, --tls-key and --tls-ca too');
   }
-  const fault = faultOf(encryption, nodeUri(id), address);
+  const fault = certificateProblem(encryption, nodeUri(id), address);
   return fault === undefined ? undefined : refuse(fault);
 }
 
 /** Returns why this cannot be a node at `address`, whatever its id. */
-export const faultOfNode = (encryption: Encryption | undefined, address: string): string | undefined =>
-  encryption && faultOf(encryption, NODE_PREFIX, address);
+export const nodeCertificateProblem = (encryption: Encryption | undefined, address: string): string | undefined =>
+  encryption && certificateProblem(encryption, NODE_PREFIX, address);
 
 /** Describes what is wrong with a certificate. Both nodes log the text, so it names the node concerned. */
-function faultOf({ certificate, fault }: Encryption, uri: string, address: string): string | undefined {
+function certificateProblem({ certificate, fault }: Encryption, uri: string, address: string): string | undefined {
   const node = uri === NODE_PREFIX ? 'that node' : uri.replace(NODE_PREFIX, 'node ');
   if (certificate === undefined) return fault ? `the certificate of ${node} ${fault}` : `${node} shows no certificate`;
   if (!certificate.isOfNodes) return `the certificate of ${certificate.holder} comes from no authority of nodes`;
   const { host } = parseAddress(address);
-  const ofNodes = certificate.uris.filter((found) => found.startsWith(NODE_PREFIX));
-  const isRight = ofNodes.length > 0 ? ofNodes.some((found) => isOf(found, uri)) : certificate.isFor(host);
+  const nodeUris = certificate.uris.filter((found) => found.startsWith(NODE_PREFIX));
+  const isRight = nodeUris.length > 0 ? nodeUris.some((found) => matchesUri(found, uri)) : certificate.isFor(host);
   if (isRight) return undefined;
   const wanted = uri === NODE_PREFIX ? 'a node' : node;
   return `the certificate of ${certificate.holder} is not for ${wanted} at ${host}`;
 }
 
-const isOf = (found: string, uri: string): boolean => (uri === NODE_PREFIX ? found.startsWith(uri) : found === uri);
+const matchesUri = (found: string, uri: string): boolean =>
+  uri === NODE_PREFIX ? found.startsWith(uri) : found === uri;

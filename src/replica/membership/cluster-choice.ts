@@ -20,9 +20,9 @@ import {
   aloneReason,
   NodeError,
   type NodeErrorCode,
-  outError,
+  notMemberError,
   type PeerAddress,
-  StrayError,
+  StrayClusterError,
 } from '../../config/options.js';
 import type { Timer } from '../../env/env.js';
 import { abandon } from '../../log/recovery/abandon.js';
@@ -32,20 +32,20 @@ import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';
 import type { ReplicaHost } from '../host.js';
-import { describe, FirstStart } from './bootstrap.js';
+import { FirstStart, formatPeers } from './bootstrap.js';
 import { ClusterDiscovery } from './cluster-discovery.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
-import { decided, RetriedNote, writeStray } from './notes.js';
+import { ignoredConflicts, RetriedNote, writeStray } from './notes.js';
 import { Rejoining } from './rejoining.js';
 
 /** How long a new node waits for members that know its address before it bootstraps a cluster of one. */
-const foundAloneAfterMs = 1_000;
+const bootstrapAloneAfterMs = 1_000;
 /**
  * A node that bootstrapped a cluster of one is new for this long. While it is new, it stops if another cluster lists
  * it, so that clients do not write more data where no one expects it.
  */
-const newForMs = 600_000;
+const newClusterPeriodMs = 600_000;
 /**
  * How long a node without `--join` and `--peers` waits for such members before it asks the default first node, which
  * may belong to another cluster.
@@ -63,7 +63,7 @@ export class ClusterChoice {
   /** Gets the other members back after a restore or a recovery. */
   readonly rejoining: Rejoining;
   readonly claim: RetriedNote;
-  readonly #began: RetriedNote;
+  readonly #beganNote: RetriedNote;
   readonly #host: ReplicaHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
@@ -73,7 +73,7 @@ export class ClusterChoice {
   constructor(host: ReplicaHost) {
     this.#host = host;
     this.claim = new RetriedNote(host, 'claim');
-    this.#began = new RetriedNote(host, 'began');
+    this.#beganNote = new RetriedNote(host, 'began');
     this.settled = new Promise((resolve) => {
       this.#settle = resolve;
     });
@@ -93,14 +93,14 @@ export class ClusterChoice {
   /** Begins as a member of the directory's cluster, or looks for one. */
   begin(): void {
     if (this.#host.log.bootstrap) {
-      this.#endNewLater();
+      this.#scheduleEndOfNewPeriod();
       this.#settle();
       this.#host.replica.begin();
       this.rejoining.begin();
       return;
     }
     if (this.#host.options.staysAlone) {
-      this.firstStart.foundAlone();
+      this.firstStart.bootstrapAlone();
       return;
     }
     const { dataDir, join, log, peers } = this.#host.options;
@@ -121,8 +121,8 @@ export class ClusterChoice {
       );
     else if (peers && peers.length > 1) this.#waitForInitialMembers(peers);
     else
-      this.#host.env.timers.after(foundAloneAfterMs, () =>
-        this.clusterDiscovery.unlessClaimed(() => this.#foundAlone()),
+      this.#host.env.timers.after(bootstrapAloneAfterMs, () =>
+        this.clusterDiscovery.unlessClaimed(() => this.#bootstrapAlone()),
       );
   }
 
@@ -135,22 +135,25 @@ export class ClusterChoice {
       });
     // A node that was started with --join would wait for this one.
     const how = 'each is to be started with the same --peers, and none with --join';
-    log('info', `waits for all of ${describe(others)} before the cluster begins; ${how}`, {
+    log('info', `waits for all of ${formatPeers(others)} before the cluster begins; ${how}`, {
       event: 'cluster.awaiting-founders',
     });
     this.#host.links.dialInitialMembers(others);
   }
 
-  #foundAlone(): void {
-    this.#began.write(['alone']);
-    this.firstStart.foundAlone();
-    this.#endNewLater();
+  #bootstrapAlone(): void {
+    this.#beganNote.write(['alone']);
+    this.firstStart.bootstrapAlone();
+    this.#scheduleEndOfNewPeriod();
   }
 
-  /** Deletes the note `began` after the node has served for `newForMs` without a break; restarts do not count. */
-  #endNewLater(): void {
-    if (this.#began.read().length === 0) return;
-    this.#newTimer = this.#host.env.timers.after(newForMs, () => this.#began.write([]));
+  /**
+   * Deletes the note `beganNote` after the node has served for `newClusterPeriodMs` without a break; restarts do not
+   * count.
+   */
+  #scheduleEndOfNewPeriod(): void {
+    if (this.#beganNote.read().length === 0) return;
+    this.#newTimer = this.#host.env.timers.after(newClusterPeriodMs, () => this.#beganNote.write([]));
   }
 
   #joinByDefault(asked: readonly string[]): void {
@@ -161,21 +164,21 @@ export class ClusterChoice {
     this.join(asked, undefined, implicitJoinMs);
   }
 
-  /** Asks these members of a cluster to admit this node. For `cluster` and `giveUpMs` see JoinOrder. */
+  /** Asks these members of a cluster to admit this node. For `cluster` and `giveUpMs` see JoinOptions. */
   join(addresses: readonly string[], cluster?: string, giveUpMs?: number): void {
     this.#joining ??= new Joining(this.#host, {
       addresses,
       cluster,
       giveUpMs,
-      joined: (bootstrap, members) => this.#joined(bootstrap, members),
+      joined: (bootstrap, members) => this.#onJoined(bootstrap, members),
       refused: (reason, code) => this.#refusedToJoin(reason, code, giveUpMs !== undefined),
     });
   }
 
-  #joined(bootstrap: BootstrapRecord, members: readonly PeerAddress[]): void {
+  #onJoined(bootstrap: BootstrapRecord, members: readonly PeerAddress[]): void {
     this.#joining = undefined;
-    this.#host.links.joined(members);
-    this.firstStart.joined(bootstrap);
+    this.#host.links.onJoined(members);
+    this.firstStart.onJoined(bootstrap);
   }
 
   #refusedToJoin(reason: string, code: NodeErrorCode, byDefault: boolean): void {
@@ -186,19 +189,19 @@ export class ClusterChoice {
   }
 
   /** Called once the bootstrap record is durable, so that the data directory belongs to a cluster. */
-  bootstrapped({ clusterId, members }: BootstrapRecord): void {
+  onBootstrapped({ clusterId, members }: BootstrapRecord): void {
     this.#settle();
     // A node that asks to join may turn out to be an initial member.
     this.#joining?.stop();
     this.#joining = undefined;
     this.claim.write([]);
-    this.#host.options.log('info', `member of cluster ${toHex(clusterId)}: ${describe(members)}`, {
+    this.#host.options.log('info', `member of cluster ${toHex(clusterId)}: ${formatPeers(members)}`, {
       event: 'cluster.entered',
       cluster: toHex(clusterId),
     });
     this.#host.env.timers.defer(() => {
       if (this.#host.stopping) return;
-      this.#host.links.beginAnew();
+      this.#host.links.reopenAsMember();
       // No caller would catch an error here, and it would end the process without a message for the user.
       try {
         this.#host.replica.begin();
@@ -212,18 +215,18 @@ export class ClusterChoice {
   validateHello(hello: Hello): Refusal | undefined {
     if (this.#host.options.staysAlone) return refuse(aloneReason);
     const refusal = this.firstStart.validateHello(hello);
-    this.clusterDiscovery.greeted(hello);
+    this.clusterDiscovery.onHello(hello);
     const own = this.#host.log.bootstrap;
     if (own && hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, own.clusterId))
-      this.rejoining.calledBy(hello.address);
+      this.rejoining.onDialledBy(hello.address);
     return refusal;
   }
 
   /** Called after a hello from a cluster member that did not say whether it knows this node. */
-  heardOf(address: string): void {
-    if (!this.#joining) this.clusterDiscovery.heardOf(address);
-    else if (this.#host.options.join) this.#joining.called(address);
-    else this.#joining.also(address);
+  onMemberSeen(address: string): void {
+    if (!this.#joining) this.clusterDiscovery.onMemberSeen(address);
+    else if (this.#host.options.join) this.#joining.onDialledBy(address);
+    else this.#joining.addAddress(address);
   }
 
   /**
@@ -231,7 +234,7 @@ export class ClusterChoice {
    * it was started before the others, with another directory than the one they know, and bootstrapped a cluster of its
    * own.
    */
-  stray(address: string, cluster: string): void {
+  onListedElsewhere(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
     const { id, dataDir, peers } = options;
     // Invited and removed nodes stay in the record until it is full, so a single entry means there never was another.
@@ -241,14 +244,14 @@ export class ClusterChoice {
     // A restored node that does not serve yet stops by itself, and leaves no note.
     if (!isReady || log.damaged || this.rejoining.refusesClients) return;
     const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
-    const isMeant = decided(env.disk, dataDir).includes(cluster);
-    if (isAlone && !isMeant && !originIn(store, log.dataDir.identity)) {
+    const isIntentional = ignoredConflicts(env.disk, dataDir).includes(cluster);
+    if (isAlone && !isIntentional && !originIn(store, log.dataDir.identity)) {
       this.#giveUpOwnCluster(known, address, cluster);
       return;
     }
-    const isNew = this.#began.read().length > 0;
+    const isNew = this.#beganNote.read().length > 0;
     // With other nodes in `--peers`, the operator did not want a cluster of one.
-    if (!isMeant && (isNew || (isAlone && peers && peers.length > 1))) {
+    if (!isIntentional && (isNew || (isAlone && peers && peers.length > 1))) {
       const back = `to go back to that cluster, start node ${id} with the folder that it had there, or with a new --data-dir if that is lost`;
       const reason = `${known}. What was written since this one began alone is in ${dataDir}: ${back}`;
       this.fail(new NodeError(writeStray(env.disk, dataDir, [cluster], reason, 'to keep this one,')));
@@ -272,12 +275,12 @@ export class ClusterChoice {
       return;
     }
     const then = 'it gives up its own cluster, and asks to join that one';
-    this.fail(new StrayError(`${known}, and nothing was written to this one: ${then}`));
+    this.fail(new StrayClusterError(`${known}, and nothing was written to this one: ${then}`));
   }
 
   /** Stops this node, which was removed or replaced by another data directory (`taken`). `source` reported that. */
-  out(taken: boolean, source: string): void {
-    this.fail(outError(this.#host.options, taken, source));
+  onRemoved(taken: boolean, source: string): void {
+    this.fail(notMemberError(this.#host.options, taken, source));
   }
 
   /** Stops the node with this error. */

@@ -8,7 +8,7 @@
  *   node: with a directory that it lost, or with this one if it crashed while it was being admitted. The node asks each
  *   such member until it has a cluster, or asks to join one.
  * - A member of another cluster dials a node that is a cluster of one. The other cluster may list the node: it lost its
- *   directory and was started before the others. It then gives up its own cluster (`stray`).
+ *   directory and was started before the others. It then gives up its own cluster (`onListedElsewhere`).
  * - A member with a newer record of the members dials or refuses the only voter of the same cluster. Only this voter
  *   could have admitted the new members, so its directory is a copy from before that, and writes that it acknowledged
  *   now would be lost. It stops, and refuses to start until an operator decides (notes.ts).
@@ -35,22 +35,22 @@ import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
 import type { ReplicaHost } from '../host.js';
 import { askStatus } from './ask.js';
-import { succeeds } from './lineage.js';
+import { isSuccessorOf } from './lineage.js';
 import { findMember, listsAllFormer } from './members.js';
-import { decided, type RetriedNote, writeStray } from './notes.js';
+import { ignoredConflicts, type RetriedNote, writeStray } from './notes.js';
 
 /** How long to wait for an answer. */
-const askMs = 5_000;
+const queryTimeoutMs = 5_000;
 /** Pause before the next question to the same node. */
-const askAgainMs = 1_000;
+const queryIntervalMs = 1_000;
 
 /** The callbacks through which discovery acts on the answers. */
 interface DiscoveryActions {
   readonly joining: boolean;
   readonly claim: RetriedNote;
   join(addresses: readonly string[], cluster?: string): void;
-  stray(address: string, cluster: string): void;
-  out(taken: boolean, source: string): void;
+  onListedElsewhere(address: string, cluster: string): void;
+  onRemoved(taken: boolean, source: string): void;
   fail(error: Error): void;
 }
 
@@ -61,13 +61,13 @@ export class ClusterDiscovery {
    * Addresses of members that dialled this node before it had a cluster. True once the member has said that it does not
    * know this node.
    */
-  readonly #strangers = new Map<string, boolean>();
+  readonly #callers = new Map<string, boolean>();
   /** Members of other clusters that this node is asking whether their cluster lists it. */
-  readonly #foreigners = new Set<string>();
+  readonly #foreignPeers = new Set<string>();
   /** Members that this node is asking why they refused it, or what newer members they know. */
-  readonly #refusers = new Set<string>();
+  readonly #refusingPeers = new Set<string>();
   /** What this node does once it is clear that no cluster claims it. */
-  #goOn: (() => void) | undefined;
+  #onUnclaimed: (() => void) | undefined;
 
   constructor(host: ReplicaHost, choice: DiscoveryActions) {
     this.#host = host;
@@ -84,23 +84,23 @@ export class ClusterDiscovery {
     return toHex(this.#host.log.dataDir.identity);
   }
 
-  /** Calls `goOn` once every member that dialled this node has said that it does not know it. */
+  /** Calls `onUnclaimed` once every member that dialled this node has said that it does not know it. */
   unlessClaimed(goOn: () => void): void {
     if (!this.#hasNoCluster) return;
-    if ([...this.#strangers.values()].every((isStranger) => isStranger)) goOn();
-    else this.#goOn = goOn;
+    if ([...this.#callers.values()].every((isStranger) => isStranger)) goOn();
+    else this.#onUnclaimed = goOn;
   }
 
   /**
    * Called when a cluster member has dialled or refused this node. If it has no cluster yet, it queries that member.
    */
-  heardOf(address: string): void {
-    if (!this.#hasNoCluster || this.#strangers.has(address)) return;
-    this.#strangers.set(address, false);
-    this.#askWhose(address);
+  onMemberSeen(address: string): void {
+    if (!this.#hasNoCluster || this.#callers.has(address)) return;
+    this.#callers.set(address, false);
+    this.#askWhetherListed(address);
   }
 
-  #askWhose(address: string, told = false): void {
+  #askWhetherListed(address: string, hasWarned = false): void {
     if (!this.#hasNoCluster) return;
     this.#ask(address, (status, failure) => {
       if (!this.#hasNoCluster) return;
@@ -110,7 +110,7 @@ export class ClusterDiscovery {
         this.claimed(address, [address, ...rest.map((member) => member.address)], status!.cluster!);
         return;
       }
-      if (!status && !told) {
+      if (!status && !hasWarned) {
         const hint = 'if that node is gone for good, restart this one';
         this.#host.options.log(
           'warn',
@@ -119,12 +119,12 @@ export class ClusterDiscovery {
         );
       }
       const goOn = (): void => {
-        this.#host.env.timers.after(askAgainMs, () => this.#askWhose(address, told || !status));
-        this.#strangers.set(address, claim === 'none');
-        if (this.#goOn) this.unlessClaimed(this.#goOn);
+        this.#host.env.timers.after(queryIntervalMs, () => this.#askWhetherListed(address, hasWarned || !status));
+        this.#callers.set(address, claim === 'none');
+        if (this.#onUnclaimed) this.unlessClaimed(this.#onUnclaimed);
       };
       const known = status && this.#otherAddress(status);
-      if (known) this.#askWhetherHere(address, known, goOn);
+      if (known) this.#checkAddressAlias(address, known, goOn);
       else goOn();
     });
   }
@@ -133,10 +133,10 @@ export class ClusterDiscovery {
    * Checks whether the address that the cluster has for this id is an alias of this node's own address (localhost for
    * 127.0.0.1). If this node itself answers there, it has lost its data directory.
    */
-  #askWhetherHere(address: string, known: string, goOn: () => void): void {
+  #checkAddressAlias(address: string, known: string, goOn: () => void): void {
     this.#ask(known, (there) => {
       if (!this.#hasNoCluster) return;
-      if (there?.folder === this.#identity) this.#stopElsewhere(address, known);
+      if (there?.folder === this.#identity) this.#failForOtherAddress(address, known);
       else goOn();
     });
   }
@@ -148,7 +148,7 @@ export class ClusterDiscovery {
     return here.find(({ id }) => id === this.#host.options.id)?.address;
   }
 
-  #stopElsewhere(address: string, known: string): void {
+  #failForOtherAddress(address: string, known: string): void {
     const { id, dataDir } = this.#host.options;
     const { host, port } = parseAddress(known);
     const ways = [
@@ -188,38 +188,38 @@ export class ClusterDiscovery {
 
   /** Called after a hello from a member of another cluster. Checks whether that cluster lists this node. */
   foreign(address: string): void {
-    if (this.#foreigners.has(address)) return;
-    this.#foreigners.add(address);
+    if (this.#foreignPeers.has(address)) return;
+    this.#foreignPeers.add(address);
     this.#ask(address, (status) => {
       if (this.#host.stopping) return;
-      this.#host.env.timers.after(askAgainMs, () => this.#foreigners.delete(address));
+      this.#host.env.timers.after(queryIntervalMs, () => this.#foreignPeers.delete(address));
       if (status && this.#stopsForSuccessor(address, status)) return;
       // Only the leader's committed record counts: other members may have missed the removal of this node.
       if (status?.committed && status.leader === status.id && this.#claimOf(status) === 'member')
-        this.#choice.stray(address, status.cluster!);
+        this.#choice.onListedElsewhere(address, status.cluster!);
     });
   }
 
   /** Called when a member has refused this node. Finds out why. */
-  refused(address: string): void {
-    this.heardOf(address);
-    if (this.#host.log.bootstrap) this.#askWhyOnce(address);
+  onRefused(address: string): void {
+    this.onMemberSeen(address);
+    if (this.#host.log.bootstrap) this.#investigateRefusalOnce(address);
   }
 
   /** Investigates a peer whose hello shows a newer members record, which only this node could have written. */
-  greeted({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
+  onHello({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
     const { log, roster } = this.#host;
     const isOurs = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);
-    if (isOurs && members > roster.asOf && roster.isSoleVoter) this.#askWhyOnce(address);
+    if (isOurs && members > roster.asOf && roster.isSoleVoter) this.#investigateRefusalOnce(address);
   }
 
-  #askWhyOnce(address: string): void {
-    if (this.#refusers.has(address)) return;
-    this.#refusers.add(address);
-    this.#askWhy(address);
+  #investigateRefusalOnce(address: string): void {
+    if (this.#refusingPeers.has(address)) return;
+    this.#refusingPeers.add(address);
+    this.#investigateRefusal(address);
   }
 
-  #askWhy(address: string): void {
+  #investigateRefusal(address: string): void {
     if (this.#host.stopping) return;
     this.#ask(address, (status) => {
       if (this.#host.stopping) return;
@@ -234,11 +234,11 @@ export class ClusterDiscovery {
       const isOpen = !isOther && (!status?.committed || status.asOf < roster.asOf);
       // Keep asking: another cluster at a member's address may yet turn out to be this cluster's successor.
       if (isOpen || (isOther && roster.peers.some((peer) => peer.address === address))) {
-        env.timers.after(askAgainMs, () => this.#askWhy(address));
+        env.timers.after(queryIntervalMs, () => this.#investigateRefusal(address));
         return;
       }
-      this.#refusers.delete(address);
-      if (!isOther && (roster.own || roster.isOut)) this.#checkRemoved(address, status!);
+      this.#refusingPeers.delete(address);
+      if (!isOther && (roster.own || roster.isRemoved)) this.#checkRemoved(address, status!);
     });
   }
 
@@ -246,10 +246,10 @@ export class ClusterDiscovery {
   #stopsForSuccessor(address: string, { id: other, cluster, members, tentative }: ClusterStatus): boolean {
     const { env, options, log } = this.#host;
     const { id, dataDir } = options;
-    if (!cluster || !succeeds(cluster, toHex(log.bootstrap!.clusterId))) return false;
+    if (!cluster || !isSuccessorOf(cluster, toHex(log.bootstrap!.clusterId))) return false;
     // A learner does not know whether its cluster is still tentative.
     if (tentative || !members.some((member) => member.id === other && member.kind === 'voter')) return false;
-    if (decided(env.disk, dataDir).includes(cluster)) return false;
+    if (ignoredConflicts(env.disk, dataDir).includes(cluster)) return false;
     const fact = `the cluster of the node at ${address} (${cluster}) was restored or recovered from this one`;
     const back = `${dataDir} is unchanged, and may hold writes that are not there; to join, start it with a new --data-dir`;
     const goOn = 'to keep the old cluster instead, stop the new one for good,';
@@ -266,7 +266,7 @@ export class ClusterDiscovery {
   #isOldCopy({ asOf, committed, members }: ClusterStatus): boolean {
     const { log, roster, options, env } = this.#host;
     if (log.damaged || !roster.isSoleVoter || asOf <= roster.asOf) return false;
-    const left = decided(env.disk, options.dataDir);
+    const left = ignoredConflicts(env.disk, options.dataDir);
     const voters = this.#otherVoters(members).filter(({ identity }) => !left.includes(identity));
     return voters.some(({ id }) => committed || (listsAllFormer(roster.members) && !findMember(roster.members, id)));
   }
@@ -299,7 +299,7 @@ export class ClusterDiscovery {
       return;
     }
     const back = listed?.kind === 'invited' ? '; it is invited to come back with an empty data folder' : '';
-    this.#choice.out(takesPart, `, as the node at ${address} says${back}`);
+    this.#choice.onRemoved(takesPart, `, as the node at ${address} says${back}`);
   }
 
   /**
@@ -321,7 +321,7 @@ export class ClusterDiscovery {
       });
   }
 
-  #ask(address: string, heard: Parameters<typeof askStatus>[3]): void {
-    askStatus(this.#host.env, address, askMs, heard);
+  #ask(address: string, onStatus: Parameters<typeof askStatus>[3]): void {
+    askStatus(this.#host.env, address, queryTimeoutMs, onStatus);
   }
 }

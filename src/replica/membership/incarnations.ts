@@ -11,8 +11,8 @@
  *     seen-incarnations    CRC32C of the rest, 8 hexadecimal digits; then a line each: identity, starts, nonce
  */
 
-import { diskFailure } from '../../env/disk-errors.js';
-import { readWhole, writeWhole } from '../../log/files.js';
+import { catchDiskError } from '../../env/disk-errors.js';
+import { readWhole, writeAtomically } from '../../log/files.js';
 import { crc32c } from '../../store/crc32c.js';
 import { type Origin, originKey, type Store } from '../../store/store.js';
 import type { BaseHost } from '../host.js';
@@ -37,7 +37,7 @@ export class Incarnations {
 
   constructor(host: BaseHost) {
     this.#host = host;
-    this.#try(() => this.#read());
+    this.#warnOnDiskError(() => this.#read());
   }
 
   /** `identity` is the data directory's identity in hexadecimal. */
@@ -52,7 +52,7 @@ export class Incarnations {
       if (this.#seen.size <= maxDataDirs) break;
       this.#seen.delete(first);
     }
-    this.#try(() => this.#write());
+    this.#warnOnDiskError(() => this.#write());
   }
 
   #read(): void {
@@ -61,7 +61,7 @@ export class Incarnations {
     const bytes = readWhole(env.disk, path);
     if (bytes === undefined) return;
     const [sum, ...lines] = new TextDecoder().decode(bytes).split('\n');
-    if (sum !== sumOf(lines)) {
+    if (sum !== checksumOf(lines)) {
       const effect = 'this node may not recognise an old copy of a disk';
       options.log('warn', `${path} is damaged, and starts again empty: ${effect}`, {
         event: 'incarnations.damaged',
@@ -77,18 +77,18 @@ export class Incarnations {
 
   #write(): void {
     const lines = [...this.#seen].map(([identity, { starts, nonce }]) => `${identity} ${starts} ${nonce >>> 0}`);
-    const text = [sumOf(lines), ...lines].join('\n');
-    writeWhole(this.#host.env.disk, this.#host.options.dataDir, FILE, new TextEncoder().encode(text));
+    const text = [checksumOf(lines), ...lines].join('\n');
+    writeAtomically(this.#host.env.disk, this.#host.options.dataDir, FILE, new TextEncoder().encode(text));
   }
 
-  #try(work: () => void): void {
-    const error = diskFailure(work);
+  #warnOnDiskError(work: () => void): void {
+    const error = catchDiskError(work);
     const what = 'cannot read or write the list of known data folders';
     if (error) this.#host.options.log('warn', `${what}: ${error.message}`, { event: 'incarnations.disk-failed' });
   }
 }
 
-function sumOf(lines: readonly string[]): string {
+function checksumOf(lines: readonly string[]): string {
   const sum = crc32c(new TextEncoder().encode(lines.join('\n'))) >>> 0;
   return sum.toString(16).padStart(8, '0');
 }

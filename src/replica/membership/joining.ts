@@ -17,19 +17,19 @@ import type { BootstrapRecord } from '../../log/types.js';
 import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
 import type { BaseHost } from '../host.js';
 import { type Answer, askNode, askStatus } from './ask.js';
-import { succeeds } from './lineage.js';
+import { isSuccessorOf } from './lineage.js';
 
 /** Pause before the next round when no address led to an answer. */
 const roundMs = 300;
 /** How long a leader may take to answer: it may have to finish another change first. */
-const answerMs = 15_000;
+const joinTimeoutMs = 15_000;
 /** How long a node may take to name its cluster. */
-const whichMs = 5_000;
+const statusTimeoutMs = 5_000;
 /** Maximum number of redirects to a leader that this node follows in one round. */
 const maxRedirects = 3;
 const maxAddresses = 32;
 
-interface JoinOrder {
+interface JoinOptions {
   readonly addresses: readonly string[];
   /** The only cluster that this node may join, 32 hexadecimal digits; undefined: any. */
   readonly cluster: string | undefined;
@@ -43,11 +43,11 @@ interface JoinOrder {
 
 export class Joining {
   readonly #host: BaseHost;
-  readonly #order: JoinOrder;
+  readonly #joinOptions: JoinOptions;
   readonly #addresses: string[];
-  readonly #since: number;
+  readonly #startedAt: number;
   /** Addresses still to ask in this round, and the redirects followed in it. */
-  #round: string[];
+  #remainingAddresses: string[];
   #redirects = 0;
   /** At least one node has answered, even if with an error. */
   #answered = false;
@@ -56,79 +56,85 @@ export class Joining {
   #cancel: () => void = () => {};
 
   /** Begins to ask the addresses, in turn. */
-  constructor(host: BaseHost, order: JoinOrder) {
+  constructor(host: BaseHost, order: JoinOptions) {
     this.#host = host;
-    this.#order = order;
+    this.#joinOptions = order;
     const { env, options, address } = host;
     this.#addresses = [...new Set(order.addresses)].filter((other) => other !== address);
-    this.#round = [...this.#addresses];
-    this.#since = env.clock.monotonic();
+    this.#remainingAddresses = [...this.#addresses];
+    this.#startedAt = env.clock.monotonic();
     const asked = this.#addresses.join(', ');
     options.log('info', `asks ${asked} to join the cluster as node ${options.id} at ${address}`, {
       event: 'join.asking',
       address,
     });
-    this.#next();
+    this.#askNext();
   }
 
   /** Adds the address of another node to ask. */
-  also(address: string): void {
+  addAddress(address: string): void {
     if (this.#addresses.includes(address) || address === this.#host.address || this.#addresses.length >= maxAddresses)
       return;
     this.#addresses.push(address);
-    this.#round.push(address);
+    this.#remainingAddresses.push(address);
   }
 
   /** Logs a hint if a cluster that lists this node dials it from `address`, while no `--join` address answers. */
-  called(address: string): void {
+  onDialledBy(address: string): void {
     if (this.#lastReason === '' || this.#answered) return;
     const hint = 'to take its place there, start it with that address in --join';
-    this.#say(`no node in --join answers, but the node at ${address} knows node ${this.#host.options.id}: ${hint}`);
+    this.#warnOnce(
+      `no node in --join answers, but the node at ${address} knows node ${this.#host.options.id}: ${hint}`,
+    );
   }
 
   stop(): void {
     this.#cancel();
   }
 
-  #next(): void {
-    const address = this.#round.shift();
+  #askNext(): void {
+    const address = this.#remainingAddresses.shift();
     if (address === undefined) this.#pause();
     else this.#ask(address);
   }
 
   #pause(): void {
     const { env } = this.#host;
-    const { giveUpMs, refused } = this.#order;
-    const late = giveUpMs !== undefined && env.clock.monotonic() - this.#since >= giveUpMs;
+    const { giveUpMs, refused } = this.#joinOptions;
+    const late = giveUpMs !== undefined && env.clock.monotonic() - this.#startedAt >= giveUpMs;
     if (late && !this.#answered) {
       refused(this.#lastReason, 'other');
       return;
     }
     const timer = env.timers.after(roundMs, () => {
-      this.#round = [...this.#addresses];
+      this.#remainingAddresses = [...this.#addresses];
       this.#redirects = 0;
-      this.#next();
+      this.#askNext();
     });
     this.#cancel = () => timer.cancel();
   }
 
   #ask(address: string): void {
     const { env } = this.#host;
-    const { cluster } = this.#order;
+    const { cluster } = this.#joinOptions;
     if (cluster === undefined) {
       this.#askToJoin(address);
       return;
     }
-    this.#cancel = askStatus(env, address, whichMs, (status, failure) => {
-      const its = status?.cluster;
-      if (its === cluster || (its && succeeds(its, cluster)) || (status && this.#isListed(status))) {
+    this.#cancel = askStatus(env, address, statusTimeoutMs, (status, failure) => {
+      const peerCluster = status?.cluster;
+      if (
+        peerCluster === cluster ||
+        (peerCluster && isSuccessorOf(peerCluster, cluster)) ||
+        (status && this.#isListed(status))
+      ) {
         this.#askToJoin(address);
         return;
       }
-      const other = its ? `another cluster, ${its}` : 'no cluster yet';
+      const other = peerCluster ? `another cluster, ${peerCluster}` : 'no cluster yet';
       const what = `the node there belongs to ${other}, and this one to ${cluster}; to join another, pass --join`;
-      this.#say(status ? `${address}: ${what}` : failure);
-      this.#next();
+      this.#warnOnce(status ? `${address}: ${what}` : failure);
+      this.#askNext();
     });
   }
 
@@ -146,13 +152,13 @@ export class Joining {
   #askToJoin(address: string): void {
     const { env, options, address: own, log } = this.#host;
     const request = { request: 'join', id: options.id, address: own, identity: toHex(log.dataDir.identity) } as const;
-    this.#cancel = askNode(env, address, request, answerMs, (answer) => this.#heard(answer));
+    this.#cancel = askNode(env, address, request, joinTimeoutMs, (answer) => this.#onAnswer(answer));
   }
 
-  #heard(answer: Answer): void {
+  #onAnswer(answer: Answer): void {
     if (answer.kind === 'unreachable') {
-      this.#say(answer.reason);
-      this.#next();
+      this.#warnOnce(answer.reason);
+      this.#askNext();
       return;
     }
     this.#answered = true;
@@ -163,16 +169,16 @@ export class Joining {
     const { error, leader, again } = answer.error;
     if (leader !== null && this.#redirects++ < maxRedirects) this.#ask(leader);
     else if (leader !== null || again) {
-      this.#say(error);
-      this.#next();
+      this.#warnOnce(error);
+      this.#askNext();
     } else {
       const { options, address } = this.#host;
-      this.#order.refused(`node ${options.id} at ${address} was not let into the cluster: ${error}`, 'no-place');
+      this.#joinOptions.refused(`node ${options.id} at ${address} was not let into the cluster: ${error}`, 'no-place');
     }
   }
 
   /** Logs each reason once. */
-  #say(text: string): void {
+  #warnOnce(text: string): void {
     if (!this.#logged.has(text)) this.#host.options.log('warn', `cannot join yet: ${text}`, { event: 'join.delayed' });
     this.#logged.add(text);
     this.#lastReason = text;
@@ -183,12 +189,12 @@ export class Joining {
     try {
       answer = readJoinAnswer(fields);
     } catch (error) {
-      this.#say(`the answer is malformed: ${(error as Error).message}`);
-      this.#next();
+      this.#warnOnce(`the answer is malformed: ${(error as Error).message}`);
+      this.#askNext();
       return;
     }
     const bytes = (hex: string) => Uint8Array.from(Buffer.from(hex, 'hex'));
     const members = answer.founding.map(({ id, address, identity }) => ({ id, address, identity: bytes(identity) }));
-    this.#order.joined({ clusterId: bytes(answer.cluster), members }, answer.members);
+    this.#joinOptions.joined({ clusterId: bytes(answer.cluster), members }, answer.members);
   }
 }

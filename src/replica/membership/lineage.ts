@@ -24,7 +24,7 @@ export function successorId(cluster: string, random: Random): string {
 }
 
 /** Whether `cluster` was made of the data of `earlier`, directly or through one cluster in between. */
-export function succeeds(cluster: string, earlier: string): boolean {
+export function isSuccessorOf(cluster: string, earlier: string): boolean {
   return [parentOf(cluster), grandparentOf(cluster)].includes(nameOf(earlier));
 }
 

@@ -29,7 +29,7 @@
  *
  * While a membership is joint, every voter from before the change has kind 2, 3 or 10; otherwise no member has.
  *
- * Removed members stay listed until the record is full, and then the oldest make space (`fitted`).
+ * Removed members stay listed until the record is full, and then the oldest make space (`trimmedToFit`).
  *
  * Invariants: an id occurs once. No two members have the same address, except removed ones. If a member lost its
  * directory, a committed entry removes it before its new directory joins, so two directories never count under one id.
@@ -168,7 +168,7 @@ export function findMember(members: Members, id: number): Member | undefined {
 }
 
 /** The member with this address; removed members do not count. */
-export function atAddress(members: Members, address: string): Member | undefined {
+export function memberAtAddress(members: Members, address: string): Member | undefined {
   return members.find((member) => member.kind !== Kind.removed && member.address === address);
 }
 
@@ -199,8 +199,8 @@ export function withAddresses(members: Members, moves: readonly PeerAddress[]): 
   return moves.every(isFree) ? next : withAddresses(members, moves.filter(isFree));
 }
 
-/** Makes learners voters. The result is joint until a second entry ends it (`leftJoint`). */
-export function promoted(members: Members, ids: readonly number[]): Members {
+/** Makes learners voters. The result is joint until a second entry ends it (`afterJointChange`). */
+export function withPromoted(members: Members, ids: readonly number[]): Members {
   return members.map((member) => {
     if (isVoter(member)) return { ...member, kind: Kind.stayingVoter };
     return ids.includes(member.id) ? { ...member, kind: Kind.voter } : member;
@@ -208,7 +208,7 @@ export function promoted(members: Members, ids: readonly number[]): Members {
 }
 
 /** Removes a member. `then`: whether its id is removed or may rejoin. The result is joint if the member has a vote. */
-export function without(members: Members, id: number, then: 'removed' | 'invited'): Members {
+export function withoutMember(members: Members, id: number, then: 'removed' | 'invited'): Members {
   const member = findMember(members, id);
   if (member === undefined) return members;
   if (!isVoter(member)) {
@@ -222,7 +222,7 @@ export function without(members: Members, id: number, then: 'removed' | 'invited
 }
 
 /** The membership after a joint change has ended. */
-export function leftJoint(members: Members): Members {
+export function afterJointChange(members: Members): Members {
   return members.map((member) => {
     switch (member.kind) {
       case Kind.stayingVoter:
@@ -241,7 +241,7 @@ export function leftJoint(members: Members): Members {
  * Drops as few removed members as the record needs to fit, and the oldest first. The record has no dates. `recent` has
  * the ids whose removal this node has seen, in that order; the others are older, and of those the lowest id goes first.
  */
-export function fitted(members: Members, recent: readonly number[]): Members {
+export function trimmedToFit(members: Members, recent: readonly number[]): Members {
   let excess = formatMembers(members).length - maxRecordBytes;
   if (excess <= 0) return members;
   const removed = members.filter(({ kind }) => kind === Kind.removed);
@@ -255,8 +255,8 @@ export function fitted(members: Members, recent: readonly number[]): Members {
 }
 
 /**
- * Whether a record lists every node that has ever been a member. `fitted` leaves a full record, which has more than 60
- * members even if each address has 300 characters of three bytes, and nothing else lowers their number.
+ * Whether a record lists every node that has ever been a member. `trimmedToFit` leaves a full record, which has more
+ * than 60 members even if each address has 300 characters of three bytes, and nothing else lowers their number.
  */
 export const listsAllFormer = (members: Members): boolean => members.length <= 60;
 

@@ -14,7 +14,8 @@
  *
  * - No process replaces one that still answers this node, with `--moved` or without.
  * - A node that has accepted a moved member refuses that directory at the address which it left, also after a restart
- *   (the note `left`), unless it has moved back. Counting starts would not do: a restarted original overtakes its copy.
+ *   (the note `formerAddresses`), unless it has moved back. Counting starts would not do: a restarted original
+ *   overtakes its copy.
  * - Only a hello with `--moved` changes a recorded address of a cluster with several members.
  * - A node with `--moved` dials no address merely because its directory had recorded it.
  */
@@ -40,7 +41,7 @@ export class Moves {
   readonly #host: ReplicaHost;
   readonly #sightings = new Map<number, Sighting>();
   /** For the identity of each directory that has moved, the address that it left, and at which of its starts. */
-  readonly #left = new Map<string, { readonly address: string; readonly movedAt: number }>();
+  readonly #formerAddresses = new Map<string, { readonly address: string; readonly movedAt: number }>();
   readonly #leftNote: RetriedNote;
   /** The start count at this node's last move, for its hello; 0 if it has never moved. */
   readonly movedAt: number;
@@ -52,7 +53,7 @@ export class Moves {
     this.movedAt = options.moved ? log.vote.starts : Number(readNote(env.disk, options.dataDir, 'moved')[0]) >>> 0;
     for (const line of readNote(env.disk, options.dataDir, 'left')) {
       const [identity, address = '', movedAt] = line.split(' ');
-      this.#left.set(identity!, { address, movedAt: Number(movedAt) });
+      this.#formerAddresses.set(identity!, { address, movedAt: Number(movedAt) });
     }
   }
 
@@ -71,7 +72,7 @@ export class Moves {
       const advice = 'if that process is gone, start this one with --moved';
       if (address !== member.address && hello.members <= roster.asOf)
         return refuse(`the cluster knows node ${id} at ${member.address}, not at ${address}; ${advice}`);
-      const left = this.#left.get(toHex(identity));
+      const left = this.#formerAddresses.get(toHex(identity));
       if (left?.address === address && movedAt < left.movedAt)
         return refuse(`node ${id} has moved away from ${address}; ${advice}`);
     }
@@ -81,27 +82,29 @@ export class Moves {
   }
 
   /** Updates a peer's known address after its hello was accepted. */
-  accepted(hello: Hello): void {
+  onHelloAccepted(hello: Hello): void {
     const { id, address } = hello;
     if (isMoved(hello)) {
       this.#fence(hello);
-      this.found({ id, address });
+      this.recordSighting({ id, address });
     } else if (!this.#host.options.moved) {
       if (this.#sightings.delete(id)) this.#host.links.connectSoon();
-    } else if (!this.hasFound(id)) this.found({ id, address });
+    } else if (!this.hasFound(id)) this.recordSighting({ id, address });
   }
 
   #fence(hello: Hello): void {
     const dataDirId = toHex(hello.identity);
     const recorded = this.#memberOf(hello)?.address ?? hello.address;
-    if (recorded === hello.address || this.#left.get(dataDirId)?.movedAt === hello.starts) return;
-    this.#left.set(dataDirId, { address: recorded, movedAt: hello.starts });
-    const lines = [...this.#left].map(([identity, { address, movedAt }]) => `${identity} ${address} ${movedAt}`);
+    if (recorded === hello.address || this.#formerAddresses.get(dataDirId)?.movedAt === hello.starts) return;
+    this.#formerAddresses.set(dataDirId, { address: recorded, movedAt: hello.starts });
+    const lines = [...this.#formerAddresses].map(
+      ([identity, { address, movedAt }]) => `${identity} ${address} ${movedAt}`,
+    );
     this.#leftNote.write(lines);
   }
 
   /** Records that a member answers at this address. */
-  found({ id, address }: PeerAddress): void {
+  recordSighting({ id, address }: PeerAddress): void {
     const recorded = findMember(this.#host.roster.members, id)?.address;
     const before = this.#sightings.get(id);
     this.#sightings.set(id, { address, recorded });

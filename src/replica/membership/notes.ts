@@ -18,9 +18,9 @@
  *   before it opens the log, which may have lost the record of the members. After a crash the note may lag behind by
  *   one change. Earlier versions leave it empty.
  */
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk, Env } from '../../env/env.js';
-import { readWhole, writeWhole } from '../../log/files.js';
+import { readWhole, writeAtomically } from '../../log/files.js';
 
 type NoteName = 'claim' | 'stray' | 'alone' | 'began' | 'others' | 'restored' | 'moved' | 'left';
 
@@ -39,8 +39,8 @@ export function hasNote(disk: Disk, directory: string, name: NoteName): boolean 
 
 /** Writes a note, or deletes it if there are no lines. Returns false after an error of the disk. */
 export function writeNote(disk: Disk, directory: string, name: NoteName, lines: readonly string[]): boolean {
-  return !diskFailure(() => {
-    if (lines.length > 0) writeWhole(disk, directory, name, Buffer.from(lines.join('\n')));
+  return !catchDiskError(() => {
+    if (lines.length > 0) writeAtomically(disk, directory, name, Buffer.from(lines.join('\n')));
     else if (hasNote(disk, directory, name)) disk.unlink(`${directory}/${name}`);
   });
 }
@@ -84,23 +84,23 @@ export class RetriedNote {
 }
 
 /** The clusters and directories that this node may ignore, as an operator has decided. */
-export function decided(disk: Disk, directory: string): readonly string[] {
+export function ignoredConflicts(disk: Disk, directory: string): readonly string[] {
   return readNote(disk, directory, 'alone').slice(1);
 }
 
 /**
- * Writes the `stray` note, and returns its text: the reason, and how to override it. `against`: what this node
+ * Writes the `stray` note, and returns its text: the reason, and how to override it. `conflicts`: what this node
  * conflicts with.
  */
 export function writeStray(
   disk: Disk,
   directory: string,
-  against: readonly string[],
+  conflicts: readonly string[],
   reason: string,
-  goOn: string,
+  overrideHint: string,
 ): string {
-  const whole = `${reason}; ${goOn} rename ${directory}/stray to ${directory}/alone, and start it again`;
-  if (writeNote(disk, directory, 'stray', [whole, ...against, ...decided(disk, directory)])) return whole;
+  const whole = `${reason}; ${overrideHint} rename ${directory}/stray to ${directory}/alone, and start it again`;
+  if (writeNote(disk, directory, 'stray', [whole, ...conflicts, ...ignoredConflicts(disk, directory)])) return whole;
   const risk = 'so a restart with this folder may serve clients until it meets the other nodes again';
   return `${reason}; cannot write ${directory}/stray, ${risk}: free or repair the disk first`;
 }

@@ -57,7 +57,7 @@ const maxRemovals = 2_500;
 const leaveMs = 3_000;
 
 /** An entry of the log that sets the members. */
-interface Setting {
+interface MembersEntry {
   readonly index: number;
   readonly members: Members;
 }
@@ -88,7 +88,7 @@ function lists(members: Members, { id, identity }: { readonly id: number; readon
 /** The configuration entries found in the log. */
 export interface Scan {
   /** All entries that set the members, in order. */
-  readonly settings: readonly Setting[];
+  readonly settings: readonly MembersEntry[];
   /** The newest entry that sets the users. */
   readonly users: { readonly index: number; readonly term: number; readonly value: Uint8Array } | undefined;
   /** The index of the newest entry that declares caches, or 0. */
@@ -97,7 +97,7 @@ export interface Scan {
 
 /** Looks through the CONFIG entries of a log that was just opened. */
 export function scanMembers(log: Log): Scan {
-  const settings: Setting[] = [];
+  const settings: MembersEntry[] = [];
   let users: Scan['users'];
   let cachesIndex = 0;
   for (const index of log.recoveredConfigs) {
@@ -120,7 +120,7 @@ function membersIn(store: Store): Members | undefined {
 
 export class Roster {
   readonly #host: ReplicaHost;
-  readonly #settings: readonly Setting[];
+  readonly #settings: readonly MembersEntry[];
   /** The record in force. It includes invited and removed nodes. */
   members: Members;
   /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
@@ -131,7 +131,7 @@ export class Roster {
   /** The ids of the members that have left since this node started, the latest last. */
   removals: readonly NodeId[] = [];
   /** The snapshot that was installed last. The store may not have loaded it yet. */
-  #snapshot: Setting | undefined;
+  #snapshot: MembersEntry | undefined;
   /** The record in force, or an earlier one in the log, lists this node. */
   #wasMember = false;
   /** Members that were removed a moment ago, each with the timer that ends its link. */
@@ -141,13 +141,15 @@ export class Roster {
   readonly #moved = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
   /** `settings`: what `scanMembers` found in the log. */
-  constructor(host: ReplicaHost, settings: readonly Setting[]) {
+  constructor(host: ReplicaHost, settings: readonly MembersEntry[]) {
     this.#host = host;
     this.#settings = settings;
     this.members = settings.at(-1)?.members ?? this.applied;
     this.index = settings.at(-1)?.index ?? 0;
     this.#settledIndex = settings.at(-2)?.index ?? 0;
-    this.#wasMember = [this.applied, ...settings.map(({ members }) => members)].some((members) => this.#lists(members));
+    this.#wasMember = [this.applied, ...settings.map(({ members }) => members)].some((members) =>
+      this.#listsSelf(members),
+    );
   }
 
   get #bootstrap(): BootstrapRecord | undefined {
@@ -170,7 +172,7 @@ export class Roster {
 
   /** This node's own member record, if the record in force lists its directory. */
   get own(): Member | undefined {
-    return this.#lists(this.members) ? findMember(this.members, this.#host.options.id) : undefined;
+    return this.#listsSelf(this.members) ? findMember(this.members, this.#host.options.id) : undefined;
   }
 
   /** This node has the only vote. So every committed entry is in its log, or once was. */
@@ -180,7 +182,7 @@ export class Roster {
   }
 
   /** The record in force removes this node, or gives its id to another directory. */
-  get isOut(): boolean {
+  get isRemoved(): boolean {
     const member = findMember(this.members, this.#host.options.id);
     if (this.own) return false;
     const { identity } = this.#host.log.dataDir;
@@ -188,7 +190,7 @@ export class Roster {
   }
 
   /** Whether these members include this node with its directory. */
-  #lists(members: Members): boolean {
+  #listsSelf(members: Members): boolean {
     const { options, log } = this.#host;
     return lists(members, { id: options.id, identity: log.dataDir.identity });
   }
@@ -201,7 +203,7 @@ export class Roster {
 
   /** The membership that Raft starts with. The bootstrap record may have become durable after the constructor ran. */
   begin(): { readonly membership: Membership; readonly changes: readonly MembershipAt[] } {
-    this.#take(this.index, this.index === 0 ? this.applied : this.members);
+    this.#setMembers(this.index, this.index === 0 ? this.applied : this.members);
     const changes = this.#settings.map(({ index, members }) => ({ index, membership: this.#membershipOf(members) }));
     return { membership: this.#membershipOf(this.applied), changes };
   }
@@ -211,7 +213,7 @@ export class Roster {
   }
 
   /** Attaches the Raft membership to each received entry that changes the members. */
-  note(entries: readonly Entry[]): readonly Entry[] {
+  withMemberships(entries: readonly Entry[]): readonly Entry[] {
     let last = entries.length - 1;
     while (last >= 0 && entries[last]!.bytes[RecordOffset.type] !== EntryType.config) last--;
     if (last < 0) return entries;
@@ -227,11 +229,11 @@ export class Roster {
    */
   refresh(index: number, settledIndex = index): void {
     this.#settledIndex = settledIndex;
-    this.#take(index, this.#read(index));
+    this.#setMembers(index, this.#read(index));
   }
 
   /** Refreshes the roster after a membership change, and returns log messages that describe it. */
-  renew(index: number, settledIndex: number): string[] {
+  refreshAndDescribe(index: number, settledIndex: number): string[] {
     const before = { own: this.own, list: describeMembers(this.members) };
     this.refresh(index, settledIndex);
     const after = { own: this.own, list: describeMembers(this.members) };
@@ -254,18 +256,18 @@ export class Roster {
     return members;
   }
 
-  #take(index: number, members: Members): void {
+  #setMembers(index: number, members: Members): void {
     const gone = this.members.filter((member) => takesPart(member) && !lists(members, member));
     this.members = members;
     this.index = index;
     this.hasLearners = members.some(({ kind }) => kind === Kind.learner);
-    this.#wasMember ||= this.#lists(members);
+    this.#wasMember ||= this.#listsSelf(members);
     for (const member of gone) {
       this.removals = [...this.removals.filter((id) => id !== member.id), member.id].slice(-maxRemovals);
       this.#keepLinkedForAWhile(member);
     }
     this.#host.links.review();
-    for (const [id, hello] of this.#strangers) if (!this.#mayKnowMore(hello)) this.#strangers.delete(id);
+    for (const [id, hello] of this.#strangers) if (!this.#mayHaveNewerRecord(hello)) this.#strangers.delete(id);
     for (const [id, { members }] of this.#moved) if (members <= this.asOf) this.#moved.delete(id);
     this.#host.links.connectSoon();
   }
@@ -305,7 +307,7 @@ export class Roster {
       return undefined;
     }
     if (this.#isLeaving(hello)) return undefined;
-    if (bootstrap && this.#mayKnowMore(hello)) {
+    if (bootstrap && this.#mayHaveNewerRecord(hello)) {
       // This directory seems to be an old copy, and Raft would take the newer log for a corrupt one.
       // cluster-discovery.ts checks it.
       if (this.isSoleVoter && !this.#host.log.damaged)
@@ -323,7 +325,7 @@ export class Roster {
    * Whether the peer's record may be newer than the one in force. A lower index does not rule that out while the record
    * in force may be one that a deposed leader appended: other entries may have taken its place and those before it.
    */
-  #mayKnowMore({ identity, members }: Hello): boolean {
+  #mayHaveNewerRecord({ identity, members }: Hello): boolean {
     if (members > this.asOf) return true;
     const { store, log } = this.#host;
     if (this.isSoleVoter || store.applied >= this.index) return false;

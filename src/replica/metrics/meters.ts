@@ -55,11 +55,11 @@ export class Histogram {
 }
 
 export class Meters {
-  readonly commits = new Histogram((ms) => this.spike('commit', ms));
-  readonly reads = new Histogram((ms) => this.spike('read', ms));
-  readonly diskWrites = new Histogram((ms) => this.spike('disk-write', ms));
-  readonly loopDelays = new Histogram((ms) => this.spike('event-loop', ms));
-  readonly reservations = new Histogram((ms) => this.spike('reservation', ms));
+  readonly commits = new Histogram((ms) => this.recordSpike('commit', ms));
+  readonly reads = new Histogram((ms) => this.recordSpike('read', ms));
+  readonly diskWrites = new Histogram((ms) => this.recordSpike('disk-write', ms));
+  readonly loopDelays = new Histogram((ms) => this.recordSpike('event-loop', ms));
+  readonly reservations = new Histogram((ms) => this.recordSpike('reservation', ms));
   readonly longRuns = new Histogram();
   readonly longWaits = new Histogram();
   /** Latency spikes by event name. */
@@ -79,7 +79,7 @@ export class Meters {
   hashMismatches = 0;
   readonly #clock: Clock;
   /** The last term whose leader this node has known. */
-  #ledTerm = 0;
+  #lastLeaderTerm = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -96,22 +96,22 @@ export class Meters {
   }
 
   /** Records an event that took at least `spikeMs`. */
-  spike(event: string, ms: number): void {
+  recordSpike(event: string, ms: number): void {
     const maxMs = Math.max(ms, this.spikes.get(event)?.maxMs ?? 0);
     this.spikes.set(event, { wallMs: this.#clock.wall(), latestMs: ms, maxMs });
   }
 
   /** Counts a leader change once per term, so that losing and regaining the same leader does not count. */
-  follows(leader: NodeId, term: number): void {
-    if (leader === 0 || term === this.#ledTerm) return;
-    this.#ledTerm = term;
+  recordLeader(leader: NodeId, term: number): void {
+    if (leader === 0 || term === this.#lastLeaderTerm) return;
+    this.#lastLeaderTerm = term;
     this.leaderChanges++;
   }
 
   /** Counts the reply if it is an error. A rejection is for the caller to handle. */
-  readonly replied = (reply: string | Promise<string>): void => {
+  readonly recordReply = (reply: string | Promise<string>): void => {
     if (typeof reply !== 'string') {
-      reply.then(this.replied, () => {});
+      reply.then(this.recordReply, () => {});
       return;
     }
     const kind = errorKind(reply);

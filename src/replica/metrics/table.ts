@@ -94,7 +94,7 @@ function freeBytes({ env, options }: Replica): number | undefined {
 export const metricTable: readonly MetricRow[] = [
   metric('node_id', 'The id of this node.', ({ id }) => id),
   metric('ready', '1 if /readyz answers 200. Only with --http-port.', ({ options, readiness }) =>
-    options.httpPort === undefined ? undefined : Number(readiness.obstacle === undefined),
+    options.httpPort === undefined ? undefined : Number(readiness.notReadyReason === undefined),
   ),
   metric('is_leader', '1 if this node leads.', ({ raft }) => Number(raft?.role === 'leader')),
   metric('leader_id', 'The id of the leader; 0 if this node knows none.', ({ raft }) => raft?.leader ?? 0),

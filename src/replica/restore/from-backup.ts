@@ -52,7 +52,7 @@ export async function restoreBackup(env: Env, options: RestoreOptions): Promise<
     const successor = await withLock(env, dataDir, async () => {
       const wasInterrupted = isBeingReplaced(disk, dataDir);
       finishReplacement(disk, dataDir);
-      if (wasInterrupted && holds(disk, options, header)) return undefined;
+      if (wasInterrupted && isRestoreOf(disk, options, header)) return undefined;
       checkEmpty(disk, dataDir);
       const { cluster, dateMs } = header;
       return await makeSuccessor(env, options, { kind: 'backup', store, cluster, dateMs, id, limitBytes });
@@ -70,7 +70,7 @@ function checkEmpty(disk: Disk, dataDir: string): void {
 }
 
 /** Whether the directory is a restore of this backup. */
-function holds(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHeader): boolean {
+function isRestoreOf(disk: Disk, { dataDir, id }: RestoreOptions, { state }: BackupHeader): boolean {
   const [, kind, stateHash] = readNote(disk, dataDir, 'restored');
   return kind === 'backup' && stateHash === state.stateHash && readMeta(disk, dataDir, crc32c)?.nodeId === id;
 }

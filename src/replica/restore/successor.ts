@@ -15,9 +15,9 @@
 
 import { NodeError, type NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import { DiskError, type Env } from '../../env/env.js';
-import { writeWhole } from '../../log/files.js';
+import { writeAtomically } from '../../log/files.js';
 import { type Log, openLog } from '../../log/log.js';
 import { clearStaging, commitReplacement, finishReplacement, stagingOf } from '../../log/recovery/replacement.js';
 import { type Done, LogError } from '../../log/types.js';
@@ -135,7 +135,7 @@ export async function makeSuccessor(env: Env, options: SuccessorOptions, source:
   const { dataDir } = options;
   clearStaging(disk, dataDir);
   const made = await build(env, options, source).catch((error: unknown) => {
-    diskFailure(() => clearStaging(disk, dataDir));
+    catchDiskError(() => clearStaging(disk, dataDir));
     const isFull = (error instanceof LogError || error instanceof DiskError) && error.code === 'full';
     throw isFull ? new NodeError(`the disk is too full: ${error.message}; free some space, and try again`) : error;
   });
@@ -157,7 +157,7 @@ async function build(env: Env, options: SuccessorOptions, source: Source) {
     log.found({ clusterId: Buffer.from(cluster, 'hex'), members: [initialMember] });
     log.saveVote({ term: source.start?.term ?? FIRST_TERM, vote: 0, starts: 0 });
     const { revision, keys } = await writeSnapshot(env, log, source, new LoadProgress(env.clock, options.log));
-    writeWhole(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
+    writeAtomically(disk, directory, 'restored', Buffer.from(['new', kind, store.stats().stateHash].join('\n')));
     return { id, cluster, revision, keys };
   } finally {
     await log.close();

@@ -15,7 +15,7 @@ export class Backlog {
   readonly #from: number;
   readonly #to: number;
   #progress: LoadProgress | undefined;
-  #quietUntil = 0;
+  #coolDownUntil = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -34,10 +34,10 @@ export class Backlog {
     const isLong = restore
       ? this.#progress.report('snapshot', restore.share)
       : this.#progress.report('replay', (store.applied - this.#from) / (this.#to - this.#from));
-    if (!isLong || raft?.role !== 'leader' || now < this.#quietUntil) return;
+    if (!isLong || raft?.role !== 'leader' || now < this.#coolDownUntil) return;
     const to = raft.chooseSuccessor();
     if (to === 0 || consensus.transfer(to) !== undefined) return;
-    this.#quietUntil = now + coolDownMs;
+    this.#coolDownUntil = now + coolDownMs;
     options.log('info', `still loads its data: hands leadership over to node ${to}`, {
       event: 'leader.loading',
       peer: to,

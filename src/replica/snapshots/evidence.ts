@@ -7,7 +7,7 @@
  * still has space for the snapshot that repairs the state.
  */
 
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import { type Disk, DiskError, type DiskFile } from '../../env/env.js';
 import { write } from '../../log/files.js';
 import type { Replica } from '../replica.js';
@@ -45,7 +45,7 @@ export async function saveState({ env, store, options }: Replica, isStopped: () 
     return path;
   } catch (error) {
     // After the stop, another process may have written the file anew.
-    diskFailure(() => {
+    catchDiskError(() => {
       if (!isStopped() && disk.exists(path)) disk.unlink(path);
     });
     throw error;

@@ -44,6 +44,6 @@ export class PinnedState {
     if (!this.isOpen) return;
     this.#whyClosed = why;
     this.#replica.store.snapshotEnd();
-    this.#replica.applier.memoryIsFree();
+    this.#replica.applier.onMemoryFreed();
   }
 }

@@ -13,9 +13,9 @@
  * records that the state is wrong, and which members have the right one.
  */
 
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import { DiskError } from '../../env/env.js';
-import { readWhole, writeWhole } from '../../log/files.js';
+import { readWhole, writeAtomically } from '../../log/files.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../replica.js';
@@ -41,13 +41,13 @@ export class Rebuild {
   readonly #replica: Replica;
   #majority: readonly NodeId[] | undefined;
   /** The newest entry after which a majority agreed on a state that is not this node's. */
-  #agreedAt = 0;
+  #majorityIndex = 0;
   /** The progress of saving the diverged state. A failed attempt also counts as `saved`. */
   #evidence: 'due' | 'being saved' | 'saved' = 'due';
   #stopped = false;
   #askAt = 0;
-  #asked = 0;
-  readonly #times: number[] = [];
+  #transferAttempts = 0;
+  readonly #rebuildTimes: number[] = [];
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -59,7 +59,7 @@ export class Rebuild {
   }
 
   /** Whether the diverged state must be kept, because it is not saved as evidence yet. */
-  get keeps(): boolean {
+  get isEvidencePending(): boolean {
     return this.inProgress && this.#evidence !== 'saved';
   }
 
@@ -74,17 +74,19 @@ export class Rebuild {
    * diverged too often.
    */
   begin(index: number, majority: readonly NodeId[], now: number): boolean {
-    const news = this.#majority === undefined;
-    if (!news && index < this.#agreedAt) return false;
+    const isNew = this.#majority === undefined;
+    if (!isNew && index < this.#majorityIndex) return false;
     this.#majority = majority;
-    this.#agreedAt = index;
-    if (!news) return false;
-    this.#mark({ index, majority });
-    while (this.#times[0] !== undefined && now - this.#times[0] > hourMs) this.#times.shift();
-    this.#times.push(now);
+    this.#majorityIndex = index;
+    if (!isNew) return false;
+    this.#writeMark({ index, majority });
+    while (this.#rebuildTimes[0] !== undefined && now - this.#rebuildTimes[0] > hourMs) this.#rebuildTimes.shift();
+    this.#rebuildTimes.push(now);
     const what = `the state after entry ${index} is not that of nodes ${majority.join(', ')}`;
-    if (this.#times.length > maxRebuilds)
-      throw new Error(`${what}, for the ${this.#times.length}th time in an hour: memory or processor may be broken`);
+    if (this.#rebuildTimes.length > maxRebuilds)
+      throw new Error(
+        `${what}, for the ${this.#rebuildTimes.length}th time in an hour: memory or processor may be broken`,
+      );
     this.#replica.options.log(
       'error',
       `${what}, a majority: this node stops serving, and replaces its state with that of one of them`,
@@ -110,12 +112,12 @@ export class Rebuild {
   }
 
   /** Writes or deletes the mark. On a full disk the node goes on without it. */
-  #mark(mark: Mark | undefined): void {
+  #writeMark(mark: Mark | undefined): void {
     const { disk } = this.#replica.env;
     const { dataDir: directory, log } = this.#replica.options;
     const path = `${directory}/${DIVERGED_FILE}`;
-    const error = diskFailure(() => {
-      if (mark) writeWhole(disk, directory, DIVERGED_FILE, new TextEncoder().encode(`${JSON.stringify(mark)}\n`));
+    const error = catchDiskError(() => {
+      if (mark) writeAtomically(disk, directory, DIVERGED_FILE, new TextEncoder().encode(`${JSON.stringify(mark)}\n`));
       else if (disk.exists(path)) {
         disk.unlink(path);
         disk.syncDir(directory);
@@ -128,12 +130,12 @@ export class Rebuild {
   /** Takes the next step. To be called in each loop iteration and with each tick. */
   proceed(now: number): void {
     if (this.#majority === undefined || this.#replica.applier.isBusy) return;
-    if (this.#evidence === 'due') void this.#keep();
+    if (this.#evidence === 'due') void this.#saveEvidence();
     else if (this.#evidence === 'being saved') return;
     else if (now >= this.#askAt) this.#ask(this.#majority, now);
   }
 
-  async #keep(): Promise<void> {
+  async #saveEvidence(): Promise<void> {
     const { options, guard, wake } = this.#replica;
     this.#evidence = 'being saved';
     let outcome: string;
@@ -157,18 +159,19 @@ export class Rebuild {
     const { id, store, log, consensus } = this.#replica;
     const { leader } = consensus;
     if (leader !== 0 && leader !== id && (majority.length === 0 || majority.includes(leader))) {
-      consensus.tell(leader, { type: 'rebuild', least: Math.max(store.applied, log.snapshot?.index ?? 0) });
+      consensus.sendToPeer(leader, { type: 'rebuild', least: Math.max(store.applied, log.snapshot?.index ?? 0) });
       return;
     }
     // Tries one after another, because some may be down.
-    if (leader === id && majority.length > 0) consensus.transfer(majority[this.#asked++ % majority.length]!);
+    if (leader === id && majority.length > 0) consensus.transfer(majority[this.#transferAttempts++ % majority.length]!);
     // Asks all members for the state hash of their last checkpoint.
-    for (const to of memberIds(consensus.membership)) if (to !== id) consensus.tell(to, { type: 'rebuild', least: 0 });
+    for (const to of memberIds(consensus.membership))
+      if (to !== id) consensus.sendToPeer(to, { type: 'rebuild', least: 0 });
   }
 
   /** Ends the rebuild, after a correct state has been loaded. */
-  over(): void {
-    if (this.#majority !== undefined) this.#mark(undefined);
+  finish(): void {
+    if (this.#majority !== undefined) this.#writeMark(undefined);
     this.#majority = undefined;
   }
 

@@ -34,7 +34,7 @@ export class Restore {
     const contents = decodeSnapshotMeta(reader.info);
     if (!contents) {
       reader.close();
-      throw failed(reader.info.index, 'it does not say what state it is of');
+      throw loadError(reader.info.index, 'it does not say what state it is of');
     }
     try {
       checkVersion(contents.version, store.versions);
@@ -56,7 +56,7 @@ export class Restore {
     if (this.#offset < this.#reader.size || this.#store.loadIndex() === 'more') return false;
     this.close();
     const outcome = this.#store.loadEnd(this.#state);
-    if (outcome !== 'ok') throw failed(this.index, outcome);
+    if (outcome !== 'ok') throw loadError(this.index, outcome);
     return true;
   }
 
@@ -82,7 +82,7 @@ export class Restore {
     const whole = last ? this.#filled : wholeEntries(this.#bytes, this.#filled);
     if (whole > 0 && !this.#store.loadChunk(this.#bytes.subarray(0, whole))) {
       // `loadEnd` returns the reason.
-      throw failed(this.index, this.#store.loadEnd(this.#state));
+      throw loadError(this.index, this.#store.loadEnd(this.#state));
     }
     const left = this.#filled - whole;
     const larger = left + sliceBytes > this.#bytes.length ? new Uint8Array(2 * (left + sliceBytes)) : this.#bytes;
@@ -92,7 +92,7 @@ export class Restore {
   }
 }
 
-function failed(index: number, why: string): NodeError {
+function loadError(index: number, why: string): NodeError {
   if (why === 'no-memory') return outOfMemory(`the snapshot of entry ${index}`);
   return new NodeError(`the snapshot of entry ${index} is not what it says it is (${why}), and cannot be loaded`);
 }

@@ -25,7 +25,7 @@
 import { getHash, getU32, getU64, putHash, putU32, putU64 } from '../../base/bytes.js';
 import type { NewSnapshot } from '../../log/types.js';
 import { membershipProblem } from '../../raft/membership.js';
-import { isState, type SnapshotState } from '../../store/snapshot.js';
+import { isValidState, type SnapshotState } from '../../store/snapshot.js';
 import { formatMembers, type Members, membershipOf, parseMembers } from '../membership/members.js';
 
 const META_FORMAT = 1;
@@ -95,7 +95,7 @@ export function decodeSnapshotMeta(info: NewSnapshot): SnapshotContents | undefi
     },
   };
   const members = readMembers(meta);
-  return members && isState(state) ? { state, members, version } : undefined;
+  return members && isValidState(state) ? { state, members, version } : undefined;
 }
 
 function readMembers(meta: Uint8Array): Members | undefined {

@@ -15,7 +15,7 @@
  * - Only offers of the leader count, and only for a snapshot with more entries than are known to be committed here.
  * - While the follower installs a snapshot, nothing may append to the log: the node holds back what could make Raft do
  *   so.
- * - The follower answers `done` when the snapshot is durable, or not needed, or impossible to take.
+ * - The follower answers `sendDone` when the snapshot is durable, or not needed, or impossible to take.
  */
 
 import { LogError, type SnapshotInfo, type SnapshotReceiver } from '../../log/types.js';
@@ -35,14 +35,14 @@ const timeoutMs = 10_000;
 
 /** The callbacks for installing a snapshot in place of the log. */
 interface Owner {
-  readonly wrong: boolean;
+  readonly hasDiverged: boolean;
   readonly isBeingLoaded: boolean;
-  installs(): void;
+  onInstallStart(): void;
   installed(info: SnapshotInfo, contents: SnapshotContents): void;
-  notInstalled(): void;
+  onInstallFailed(): void;
 }
 
-class Incoming {
+class IncomingSnapshot {
   readonly from: NodeId;
   readonly info: SnapshotInfo;
   readonly key: number;
@@ -56,7 +56,7 @@ class Incoming {
   written = 0;
   readonly queue: Uint8Array[] = [];
   writing = false;
-  heardAt: number;
+  lastMessageAt: number;
   askAgainAt: number;
   pauseMs = firstPauseMs;
 
@@ -66,7 +66,7 @@ class Incoming {
     this.key = key;
     this.contents = contents;
     this.term = term;
-    this.heardAt = now;
+    this.lastMessageAt = now;
     this.askAgainAt = now + firstPauseMs;
   }
 }
@@ -74,7 +74,7 @@ class Incoming {
 export class SnapshotReceiving {
   readonly #replica: Replica;
   readonly #owner: Owner;
-  #incoming: Incoming | undefined;
+  #incoming: IncomingSnapshot | undefined;
   /** A snapshot is replacing the log. */
   installing = false;
   /**
@@ -94,26 +94,32 @@ export class SnapshotReceiving {
   }
 
   /** Only a snapshot beyond this index is useful. A diverged node also accepts one of its last applied entry. */
-  get #commit(): number {
+  get #coveredIndex(): number {
     const { consensus, store } = this.#replica;
-    return this.#owner.wrong ? store.applied - 1 : (consensus.raft?.commit ?? 0);
+    return this.#owner.hasDiverged ? store.applied - 1 : (consensus.raft?.commit ?? 0);
   }
 
   offer(message: SnapshotOffer): void {
     const { from, term, key, info } = message;
     if (this.installing || this.#owner.isBeingLoaded || !this.#follows(from, term)) return;
-    if (info.index <= this.#commit) {
-      this.#done(message, true);
+    if (info.index <= this.#coveredIndex) {
+      this.#sendDone(message, true);
       return;
     }
     const now = this.#replica.now();
     const incoming = this.#incoming;
     if (incoming?.from === from && incoming.key === key && incoming.info.index === info.index) {
       incoming.term = term;
-      incoming.heardAt = now;
+      incoming.lastMessageAt = now;
       if (incoming.receiver) this.#askAgain(incoming, now);
       // Verifying a large part takes minutes. A request for nothing keeps the leader from giving up meanwhile.
-      else this.#replica.consensus.tell(from, { type: 'snapshotRequest', index: info.index, key, offset: info.size });
+      else
+        this.#replica.consensus.sendToPeer(from, {
+          type: 'snapshotRequest',
+          index: info.index,
+          key,
+          offset: info.size,
+        });
       return;
     }
     this.stop();
@@ -124,14 +130,14 @@ export class SnapshotReceiving {
         peer: from,
         index: info.index,
       });
-      this.#done(message, false);
+      this.#sendDone(message, false);
       return;
     }
     this.#begin(message, contents, now);
   }
 
   #begin(offer: SnapshotOffer, contents: SnapshotContents, now: number): void {
-    const incoming = new Incoming(offer, contents, now);
+    const incoming = new IncomingSnapshot(offer, contents, now);
     this.#incoming = incoming;
     const { log, guard } = this.#replica;
     log.receiveSnapshot(offer.info).then(
@@ -139,12 +145,12 @@ export class SnapshotReceiving {
         if (this.#incoming === incoming) guard(() => this.#open(incoming, receiver));
       },
       (error: unknown) => {
-        if (this.#incoming === incoming) guard(() => this.#failed(incoming, error));
+        if (this.#incoming === incoming) guard(() => this.#onError(incoming, error));
       },
     );
   }
 
-  #open(incoming: Incoming, receiver: SnapshotReceiver): void {
+  #open(incoming: IncomingSnapshot, receiver: SnapshotReceiver): void {
     const { verified } = receiver;
     incoming.receiver = receiver;
     incoming.asked = verified;
@@ -158,7 +164,7 @@ export class SnapshotReceiving {
       `${begins} the snapshot of entry ${info.index} from node ${from}: ${info.size} bytes`,
       { event: 'snapshot.receiving', peer: from, index: info.index, bytes: info.size },
     );
-    this.#proceed(incoming);
+    this.#advanceTransfer(incoming);
   }
 
   chunk({ from, index, key, offset, bytes }: SnapshotChunk): void {
@@ -169,17 +175,17 @@ export class SnapshotReceiving {
     if (offset !== incoming.received || offset + bytes.length > incoming.info.size) return;
     const now = this.#replica.now();
     incoming.received += bytes.length;
-    incoming.heardAt = now;
+    incoming.lastMessageAt = now;
     incoming.pauseMs = firstPauseMs;
     incoming.askAgainAt = now + firstPauseMs;
     incoming.queue.push(bytes);
-    this.#proceed(incoming);
+    this.#advanceTransfer(incoming);
   }
 
   /** Writes received chunks, asks for more, and installs the snapshot once it is complete. */
-  #proceed(incoming: Incoming): void {
+  #advanceTransfer(incoming: IncomingSnapshot): void {
     const { receiver, info } = incoming;
-    this.#ask(incoming);
+    this.#requestChunks(incoming);
     if (incoming.writing) return;
     const bytes = incoming.queue.shift();
     if (bytes === undefined) {
@@ -192,39 +198,44 @@ export class SnapshotReceiving {
       this.#replica.guard(() => {
         incoming.writing = false;
         if (error) {
-          this.#failed(incoming, error);
+          this.#onError(incoming, error);
           return;
         }
         incoming.written += bytes.length;
-        this.#proceed(incoming);
+        this.#advanceTransfer(incoming);
       });
     });
   }
 
-  #ask(incoming: Incoming): void {
+  #requestChunks(incoming: IncomingSnapshot): void {
     const { from, info, key } = incoming;
     const end = Math.min(info.size, incoming.written + windowBytes);
     for (; incoming.asked < end; incoming.asked += chunkBytes)
-      this.#replica.consensus.tell(from, { type: 'snapshotRequest', index: info.index, key, offset: incoming.asked });
+      this.#replica.consensus.sendToPeer(from, {
+        type: 'snapshotRequest',
+        index: info.index,
+        key,
+        offset: incoming.asked,
+      });
   }
 
-  #askAgain(incoming: Incoming, now: number): void {
+  #askAgain(incoming: IncomingSnapshot, now: number): void {
     incoming.asked = incoming.received;
     incoming.askAgainAt = now + incoming.pauseMs;
     incoming.pauseMs = Math.min(2 * incoming.pauseMs, longestPauseMs);
-    this.#ask(incoming);
+    this.#requestChunks(incoming);
   }
 
   /** Asks again for missing chunks, and stops after a time without any. */
   tick(now: number): void {
     const incoming = this.#incoming;
     if (!incoming?.receiver || this.installing || incoming.writing) return;
-    if (now - incoming.heardAt >= timeoutMs) this.stop();
+    if (now - incoming.lastMessageAt >= timeoutMs) this.stop();
     else if (now >= incoming.askAgainAt) this.#askAgain(incoming, now);
   }
 
   /** Called when the leader changes. Stops a transfer from any other node. */
-  follow(leader: NodeId): void {
+  onLeaderChanged(leader: NodeId): void {
     if (this.#incoming && this.#incoming.from !== leader) this.stop();
   }
 
@@ -235,28 +246,28 @@ export class SnapshotReceiving {
     this.#incoming = undefined;
   }
 
-  #install(incoming: Incoming): void {
+  #install(incoming: IncomingSnapshot): void {
     const { from, term, info, contents, receiver } = incoming;
     this.#replica.settle();
     if (this.#incoming !== incoming) return;
-    if (!this.#follows(from, term) || info.index <= this.#commit) {
-      if (info.index <= this.#commit) this.#done(incoming, true);
+    if (!this.#follows(from, term) || info.index <= this.#coveredIndex) {
+      if (info.index <= this.#coveredIndex) this.#sendDone(incoming, true);
       this.stop();
       return;
     }
     this.installing = true;
-    this.#owner.installs();
+    this.#owner.onInstallStart();
     receiver!.install((error) => {
       this.installing = false;
       this.#replica.guard(() => {
         if (error) {
-          this.#owner.notInstalled();
-          this.#failed(incoming, error);
+          this.#owner.onInstallFailed();
+          this.#onError(incoming, error);
           return;
         }
         this.#incoming = undefined;
         this.#owner.installed(info, contents);
-        this.#done(incoming, true);
+        this.#sendDone(incoming, true);
       });
     });
   }
@@ -265,7 +276,7 @@ export class SnapshotReceiving {
    * Handles a failed transfer. After a full disk or a superseded snapshot, the leader retries. After a disk failure,
    * the log stops the node.
    */
-  #failed(incoming: Incoming, error: unknown): void {
+  #onError(incoming: IncomingSnapshot, error: unknown): void {
     if (!(error instanceof LogError)) throw error;
     this.#incoming = undefined;
     incoming.receiver?.close();
@@ -276,10 +287,10 @@ export class SnapshotReceiving {
       event: 'snapshot.receiving-failed',
       index: incoming.info.index,
     });
-    this.#done(incoming, false);
+    this.#sendDone(incoming, false);
   }
 
-  #done({ from, info, key }: Pick<Incoming, 'from' | 'info' | 'key'>, ok: boolean): void {
-    this.#replica.consensus.tell(from, { type: 'snapshotDone', index: info.index, key, ok });
+  #sendDone({ from, info, key }: Pick<IncomingSnapshot, 'from' | 'info' | 'key'>, ok: boolean): void {
+    this.#replica.consensus.sendToPeer(from, { type: 'snapshotDone', index: info.index, key, ok });
   }
 }

@@ -38,18 +38,18 @@ const timeoutMs = 10_000;
  * After a transfer the log keeps the entries after the snapshot for this long, so that the member can continue from
  * there. The time begins again whenever the member has got more of them.
  */
-const afterwardsMs = 10_000;
+const retainLogMs = 10_000;
 /** Bounds that time for a member that never catches up, by the size of its snapshot: 4 minutes for each GiB. */
 const catchUpMsPerByte = 240_000 / 1024 ** 3;
 
 /** A member that needs the entries after `index`, which the log keeps `until` a time, and at most to `deadline`. */
-interface Arrived {
+interface CatchingUpMember {
   index: number;
   until: number;
   readonly deadline: number;
 }
 
-interface Sending {
+interface OutgoingTransfer {
   readonly to: NodeId;
   readonly least: number;
   /** True if Raft ordered the transfer and awaits the result; false if the member asked for it. */
@@ -64,7 +64,7 @@ interface Sending {
 }
 
 interface Owner {
-  readonly wrong: boolean;
+  readonly hasDiverged: boolean;
   readonly isTaking: boolean;
   take(): void;
 }
@@ -74,10 +74,10 @@ export class SnapshotSending {
   readonly #snapshots: Owner;
   /** The term in which this node leads; 0: it does not lead. */
   #term = 0;
-  readonly #sendings = new Map<NodeId, Sending>();
+  readonly #transfers = new Map<NodeId, OutgoingTransfer>();
   /** The snapshot index last logged for each member, so that repeated offers are logged only once. */
   readonly #announced = new Map<NodeId, number>();
-  readonly #arrived = new Map<NodeId, Arrived>();
+  readonly #catchingUp = new Map<NodeId, CatchingUpMember>();
 
   constructor(replica: Replica, snapshots: Owner) {
     this.#replica = replica;
@@ -88,16 +88,16 @@ export class SnapshotSending {
    * The log must keep all entries after this index: the lowest last entry of the snapshots that are being sent, or
    * the last entry of a member that catches up after one.
    */
-  get needed(): number {
+  get retainAfterIndex(): number {
     const now = this.#replica.now();
     let oldest = Number.POSITIVE_INFINITY;
-    for (const { what } of this.#sendings.values()) oldest = Math.min(oldest, what?.info.index ?? oldest);
-    for (const { index, until } of this.#arrived.values()) if (now < until) oldest = Math.min(oldest, index);
+    for (const { what } of this.#transfers.values()) oldest = Math.min(oldest, what?.info.index ?? oldest);
+    for (const { index, until } of this.#catchingUp.values()) if (now < until) oldest = Math.min(oldest, index);
     return oldest;
   }
 
   /** Sets the term in which this node leads (0 if it does not), and drops the transfers of earlier terms. */
-  lead(term: number): void {
+  setLeaderTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
     this.stop();
@@ -105,7 +105,7 @@ export class SnapshotSending {
 
   /** Starts a transfer for a diverged member, unless one to that member is already in progress. */
   request(order: SnapshotOrder): void {
-    if (this.#term !== 0 && !this.#sendings.has(order.to)) this.order(order, false);
+    if (this.#term !== 0 && !this.#transfers.has(order.to)) this.order(order, false);
   }
 
   /** Starts a snapshot transfer to a member, by default on Raft's order. */
@@ -122,37 +122,37 @@ export class SnapshotSending {
       movedAt: now,
       offset: -1,
     };
-    this.#sendings.set(to, sending);
-    this.#proceed(sending, now);
+    this.#transfers.set(to, sending);
+    this.#offerOrTimeOut(sending, now);
   }
 
   /** Repeats offers, and fails orders without progress. */
   tick(now: number): void {
-    if (this.#arrived.size > 0) this.#followArrived(now);
-    if (this.#sendings.size === 0) return;
-    for (const sending of [...this.#sendings.values()]) this.#proceed(sending, now);
+    if (this.#catchingUp.size > 0) this.#trackCatchUp(now);
+    if (this.#transfers.size === 0) return;
+    for (const sending of [...this.#transfers.values()]) this.#offerOrTimeOut(sending, now);
   }
 
-  #followArrived(now: number): void {
+  #trackCatchUp(now: number): void {
     const peers = this.#replica.raft?.peers();
-    for (const [to, arrived] of this.#arrived) {
+    for (const [to, arrived] of this.#catchingUp) {
       const match = peers?.find(({ id }) => id === to)?.match ?? 0;
-      if (now >= arrived.until) this.#arrived.delete(to);
+      if (now >= arrived.until) this.#catchingUp.delete(to);
       else if (match > arrived.index) {
         arrived.index = match;
-        arrived.until = Math.min(now + afterwardsMs, arrived.deadline);
+        arrived.until = Math.min(now + retainLogMs, arrived.deadline);
       }
     }
   }
 
-  #proceed(sending: Sending, now: number): void {
+  #offerOrTimeOut(sending: OutgoingTransfer, now: number): void {
     if (!sending.what && this.#snapshots.isTaking) sending.movedAt = now;
     if (now - sending.movedAt >= timeoutMs) {
       this.#replica.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
         event: 'snapshot.sending-stalled',
         peer: sending.to,
       });
-      this.#answer(sending, false);
+      this.#finishTransfer(sending, false);
       return;
     }
     if (now < sending.offerAt) return;
@@ -160,19 +160,19 @@ export class SnapshotSending {
     sending.pauseMs = Math.min(2 * sending.pauseMs, longestPauseMs);
     if (sending.what === undefined && !this.#open(sending)) return;
     const { info, key } = sending.what!;
-    this.#replica.consensus.tell(sending.to, { type: 'snapshotOffer', index: info.index, key, info });
+    this.#replica.consensus.sendToPeer(sending.to, { type: 'snapshotOffer', index: info.index, key, info });
   }
 
   /** Opens the newest snapshot if it is new enough; otherwise takes a newer one first. */
-  #open(sending: Sending): boolean {
+  #open(sending: OutgoingTransfer): boolean {
     const { log, store, options } = this.#replica;
-    if (this.#snapshots.wrong) return false;
+    if (this.#snapshots.hasDiverged) return false;
     const newest = log.snapshot?.index ?? 0;
     if (newest < Math.max(1, sending.least)) {
       this.#snapshots.take();
       return false;
     }
-    const reader = this.#reading(sending, () => log.openSnapshot());
+    const reader = this.#readOrFail(sending, () => log.openSnapshot());
     if (!reader) return false;
     const { info } = reader;
     sending.what = { info, key: store.crc32c(info.meta) >>> 0, reader };
@@ -188,7 +188,7 @@ export class SnapshotSending {
   }
 
   /** Answers a member's request for a chunk. */
-  want(message: SnapshotRequest): void {
+  onChunkRequest(message: SnapshotRequest): void {
     const sending = this.#sendingFor(message);
     if (!sending) return;
     const { offset } = message;
@@ -208,43 +208,43 @@ export class SnapshotSending {
     // A member that asks for chunks has heard the offer.
     sending.offerAt = now + longestPauseMs;
     const bytes = new Uint8Array(Math.min(chunkBytes, info.size - offset));
-    if (this.#reading(sending, () => reader.read(offset, bytes)) === undefined) return;
+    if (this.#readOrFail(sending, () => reader.read(offset, bytes)) === undefined) return;
     const crc = store.crc32c(bytes) >>> 0;
-    consensus.tell(sending.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
+    consensus.sendToPeer(sending.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
   }
 
   /** Handles a member's report that it has the snapshot, or cannot take it. */
   done(message: SnapshotDone): void {
     const sending = this.#sendingFor(message);
-    if (sending) this.#answer(sending, message.ok);
+    if (sending) this.#finishTransfer(sending, message.ok);
   }
 
   /** Fails the transfer to a member whose link broke. */
-  lost(peer: NodeId): void {
-    const sending = this.#sendings.get(peer);
-    if (sending) this.#answer(sending, false);
+  onLinkDown(peer: NodeId): void {
+    const sending = this.#transfers.get(peer);
+    if (sending) this.#finishTransfer(sending, false);
   }
 
   /** Fails all transfers, because this node's state has diverged. */
   fail(): void {
-    for (const sending of [...this.#sendings.values()]) this.#answer(sending, false);
+    for (const sending of [...this.#transfers.values()]) this.#finishTransfer(sending, false);
   }
 
   /** Forgets all orders. */
   stop(): void {
-    for (const to of [...this.#sendings.keys()]) this.#drop(to);
+    for (const to of [...this.#transfers.keys()]) this.#drop(to);
   }
 
-  #sendingFor({ from, index, key }: SnapshotRequest | SnapshotDone): Sending | undefined {
-    const sending = this.#sendings.get(from);
+  #sendingFor({ from, index, key }: SnapshotRequest | SnapshotDone): OutgoingTransfer | undefined {
+    const sending = this.#transfers.get(from);
     return sending?.what?.key === key && sending.what.info.index === index ? sending : undefined;
   }
 
-  #answer(sending: Sending, ok: boolean): void {
+  #finishTransfer(sending: OutgoingTransfer, ok: boolean): void {
     const index = sending.what?.info.index ?? 0;
-    const until = this.#replica.now() + afterwardsMs;
+    const until = this.#replica.now() + retainLogMs;
     if (sending.what)
-      this.#arrived.set(sending.to, { index, until, deadline: until + catchUpMsPerByte * sending.what.info.size });
+      this.#catchingUp.set(sending.to, { index, until, deadline: until + catchUpMsPerByte * sending.what.info.size });
     this.#drop(sending.to);
     if (!sending.ordered) return;
     this.#replica.consensus.raftForInput()?.snapshotSent(sending.to, ok, index);
@@ -252,12 +252,12 @@ export class SnapshotSending {
   }
 
   #drop(to: NodeId): void {
-    this.#sendings.get(to)?.what?.reader.close();
-    this.#sendings.delete(to);
+    this.#transfers.get(to)?.what?.reader.close();
+    this.#transfers.delete(to);
   }
 
   /** Reads a snapshot. If that is impossible, the order fails. If the snapshot is corrupt, the node takes a new one. */
-  #reading<T>(sending: Sending, read: () => T): T | undefined {
+  #readOrFail<T>(sending: OutgoingTransfer, read: () => T): T | undefined {
     try {
       return read();
     } catch (error) {
@@ -269,13 +269,13 @@ export class SnapshotSending {
           `node ${sending.to} gets a newer snapshot, because the disk has no space for the old one any more`,
           { event: 'snapshot.sending-restarted', peer: sending.to },
         );
-        this.#answer(sending, false);
+        this.#finishTransfer(sending, false);
         return undefined;
       }
       log('warn', `takes another snapshot, because the newest one is corrupt: ${error.message}`, {
         event: 'snapshot.corrupt',
       });
-      this.#answer(sending, false);
+      this.#finishTransfer(sending, false);
       this.#snapshots.take();
       return undefined;
     }

@@ -11,9 +11,9 @@
  * or the new snapshot.
  *
  * - *Receive*: nothing else changes. The node serves reads from its old state.
- * - *Install*: the snapshot replaces the log, durably. Meanwhile Raft must not append, so `drops` discards appends,
- *   and votes that could make the node a leader. Raft's clock goes on, so that the node does not keep following a
- *   leader that is gone. Then Raft learns of the snapshot, and continues after its last entry.
+ * - *Install*: the snapshot replaces the log, durably. Meanwhile Raft must not append, so `shouldDrop` discards
+ *   appends, and votes that could make the node a leader. Raft's clock goes on, so that the node does not keep
+ *   following a leader that is gone. Then Raft learns of the snapshot, and continues after its last entry.
  * - *Load*: the store finishes the entries that it has, is emptied, and is filled in slices. Until then the node
  *   applies, parses and reads nothing (`loading`). Clients wait, while the node still ticks, persists, acknowledges and
  *   votes.
@@ -54,7 +54,9 @@ export class Snapshots {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#taking = new SnapshotTaking(replica, () => Math.min(this.#sending.needed, replica.backups.needed));
+    this.#taking = new SnapshotTaking(replica, () =>
+      Math.min(this.#sending.retainAfterIndex, replica.backups.retainAfterIndex),
+    );
     this.#sending = new SnapshotSending(replica, this);
     this.#receiving = new SnapshotReceiving(replica, this);
     this.#rebuild = new Rebuild(replica);
@@ -63,21 +65,21 @@ export class Snapshots {
 
   /** Called when Raft starts. Resumes an interrupted rebuild. */
   begin(): void {
-    if (this.#rebuild.resume(this.#replica.now())) this.#distrust();
+    if (this.#rebuild.resume(this.#replica.now())) this.#stopServing();
   }
 
   /** Starts a rebuild, because this node's state differs from that of the `majority`. */
   diverged(index: number, majority: readonly NodeId[]): void {
-    if (this.isBeingLoaded && !this.wrong) return;
-    if (this.#rebuild.begin(index, majority, this.#replica.now())) this.#distrust();
+    if (this.isBeingLoaded && !this.hasDiverged) return;
+    if (this.#rebuild.begin(index, majority, this.#replica.now())) this.#stopServing();
   }
 
   /** This node's state is known to be wrong. */
-  get wrong(): boolean {
+  get hasDiverged(): boolean {
     return this.#rebuild.inProgress;
   }
 
-  #distrust(): void {
+  #stopServing(): void {
     this.#taking.suspend();
     this.#sending.fail();
     this.#replica.application.connections.hold(true);
@@ -88,14 +90,14 @@ export class Snapshots {
    * A member whose state is wrong asks for this node's state hash, or for a snapshot. If this node's state is wrong
    * too, it does not answer.
    */
-  requested({ from, least }: RebuildRequest): void {
+  onRebuildRequest({ from, least }: RebuildRequest): void {
     if (this.loading) return;
     if (least > 0) {
       this.#sending.request({ to: from, least });
       return;
     }
     const { index, stateHash: hash } = this.#replica.store.stats().checkpoint;
-    if (index > 0) this.#replica.consensus.tell(from, { type: 'state', index, hash });
+    if (index > 0) this.#replica.consensus.sendToPeer(from, { type: 'state', index, hash });
   }
 
   /** Takes a snapshot now, unless the store is in the middle of an entry. */
@@ -109,7 +111,7 @@ export class Snapshots {
 
   /** For how long the snapshot in progress has waited for the disk; 0 if there is none. */
   get stalledMs(): number {
-    return this.isTaking ? this.#replica.now() - this.#taking.movedAt : 0;
+    return this.isTaking ? this.#replica.now() - this.#taking.lastProgressAt : 0;
   }
 
   /** Pins the state for a backup; undefined if that is not possible now. */
@@ -118,8 +120,8 @@ export class Snapshots {
   }
 
   /** Closes a backup that pins memory needed by an entry. Entries may wait for the disk, but never for a client. */
-  lacksMemory(): void {
-    this.#taking.forBackup?.close('its disk is full, and writes need the memory that the backup holds');
+  releaseBackupMemory(): void {
+    this.#taking.backupPin?.close('its disk is full, and writes need the memory that the backup holds');
   }
 
   /** The store keeps old versions for a snapshot or a backup. */
@@ -136,7 +138,7 @@ export class Snapshots {
    * Whether to drop a message because Raft might append to the log because of it. The sender repeats it, or it is out
    * of date.
    */
-  drops({ type }: RaftMessage): boolean {
+  shouldDrop({ type }: RaftMessage): boolean {
     return this.#receiving.installing && (type === 'append' || type === 'voteResponse' || type === 'timeoutNow');
   }
 
@@ -152,9 +154,9 @@ export class Snapshots {
   }
 
   /** Called when `bytes` of entries are staged in the store. */
-  stages(bytes: number): void {
+  onStaged(bytes: number): void {
     this.stagedBytes += bytes;
-    this.#taking.stages(bytes);
+    this.#taking.onStaged(bytes);
   }
 
   /** Called after entries are applied. Returns true if the store has grown enough to recheck its memory use. */
@@ -167,7 +169,7 @@ export class Snapshots {
   receive(message: SnapshotMessage): void {
     if (message.type === 'snapshotOffer') this.#receiving.offer(message);
     else if (message.type === 'snapshotChunk') this.#receiving.chunk(message);
-    else if (message.type === 'snapshotRequest') this.#sending.want(message);
+    else if (message.type === 'snapshotRequest') this.#sending.onChunkRequest(message);
     else this.#sending.done(message);
   }
 
@@ -175,26 +177,26 @@ export class Snapshots {
     this.#sending.tick(now);
     this.#receiving.tick(now);
     this.#backlog.tick(now, this.#restore);
-    this.#goOnRebuilding(now);
+    this.#continueRebuild(now);
   }
 
   /** A node that already loads a snapshot need not ask for one. */
-  #goOnRebuilding(now: number): void {
-    if (!this.isBeingLoaded || this.#rebuild.keeps) this.#rebuild.proceed(now);
+  #continueRebuild(now: number): void {
+    if (!this.isBeingLoaded || this.#rebuild.isEvidencePending) this.#rebuild.proceed(now);
   }
 
   /** Handles the snapshot orders and leader changes in Raft's output. */
   handleReady(raft: Raft, { changed, snapshots }: Ready): void {
     if (changed) {
-      this.#sending.lead(raft.role === 'leader' ? raft.term : 0);
-      this.#receiving.follow(raft.leader);
+      this.#sending.setLeaderTerm(raft.role === 'leader' ? raft.term : 0);
+      this.#receiving.onLeaderChanged(raft.leader);
     }
     for (let i = 0; i < snapshots.length; i++) this.#sending.order(snapshots[i]!);
   }
 
   /** Called when the link to a member breaks. */
-  lost(peer: NodeId): void {
-    this.#sending.lost(peer);
+  onLinkDown(peer: NodeId): void {
+    this.#sending.onLinkDown(peer);
   }
 
   /** Abandons all snapshot work, because the node is stopping. */
@@ -208,11 +210,11 @@ export class Snapshots {
   }
 
   /** Called before a snapshot replaces the log. Until that succeeds or fails, Raft must not append. */
-  installs(): void {
+  onInstallStart(): void {
     this.#taking.suspend();
   }
 
-  notInstalled(): void {
+  onInstallFailed(): void {
     if (!this.#rebuild.inProgress) this.#taking.resume();
   }
 
@@ -224,7 +226,7 @@ export class Snapshots {
     options.observer?.installed(index, term);
     this.#replica.meters.snapshotsInstalled++;
     consensus.raftForInput()?.installed(index, term, roster.installed(index, members));
-    this.isBeingLoaded = this.#rebuild.inProgress || log.firstIndex() > applier.staged + 1;
+    this.isBeingLoaded = this.#rebuild.inProgress || log.firstIndex() > applier.stagedIndex + 1;
     options.log('info', `has the snapshot of entry ${index} in place of its log`, {
       event: 'snapshot.installed',
       index,
@@ -241,8 +243,8 @@ export class Snapshots {
    * state is first saved as evidence.
    */
   proceed(now: number): void {
-    this.#goOnRebuilding(now);
-    if (!this.isBeingLoaded || this.#rebuild.keeps || this.#restore || this.#replica.applier.isBusy) return;
+    this.#continueRebuild(now);
+    if (!this.isBeingLoaded || this.#rebuild.isEvidencePending || this.#restore || this.#replica.applier.isBusy) return;
     const { store, log } = this.#replica;
     this.#restore = new Restore(store, log.openSnapshot()!);
     this.#next(this.#restore);
@@ -263,7 +265,7 @@ export class Snapshots {
     this.#restore = undefined;
     this.isBeingLoaded = false;
     this.#backlog = new Backlog(this.#replica);
-    this.#rebuild.over();
+    this.#rebuild.finish();
     this.#taking.resume();
     const { options, applier, application, wake } = this.#replica;
     options.log('info', `loaded the snapshot of entry ${restore.index}`, {

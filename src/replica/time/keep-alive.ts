@@ -19,7 +19,7 @@ export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
   }
 
   /** Records when heartbeats were last sent. */
-  sent(now: number): void {
+  recordHeartbeat(now: number): void {
     this.#dueAt = now + overdueIntervals * this.#replica.options.heartbeatMs;
   }
 
@@ -28,7 +28,7 @@ export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
     const now = this.#replica.env.clock.monotonic();
     if (now < this.#dueAt) return now;
     const { raft, links } = this.#replica;
-    this.sent(now);
+    this.recordHeartbeat(now);
     for (const message of raft?.keepAlive() ?? []) links.send(message);
     links.flush();
     return now;

@@ -14,7 +14,7 @@
 import type { Clock } from '../../env/env.js';
 
 /** Gains up to this are noise: the wall clock has whole milliseconds, and is read a moment after the monotonic one. */
-const unevenMs = 5;
+const clockNoiseMs = 5;
 
 export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => number {
   let slept = 0;
@@ -23,9 +23,9 @@ export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => numb
   return () => {
     const monotonic = clock.monotonic();
     const now = clock.wall() - monotonic;
-    if (now > ahead + unevenMs) slept += now - ahead;
+    if (now > ahead + clockNoiseMs) slept += now - ahead;
     // A small gain leaves `ahead` as it is, so that several of them add up and count.
-    if (now > ahead + unevenMs || now < ahead) ahead = now;
+    if (now > ahead + clockNoiseMs || now < ahead) ahead = now;
     return monotonic + slept;
   };
 }

@@ -30,17 +30,17 @@ export class LogTime {
   /** The log time pauses when it reaches this value. */
   #heldAt = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
-  #stamped = 0;
-  #stampedBefore = 0;
+  #lastStamp = 0;
+  #previousStamp = 0;
   /** Wall clock minus log time in the last entry, ms. */
-  #gap = 0;
+  #wallOffset = 0;
   /** The real wall clock at the last stamp. */
   #realWall = 0;
   /** The log's last entry at the last contact with a leader, when it was first seen, and the time of that contact. */
-  readonly #followed = { index: 0, term: 0, since: 0, heardAt: 0 };
+  readonly #leaderContact = { index: 0, term: 0, since: 0, heardAt: 0 };
 
   /** The last result of `wallAt`. */
-  readonly #known = { index: 0, wall: 0 };
+  readonly #cachedWall = { index: 0, wall: 0 };
 
   constructor(clock: Pick<Clock, 'monotonic' | 'wall'>, log: TimedLog) {
     this.#clock = clock;
@@ -75,18 +75,18 @@ export class LogTime {
     // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
     const wall = this.#clock.wall();
     const now = this.now(term);
-    this.#stampedBefore = this.#stamped;
-    this.#stamped = now;
+    this.#previousStamp = this.#lastStamp;
+    this.#lastStamp = now;
     this.#realWall = wall;
-    const aheadMs = this.#stamped + this.#gap - wall;
+    const aheadMs = this.#lastStamp + this.#wallOffset - wall;
     // The two clocks tick at different moments, so the next reading may show a gap that is 1 ms larger.
-    if (aheadMs < 0 || aheadMs > wallJitterMs) this.#gap = wall - this.#stamped + 1;
-    return this.#stamped;
+    if (aheadMs < 0 || aheadMs > wallJitterMs) this.#wallOffset = wall - this.#lastStamp + 1;
+    return this.#lastStamp;
   }
 
   /** Undoes the last `stamp`, which no entry has used. */
   unstamp(): void {
-    this.#stamped = this.#stampedBefore;
+    this.#lastStamp = this.#previousStamp;
   }
 
   /**
@@ -95,7 +95,7 @@ export class LogTime {
    * real one, so a date never becomes a longer time to live than the client has computed.
    */
   wall(): number {
-    return this.#stamped + this.#gap;
+    return this.#lastStamp + this.#wallOffset;
   }
 
   /** By how many ms `wall` is ahead of the real wall clock at the last stamp: 0 to `wallJitterMs`. */
@@ -108,11 +108,11 @@ export class LogTime {
    * own, if the entry is in a snapshot.
    */
   wallAt(index: number): number {
-    if (index !== this.#known.index) {
-      this.#known.index = index;
-      this.#known.wall = this.#headerAt(index)?.wall ?? 0;
+    if (index !== this.#cachedWall.index) {
+      this.#cachedWall.index = index;
+      this.#cachedWall.wall = this.#headerAt(index)?.wall ?? 0;
     }
-    return this.#known.wall || this.#clock.wall();
+    return this.#cachedWall.wall || this.#clock.wall();
   }
 
   /** The date at which its leader stamped an entry, ms; undefined if the entry is only in a snapshot, or damaged. */
@@ -128,14 +128,14 @@ export class LogTime {
 
   /** Milliseconds since the last entry of the log. */
   age(term: number): number {
-    return this.now(term) - this.#stamped;
+    return this.now(term) - this.#lastStamp;
   }
 
   /** Records contact with a leader, which may be this node. Called with each heartbeat. */
-  heard(): void {
-    const followed = this.#followed;
+  recordLeaderContact(): void {
+    const followed = this.#leaderContact;
     const now = this.#clock.monotonic();
-    if (!this.#isLast()) {
+    if (!this.#isLogUnchanged()) {
       followed.index = this.#log.lastIndex();
       followed.term = this.#log.term(followed.index);
       followed.since = now;
@@ -144,17 +144,17 @@ export class LogTime {
   }
 
   /** The log still ends with the entry that was the last one at the last contact with a leader. */
-  #isLast(): boolean {
-    const { index, term } = this.#followed;
+  #isLogUnchanged(): boolean {
+    const { index, term } = this.#leaderContact;
     return index === this.#log.lastIndex() && term === this.#log.term(index);
   }
 
   #begin(term: number): void {
     const last = this.#lastOfLog();
-    this.#stamped = last.logTime;
-    this.#gap = last.wall - last.logTime;
-    this.#now = this.#stamped;
-    if (this.#isLast()) this.#now += Math.floor(this.#followed.heardAt - this.#followed.since);
+    this.#lastStamp = last.logTime;
+    this.#wallOffset = last.wall - last.logTime;
+    this.#now = this.#lastStamp;
+    if (this.#isLogUnchanged()) this.#now += Math.floor(this.#leaderContact.heardAt - this.#leaderContact.since);
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
     this.#heldAt = Number.POSITIVE_INFINITY;

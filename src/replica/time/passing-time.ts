@@ -42,11 +42,11 @@ export class PassingTime {
   }
 
   /** Requests an entry younger than `maxAgeMs`, for a waiting read on this node or a follower. */
-  wanted(): void {
+  requestRecentEntry(): void {
     const { consensus } = this.#replica;
     const { raft } = consensus;
     if (raft === undefined || raft.leader === 0) return;
-    if (raft.role !== 'leader') consensus.tell(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });
+    if (raft.role !== 'leader') consensus.sendToPeer(raft.leader, { type: 'forward', sequence: 1, ...emptyEntry() });
     else if (this.#isOlderThan(this.maxAgeMs)) consensus.proposeEmpty();
   }
 

@@ -15,44 +15,44 @@ const lateTicks = 2;
 export class Ticker {
   readonly #timers: Timers;
   readonly #tickMs: number;
-  readonly #act: () => void;
+  readonly #onTick: () => void;
   #timer: Timer;
-  /** Ticks for Raft in one call of `act`. */
-  #atOnce = 1;
+  /** Ticks for Raft in one call of `onTick`. */
+  #ticksPerCall = 1;
   #tickedAt = 0;
   /** When the timer should fire next; not known before its first call. */
   #dueAt = Number.POSITIVE_INFINITY;
 
-  /** The ticker calls `act` when ticks are due; `act` must call `pass`. */
-  constructor(timers: Timers, heartbeatMs: number, act: () => void) {
+  /** The ticker calls `onTick` when ticks are due; `onTick` must call `deliverTicks`. */
+  constructor(timers: Timers, heartbeatMs: number, onTick: () => void) {
     this.#timers = timers;
     this.#tickMs = heartbeatMs / ticksPerHeartbeat;
-    this.#act = act;
-    this.#timer = this.#begin();
+    this.#onTick = onTick;
+    this.#timer = this.#startTimer();
   }
 
-  #begin(): Timer {
+  #startTimer(): Timer {
     this.#dueAt = Number.POSITIVE_INFINITY;
-    return this.#timers.every(this.#tickMs * this.#atOnce, this.#act);
+    return this.#timers.every(this.#tickMs * this.#ticksPerCall, this.#onTick);
   }
 
   /** Gives Raft the ticks that are due. Returns how late they are, in ms. */
-  pass(raft: Raft | undefined, now: number): number {
+  deliverTicks(raft: Raft | undefined, now: number): number {
     const delayMs = Math.max(0, now - this.#dueAt);
-    this.#dueAt = now + this.#tickMs * this.#atOnce;
-    const late = now - this.#tickedAt > lateTicks * this.#tickMs * this.#atOnce;
+    this.#dueAt = now + this.#tickMs * this.#ticksPerCall;
+    const late = now - this.#tickedAt > lateTicks * this.#tickMs * this.#ticksPerCall;
     this.#tickedAt = now;
-    for (let i = 0; i < this.#atOnce; i++) raft?.tick(late);
+    for (let i = 0; i < this.#ticksPerCall; i++) raft?.tick(late);
     return delayMs;
   }
 
   /** Adjusts the interval to the node's new role. */
-  pace(role: Role): void {
+  adaptToRole(role: Role): void {
     const atOnce = role === 'leader' ? ticksPerHeartbeat : 1;
-    if (atOnce === this.#atOnce) return;
-    this.#atOnce = atOnce;
+    if (atOnce === this.#ticksPerCall) return;
+    this.#ticksPerCall = atOnce;
     this.#timer.cancel();
-    this.#timer = this.#begin();
+    this.#timer = this.#startTimer();
   }
 
   stop(): void {

@@ -34,7 +34,7 @@ export interface Identity {
   readonly isProved: boolean;
 }
 
-export const stranger: Identity = { user: DEFAULT_USER, isProved: false };
+export const anonymousIdentity: Identity = { user: DEFAULT_USER, isProved: false };
 
 /** The newest record in the log when the node started, and its entry. */
 export interface LoggedUsers {
@@ -49,7 +49,7 @@ const textOf = ({ categories, rules, exactRules, commands }: User): string =>
 export class Users {
   readonly #replica: Replica;
   /** The users record found in the log at startup. Undefined once the store has passed its entry. */
-  #logged: LoggedUsers | undefined;
+  #loggedUsers: LoggedUsers | undefined;
   #isStale = false;
   #wasUnknown: boolean;
   #waiting: { readonly index: number; readonly resolve: () => void }[] = [];
@@ -58,11 +58,11 @@ export class Users {
   /** Interned permissions: equal ones are one object, so a change touches only the users that it concerns. */
   #permissions = new Map<string, Permissions | 'all'>();
   /** Permissions cached by user, because every executor request looks them up. */
-  #ofUser = new WeakMap<User, Permissions | 'all'>();
+  #permissionsByUser = new WeakMap<User, Permissions | 'all'>();
 
   constructor(replica: Replica, logged: LoggedUsers | undefined) {
     this.#replica = replica;
-    this.#logged = logged;
+    this.#loggedUsers = logged;
     this.#read();
     this.#wasUnknown = this.#isUnknown;
   }
@@ -73,7 +73,7 @@ export class Users {
   }
 
   /** Called for each staged entry. Returns whether the users may change. */
-  staged(entry: Entry): boolean {
+  onStaged(entry: Entry): boolean {
     if (entry.bytes[RecordOffset.type] === EntryType.config) this.#isStale = true;
     return this.#isStale;
   }
@@ -93,7 +93,7 @@ export class Users {
   }
 
   /** Resolves when this node has applied entry `index`. */
-  until(index: number): Promise<void> {
+  waitUntilApplied(index: number): Promise<void> {
     if (index <= this.#replica.store.applied) return Promise.resolve();
     return new Promise((resolve) => void this.#waiting.push({ index, resolve }));
   }
@@ -106,26 +106,26 @@ export class Users {
 
   /** The logged entry is applied, or never will be: terms do not go down along a log. */
   get #hasPassedLogged(): boolean {
-    if (!this.#logged) return false;
+    if (!this.#loggedUsers) return false;
     const { store, log } = this.#replica;
     const { applied } = store;
     // A snapshot replaces the log before the store has loaded it.
     const isInLog = applied >= log.firstIndex() - 1 && applied <= log.lastIndex();
-    return applied >= this.#logged.index || (isInLog && log.term(applied) > this.#logged.term);
+    return applied >= this.#loggedUsers.index || (isInLog && log.term(applied) > this.#loggedUsers.term);
   }
 
   /** Reads the users record. Returns whether it has changed. */
   #read(): boolean {
     const { store } = this.#replica;
-    if (this.#hasPassedLogged) this.#logged = undefined;
-    const value = this.#logged?.value ?? store.system(USERS_KEY);
+    if (this.#hasPassedLogged) this.#loggedUsers = undefined;
+    const value = this.#loggedUsers?.value ?? store.system(USERS_KEY);
     const isSame = this.#value === undefined ? value === undefined : value && Buffer.compare(value, this.#value) === 0;
     this.#value = value;
     if (isSame) return false;
     this.#list = value ? parseUsers(value) : [];
     const before = this.#permissions;
     this.#permissions = new Map();
-    this.#ofUser = new WeakMap();
+    this.#permissionsByUser = new WeakMap();
     for (const user of this.all) {
       const text = textOf(user);
       this.#permissions.set(text, before.get(text) ?? permissionsOf(user));
@@ -154,8 +154,9 @@ export class Users {
     if (name === LOCAL_USER) return 'all';
     const user = this.find(name);
     if (!user?.isOn || !(isProved || user.isOpen)) return 'none';
-    if (!this.#ofUser.has(user)) this.#ofUser.set(user, this.#permissions.get(textOf(user)) ?? permissionsOf(user));
-    return this.#ofUser.get(user)!;
+    if (!this.#permissionsByUser.has(user))
+      this.#permissionsByUser.set(user, this.#permissions.get(textOf(user)) ?? permissionsOf(user));
+    return this.#permissionsByUser.get(user)!;
   }
 
   /**
@@ -170,6 +171,6 @@ export class Users {
 
   /** Whether a connection without a login may do everything, as on a cluster without users. */
   get isOpen(): boolean {
-    return this.permissionsOf(stranger) === 'all';
+    return this.permissionsOf(anonymousIdentity) === 'all';
   }
 }

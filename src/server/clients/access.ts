@@ -3,12 +3,12 @@
 import { keepsSubscriptions } from '../../executor/client.js';
 import type { Store } from '../../store/store.js';
 import { identityOf } from '../users/gate.js';
-import { loginMs } from '../users/logins.js';
+import { loginTimeoutMs } from '../users/logins.js';
 import type { Connection } from './connection.js';
 import { faultOfConnection } from './encryption.js';
 import type { ConnectionHost } from './host.js';
 
-const jsKnowsNoUsers =
+const jsStoreUnsupported =
   'ERR unsupported this node runs with --store js, which knows no users; ask a node without that option';
 
 export class Access {
@@ -32,20 +32,20 @@ export class Access {
     );
     if (!client || permissions === connection.permissions) return;
     const { isProved } = client.identity;
-    const isOut = isProved ? permissions === 'none' : faultOfConnection(this.#node, connection) !== undefined;
-    if (isOut || !keepsSubscriptions(client, permissions)) {
+    const mustDisconnect = isProved ? permissions === 'none' : faultOfConnection(this.#node, connection) !== undefined;
+    if (mustDisconnect || !keepsSubscriptions(client, permissions)) {
       this.#node.connections.closing.end(connection);
       return;
     }
     if (permissions !== 'all' && this.#store.kind === 'js') {
-      this.#node.connections.closing.refuse(connection, jsKnowsNoUsers);
+      this.#node.connections.closing.refuse(connection, jsStoreUnsupported);
       return;
     }
     connection.permissions = permissions;
     connection.hasNewPermissions = true;
     if (client.isTracking) this.#node.tracking.invalidateAll(client);
     this.#store.allow(slot, permissions);
-    connection.unknownBytes = 0;
+    connection.preLoginBytes = 0;
   }
 
   /** Starts or cancels the login timeout. It runs from the connection's start, whether or not the client sends. */
@@ -55,7 +55,7 @@ export class Access {
       connection.loginDeadline = undefined;
       return;
     }
-    connection.loginDeadline ??= this.#node.env.timers.after(loginMs, () => {
+    connection.loginDeadline ??= this.#node.env.timers.after(loginTimeoutMs, () => {
       if (!connection.isEnded) this.#node.connections.closing.end(connection);
     });
   }

@@ -18,13 +18,13 @@ export const maxStallSeconds = 30;
 export class Backlog {
   /** The client has sent FIN after these requests. */
   hasFin = false;
-  /** Seconds in which the client read nothing. Counted in `watch` calls, so a pause of the node does not count. */
+  /** Seconds in which the client read nothing. Counted in `checkStall` calls, so a pause of the node does not count. */
   stallSeconds = 0;
   readonly #lease: Lease;
   readonly #replies: Pool;
   #blocks: Buffer[] = [];
   /** Bytes in use of the last block. */
-  #used = blockBytes;
+  #lastBlockBytes = blockBytes;
   #queued = 0;
   #inFlight: number | undefined;
 
@@ -52,14 +52,14 @@ export class Backlog {
   /** Copies a chunk to the end. */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
-      if (this.#used === blockBytes) {
+      if (this.#lastBlockBytes === blockBytes) {
         this.#blocks.push(Buffer.allocUnsafeSlow(blockBytes));
         this.#lease.resize(this.bytes);
-        this.#used = 0;
+        this.#lastBlockBytes = 0;
       }
-      const piece = chunk.subarray(at, at + blockBytes - this.#used);
-      this.#blocks.at(-1)!.set(piece, this.#used);
-      this.#used += piece.length;
+      const piece = chunk.subarray(at, at + blockBytes - this.#lastBlockBytes);
+      this.#blocks.at(-1)!.set(piece, this.#lastBlockBytes);
+      this.#lastBlockBytes += piece.length;
       at += piece.length;
     }
   }
@@ -68,7 +68,7 @@ export class Backlog {
   shift(): Uint8Array {
     const block = this.#blocks.shift()!;
     this.#lease.resize(this.bytes);
-    return this.#blocks.length > 0 ? block : block.subarray(0, this.#used);
+    return this.#blocks.length > 0 ? block : block.subarray(0, this.#lastBlockBytes);
   }
 
   clear(): void {
@@ -77,7 +77,7 @@ export class Backlog {
   }
 
   /** Notes whether the client has read any output. To be called every second. */
-  watch({ queued, inFlight }: Socket): void {
+  checkStall({ queued, inFlight }: Socket): void {
     const isStalled = queued > 0 && queued >= this.#queued && inFlight === this.#inFlight;
     this.stallSeconds = isStalled ? this.stallSeconds + 1 : 0;
     this.#queued = queued;

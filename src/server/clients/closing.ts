@@ -4,7 +4,7 @@ import type { Connection } from './connection.js';
 import type { ConnectionHost } from './host.js';
 
 /** A connection over the connection limit gets this long to send its first bytes, and to close. */
-export const extraMs = 1_000;
+export const overLimitGraceMs = 1_000;
 /** How long a client may take to close after the node has sent FIN. */
 const lingerMs = 10_000;
 
@@ -27,11 +27,11 @@ export class Closing {
   sendFin(connection: Connection): void {
     this.#node.connections.output.messages.flush(connection);
     connection.state = 'ended';
-    connection.linger?.cancel();
+    connection.lingerTimer?.cancel();
     this.#node.connections.input.dropBacklog(connection);
     connection.socket.resume();
     connection.socket.end();
-    connection.linger = this.#node.env.timers.after(connection.excess ? extraMs : lingerMs, () =>
+    connection.lingerTimer = this.#node.env.timers.after(connection.isOverLimit ? overLimitGraceMs : lingerMs, () =>
       connection.socket.destroy(),
     );
   }
@@ -39,7 +39,7 @@ export class Closing {
   /** Handles the client's FIN. */
   finish(connection: Connection): void {
     if (!connection.takesInput) return;
-    this.#left(connection);
+    this.#markDisconnected(connection);
     if (connection.backlog) {
       connection.backlog.hasFin = true;
       return;
@@ -55,21 +55,21 @@ export class Closing {
     this.#node.replica.wake();
   }
 
-  #left({ client }: Connection): void {
+  #markDisconnected({ client }: Connection): void {
     if (!client) return;
     client.hasLeft = true;
-    this.#node.executor.waiters.left(client);
+    this.#node.executor.waiters.onClientLeft(client);
   }
 
   #forget(connection: Connection): void {
     const { client } = connection;
-    this.#left(connection);
+    this.#markDisconnected(connection);
     this.#node.connections.intake.discard(connection);
     if (client) this.#node.connections.monitors.detach(client);
     if (client && this.#node.connections.byClient.delete(client)) this.#node.forget(client);
   }
 
-  closed(connection: Connection): void {
+  onClosed(connection: Connection): void {
     connection.state = 'ended';
     this.#forget(connection);
     this.#node.connections.output.drop(connection);
@@ -82,7 +82,7 @@ export class Closing {
   /** Closes the connection of a client that does not read. Its unread output is lost. */
   abort(connection: Connection): void {
     connection.state = 'ended';
-    this.#left(connection);
+    this.#markDisconnected(connection);
     connection.socket.destroy();
     this.#node.connections.output.drop(connection);
     this.#node.connections.input.dropBacklog(connection);
@@ -100,7 +100,7 @@ export class Closing {
    * Closes a connection as if its client had sent FIN. Each command is either answered or not run, so the client may
    * send the unanswered ones again. It gets no further messages. One that does not read its replies is cut off.
    */
-  whenAnswered(client: Client): void {
+  closeWhenAnswered(client: Client): void {
     const connection = this.#node.connections.byClient.get(client);
     if (!connection?.takesInput) return;
     void this.#node.pubsub.forget(client);
@@ -108,7 +108,7 @@ export class Closing {
     this.finish(connection);
     if (!connection.isEnded) connection.state = 'closing';
     const watch = (): void => {
-      connection.linger = this.#node.env.timers.after(lingerMs, () =>
+      connection.lingerTimer = this.#node.env.timers.after(lingerMs, () =>
         connection.clogged ? this.abort(connection) : watch(),
       );
     };

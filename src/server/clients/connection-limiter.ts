@@ -6,7 +6,7 @@
 import type { NodeOptions } from '../../config/options.js';
 import { maxStallSeconds } from './backlog.js';
 
-const againMs = 600_000;
+const logIntervalMs = 600_000;
 
 const inMiB = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
 
@@ -20,8 +20,8 @@ class EventCounter {
   }
 
   /** The number of clients to report now; 0 for no message. */
-  due(now: number): number {
-    if (this.#clients === 0 || now - this.#reportedAt < againMs) return 0;
+  takeCountToLog(now: number): number {
+    if (this.#clients === 0 || now - this.#reportedAt < logIntervalMs) return 0;
     const clients = this.#clients;
     this.#clients = 0;
     this.#reportedAt = now;
@@ -84,7 +84,7 @@ export class ConnectionLimiter {
   /** Logs the pending warnings. To be called every second. */
   tick(now: number): void {
     const { maxFiles, log } = this.#options;
-    const turnedAway = this.#turnedAway.due(now);
+    const turnedAway = this.#turnedAway.takeCountToLog(now);
     if (turnedAway > 0) {
       const advice =
         maxFiles === undefined
@@ -95,14 +95,14 @@ export class ConnectionLimiter {
         count: turnedAway,
       });
     }
-    const subscribers = this.#subscribersCutOff.due(now);
+    const subscribers = this.#subscribersCutOff.takeCountToLog(now);
     if (subscribers > 0)
       log(
         'warn',
         `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`,
         { event: 'client.subscribers-closed', count: subscribers },
       );
-    const cutOff = this.#cutOff.due(now);
+    const cutOff = this.#cutOff.takeCountToLog(now);
     if (cutOff === 0) return;
     const cause = 'their clients did not read replies fast enough while other requests waited for that memory';
     log('warn', `connections closed: ${cutOff}; ${cause}`, {

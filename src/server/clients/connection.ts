@@ -4,9 +4,9 @@ import type { Socket, Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import type { Permissions } from '../../protocol/permissions.js';
 import type { Backlog } from './backlog.js';
-import type { Gathered } from './gathered.js';
+import type { LargeInputBuffer } from './gathered.js';
 import type { PacedSocket } from './paced-socket.js';
-import type { Unread } from './unread.js';
+import type { UnreadOutput } from './unread.js';
 
 /**
  *     opening    the first bytes have not shown the protocol yet (opening.ts)
@@ -25,29 +25,29 @@ export class Connection {
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
   slot = -1;
   head: Uint8Array | undefined;
-  held = false;
+  isSlotHeld = false;
   /** Bytes read since the store began to hold the slot. */
-  ahead = 0;
+  readAheadBytes = 0;
   clogged = false;
   /** Input that the store has not got yet. Never empty. */
   backlog: Backlog | undefined;
   /** Large input that is not complete (large-requests.ts), and whether it has to wait for memory. */
-  largeRequest: Gathered | undefined;
-  largeQueue: Gathered | undefined;
+  largeRequest: LargeInputBuffer | undefined;
+  largeQueue: LargeInputBuffer | undefined;
   awaitsMemory = false;
   /** Set once the socket has left some output queued. */
-  unread: Unread | undefined;
+  unread: UnreadOutput | undefined;
   /** Total bytes received and sent. */
   inputBytes = 0;
   outputBytes = 0;
   /** Bytes of short chunks since the last reply that the throttle has not counted yet. */
   uncountedBytes = 0;
   /** Closes a client that does not close after FIN, and a connection over the limit that sends nothing. */
-  linger: Timer | undefined;
+  lingerTimer: Timer | undefined;
   /** Closes a client that has to log in and does not. */
   loginDeadline: Timer | undefined;
   /** The connection arrived when the connection limit was already reached. */
-  readonly excess: boolean;
+  readonly isOverLimit: boolean;
   /** The client is in the process that embeds this node. */
   readonly isEmbedded: boolean;
   client: Client | undefined;
@@ -56,13 +56,13 @@ export class Connection {
   /** The permissions changed since the last reply, so the current command may have been checked against old ones. */
   hasNewPermissions = false;
   /** Bytes received before the required login. */
-  unknownBytes = 0;
+  preLoginBytes = 0;
   /** When its last input came, in the seconds that `Connections` counts. */
-  heardAt = 0;
+  lastInputAt = 0;
 
-  constructor(socket: Socket, excess: boolean, isEmbedded: boolean) {
+  constructor(socket: Socket, isOverLimit: boolean, isEmbedded: boolean) {
     this.socket = socket;
-    this.excess = excess;
+    this.isOverLimit = isOverLimit;
     this.isEmbedded = isEmbedded;
   }
 

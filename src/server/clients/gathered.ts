@@ -6,16 +6,16 @@ import { ArgBlocks } from '../../store/packed-args.js';
 /** Limits the number of buffers for an argument that arrives a few bytes at a time. */
 const maxPieces = 1_024;
 
-export class Gathered {
+export class LargeInputBuffer {
   args: ArgBlocks;
   refusal: Failure | undefined;
   /** Received so far. */
   bytes = 0;
   /** The lengths of the request's longest argument and of its second argument. */
-  longest = 0;
-  secondBytes = 0;
+  longestArgBytes = 0;
+  secondArgBytes = 0;
   /** Bytes still to come of the current argument, including its CRLF. */
-  left = 0;
+  remainingArgBytes = 0;
   /** The length of the current argument while it has no block yet, and its bytes so far. */
   #unplacedLength: number | undefined;
   #pieces: Buffer[] = [];
@@ -25,7 +25,7 @@ export class Gathered {
   }
 
   begin(length: number): void {
-    this.left = length + 2;
+    this.remainingArgBytes = length + 2;
     this.#unplacedLength = length;
   }
 
@@ -34,14 +34,14 @@ export class Gathered {
    * Otherwise each client that has only announced megabytes would hold them.
    */
   write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {
-    const argEnd = Math.max(start, Math.min(end, start + this.left - 2));
-    this.left -= end - start;
-    if (mayAllocate || this.left <= 2 || this.#pieces.length === maxPieces) this.#place();
+    const argEnd = Math.max(start, Math.min(end, start + this.remainingArgBytes - 2));
+    this.remainingArgBytes -= end - start;
+    if (mayAllocate || this.remainingArgBytes <= 2 || this.#pieces.length === maxPieces) this.#allocateBlock();
     if (this.#unplacedLength === undefined) this.args.write(bytes, start, argEnd);
     else this.#pieces.push(Buffer.from(bytes.subarray(start, argEnd)));
   }
 
-  #place(): void {
+  #allocateBlock(): void {
     if (this.#unplacedLength === undefined) return;
     this.args.begin(this.#unplacedLength);
     this.#unplacedLength = undefined;

@@ -25,9 +25,10 @@ interface Dependencies {
 }
 
 /** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
-const aheadBytes = 16_384;
+const maxReadAheadBytes = 16_384;
 
-const hasEnough = ({ held, ahead }: Connection): boolean => held && ahead >= aheadBytes;
+const hasFullReadAhead = ({ isSlotHeld, readAheadBytes }: Connection): boolean =>
+  isSlotHeld && readAheadBytes >= maxReadAheadBytes;
 
 export class Input {
   /** Reading from clients is suspended (`isHolding`), or has ended permanently (`isStopped`). */
@@ -43,11 +44,12 @@ export class Input {
   constructor(node: Dependencies, memory: ClientMemory) {
     this.#node = node;
     this.#replica = node.replica;
-    this.throttle = new Throttle(node.replica, memory.pools.requests, (connection) => this.read(connection));
+    this.throttle = new Throttle(node.replica, memory.pools.requests, (connection) => this.updateReading(connection));
   }
 
   receive(connection: Connection, bytes: Uint8Array): void {
-    const waits = connection.clogged || connection.backlog || (connection.client?.isBlocked && hasEnough(connection));
+    const waits =
+      connection.clogged || connection.backlog || (connection.client?.isBlocked && hasFullReadAhead(connection));
     if (!waits && !this.throttle.defers(connection, bytes)) {
       this.#feed(connection, bytes);
       return;
@@ -56,15 +58,15 @@ export class Input {
     connection.backlog ??= new Backlog(this.#node.connections.memory);
     connection.backlog.push(bytes);
     this.#withBacklog.add(connection);
-    this.read(connection);
+    this.updateReading(connection);
   }
 
   #feed(connection: Connection, bytes: Uint8Array): void {
     this.#replica.store.feed(connection.slot, bytes);
-    this.throttle.fed(connection, bytes);
-    if (connection.held) {
-      connection.ahead += bytes.length;
-      if (hasEnough(connection)) this.read(connection);
+    this.throttle.onFed(connection, bytes);
+    if (connection.isSlotHeld) {
+      connection.readAheadBytes += bytes.length;
+      if (hasFullReadAhead(connection)) this.updateReading(connection);
     }
     this.#replica.wake();
   }
@@ -82,7 +84,7 @@ export class Input {
         this.dropBacklog(connection);
         if (backlog.hasFin) this.#node.connections.closing.finish(connection);
       }
-      this.read(connection);
+      this.updateReading(connection);
     }
   }
 
@@ -97,9 +99,9 @@ export class Input {
     // The largest backlog comes first: the space that it frees may be enough for the others.
     for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
       const backlog = connection.backlog!;
-      backlog.watch(connection.socket);
+      backlog.checkStall(connection.socket);
       if (backlog.stallSeconds > maxStallSeconds && backlog.isFull) this.#endDeadlock(connection);
-      else this.read(connection);
+      else this.updateReading(connection);
     }
   }
 
@@ -111,12 +113,12 @@ export class Input {
 
   /** Whether the store may get more input of this connection now. */
   #wantsInput(connection: Connection): boolean {
-    const waits = connection.clogged || connection.awaitsMemory || hasEnough(connection);
-    return !waits && !this.throttle.holds(connection) && !this.isStopped && !this.isHolding;
+    const waits = connection.clogged || connection.awaitsMemory || hasFullReadAhead(connection);
+    return !waits && !this.throttle.isThrottled(connection) && !this.isStopped && !this.isHolding;
   }
 
   /** Decides where the connection's next input comes from: the socket, the backlog, or neither. */
-  read(connection: Connection): void {
+  updateReading(connection: Connection): void {
     const { socket, backlog, clogged, isEnded, client } = connection;
     if (isEnded) return;
     const wantsInput = this.#wantsInput(connection);

@@ -11,7 +11,7 @@
 import { hasFunction } from '../../commands/commands.js';
 import { type Limits, requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
 import { Failure, Status } from '../../commands/replies/reply.js';
-import { commandNamed, fitsArity, wrongNumber } from '../../commands/table/lookup.js';
+import { commandNamed, fitsArity, wrongArgCount } from '../../commands/table/lookup.js';
 import { firstArgs, isSubscriber, type Submitted } from '../../executor/client.js';
 import { failure } from '../../executor/errors.js';
 import { listings } from '../../executor/listing/listing.js';
@@ -22,7 +22,7 @@ import { isExecutable, type RedisCommand } from '../../protocol/redis-row.js';
 import { ArgBlocks, maxArgs, PackedArgs } from '../../store/packed-args.js';
 import { defaultLimits, LargeInput } from '../../store/store.js';
 import type { Connection } from './connection.js';
-import { Gathered } from './gathered.js';
+import { LargeInputBuffer } from './gathered.js';
 import type { Input } from './input.js';
 import { Lease, type Pool } from './memory/pool.js';
 
@@ -33,7 +33,7 @@ interface Dependencies {
 
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** The memory overhead of one argument on the thread that runs the request. */
-const argBytes = 64;
+const argOverheadBytes = 64;
 /** Reserved ahead for arguments whose length is not known yet: one read of a socket. */
 const aheadBytes = 65_536;
 
@@ -41,9 +41,9 @@ const tooSlow = new Failure('TRYAGAIN this large request came too slowly while o
 const queued = new Status('QUEUED');
 
 /** The result of a complete large request or EXEC: a reply, or a request that holds memory until `release`. */
-export type Taken = Failure | Status | { readonly request: Submitted; readonly release: () => void };
+export type LargeRequestResult = Failure | Status | { readonly request: Submitted; readonly release: () => void };
 
-export class Intake {
+export class LargeRequests {
   readonly #executor: Dependencies;
   readonly #input: Input;
   readonly #pool: Pool;
@@ -56,8 +56,8 @@ export class Intake {
     this.#pool = pool;
   }
 
-  #begin(connection: Connection, privateBytes = 0): Gathered {
-    const gathered = new Gathered(new ArgBlocks(privateBytes));
+  #begin(connection: Connection, privateBytes = 0): LargeInputBuffer {
+    const gathered = new LargeInputBuffer(new ArgBlocks(privateBytes));
     // The node cannot hold back a first piece, which may be long.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
@@ -66,23 +66,23 @@ export class Intake {
   }
 
   /** Takes large input from the store. Returns a result once a request is complete. */
-  take(connection: Connection, what: LargeInput, bytes: Buffer): Taken | undefined {
-    if (what === LargeInput.piece) this.#piece(connection, bytes);
-    else if (what === LargeInput.queue) this.#queue(connection, bytes);
+  take(connection: Connection, what: LargeInput, bytes: Buffer): LargeRequestResult | undefined {
+    if (what === LargeInput.piece) this.#appendToRequest(connection, bytes);
+    else if (what === LargeInput.queue) this.#appendToQueue(connection, bytes);
     else if (what === LargeInput.discard) this.discard(connection, false);
     else return this.#end(connection, what === LargeInput.endQueued);
     return undefined;
   }
 
   /** Takes the next bytes of a request, as RESP has them. */
-  #piece(connection: Connection, bytes: Buffer): void {
+  #appendToRequest(connection: Connection, bytes: Buffer): void {
     connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
     // Memory is reserved only for the argument that had already begun.
     const isReserved = !connection.awaitsMemory;
     for (let at = 0; at < bytes.length && !request.refusal; ) {
-      if (request.left > 0) {
-        const taken = Math.min(request.left, bytes.length - at);
+      if (request.remainingArgBytes > 0) {
+        const taken = Math.min(request.remainingArgBytes, bytes.length - at);
         request.write(bytes, at, at + taken, isReserved && at === 0);
         at += taken;
         continue;
@@ -97,18 +97,18 @@ export class Intake {
     this.#reserve(connection);
   }
 
-  #beginArg(connection: Connection, request: Gathered, length: number): void {
+  #beginArg(connection: Connection, request: LargeInputBuffer, length: number): void {
     const { limits } = this.#executor;
     if (length > limits.valueBytes) this.#refuse(connection, valueTooLarge(length, limits));
     else if (this.#admits(connection, length, 1)) {
-      if (request.args.count === 1) request.secondBytes = length;
+      if (request.args.count === 1) request.secondArgBytes = length;
       request.begin(length);
-      request.longest = Math.max(request.longest, length);
+      request.longestArgBytes = Math.max(request.longestArgBytes, length);
     }
   }
 
   /** Takes the next commands of a queue, as packed arguments. */
-  #queue(connection: Connection, bytes: Buffer): void {
+  #appendToQueue(connection: Connection, bytes: Buffer): void {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
     const count = new PackedArgs([bytes]).skip(Number.POSITIVE_INFINITY);
@@ -123,13 +123,13 @@ export class Intake {
     const { largeRequest, largeQueue } = connection;
     const bytes = moreBytes + (largeRequest?.args.bytes ?? 0) + (largeQueue?.args.bytes ?? 0);
     const count = moreArgs + (largeRequest?.args.count ?? 0) + (largeQueue?.args.count ?? 0);
-    if (bytes <= maxTransaction || bytes + argBytes * count <= requestBytesOf(limits)) return true;
+    if (bytes <= maxTransaction || bytes + argOverheadBytes * count <= requestBytesOf(limits)) return true;
     this.#refuse(connection, requestTooLarge(limits));
     return false;
   }
 
   /** Validates a complete request, and submits it. With `isQueued`, appends it to the MULTI queue instead. */
-  #end(connection: Connection, isQueued: boolean): Taken {
+  #end(connection: Connection, isQueued: boolean): LargeRequestResult {
     const request = connection.largeRequest!;
     connection.largeRequest = undefined;
     const refusal = request.refusal ?? refusalOf(this.#executor, request, connection, isQueued);
@@ -146,7 +146,7 @@ export class Intake {
   }
 
   /** Submits a complete large queue. `args` are the arguments of the EXEC itself. */
-  exec(connection: Connection, args: readonly string[]): Taken {
+  exec(connection: Connection, args: readonly string[]): LargeRequestResult {
     const queue = connection.largeQueue!;
     connection.largeQueue = undefined;
     if (queue.refusal) return queue.refusal;
@@ -158,7 +158,7 @@ export class Intake {
   }
 
   /** A request of up to `roundBytes` may run in a round. A larger one stays packed, for a thread. */
-  #submit(connection: Connection, gathered: Gathered, roundBytes: number): Taken {
+  #submit(connection: Connection, gathered: LargeInputBuffer, roundBytes: number): LargeRequestResult {
     const { packed, bytes } = gathered.args;
     const stream = new PackedArgs(packed.blocks);
     const name = stream.take(1);
@@ -177,24 +177,25 @@ export class Intake {
 
   /** Refuses both the request and its queue, because the rest of the request may never arrive. */
   #refuse(connection: Connection, refusal: Failure): void {
-    for (const gathered of growingOf(connection)) gathered.refuse(refusal);
+    for (const gathered of incompleteInputOf(connection)) gathered.refuse(refusal);
     this.#reserve(connection);
   }
 
   /** Counts what a connection has sent, and reserves what it will send next. */
   #reserve(connection: Connection): void {
-    const growing = growingOf(connection);
+    const growing = incompleteInputOf(connection);
     if (growing.length === 0) return void this.#detach(connection)?.release();
     const lease = this.#leases.get(connection) ?? this.#newLease(connection);
     const received = growing.reduce((sum, { bytes }) => sum + bytes, 0);
-    const wanted = received + (growing[0]!.left || aheadBytes);
+    const wanted = received + (growing[0]!.remainingArgBytes || aheadBytes);
     lease.resize(Math.max(lease.bytes, received));
     const granted = (): void => this.#setWaiting(connection, false);
     this.#setWaiting(connection, !this.#pool.reserve(lease, wanted, granted));
   }
 
   #newLease(connection: Connection): Lease {
-    const isRead = () => !connection.awaitsMemory && !this.#input.isHolding && (!connection.held || connection.clogged);
+    const isRead = () =>
+      !connection.awaitsMemory && !this.#input.isHolding && (!connection.isSlotHeld || connection.clogged);
     const lease: Lease = new Lease(this.#pool, {
       isAwaited: () => this.#leases.get(connection) === lease && isRead(),
       transferredBytes: () => connection.inputBytes,
@@ -217,13 +218,13 @@ export class Intake {
   #setWaiting(connection: Connection, waits: boolean): void {
     if (connection.awaitsMemory === waits) return;
     connection.awaitsMemory = waits;
-    this.#input.read(connection);
+    this.#input.updateReading(connection);
   }
 }
 
 /** The input of a connection that is still arriving, and holds memory. */
-const growingOf = ({ largeRequest, largeQueue }: Connection): Gathered[] =>
-  [largeRequest, largeQueue].filter((one): one is Gathered => one !== undefined && !one.refusal);
+const incompleteInputOf = ({ largeRequest, largeQueue }: Connection): LargeInputBuffer[] =>
+  [largeRequest, largeQueue].filter((one): one is LargeInputBuffer => one !== undefined && !one.refusal);
 
 /** Whether a command stores, computes on or sends its arguments. The others keep the limits of the kernel. */
 function takesLarge(row: RedisCommand): boolean {
@@ -237,21 +238,22 @@ const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes}
 /** Applies the kernel's validation to a large request. The executor checks permissions for later arguments. */
 function refusalOf(
   { server }: Dependencies,
-  request: Gathered,
+  request: LargeInputBuffer,
   { client, permissions }: Connection,
   isQueued: boolean,
 ): Failure | undefined {
-  const { args: argBlocks, longest, secondBytes } = request;
+  const { args: argBlocks, longestArgBytes, secondArgBytes } = request;
   const { blocks, count } = argBlocks.packed;
   const args = new PackedArgs(blocks).take(firstArgs, maxKey + 1);
   const row = commandNamed(args[0]!);
   if (!row || !takesLarge(row) || isSubscriber(client!))
-    return longest > maxValue
-      ? longValue(longest)
+    return longestArgBytes > maxValue
+      ? longValue(longestArgBytes)
       : new Failure(`ERR request of more than ${maxLine} bytes; it was skipped`);
-  if (!fitsArity(row, { length: count })) return wrongNumber(row.name);
+  if (!fitsArity(row, { length: count })) return wrongArgCount(row.name);
   // The node's own thread works on the source of a script, and on the name of a channel.
-  if ((row.needs === 'script' || row.needs === 'publish') && secondBytes > maxValue) return longValue(secondBytes);
+  if ((row.needs === 'script' || row.needs === 'publish') && secondArgBytes > maxValue)
+    return longValue(secondArgBytes);
   if (permissions === 'all') return undefined;
   const user = permissions === 'none' ? undefined : permissions;
   const denial = denialOfResp(user, redisCommands.indexOf(row), argsOf(args));

@@ -23,7 +23,7 @@ import type { ClientMemory } from './memory/client-memory.js';
 import type { Lease, Pool } from './memory/pool.js';
 import { MessageQueue } from './message-queue.js';
 import { PacedSocket } from './paced-socket.js';
-import { Unread } from './unread.js';
+import { UnreadOutput } from './unread.js';
 
 interface Dependencies {
   readonly connections: Connections;
@@ -63,7 +63,7 @@ export class Output {
     this.messages.flush(connection);
     if (connection.client!.replies !== 'on') return;
     connection.socket.writeCopy(bytes, start, end);
-    this.#wrote(connection, end - start);
+    this.#afterWrite(connection, end - start);
   }
 
   /** Writes part of a long reply from borrowed memory, which is copied only if the socket does not take it at once. */
@@ -108,7 +108,7 @@ export class Output {
     this.messages.flush(connection);
     if (connection.isEnded) return;
     if (text !== '') connection.socket.writeLatin1(text);
-    this.#wrote(connection, text.length);
+    this.#afterWrite(connection, text.length);
   }
 
   /** The socket gets each piece when it has taken the last, so subscribers can share the chunks of a message. */
@@ -123,11 +123,11 @@ export class Output {
       bytes += chunk.length;
     }
     this.#pumpSoon(connection);
-    this.#wrote(connection, bytes);
+    this.#afterWrite(connection, bytes);
   }
 
   /** Counts a write, and stops executing the commands of a client that does not read. */
-  #wrote(connection: Connection, bytes: number): void {
+  #afterWrite(connection: Connection, bytes: number): void {
     this.#node.connections.totals.outputBytes += bytes;
     connection.outputBytes += bytes;
     const { queued } = connection.socket;
@@ -142,12 +142,12 @@ export class Output {
     connection.clogged = clogged;
     if (connection.slot < 0) return;
     this.#replica.store.pause(connection.slot, clogged);
-    this.#node.connections.input.read(connection);
+    this.#node.connections.input.updateReading(connection);
     if (!clogged) this.#replica.wake();
   }
 
-  #unreadOf(connection: Connection): Unread {
-    connection.unread ??= new Unread(connection, this.#node.connections.memory, () => this.#evict(connection));
+  #unreadOf(connection: Connection): UnreadOutput {
+    connection.unread ??= new UnreadOutput(connection, this.#node.connections.memory, () => this.#evict(connection));
     return connection.unread;
   }
 
@@ -160,7 +160,7 @@ export class Output {
   }
 
   /** Called when the socket can take more output. */
-  drained(connection: Connection): void {
+  onDrain(connection: Connection): void {
     const { paced, socket, unread, backlog } = connection;
     if (paced && !paced.pump()) this.#pumpSoon(connection);
     unread?.count();
@@ -173,7 +173,7 @@ export class Output {
     this.#toPump.add(connection);
     this.#replica.env.timers.defer(() => {
       this.#toPump.delete(connection);
-      if (connection.paced!.isBusy) this.#replica.guard(() => this.drained(connection));
+      if (connection.paced!.isBusy) this.#replica.guard(() => this.onDrain(connection));
     });
   }
 
@@ -186,7 +186,7 @@ export class Output {
 
   /** Whether the store may answer deferred reads. If not, the node wakes when it may. */
   admitsReads(): boolean {
-    const hasReads = this.#replica.store.aside > 0;
+    const hasReads = this.#replica.store.deferredConnections > 0;
     if (!hasReads) this.#readsSince = this.#pool.blockedMs;
     if (this.#pool.hasSpace()) return true;
     if (this.#holdsReads || !hasReads) return false;

@@ -5,7 +5,7 @@ import type { Lease } from './memory/pool.js';
 
 const pieceBytes = 128 * 1024;
 /** After this many bytes to one client, the node serves the others. */
-const bytesInRow = 4 * 1024 ** 2;
+const bytesPerSlice = 4 * 1024 ** 2;
 
 interface Pending {
   readonly bytes: Uint8Array;
@@ -16,10 +16,10 @@ interface Pending {
 export class PacedSocket implements Socket {
   readonly #socket: Socket;
   #shortBytes = 0;
-  /** The chunks by sequence number, starting at `#first`. `#at` bytes of the first chunk are written. */
+  /** The chunks by sequence number, starting at `#first`. `#writtenBytes` bytes of the first chunk are written. */
   readonly #pending = new Map<number, Pending>();
   #first = 0;
-  #at = 0;
+  #writtenBytes = 0;
   #isEnded = false;
 
   constructor(socket: Socket) {
@@ -45,7 +45,7 @@ export class PacedSocket implements Socket {
 
   /** The part of the first chunk that the socket has got. The chunk counts in full until its end. */
   get startedBytes(): number {
-    return this.#at;
+    return this.#writtenBytes;
   }
 
   get isBusy(): boolean {
@@ -81,13 +81,13 @@ export class PacedSocket implements Socket {
   /** Writes as much as the socket takes. Returns false if it stopped early, in which case no `drain` will follow. */
   pump(): boolean {
     for (let written = 0; this.isBusy && !this.isBlocked; ) {
-      if (written >= bytesInRow) return false;
+      if (written >= bytesPerSlice) return false;
       const { bytes } = this.#pending.get(this.#first)!;
-      const piece = bytes.subarray(this.#at, this.#at + pieceBytes);
+      const piece = bytes.subarray(this.#writtenBytes, this.#writtenBytes + pieceBytes);
       this.#socket.write(piece);
-      this.#at += piece.length;
+      this.#writtenBytes += piece.length;
       written += piece.length + 1_024;
-      if (this.#at === bytes.length) this.#shift();
+      if (this.#writtenBytes === bytes.length) this.#shift();
     }
     if (this.#isEnded && !this.isBusy) this.#socket.end();
     return true;
@@ -96,7 +96,7 @@ export class PacedSocket implements Socket {
   #shift(): void {
     const { bytes, lease } = this.#pending.get(this.#first)!;
     this.#pending.delete(this.#first++);
-    this.#at = 0;
+    this.#writtenBytes = 0;
     if (lease) lease.pool.share(lease, bytes, -1);
     else this.#shortBytes -= bytes.length;
   }

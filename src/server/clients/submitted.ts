@@ -8,13 +8,13 @@ import { redisRows } from '../../protocol/redis-commands.js';
 import { isExecutable } from '../../protocol/redis-row.js';
 import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.js';
 import type { ConnectionHost } from './host.js';
-import type { Taken } from './large-requests.js';
+import type { LargeRequestResult } from './large-requests.js';
 
 /** The requests of one connection in one drain of the store: at least one, or else large input. */
 export interface SubmittedRun {
   readonly client: Client;
   readonly requests: Submitted[];
-  readonly large?: Taken;
+  readonly large?: LargeRequestResult;
 }
 
 /** The replies to a run. The executor takes any run that has a command on keys. */
@@ -40,10 +40,10 @@ export function dropRun({ large }: SubmittedRun): void {
   if (large && 'release' in large) large.release();
 }
 
-async function answerLarge(node: ConnectionHost, client: Client, large: Taken): Promise<string> {
+async function answerLarge(node: ConnectionHost, client: Client, large: LargeRequestResult): Promise<string> {
   if (!('request' in large)) {
     const reply = encode(large, false);
-    node.replica.meters.replied(reply);
+    node.replica.meters.recordReply(reply);
     return reply;
   }
   const { request, release } = large;

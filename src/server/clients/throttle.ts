@@ -14,7 +14,7 @@
  * are *crowded* if they hold more than the budget while the heap is nearly full. Slow ones would then outgrow it before
  * any is complete, so only those yield that have stopped sending.
  *
- * Invariants: no single sender makes another one wait. A turn lasts beyond `maxPlaceMs` only while the request grows.
+ * Invariants: no single sender makes another one wait. A turn lasts beyond `maxTurnMs` only while the request grows.
  */
 
 import { commandNamed } from '../../commands/table/lookup.js';
@@ -31,7 +31,7 @@ const fullChunkBytes = 65_536;
 const iterationBytes = 2 * 1024 ** 2;
 /** The minimum charge for a sender, because more bytes are likely to follow. */
 const minSenderBytes = 256 * 1024;
-const maxPlaceMs = 10_000;
+const maxTurnMs = 10_000;
 /** How far a sender may fall behind this rate while the node would read it. */
 const maxLagMs = 200;
 const minBytesPerMs = 2_000;
@@ -66,7 +66,7 @@ export class Throttle {
   /** The current senders, oldest first. */
   readonly #senders = new Map<Connection, Sender>();
   /** The connections whose last command, of those that began while the budget was used up, was plain. */
-  readonly #plain = new WeakSet<Connection>();
+  readonly #plainConnections = new WeakSet<Connection>();
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
@@ -77,7 +77,7 @@ export class Throttle {
   #checkedAt = 0;
   #timer: Timer | undefined;
 
-  /** `changed` is called when the result of `holds` changes for a connection. */
+  /** `changed` is called when the result of `isThrottled` changes for a connection. */
   constructor(replica: ReplicaApi, pool: Pool, changed: (connection: Connection) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
@@ -85,7 +85,7 @@ export class Throttle {
     this.#changed = changed;
   }
 
-  holds(connection: Connection): boolean {
+  isThrottled(connection: Connection): boolean {
     return this.#senders.get(connection)?.waits ?? false;
   }
 
@@ -96,13 +96,13 @@ export class Throttle {
   defers(connection: Connection, chunk: Uint8Array): boolean {
     if (chunk.length < fullChunkBytes || connection.largeRequest || this.#senders.has(connection)) return false;
     if (!this.#isFull && this.#iterationBytes < iterationBytes) return false;
-    this.fed(connection, chunk);
+    this.onFed(connection, chunk);
     this.#replica.wake();
     return true;
   }
 
   /** Accounts for a chunk that was fed to the store. */
-  fed(connection: Connection, chunk: Uint8Array): void {
+  onFed(connection: Connection, chunk: Uint8Array): void {
     if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
     connection.uncountedBytes += chunk.length;
     const bytes = connection.uncountedBytes;
@@ -134,25 +134,25 @@ export class Throttle {
     const name = commandHead.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
     if (name === undefined) return;
     const row = commandNamed(name);
-    if (row?.group === 'scripting' || row?.name === 'multi') this.#plain.delete(connection);
-    else this.#plain.add(connection);
+    if (row?.group === 'scripting' || row?.name === 'multi') this.#plainConnections.delete(connection);
+    else this.#plainConnections.add(connection);
   }
 
   /** Called when a connection's requests go to the executor, which keeps their bytes until it answers. */
-  submitted(connection: Connection): void {
+  onSubmitted(connection: Connection): void {
     const sender = this.#senders.get(connection);
     if (sender) [sender.isSubmitted, sender.hasReply] = [true, false];
   }
 
   /** Records a reply of the store for the next `admit`. A QUEUED is ignored if its EXEC is submitted by then. */
-  replied(connection: Connection): void {
+  onStoreReply(connection: Connection): void {
     connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (sender) sender.hasReply = true;
   }
 
   /** Called when the executor has answered. Only an open transaction is still charged. */
-  answered(connection: Connection): void {
+  onExecutorReply(connection: Connection): void {
     connection.uncountedBytes = 0;
     const sender = this.#senders.size > 0 && this.#senders.get(connection);
     if (!sender) return;
@@ -187,7 +187,7 @@ export class Throttle {
     for (const [connection, sender] of this.#senders) {
       const { largeRequest, largeQueue } = connection;
       const mayPass = !yields(sender, this.#isCrowded && !pool.hasSpace());
-      if (mayPass && this.#plain.has(connection)) passing ??= connection;
+      if (mayPass && this.#plainConnections.has(connection)) passing ??= connection;
       const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
       if (waits) store.keepTransactionAlive?.(connection.slot);
@@ -210,8 +210,8 @@ export class Throttle {
   #update(now: number, elapsedMs: number): number {
     let totalBytes = 0;
     for (const [connection, sender] of this.#senders) {
-      const { isEnded, held, awaitsMemory, largeRequest, inputBytes } = connection;
-      const isAwaited = !sender.waits && !sender.isSubmitted && !held && !awaitsMemory;
+      const { isEnded, isSlotHeld, awaitsMemory, largeRequest, inputBytes } = connection;
+      const isAwaited = !sender.waits && !sender.isSubmitted && !isSlotHeld && !awaitsMemory;
       if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
       if (inputBytes !== sender.inputBytes) sender.idleMs = 0;
       else if (isAwaited) sender.idleMs += elapsedMs;
@@ -228,7 +228,7 @@ export class Throttle {
   #setWaiting(connection: Connection, sender: Sender, waits: boolean): void {
     if (sender.waits === waits) return;
     sender.waits = waits;
-    this.#lease.pool.heldBack += waits ? 1 : -1;
+    this.#lease.pool.throttledCount += waits ? 1 : -1;
     this.#changed(connection);
   }
 }
@@ -255,4 +255,4 @@ function extendTurn(sender: Sender, now: number): void {
 }
 
 const isOverdue = ({ clogged, client }: Connection, sender: Sender, now: number): boolean =>
-  clogged || client?.isBlocked || (!sender.waits && !sender.isSubmitted && now - sender.admittedAt >= maxPlaceMs);
+  clogged || client?.isBlocked || (!sender.waits && !sender.isSubmitted && now - sender.admittedAt >= maxTurnMs);

@@ -19,7 +19,7 @@ interface Traffic {
   readonly outputBytes: number;
 }
 
-export class Unread implements Holder {
+export class UnreadOutput implements Holder {
   readonly short: Lease;
   readonly messages: Lease;
   /** Replies that are sent in pieces, and whose own pool was full. */

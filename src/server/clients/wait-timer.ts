@@ -15,7 +15,7 @@ export class WaitTimer {
   /** Called at the end of each loop iteration. Sets the timer, unless an earlier one is pending. */
   tick(): void {
     const replica = this.#replica;
-    const due = replica.store.waitsDue;
+    const due = replica.store.nextWaitDeadline;
     if (due >= this.#due) return;
     this.stop();
     this.#due = due;

@@ -13,8 +13,8 @@ const maxRunning = 100;
 type Running = Readonly<Record<string, string | number>>;
 
 /** The long requests of this node, as JSON of Latin-1 texts. */
-export function runningHere({ executor, replica }: CommandHost): string {
-  const running = [...executor.activity.long].slice(0, maxRunning).map((trace): Running => {
+export function localLongRequests({ executor, replica }: CommandHost): string {
+  const running = [...executor.activity.longRequests].slice(0, maxRunning).map((trace): Running => {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
     return {
       node: replica.id,
@@ -26,14 +26,14 @@ export function runningHere({ executor, replica }: CommandHost): string {
       'running-ms': runningMs,
       'waiting-ms': waitingMs,
       'reserved-ms': reservedMs,
-      'holds-reservation': Number(trace.reservation.isOn),
+      'holds-reservation': Number(trace.reservation.isRunning),
     };
   });
   return JSON.stringify(running);
 }
 
 async function running({ node }: Request): Promise<Reply> {
-  const lists = [runningHere(node), ...(await askOthers(node, ['running', 'requests']))];
+  const lists = [localLongRequests(node), ...(await askOthers(node, ['running', 'requests']))];
   return lists.flatMap((list) => JSON.parse(list) as Running[]).map((one) => new Fields(Object.entries(one)));
 }
 

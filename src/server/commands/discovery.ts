@@ -11,7 +11,7 @@
  * A client whose node is frozen loses no connection, and some never ask twice. They listen to Sentinel's events.
  */
 
-import { Failure, Fields, ok, Prose, type Reply } from '../../commands/replies/reply.js';
+import { Failure, Fields, ok, type Reply, VerbatimText } from '../../commands/replies/reply.js';
 import type { Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
@@ -19,7 +19,7 @@ import { members } from '../clients/status.js';
 import type { CommandHost, Handler, Request, Subcommands } from './handler.js';
 import { keySlot, SLOTS } from './slots.js';
 
-interface Place {
+interface MemberInfo {
   readonly id: string;
   readonly host: string;
   readonly port: number;
@@ -33,7 +33,7 @@ interface Place {
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
 /** The members, the leader first; undefined: no leader is known. */
-function places(node: CommandHost): readonly Place[] | undefined {
+function memberInfos(node: CommandHost): readonly MemberInfo[] | undefined {
   const leader = node.replica.consensus.leader;
   const found = members(node).map(({ id, address }) => {
     const colon = address.lastIndexOf(':');
@@ -62,7 +62,7 @@ const maxElections = 3;
 const polls = new WeakMap<CommandHost, Promise<void>>();
 
 /** Resolves when there is a leader that this node can reach, or after some elections. */
-function leaderFound(node: CommandHost): Promise<void> {
+function waitForLeader(node: CommandHost): Promise<void> {
   const poll = polls.get(node) ?? pollForLeader(node).finally(() => polls.delete(node));
   polls.set(node, poll);
   return poll;
@@ -72,28 +72,31 @@ async function pollForLeader(node: CommandHost): Promise<void> {
   const { env, options } = node;
   const { consensus, links } = node.replica;
   const deadline = node.replica.now() + maxElections * options.electionMs[1];
-  const isThere = () => consensus.leader === node.replica.id || links.isUp(consensus.leader);
-  while (!isThere() && node.replica.now() < deadline)
+  const isLeaderReachable = () => consensus.leader === node.replica.id || links.isUp(consensus.leader);
+  while (!isLeaderReachable() && node.replica.now() < deadline)
     await new Promise((resolve) => void env.timers.after(pollMs, () => resolve(undefined)));
 }
 
 /** Makes a handler that waits for a leader, and then builds its reply from the member list. */
-function told(tell: (all: readonly Place[], request: Request) => Reply, leaderless: Reply = noLeader): Handler {
+function withMembers(
+  buildReply: (all: readonly MemberInfo[], request: Request) => Reply,
+  leaderless: Reply = noLeader,
+): Handler {
   return async (request) => {
-    await leaderFound(request.node);
-    const all = places(request.node);
-    return all ? tell(all, request) : leaderless;
+    await waitForLeader(request.node);
+    const all = memberInfos(request.node);
+    return all ? buildReply(all, request) : leaderless;
   };
 }
 
 // CLUSTER
 
-function slots(all: readonly Place[]): Reply {
+function slots(all: readonly MemberInfo[]): Reply {
   const found = all.filter(({ isMaster, isUp }) => isMaster || isUp);
   return [[0, SLOTS - 1, ...found.map(({ host, port, id }) => [host, port, id, []])]];
 }
 
-function shards(all: readonly Place[]): Reply {
+function shards(all: readonly MemberInfo[]): Reply {
   const nodes = all.map(
     ({ id, host, port, isMaster, isUp }) =>
       new Fields([
@@ -114,18 +117,18 @@ function shards(all: readonly Place[]): Reply {
   ];
 }
 
-function nodes(all: readonly Place[]): Reply {
+function nodes(all: readonly MemberInfo[]): Reply {
   const master = all[0]!.id;
   const lines = all.map(({ id, host, port, isMaster, isSelf, isUp }) => {
     const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}${isUp ? '' : ',fail'}`;
     const range = isMaster ? ` 0-${SLOTS - 1}` : '';
     return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master} 0 0 1 ${isUp ? '' : 'dis'}connected${range}\n`;
   });
-  return new Prose(lines.join(''));
+  return new VerbatimText(lines.join(''));
 }
 
 function clusterInfo({ node }: Request): Reply {
-  const all = places(node);
+  const all = memberInfos(node);
   const lines = [
     `cluster_state:${all ? 'ok' : 'fail'}`,
     `cluster_slots_assigned:${SLOTS}`,
@@ -137,14 +140,14 @@ function clusterInfo({ node }: Request): Reply {
     `cluster_current_epoch:${node.replica.raft?.term ?? 0}`,
     `cluster_my_epoch:${node.replica.raft?.term ?? 0}`,
   ];
-  return new Prose(`${lines.join('\r\n')}\r\n`);
+  return new VerbatimText(`${lines.join('\r\n')}\r\n`);
 }
 
 export const clusterCommands: Subcommands = {
   info: clusterInfo,
-  slots: told(slots),
-  shards: told(shards),
-  nodes: told(nodes),
+  slots: withMembers(slots),
+  shards: withMembers(shards),
+  nodes: withMembers(nodes),
   myid: ({ node }) => node.replica.id.toString(16).padStart(40, '0'),
   keyslot: ({ args }) => keySlot(args[2]!),
 };
@@ -154,7 +157,12 @@ export const clusterCommands: Subcommands = {
 
 type Field = readonly [name: string, value: string];
 
-function described({ host, port, id, isUp }: Place, name: string, kind: string, more: readonly Field[] = []): Reply {
+function sentinelFields(
+  { host, port, id, isUp }: MemberInfo,
+  name: string,
+  kind: string,
+  more: readonly Field[] = [],
+): Reply {
   return new Fields([
     ['name', name],
     ['ip', host],
@@ -167,9 +175,9 @@ function described({ host, port, id, isUp }: Place, name: string, kind: string, 
   ]);
 }
 
-function master(all: readonly Place[], name: string): Reply {
+function master(all: readonly MemberInfo[], name: string): Reply {
   const others = String(all.length - 1);
-  return described(all[0]!, name, 'master', [
+  return sentinelFields(all[0]!, name, 'master', [
     ['quorum', '1'],
     ['num-slaves', others],
     ['num-other-sentinels', others],
@@ -177,29 +185,29 @@ function master(all: readonly Place[], name: string): Reply {
 }
 
 /** Jedis asks on the connection on which it then subscribes, and ignores a switch of a master with another name. */
-function masterAddress([leader]: readonly Place[], { client, args }: Request): Reply {
+function masterAddress([leader]: readonly MemberInfo[], { client, args }: Request): Reply {
   client.masterName = isMasterName(args[2]) ? args[2] : undefined;
   return [leader!.host, String(leader!.port)];
 }
 
-function replicas(all: readonly Place[]): Reply {
+function replicas(all: readonly MemberInfo[]): Reply {
   return all
     .filter(({ isMaster }) => !isMaster)
-    .map((place) => described(place, `${place.host}:${place.port}`, 'slave'));
+    .map((place) => sentinelFields(place, `${place.host}:${place.port}`, 'slave'));
 }
 
-function sentinels(all: readonly Place[]): Reply {
-  return all.filter(({ isSelf }) => !isSelf).map((place) => described(place, place.id, 'sentinel'));
+function sentinels(all: readonly MemberInfo[]): Reply {
+  return all.filter(({ isSelf }) => !isSelf).map((place) => sentinelFields(place, place.id, 'sentinel'));
 }
 
 export const sentinelCommands: Subcommands = {
-  'get-master-addr-by-name': told(masterAddress),
-  master: told((all, { args }) => master(all, args[2]!)),
+  'get-master-addr-by-name': withMembers(masterAddress),
+  master: withMembers((all, { args }) => master(all, args[2]!)),
   // redis-py asks the next sentinel after an empty list, but not after an error.
-  masters: told((all, { node }) => [master(all, node.options.masterName)], []),
-  replicas: told(replicas),
-  slaves: told(replicas),
-  sentinels: told(sentinels),
+  masters: withMembers((all, { node }) => [master(all, node.options.masterName)], []),
+  replicas: withMembers(replicas),
+  slaves: withMembers(replicas),
+  sentinels: withMembers(sentinels),
   ping: () => ok,
 };
 
@@ -213,7 +221,7 @@ const announceAfterMs = 500;
 export class LeaderAnnouncer {
   readonly #node: CommandHost;
   /** The last leader that this node has known. */
-  #leader: Place | undefined;
+  #leader: MemberInfo | undefined;
   #timer: Timer | undefined;
 
   constructor(node: CommandHost) {
@@ -223,7 +231,7 @@ export class LeaderAnnouncer {
   /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
   tick(): void {
     const node = this.#node;
-    const [old, leader] = [this.#leader, places(node)?.[0]];
+    const [old, leader] = [this.#leader, memberInfos(node)?.[0]];
     if (!leader) return;
     this.#leader = leader;
     if (!old || (old.host === leader.host && old.port === leader.port)) return;
@@ -231,7 +239,7 @@ export class LeaderAnnouncer {
     this.#timer = node.env.timers.after(announceAfterMs, () => node.replica.guard(() => this.#announce(old, leader)));
   }
 
-  #announce(old: Place, leader: Place): void {
+  #announce(old: MemberInfo, leader: MemberInfo): void {
     const { pubsub, options } = this.#node;
     const nameFor = ({ masterName }: Client): string => masterName ?? options.masterName;
     const [from, to] = [old, leader].map(({ host, port }) => `${host} ${port}`);
@@ -243,7 +251,7 @@ export class LeaderAnnouncer {
 // ROLE. The offset of this node is its applied index; those of the others are 0, as in CLUSTER SHARDS.
 
 export function role({ node }: Request): Reply {
-  const [leader, ...others] = places(node) ?? [];
+  const [leader, ...others] = memberInfos(node) ?? [];
   const offset = node.replica.store.applied;
   if (!leader) return ['slave', '?', 0, 'connect', -1];
   if (!leader.isSelf) return ['slave', leader.host, leader.port, leader.isUp ? 'connected' : 'connect', offset];

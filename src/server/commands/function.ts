@@ -1,6 +1,6 @@
 /** The command FUNCTION. Its subcommands throw their errors. */
 
-import { globOf } from '../../commands/listing/glob.js';
+import { compileGlob } from '../../commands/listing/glob.js';
 import { dumpLibraries, sourcesIn } from '../../commands/rdb/libraries.js';
 import { Elements, Failure, ok, type Reply, Status } from '../../commands/replies/reply.js';
 import { libraryOf } from '../../commands/scripts/functions.js';
@@ -18,7 +18,7 @@ import { notBusy } from './script.js';
 const sourceOf = ({ head, code }: Library): string => head + code;
 
 /** Many processes load the same source at their start, so one that the cluster has is not compiled again. */
-async function compiled({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
+async function compileLibraries({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
   const known = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
   const libraries: Library[] = [];
   for (const source of sources) {
@@ -34,7 +34,7 @@ async function compiled({ executor, replica }: CommandHost, sources: readonly st
 }
 
 /** Merges libraries; a replaced one keeps its position. `quote` surrounds the name in the error, as in Redis. */
-function joined(old: readonly Library[], added: readonly Library[], replaces: boolean, quote = "'"): Library[] {
+function mergeLibraries(old: readonly Library[], added: readonly Library[], replaces: boolean, quote = "'"): Library[] {
   const byName = new Map(old.map((library) => [library.name, library]));
   for (const library of added) {
     if (!replaces && byName.has(library.name))
@@ -52,8 +52,8 @@ async function load(request: Request): Promise<Reply> {
   const { node, args } = request;
   const unknown = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
   if (unknown !== undefined) throw new Failure(`ERR Unknown option given: ${unknown}`);
-  const added = await compiled(node, args.slice(-1));
-  await change(request, (old) => joined(old, added, args.length > 3));
+  const added = await compileLibraries(node, args.slice(-1));
+  await change(request, (old) => mergeLibraries(old, added, args.length > 3));
   return added[0]!.name;
 }
 
@@ -65,8 +65,8 @@ async function restore(request: Request): Promise<Reply> {
     throw new Failure('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   const sources = sourcesIn(args[2]!);
   if (!sources) throw librariesTooLarge;
-  const added = joined([], await compiled(node, sources), false);
-  await change(request, (old) => joined(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
+  const added = mergeLibraries([], await compileLibraries(node, sources), false);
+  await change(request, (old) => mergeLibraries(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
   return ok;
 }
 
@@ -87,7 +87,7 @@ async function flush(request: Request): Promise<Reply> {
   return ok;
 }
 
-function described(library: Library, withCode: boolean): Reply {
+function describeLibrary(library: Library, withCode: boolean): Reply {
   const functions = library.functions.map(({ name, description, flags }) =>
     fields({ name, description, flags: new Elements(flags.map((flag) => new Status(flag))) }),
   );
@@ -105,12 +105,12 @@ async function list({ node, args }: Request): Promise<Reply> {
     else if (++at === args.length) throw new Failure('ERR library name argument was not given');
     else pattern = args[at]!.toLowerCase();
   }
-  const glob = globOf(pattern ?? '*');
+  const glob = compileGlob(pattern ?? '*');
   if (glob instanceof Failure) throw glob;
   const { libraries } = await node.executor.libraries.read();
   const names = libraries.map(({ name }) => name.toLowerCase());
-  const matching = new Set(await node.executor.matcher.names(glob, names));
-  return libraries.filter((_, i) => matching.has(names[i]!)).map((library) => described(library, withCode));
+  const matching = new Set(await node.executor.matcher.matchingNames(glob, names));
+  return libraries.filter((_, i) => matching.has(names[i]!)).map((library) => describeLibrary(library, withCode));
 }
 
 async function stats({ node: { executor } }: Request): Promise<Reply> {

@@ -1,6 +1,6 @@
 /** COMMAND, from the command table. */
 
-import { globOf } from '../../commands/listing/glob.js';
+import { compileGlob } from '../../commands/listing/glob.js';
 import { Elements, Failure, type Reply } from '../../commands/replies/reply.js';
 import { docsOf, fields, statusSet } from '../../commands/table/docs.js';
 import { commandNamed, fitsArity } from '../../commands/table/lookup.js';
@@ -20,7 +20,7 @@ import { scriptSubcommands } from './script.js';
 
 /** COMMAND lists subcommands in the order of their handlers, which is not always that of HELP. */
 function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisCommand[] {
-  const table = tables[name];
+  const table = subcommandTables[name];
   if (!table) return subcommands;
   return [...Object.keys(table), 'help'].map((sub) => redisRows.get(`${name}|${sub}`)!);
 }
@@ -68,7 +68,9 @@ function describe(one: RedisCommand): Reply {
 
 /** Several times the number of rows. A request may name one command very often, and each gets a long reply. */
 const maxDescriptions = 2_000;
-const tooMany = new Failure(`ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`);
+const tooManyCommands = new Failure(
+  `ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`,
+);
 
 function infoOf(names: readonly string[]): Reply {
   const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
@@ -77,18 +79,18 @@ function infoOf(names: readonly string[]): Reply {
     if (one) count += 1 + one.subcommands.length;
     return count > maxDescriptions;
   });
-  return isTooLong ? tooMany : found.map((one) => (one ? describe(one) : null));
+  return isTooLong ? tooManyCommands : found.map((one) => (one ? describe(one) : null));
 }
 
-function named(pattern: string): readonly RedisCommand[] | Failure {
-  const glob = globOf(pattern);
+function commandsMatching(pattern: string): readonly RedisCommand[] | Failure {
+  const glob = compileGlob(pattern);
   return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
 }
 
 const filters = new Map<string, (arg: string) => readonly RedisCommand[] | Failure>([
   ['module', () => []],
   ['aclcat', (arg) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${arg}`))],
-  ['pattern', named],
+  ['pattern', commandsMatching],
 ]);
 
 /** COMMAND LIST [FILTERBY kind value]. */
@@ -143,7 +145,7 @@ export const subcommands: Readonly<Record<string, Subcommands>> = {
 };
 
 /** All commands that have subcommands. */
-export const tables: Readonly<Record<string, Readonly<Record<string, object>>>> = {
+export const subcommandTables: Readonly<Record<string, Readonly<Record<string, object>>>> = {
   ...subcommands,
   command: commandCommands,
   pubsub: pubsubSubcommands,

@@ -8,23 +8,23 @@
  */
 
 import { encodeFor } from '../../commands/replies/line-reply.js';
-import { Failure, ok, type Reply, Several, Status } from '../../commands/replies/reply.js';
+import { Failure, MultipleReplies, ok, type Reply, Status } from '../../commands/replies/reply.js';
 import { helpOf } from '../../commands/table/docs.js';
-import { commandNamed, subcommandNamed, subcommandProblem, wrongNumber } from '../../commands/table/lookup.js';
+import { commandNamed, subcommandNamed, subcommandProblem, wrongArgCount } from '../../commands/table/lookup.js';
 import { acknowledgingReplicas, wait, waitForDisks } from '../../commands/wait.js';
 import type { Client } from '../../executor/client.js';
 import { isSubscriber } from '../../executor/client.js';
-import { inSlices, itemsInRow } from '../../executor/pause.js';
-import { stranger } from '../../replica/users/users.js';
+import { inSlices, itemsPerSlice } from '../../executor/pause.js';
+import { anonymousIdentity } from '../../replica/users/users.js';
 import { armCaching, noteQueued } from '../notifications/tracking-commands.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { auth, lineLogin } from './acl.js';
-import { monitor, runningHere } from './activity.js';
+import { localLongRequests, monitor } from './activity.js';
 import { audited } from './audit.js';
 import { hello, namedClients } from './clients.js';
 import { role } from './discovery.js';
 import { type CommandHost, type Handler, type Request, subcommand } from './handler.js';
-import { command, subcommands, tables } from './help.js';
+import { command, subcommands, subcommandTables } from './help.js';
 import { info } from './info.js';
 
 const handlers: Readonly<Record<string, Handler>> = {
@@ -37,7 +37,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     node.tracking.forget(client);
     client.database = 0;
     client.name = '';
-    client.identity = stranger;
+    client.identity = anonymousIdentity;
     client.version = 2;
     if (client.replies === 'off') client.replies = 'on';
     client.isReadOnly = false;
@@ -79,34 +79,34 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
   if (name === 'client' && client.hasSentCaching) armCaching(client);
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
-  const refused = isSubscriber(client) ? toSubscriber(request) : undefined;
-  const reply = refused ?? (name === 'multi' ? queued(request) : execute(request));
+  const refused = isSubscriber(client) ? subscriberModeReply(request) : undefined;
+  const reply = refused ?? (name === 'multi' ? queueCommand(request) : execute(request));
   const finish = (known: Reply): string | Promise<string> => {
     const called = name === 'multi' && !refused ? args[1]! : name;
     if (known instanceof Failure) node.replica.store.failedCalls?.addReply(called, encodeFor(client, known));
     else if (isPushed) writeAhead(encodeFor(client, known));
-    return encoded(request, known);
+    return encodeInSlices(request, known);
   };
   return reply instanceof Promise ? reply.then(finish) : finish(reply);
 }
 
 /** Encodes a reply, in slices if it is a long array, which may have one element per argument. */
-function encoded({ node, client }: Request, reply: Reply): string | Promise<string> {
-  if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsInRow)
+function encodeInSlices({ node, client }: Request, reply: Reply): string | Promise<string> {
+  if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsPerSlice)
     return encodeFor(client, reply);
-  const encoding = inSlices(node, reply, (some) => [encodeFor(client, new Several(some))]);
+  const encoding = inSlices(node, reply, (some) => [encodeFor(client, new MultipleReplies(some))]);
   return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }
 
-export function answerMembers(node: CommandHost): void {
+export function registerPeerHandlers(node: CommandHost): void {
   node.replica.peers.on('clients', ([type]) => namedClients(node, type));
-  node.replica.peers.on('running', () => runningHere(node));
+  node.replica.peers.on('running', () => localLongRequests(node));
 }
 
 /** Answers a command that is not about keys. */
 export function execute(request: Request): Reply | Promise<Reply> {
   const name = request.args[0]!.toLowerCase();
-  if (Object.hasOwn(tables, name)) request.client.subcommand = subcommandNamed(request.args)?.name ?? '';
+  if (Object.hasOwn(subcommandTables, name)) request.client.subcommand = subcommandNamed(request.args)?.name ?? '';
   if (asksForHelp(request.args)) return helpOf(name);
   const handler = handlers[name];
   if (!handler) throw new Error(`no answer to ${name}, which the command table leaves to the node`);
@@ -114,10 +114,10 @@ export function execute(request: Request): Reply | Promise<Reply> {
 }
 
 const asksForHelp = (args: readonly string[]): boolean =>
-  args.length === 2 && Object.hasOwn(tables, args[0]!.toLowerCase()) && args[1]!.toLowerCase() === 'help';
+  args.length === 2 && Object.hasOwn(subcommandTables, args[0]!.toLowerCase()) && args[1]!.toLowerCase() === 'help';
 
 /** The reply to a command that follows MULTI: it is queued, unless it has a subcommand that does not exist. */
-function queued(request: Request): Reply {
+function queueCommand(request: Request): Reply {
   const { client, args } = request;
   const [, ...command] = args;
   noteQueued(request, command);
@@ -127,10 +127,10 @@ function queued(request: Request): Reply {
 }
 
 /** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */
-function toSubscriber({ args }: Request): Reply | undefined {
+function subscriberModeReply({ args }: Request): Reply | undefined {
   const name = args[0]!.toLowerCase();
   if (commandNamed(name)?.forSubscribers) return undefined;
-  if (name === 'ping') return args.length <= 2 ? ['pong', args[1] ?? ''] : wrongNumber(name);
+  if (name === 'ping') return args.length <= 2 ? ['pong', args[1] ?? ''] : wrongArgCount(name);
   const code = name === 'exec' ? 'EXECABORT Transaction discarded because of:' : 'ERR';
   return new Failure(
     `${code} Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,

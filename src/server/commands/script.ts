@@ -1,7 +1,7 @@
 /** The command SCRIPT. */
 
 import { Failure, ok, type Reply } from '../../commands/replies/reply.js';
-import { overrun, problemOf } from '../../commands/scripts/run.js';
+import { compileError, overrun } from '../../commands/scripts/run.js';
 import { sha1 } from '../../env/sha1.js';
 import { inSlices } from '../../executor/pause.js';
 import { shortBudget } from '../../executor/run-request.js';
@@ -25,7 +25,7 @@ async function show({ node, args }: Request): Promise<Reply> {
 async function load({ node, args }: Request): Promise<Reply> {
   const { scripts, longRequests } = node.executor;
   const source = args[2]!;
-  const early = problemOf(source, shortBudget(node.replica.workClock));
+  const early = compileError(source, shortBudget(node.replica.workClock));
   const problem = early === overrun ? await longRequests.problemOf(source) : early;
   if (problem) return problem;
   await scripts.keep(source);

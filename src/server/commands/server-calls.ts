@@ -4,7 +4,7 @@ import type { Answers } from '../../commands/keyspace.js';
 import { Failure, type Reply, sizeOf } from '../../commands/replies/reply.js';
 import { newClient } from '../../executor/client.js';
 import { pause } from '../../executor/pause.js';
-import { stranger } from '../../replica/users/users.js';
+import { anonymousIdentity } from '../../replica/users/users.js';
 import { pubsubCommands } from '../pubsub/commands.js';
 import { clusterCommands } from './discovery.js';
 import { type CommandHost, type Handler, subcommand } from './handler.js';
@@ -27,29 +27,33 @@ const handlers: Readonly<Record<string, Handler>> = {
 const maxBytes = 2 * 1024 ** 2;
 /** A server call may cost a run, so this also ends a script that makes a new one in each run. */
 const maxServerCalls = 2_000;
-const tooMany = new Failure(
+const tooManyServerCalls = new Failure(
   `ERR a script may make ${maxServerCalls} server-state calls, with ${maxBytes >> 20} MiB in all; nothing was done`,
 );
 /** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
-const resolvedTogether = 1_000;
+const groupBytes = 1_000;
 
 /** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
-export async function lookUp(node: CommandHost, serverCalls: readonly string[], earlier?: Answers): Promise<Answers> {
+export async function answerServerCalls(
+  node: CommandHost,
+  serverCalls: readonly string[],
+  earlier?: Answers,
+): Promise<Answers> {
   const answers = new Map(earlier);
-  if (answers.size + serverCalls.length > maxServerCalls) throw tooMany;
-  const client = newClient(0, '', 0, 'resp', stranger);
+  if (answers.size + serverCalls.length > maxServerCalls) throw tooManyServerCalls;
+  const client = newClient(0, '', 0, 'resp', anonymousIdentity);
   let bytes = sizeOf([...answers]);
   const answer = async (serverCall: string): Promise<void> => {
     const args = JSON.parse(serverCall) as string[];
     const reply: Reply = await handlers[args[0]!.toLowerCase()]!({ node, args, client });
     bytes += sizeOf([serverCall, reply]);
-    if (bytes > maxBytes) throw tooMany;
+    if (bytes > maxBytes) throw tooManyServerCalls;
     answers.set(serverCall, reply);
   };
   const open: Promise<void>[] = [];
   let openBytes = 0;
   for (const serverCall of serverCalls) {
-    if (openBytes >= resolvedTogether) {
+    if (openBytes >= groupBytes) {
       await Promise.all([...open.splice(0), pause(node)]);
       openBytes = 0;
     }

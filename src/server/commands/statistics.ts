@@ -56,7 +56,7 @@ export class Statistics {
   readonly startedAt: number;
   commandsPerSecond = 0;
   readonly #node: Dependencies;
-  #atReset: Counters | undefined;
+  #countersAtReset: Counters | undefined;
   #peakBytes = 0;
   #sample: { readonly at: number; readonly parsed: number };
 
@@ -72,24 +72,24 @@ export class Statistics {
       usedBytes,
       counters: { parsed },
     } = this.#node.replica.store.stats();
-    this.peakWith(usedBytes);
+    this.updatePeak(usedBytes);
     this.commandsPerSecond = Math.round((1_000 * (parsed - this.#sample.parsed)) / Math.max(1, now - this.#sample.at));
     this.#sample = { at: now, parsed };
   }
 
   /** Adds a sample of the used memory, and returns the highest one. */
-  peakWith(usedBytes: number): number {
+  updatePeak(usedBytes: number): number {
     this.#peakBytes = Math.max(this.#peakBytes, usedBytes);
     return this.#peakBytes;
   }
 
   sinceReset(group: keyof Counters): (readonly [name: string, count: number])[] {
-    const before = this.#atReset?.[group];
+    const before = this.#countersAtReset?.[group];
     return Object.entries(countersOf(this.#node)[group]).map(([name, count]) => [name, count - (before?.[name] ?? 0)]);
   }
 
   reset(): void {
-    this.#atReset = countersOf(this.#node);
+    this.#countersAtReset = countersOf(this.#node);
     this.#peakBytes = 0;
     this.#node.executor.activity.times.clear();
   }

@@ -18,7 +18,7 @@ interface Group<Listener> {
 }
 
 /** The changed keys of one prefix. All its listeners get the same object. */
-export interface Changed {
+export interface ChangedKeys {
   readonly keys: Set<string>;
   bytes: number;
 }
@@ -26,7 +26,7 @@ export interface Changed {
 export class Broadcast<Listener> {
   readonly #groups: Group<Listener>[] = [];
   readonly #prefixes = new Map<Listener, readonly string[]>();
-  readonly #changed = new Map<Group<Listener>, Changed>();
+  readonly #changed = new Map<Group<Listener>, ChangedKeys>();
 
   /** The number of distinct prefixes. */
   get size(): number {
@@ -41,7 +41,7 @@ export class Broadcast<Listener> {
       if (disjoint.length === 0 || !prefix.startsWith(disjoint.at(-1)!)) disjoint.push(prefix);
     this.#prefixes.set(listener, disjoint);
     for (const prefix of disjoint) {
-      const at = this.#floor(prefix);
+      const at = this.#floorIndex(prefix);
       if (this.#groups[at]?.prefix === prefix) this.#groups[at].listeners.add(listener);
       else this.#groups.splice(at + 1, 0, { prefix, listeners: new Set([listener]) });
     }
@@ -49,7 +49,7 @@ export class Broadcast<Listener> {
 
   delete(listener: Listener): void {
     for (const prefix of this.#prefixes.get(listener) ?? []) {
-      const at = this.#floor(prefix);
+      const at = this.#floorIndex(prefix);
       const { listeners } = this.#groups[at]!;
       if (listeners.delete(listener) && listeners.size === 0) this.#groups.splice(at, 1);
     }
@@ -57,7 +57,7 @@ export class Broadcast<Listener> {
   }
 
   /** The position of the last group before `end` whose prefix is not above `text`, or -1. */
-  #floor(text: string, end = this.#groups.length): number {
+  #floorIndex(text: string, end = this.#groups.length): number {
     let low = 0;
     for (let high = end; low < high; ) {
       const middle = (low + high) >>> 1;
@@ -69,17 +69,17 @@ export class Broadcast<Listener> {
 
   /** Notes a changed key. */
   add(key: string): void {
-    for (let at = this.#floor(key); at >= 0; ) {
+    for (let at = this.#floorIndex(key); at >= 0; ) {
       const group = this.#groups[at]!;
       let common = 0;
       while (common < group.prefix.length && group.prefix[common] === key[common]) common++;
-      if (common === group.prefix.length) this.#note(group, key);
+      if (common === group.prefix.length) this.#addToGroup(group, key);
       // An earlier prefix of the key is also one of this group's.
-      at = this.#floor(key.slice(0, common), at);
+      at = this.#floorIndex(key.slice(0, common), at);
     }
   }
 
-  #note(group: Group<Listener>, key: string): void {
+  #addToGroup(group: Group<Listener>, key: string): void {
     const changed = this.#changed.get(group) ?? { keys: new Set<string>(), bytes: 0 };
     if (changed.keys.size > maxPendingKeys || changed.keys.has(key)) return;
     changed.keys.add(key);
@@ -88,9 +88,9 @@ export class Broadcast<Listener> {
   }
 
   /** Ends the batch, and visits each listener with changes; null: they exceed its share of the bounds. */
-  drain(visit: (listener: Listener, changes: readonly Changed[] | null) => void): void {
+  drain(visit: (listener: Listener, changes: readonly ChangedKeys[] | null) => void): void {
     if (this.#changed.size === 0) return;
-    const byListener = new Map<Listener, Changed[]>();
+    const byListener = new Map<Listener, ChangedKeys[]>();
     for (const [{ listeners }, changed] of this.#changed)
       for (const listener of listeners) {
         if (!byListener.has(listener)) byListener.set(listener, []);

@@ -5,7 +5,7 @@ import type { Count } from '../../executor/listing/matcher.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
 /** The messages plus subscribers in one slice, which takes a few milliseconds. */
-const workInRow = 2_000;
+const workPerSlice = 2_000;
 
 /** Each step of `deliveries` sends one message. */
 type Job = { readonly deliveries: Iterator<Count>; readonly bytes: number } | { readonly reached: () => void };
@@ -24,13 +24,13 @@ export class EventQueue {
   add(deliveries: Iterator<Count>, bytes: number): void {
     this.#jobs.push({ deliveries, bytes });
     this.bytes += bytes;
-    this.#proceed();
+    this.#runJobs();
   }
 
   /** Calls `reached` after the deliveries so far, and before any later one. */
   afterAll(reached: () => void): void {
     this.#jobs.push({ reached });
-    this.#proceed();
+    this.#runJobs();
   }
 
   dropDeliveries(): void {
@@ -38,14 +38,14 @@ export class EventQueue {
     this.bytes = 0;
   }
 
-  #proceed(): void {
+  #runJobs(): void {
     for (let work = 0; !this.#isPaused && this.#jobs.length > 0; ) {
       const count = this.#step(this.#jobs.first!);
       // Costly patterns are matched in slices of their own.
       if (count instanceof Promise) void count.then(this.#resume);
       else {
         work += 1 + count;
-        if (work < workInRow) continue;
+        if (work < workPerSlice) continue;
         this.#replica.env.timers.defer(this.#resume);
       }
       this.#isPaused = true;
@@ -65,6 +65,6 @@ export class EventQueue {
 
   readonly #resume = (): void => {
     this.#isPaused = false;
-    this.#replica.guardWith(() => this.#proceed(), undefined);
+    this.#replica.guardWith(() => this.#runJobs(), undefined);
   };
 }

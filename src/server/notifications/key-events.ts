@@ -7,7 +7,7 @@
  */
 
 import { eventsIn, type KeyEvent, lostEvents } from '../../commands/events.js';
-import { Glob, globOf } from '../../commands/listing/glob.js';
+import { compileGlob, Glob } from '../../commands/listing/glob.js';
 import type { Client } from '../../executor/client.js';
 import type { Executor } from '../../executor/executor.js';
 import type { Count } from '../../executor/listing/matcher.js';
@@ -37,12 +37,12 @@ const removalChannels = ['expired', 'evicted'].flatMap((event) =>
   Array.from({ length: DATABASE_COUNT }, (_, database) => `__keyevent@${database}__:${event}`),
 );
 /** Matches the channels and patterns that may receive keyspace events. Class K channels can end with any key. */
-export const forKeys = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
+export const keyEventChannelPattern = /^(__key|(_|__|__k|__ke)?[*?[\\])/;
 
 /** An event from the ring, or the encoded events of a request. */
-type Found = KeyEvent | string;
+type CollectedEvent = KeyEvent | string;
 /** The memory overhead of each collected event. */
-const foundBytes = 96;
+const eventOverheadBytes = 96;
 
 export class KeyEvents {
   /** The setting `notify-keyspace-events`, as of the last applied entry. */
@@ -50,7 +50,7 @@ export class KeyEvents {
   isOn = false;
   readonly queue: EventQueue;
   readonly #node: Dependencies;
-  readonly #mayKnow: (client: Client, key: string) => boolean;
+  readonly #maySeeKey: (client: Client, key: string) => boolean;
   #hasWrites = false;
   /** The types of change that make events, a bit each. */
   #types = 0;
@@ -63,11 +63,11 @@ export class KeyEvents {
   /** The rounds that the ring reader has not passed yet, newest first. */
   #rounds: RoundEvents[] = [];
   #requests: RoundEvents['requests'][number][] = [];
-  #found: Found[] = [];
+  #collected: CollectedEvent[] = [];
 
-  constructor(node: Dependencies, mayKnow: (client: Client, key: string) => boolean) {
+  constructor(node: Dependencies, maySeeKey: (client: Client, key: string) => boolean) {
     this.#node = node;
-    this.#mayKnow = mayKnow;
+    this.#maySeeKey = maySeeKey;
     this.queue = new EventQueue(node.replica);
   }
 
@@ -103,58 +103,61 @@ export class KeyEvents {
   }
 
   /** Handles the next change from the ring. */
-  changed(type: number, storedKey: string, revision: number): void {
+  onChange(type: number, storedKey: string, revision: number): void {
     if ((this.#wantedTypes & (1 << type)) === 0) return;
     this.#advanceTo(revision);
     const { name, isWrite } = ringEvents.get(type)!;
     const isInRound = this.#rounds.length > 0 && this.#rounds.at(-1)!.first <= revision;
-    if (!isWrite || !isInRound) this.#found.push([name, storedKey]);
+    if (!isWrite || !isInRound) this.#collected.push([name, storedKey]);
   }
 
   #advanceTo(revision: number): void {
     const [rounds, requests] = [this.#rounds, this.#requests];
-    while (requests.length > 0 && requests.at(-1)!.revision < revision) this.#found.push(requests.pop()!.events);
+    while (requests.length > 0 && requests.at(-1)!.revision < revision) this.#collected.push(requests.pop()!.events);
     while (rounds.length > 0 && rounds.at(-1)!.last < revision) rounds.pop();
   }
 
   /** Queues the collected events after the ring has been read. `omitted` is the result of `RingReader.read`. */
   end(omitted: number | 'overrun'): void {
     this.#advanceTo(Number.POSITIVE_INFINITY);
-    if (this.#found.length === 0 && omitted === 0) return;
-    const found = this.#found.splice(0);
+    if (this.#collected.length === 0 && omitted === 0) return;
+    const found = this.#collected.splice(0);
     const needsDeletions = (this.#wantedTypes & (1 << ChangeType.delete)) !== 0 && !this.#hasOnlyRounds;
-    const bytes = found.reduce((sum, one) => sum + foundBytes + (typeof one === 'string' ? one : one[1]).length, 0);
-    if (omitted === 'overrun' || (omitted !== 0 && needsDeletions)) this.missed();
+    const bytes = found.reduce(
+      (sum, one) => sum + eventOverheadBytes + (typeof one === 'string' ? one : one[1]).length,
+      0,
+    );
+    if (omitted === 'overrun' || (omitted !== 0 && needsDeletions)) this.onEventsMissed();
     else if (found.includes(lostEvents))
-      this.missed('a request had too many events, or ran while their classes changed');
+      this.onEventsMissed('a request had too many events, or ran while their classes changed');
     else if (this.queue.bytes > this.#node.executor.limits.replyBytes)
-      this.missed('events come faster than they leave');
+      this.onEventsMissed('events come faster than they leave');
     else this.queue.add(this.#deliveries(found, this.classes), bytes);
   }
 
-  *#deliveries(found: readonly Found[], classes: string): Generator<Count> {
+  *#deliveries(found: readonly CollectedEvent[], classes: string): Generator<Count> {
     const { executor, pubsub } = this.#node;
     const isMapped = executor.limits.databases === 'on';
     for (const one of found)
       for (const [name, stored] of typeof one === 'string' ? eventsIn(one) : [one]) {
         const [key, database] = isMapped ? [clientKey(stored), databaseOf(stored)] : [stored, 0];
-        const mayKnow = (client: Client): boolean => this.#mayKnow(client, key);
-        if (classes.includes('K')) yield pubsub.notify(`__keyspace@${database}__:${key}`, name, mayKnow);
-        if (classes.includes('E')) yield pubsub.notify(`__keyevent@${database}__:${name}`, key, mayKnow);
+        const maySeeKey = (client: Client): boolean => this.#maySeeKey(client, key);
+        if (classes.includes('K')) yield pubsub.notify(`__keyspace@${database}__:${key}`, name, maySeeKey);
+        if (classes.includes('E')) yield pubsub.notify(`__keyevent@${database}__:${name}`, key, maySeeKey);
       }
   }
 
   /** Closes the connections of all subscribers of events. */
-  missed(cause = 'this node may have missed events of keys'): void {
+  onEventsMissed(cause = 'this node may have missed events of keys'): void {
     if (!this.isOn) return;
     this.queue.dropDeliveries();
-    this.#node.pubsub.disconnectSubscribers(cause, (name) => this.#mayHear(name));
+    this.#node.pubsub.disconnectSubscribers(cause, (name) => this.#mayReceiveEvents(name));
   }
 
   /** Whether a subscription to a channel or pattern may get events. */
-  #mayHear(name: string): boolean {
-    if (!forKeys.test(name)) return false;
-    const glob = this.classes.includes('K') || this.#hasWrites ? undefined : globOf(name);
+  #mayReceiveEvents(name: string): boolean {
+    if (!keyEventChannelPattern.test(name)) return false;
+    const glob = this.classes.includes('K') || this.#hasWrites ? undefined : compileGlob(name);
     return !(glob instanceof Glob) || removalChannels.some((channel) => glob.matches(channel));
   }
 }

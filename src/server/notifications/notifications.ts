@@ -17,7 +17,7 @@ import { ChangeType, type RingReader } from '../../store/ring-reader.js';
 import { isConfig } from '../../store/rounds.js';
 import type { Connections } from '../clients/connections.js';
 import type { PubSub } from '../pubsub/pubsub.js';
-import { forKeys, KeyEvents } from './key-events.js';
+import { KeyEvents, keyEventChannelPattern } from './key-events.js';
 import { allDatabases, Tracking } from './tracking.js';
 
 interface Dependencies {
@@ -48,7 +48,7 @@ export class Notifications {
   constructor(node: Dependencies) {
     this.#node = node;
     this.tracking = new Tracking(node);
-    this.events = new KeyEvents(node, this.#mayKnow);
+    this.events = new KeyEvents(node, this.#maySeeKey);
     this.#readSettings();
   }
 
@@ -74,7 +74,7 @@ export class Notifications {
   #readRing(): void {
     if (!this.#ring) return;
     const eventTypes = this.events.begin();
-    const omitted = this.#ring.read(this.tracking.size > 0 ? allTypes : eventTypes, this.#changed);
+    const omitted = this.#ring.read(this.tracking.size > 0 ? allTypes : eventTypes, this.#onChange);
     this.events.end(omitted);
     if (omitted === 'overrun') this.tracking.invalidateAll();
     else if (omitted !== 0) this.tracking.invalidateDatabases(this.#isMapped ? omitted : allDatabases);
@@ -85,24 +85,24 @@ export class Notifications {
   loaded(): void {
     this.#ring = undefined;
     // The snapshot may switch events off, or on.
-    this.events.missed();
+    this.events.onEventsMissed();
     this.#readSettings();
-    this.#missed();
+    this.#onChangesMissed();
   }
 
   get #isMapped(): boolean {
     return this.#node.executor.limits.databases === 'on';
   }
 
-  readonly #changed = (type: number, stored: string, revision: number): void => {
+  readonly #onChange = (type: number, stored: string, revision: number): void => {
     const key = this.#isMapped ? clientKey(stored) : stored;
     const database = this.#isMapped ? databaseOf(stored) : 0;
     if (type === ChangeType.flush) this.tracking.invalidateAll();
     else if (this.tracking.size > 0) this.tracking.invalidate(key, database, type === ChangeType.expire ? 0 : revision);
-    this.events.changed(type, stored, revision);
+    this.events.onChange(type, stored, revision);
   };
 
-  readonly #mayKnow = (client: Client, key: string): boolean => {
+  readonly #maySeeKey = (client: Client, key: string): boolean => {
     const { connections, replica } = this.#node;
     if (!mayRead(replica.users.permissionsOf(client.identity), key)) return false;
     if (!this.#unconfirmed.has(client)) return true;
@@ -110,9 +110,9 @@ export class Notifications {
     return false;
   };
 
-  #missed(): void {
+  #onChangesMissed(): void {
     this.tracking.invalidateAll();
-    this.events.missed();
+    this.events.onEventsMissed();
   }
 
   /**
@@ -121,7 +121,7 @@ export class Notifications {
    * in those cases it begins unconfirmed: an event closes the connection, until the node has caught up.
    */
   admit(client: Client, names: readonly string[]): Promise<void> | undefined {
-    if (!names.some((name) => forKeys.test(name))) return undefined;
+    if (!names.some((name) => keyEventChannelPattern.test(name))) return undefined;
     const { connections } = this.#node;
     const begin = (isConfirmed: boolean): void => {
       if (!isConfirmed && !connections.isGone(client)) this.#unconfirmed.set(client, ++this.#admissions);
@@ -167,7 +167,7 @@ export class Notifications {
   /** Called every second, to confirm that this node is still up to date. */
   tick(now: number): void {
     this.listen();
-    if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#missed();
+    if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#onChangesMissed();
     if (this.#ring || this.#unconfirmed.size > 0) void this.#catchUp(this.#unconfirmed.size > 0);
   }
 }

@@ -30,7 +30,7 @@ function targetOf({ node, client }: Request, arg: string): Client | Failure {
   return target.isStreaming ? new Failure('TRYAGAIN that client is receiving a long reply; nothing was done') : target;
 }
 
-function modeIn(request: Request): TrackingMode | Failure {
+function parseTrackingMode(request: Request): TrackingMode | Failure {
   const { args } = request;
   const flags = { bcast: false, optin: false, optout: false, noloop: false };
   const prefixes: string[] = [];
@@ -64,7 +64,7 @@ function conflictOf({ bcast, optin, optout, prefixes }: TrackingMode, old?: Trac
 
 function tracking(request: Request): Reply {
   const { node, client, args } = request;
-  const mode = modeIn(request);
+  const mode = parseTrackingMode(request);
   if (mode instanceof Failure) return mode;
   if (/^off$/i.test(args[2]!)) {
     node.tracking.forget(client);

@@ -1,9 +1,9 @@
 /** The commands of publish and subscribe, over pubsub.ts. */
 
-import { globOf } from '../../commands/listing/glob.js';
-import { encode, Failure, Ready, type Reply, Several } from '../../commands/replies/reply.js';
+import { compileGlob } from '../../commands/listing/glob.js';
+import { encode, Failure, MultipleReplies, Ready, type Reply } from '../../commands/replies/reply.js';
 import { subcommandSyntaxError } from '../../commands/table/lookup.js';
-import { inSlices, itemsInRow } from '../../executor/pause.js';
+import { inSlices, itemsPerSlice } from '../../executor/pause.js';
 import { reservedChannelError } from '../../protocol/sentinel.js';
 import { type Handler, type Request, type Subcommands, subcommand } from '../commands/handler.js';
 import type { Kind } from './pubsub.js';
@@ -12,8 +12,8 @@ import type { Kind } from './pubsub.js';
  * Changes subscriptions, very many in slices. The confirmations of a slice leave before other clients run, because no
  * message may precede that of its channel. Those in an EXEC have to wait for their place in its reply.
  */
-function confirmed(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
-  if (names.length <= itemsInRow) return change(names);
+function changeAndConfirm(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
+  if (names.length <= itemsPerSlice) return change(names);
   const { node, client, writeAhead } = request;
   const changing = inSlices(node, names, (some) => {
     if (node.connections.isGone(client)) return [];
@@ -21,27 +21,27 @@ function confirmed(request: Request, names: readonly string[], change: (names: r
     writeAhead?.(bytes);
     return writeAhead ? [] : [new Ready(bytes, bytes)];
   });
-  return changing.then((replies) => new Several(replies));
+  return changing.then((replies) => new MultipleReplies(replies));
 }
 
-function subscribes(kind: Kind): Handler {
+function subscribeHandler(kind: Kind): Handler {
   return (request) => {
     const { node, client, args } = request;
     const names = args.slice(1);
     const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
-    const begin = () => node.pubsub.refusalOf(kind, names) ?? confirmed(request, names, subscribe);
+    const begin = () => node.pubsub.refusalOf(kind, names) ?? changeAndConfirm(request, names, subscribe);
     const admission = kind === 'shard' ? undefined : node.notifications.admit(client, names);
     return admission ? admission.then(() => (node.connections.isGone(client) ? null : begin())) : begin();
   };
 }
-function unsubscribes(kind: Kind): Handler {
+function unsubscribeHandler(kind: Kind): Handler {
   return (request) => {
     const { node, client, args } = request;
     const names = args.length > 1 ? args.slice(1) : [...client.subscriptions[kind]];
-    return confirmed(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
+    return changeAndConfirm(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
   };
 }
-function publishes(kind: 'channel' | 'shard'): Handler {
+function publishHandler(kind: 'channel' | 'shard'): Handler {
   return ({ node, args }) => {
     const [, name, message] = args;
     const error = reservedChannelError(name!);
@@ -50,8 +50,8 @@ function publishes(kind: 'channel' | 'shard'): Handler {
 }
 
 async function names({ node, args }: Request, kind: Kind): Promise<Reply> {
-  const glob = globOf(args[2] ?? '*');
-  return glob instanceof Failure ? glob : node.executor.matcher.names(glob, await node.pubsub.names(kind));
+  const glob = compileGlob(args[2] ?? '*');
+  return glob instanceof Failure ? glob : node.executor.matcher.matchingNames(glob, await node.pubsub.names(kind));
 }
 
 /**
@@ -79,13 +79,13 @@ export const pubsubSubcommands: Subcommands = {
 };
 
 export const pubsubCommands: Readonly<Record<string, Handler>> = {
-  subscribe: subscribes('channel'),
-  psubscribe: subscribes('pattern'),
-  ssubscribe: subscribes('shard'),
-  unsubscribe: unsubscribes('channel'),
-  punsubscribe: unsubscribes('pattern'),
-  sunsubscribe: unsubscribes('shard'),
-  publish: publishes('channel'),
-  spublish: publishes('shard'),
+  subscribe: subscribeHandler('channel'),
+  psubscribe: subscribeHandler('pattern'),
+  ssubscribe: subscribeHandler('shard'),
+  unsubscribe: unsubscribeHandler('channel'),
+  punsubscribe: unsubscribeHandler('pattern'),
+  sunsubscribe: unsubscribeHandler('shard'),
+  publish: publishHandler('channel'),
+  spublish: publishHandler('shard'),
   pubsub: async (request) => subcommand(pubsubSubcommands, request),
 };

@@ -5,32 +5,32 @@ interface Waiting {
 
 /** Limits the bytes of work in progress. Work starts in order of arrival. */
 export class Window {
-  #free: number;
+  #freeBytes: number;
   #first: Waiting | undefined;
   #last: Waiting | undefined;
 
   /** `bytes` is a soft limit: the work that starts last may exceed it. */
   constructor(bytes: number) {
-    this.#free = bytes;
+    this.#freeBytes = bytes;
   }
 
   run<T>(bytes: number, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve) => {
       const begin = (): void => {
-        this.#free -= bytes;
-        resolve(work().finally(() => this.#proceed(bytes)));
+        this.#freeBytes -= bytes;
+        resolve(work().finally(() => this.#startWaiting(bytes)));
       };
       const waiting = { begin, next: undefined };
       if (this.#last) this.#last.next = waiting;
       else this.#first = waiting;
       this.#last = waiting;
-      this.#proceed(0);
+      this.#startWaiting(0);
     });
   }
 
-  #proceed(freed: number): void {
-    this.#free += freed;
-    while (this.#first && this.#free > 0) {
+  #startWaiting(freed: number): void {
+    this.#freeBytes += freed;
+    while (this.#first && this.#freeBytes > 0) {
       const { begin, next } = this.#first;
       this.#first = next;
       if (!next) this.#last = undefined;

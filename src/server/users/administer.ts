@@ -19,11 +19,11 @@ const defaultTimeoutMs = 10_000;
 const pauseMs = 50;
 
 /** Registers the handlers for administrative requests that other members relay. */
-export function answerAdministration(node: Dependencies): void {
+export function registerAdminHandlers(node: Dependencies): void {
   const { peers } = node.replica;
   const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
   peers.on('report', () => reportOf(node, node.replica.id).then(bytesOf));
-  peers.on('users', ([index]) => node.replica.users.until(Number(index)).then(() => 1));
+  peers.on('users', ([index]) => node.replica.users.waitUntilApplied(Number(index)).then(() => 1));
   peers.on('cluster', ([text]) => {
     const line = Buffer.from(text, 'latin1').toString();
     return new Promise((resolve) => node.answerRequest(line, (answer) => resolve(bytesOf(answer))));
@@ -88,14 +88,14 @@ export async function changeUser(
   if (error !== undefined) return error;
   const what = `user ${name} was ${rules ? 'changed' : 'removed'}`;
   node.options.log('info', `${what} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
-  await node.replica.users.until(index);
+  await node.replica.users.waitUntilApplied(index);
   const others = node.replica.roster.peers.map(({ id }) => id);
   const confirmed = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
   const late = others.filter((_, i) => confirmed[i] === undefined);
   if (late.length > 0)
-    node.options.log('warn', `${what}, ${unconfirmed(late)}`, { event: 'user.change-unconfirmed', user: name });
+    node.options.log('warn', `${what}, ${unconfirmedNote(late)}`, { event: 'user.change-unconfirmed', user: name });
   return late;
 }
 
-export const unconfirmed = (ids: readonly number[]): string =>
+export const unconfirmedNote = (ids: readonly number[]): string =>
   `but node ${ids.join(' and ')} has not confirmed this yet`;

@@ -12,9 +12,9 @@ const maxAtOnce = 2;
 /** After a check that was expected to fail, the next such check waits this multiple of its duration. */
 const restFactor = 4;
 /** An address is suspect after this many wrong passwords, until it sends a correct one. */
-const manyWrong = 3;
+const suspectThreshold = 3;
 /** Maximum number of entries of a table of logins. The oldest goes first. */
-const maxKept = 10_000;
+const maxMapEntries = 10_000;
 
 type Check = () => Promise<void>;
 /** Checks that wait, by address. The first address is served next. */
@@ -38,10 +38,10 @@ function next(waiting: Waiting, isEligible: (address: string) => boolean): Check
   return undefined;
 }
 
-export function keep<V>(map: Map<string, V>, key: string, value: V): void {
+export function setBounded<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);
-  if (map.size > maxKept) map.delete(map.keys().next().value!);
+  if (map.size > maxMapEntries) map.delete(map.keys().next().value!);
 }
 
 export class CheckQueue {
@@ -49,11 +49,11 @@ export class CheckQueue {
   readonly #waiting: Waiting = new Map();
   readonly #suspects: Waiting = new Map();
   /** How many wrong passwords each address has sent. A right one makes it minus infinity, and so it stays. */
-  readonly #wrong = new Map<string, number>();
+  readonly #failureCounts = new Map<string, number>();
   #running = 0;
   /** Whether a low-priority check is running, or the pause after it. */
   #isResting = false;
-  #rest: Timer | undefined;
+  #restTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(env: Env) {
@@ -62,7 +62,7 @@ export class CheckQueue {
 
   /** Notes a right password that needed no check. */
   trust(address: string): void {
-    if (this.#wrong.has(address)) keep(this.#wrong, address, -Infinity);
+    if (this.#failureCounts.has(address)) setBounded(this.#failureCounts, address, -Infinity);
   }
 
   /**
@@ -73,50 +73,54 @@ export class CheckQueue {
     return new Promise((resolve) => {
       add(isSuspect ? this.#suspects : this.#waiting, address, async () => {
         const found = await check();
-        keep(this.#wrong, address, found === undefined ? (this.#wrong.get(address) ?? 0) + 1 : -Infinity);
+        setBounded(
+          this.#failureCounts,
+          address,
+          found === undefined ? (this.#failureCounts.get(address) ?? 0) + 1 : -Infinity,
+        );
         resolve(found);
       });
-      this.#begin();
+      this.#startChecks();
     });
   }
 
   /** Begins no more checks, and leaves no timer behind. */
   stop(): void {
     this.#isStopped = true;
-    this.#rest?.cancel();
+    this.#restTimer?.cancel();
   }
 
   /** Begins as many checks as may run. */
-  #begin(): void {
+  #startChecks(): void {
     while (!this.#isStopped && this.#running < maxAtOnce) {
-      const check = next(this.#waiting, (address) => !(this.#wrong.get(address)! >= manyWrong));
+      const check = next(this.#waiting, (address) => !(this.#failureCounts.get(address)! >= suspectThreshold));
       if (check) {
-        void this.#do(check);
+        void this.#runCheck(check);
         continue;
       }
       const all = () => true;
       const late = this.#isResting ? undefined : (next(this.#waiting, all) ?? next(this.#suspects, all));
       if (!late) return;
-      void this.#doSlowly(late);
+      void this.#runThrottled(late);
     }
   }
 
-  async #do(check: Check): Promise<void> {
+  async #runCheck(check: Check): Promise<void> {
     this.#running++;
     await check();
     this.#running--;
-    this.#begin();
+    this.#startChecks();
   }
 
-  async #doSlowly(check: Check): Promise<void> {
+  async #runThrottled(check: Check): Promise<void> {
     const { clock, timers } = this.#env;
     this.#isResting = true;
     const began = clock.monotonic();
-    await this.#do(check);
+    await this.#runCheck(check);
     if (this.#isStopped) return;
-    this.#rest = timers.after(restFactor * (clock.monotonic() - began), () => {
+    this.#restTimer = timers.after(restFactor * (clock.monotonic() - began), () => {
       this.#isResting = false;
-      this.#begin();
+      this.#startChecks();
     });
   }
 }

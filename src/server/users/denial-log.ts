@@ -63,7 +63,7 @@ export class DenialLog {
     const { user } = client.identity;
     const isCommand = refusal === Refusal.command || refusal === Refusal.subcommand || refusal === Refusal.login;
     const reason = isCommand ? 'command' : refusal === Refusal.channel ? 'channel' : 'key';
-    this.#node.journal.noteDenial(user, hostOf(client.remote), command, reason, object);
+    this.#node.journal.logDenial(user, hostOf(client.remote), command, reason, object);
     if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: bytesOf(user), command });
   }
 
@@ -72,10 +72,10 @@ export class DenialLog {
     const { journal, replica, localAdmin } = this.#node;
     if (user === LOCAL_USER && localAdmin.predatesSecret(password)) return;
     if (user !== LOCAL_USER && !replica.users.find(user)) {
-      journal.noteUnknown(hostOf(client.remote));
+      journal.logUnknownUser(hostOf(client.remote));
       return;
     }
-    journal.note('wrong', user, hostOf(client.remote));
+    journal.logLogin('wrong', user, hostOf(client.remote));
     const username = bytesOf(user);
     this.#record(client, { reason: 'auth', context: 'toplevel', object: 'AUTH', username, command: 'auth' });
   }

@@ -15,11 +15,11 @@ import { BACKUP } from '../../protocol/command-rules.js';
 import { categories } from '../../protocol/needs.js';
 import { commandDenial, mayRun, type Permissions } from '../../protocol/permissions.js';
 import type { ReplicaApi } from '../../replica/api.js';
-import { type Identity, stranger, type Users } from '../../replica/users/users.js';
+import { anonymousIdentity, type Identity, type Users } from '../../replica/users/users.js';
 import { askLeader } from './administer.js';
 import type { DenialLog } from './denial-log.js';
 import { hostOf } from './journal.js';
-import { type Logins, loginMs } from './logins.js';
+import { type Logins, loginTimeoutMs } from './logins.js';
 
 interface Dependencies {
   readonly denials: DenialLog;
@@ -35,7 +35,7 @@ interface Dependencies {
 export function identityOf({ encryption }: Pick<Socket, 'encryption'>, users: Users): Identity {
   const uri = encryption?.certificate?.uris.find((found) => found.startsWith(CLIENT_PREFIX));
   const name = uri && decoded(uri.slice(CLIENT_PREFIX.length));
-  return name && users.find(name) ? { user: name, isProved: true } : stranger;
+  return name && users.find(name) ? { user: name, isProved: true } : anonymousIdentity;
 }
 
 function decoded(text: string): string | undefined {
@@ -62,11 +62,12 @@ function mayBeNode(node: Dependencies, encryption: Encryption | undefined, { req
 async function identify(node: Dependencies, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.replica.users);
   // The node reads no more from this connection, so it would not notice its end.
-  const deadline = node.replica.now() + loginMs;
+  const deadline = node.replica.now() + loginTimeoutMs;
   const isLate = () => node.replica.now() > deadline;
   const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
   if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
-  if (!isRight) node.denials.addFailedLogin({ remote: socket.remote, identity: stranger }, login.user, login.password);
+  if (!isRight)
+    node.denials.addFailedLogin({ remote: socket.remote, identity: anonymousIdentity }, login.user, login.password);
   return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 
@@ -111,7 +112,7 @@ export async function answerClient(
   const refusal = authorize();
   if (refusal !== undefined) return refuse(refusal);
   if (isQuery(plain)) return node.answerRequest(line, answer);
-  const { user } = typeof identity === 'string' ? stranger : identity;
+  const { user } = typeof identity === 'string' ? anonymousIdentity : identity;
   const client = `${user} at ${socket.remote}`;
   node.options.log('info', `${client} asks for: ${plain.request}`, {
     event: 'admin.request',

@@ -10,7 +10,7 @@ import type { LogLevel } from '../../config/options.js';
 import type { LogEvent } from '../../env/log-event.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
-const quietMs = 60_000;
+const repeatIntervalMs = 60_000;
 /** The number of distinct lines that are remembered. The oldest is dropped first. */
 const maxLines = 1_000;
 
@@ -27,14 +27,14 @@ export class Journal {
     this.#replica = replica;
   }
 
-  note(event: keyof typeof events, user: string, host: string): void {
+  logLogin(event: keyof typeof events, user: string, host: string): void {
     const [level, what, named] = events[event];
     const name = user.slice(0, 64);
     this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
   }
 
   /** `object` is the denied key or channel, as bytes. Clients choose it, so it does not make a line a different one. */
-  noteDenial(user: string, host: string, command: string, reason: 'command' | 'key' | 'channel', object: string): void {
+  logDenial(user: string, host: string, command: string, reason: 'command' | 'key' | 'channel', object: string): void {
     const name = user.slice(0, 64);
     const line = `user ${JSON.stringify(name)} at ${host} has sent commands for which it has no permission: ${command}`;
     const text = Buffer.from(object, 'latin1').toString();
@@ -43,12 +43,12 @@ export class Journal {
   }
 
   /** Logs a login with an unknown user. The name is omitted, because with swapped arguments it is the password. */
-  noteUnknown(host: string): void {
+  logUnknownUser(host: string): void {
     this.#write('warn', `a client at ${host} was refused: no such user`, { event: 'user.unknown', remote: host });
   }
 
   /** Logs a client that was refused for a TLS problem. Many Redis clients never show such a reply to the user. */
-  noteFault(host: string, reply: string): void {
+  logTlsRefusal(host: string, reply: string): void {
     this.#write('warn', `a client at ${host} was refused: ${reply}`, {
       event: 'client.tls-refused',
       remote: host,
@@ -56,7 +56,7 @@ export class Journal {
   }
 
   /** Logs a client that uses the wrong protocol. An HTTP client cannot parse the reply, so the log shows the remedy. */
-  noteProtocol(host: string, reply: string): void {
+  logWrongProtocol(host: string, reply: string): void {
     this.#write('warn', `a client at ${host} was refused: ${reply}`, { event: 'client.wrong-protocol', remote: host });
   }
 
@@ -64,7 +64,7 @@ export class Journal {
     const { env, options } = this.#replica;
     const now = env.clock.monotonic();
     const last = this.#lines.get(line);
-    if (last && now - last.at < quietMs) {
+    if (last && now - last.at < repeatIntervalMs) {
       last.more++;
       return;
     }

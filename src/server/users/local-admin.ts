@@ -7,9 +7,9 @@
  */
 
 import type { NodeOptions } from '../../config/options.js';
-import { diskFailure } from '../../env/disk-errors.js';
+import { catchDiskError } from '../../env/disk-errors.js';
 import type { Env } from '../../env/env.js';
-import { writeWhole } from '../../log/files.js';
+import { writeAtomically } from '../../log/files.js';
 import { ADMIN_FILE, type AdminFile, adminProof } from '../../protocol/local-admin.js';
 
 interface Dependencies {
@@ -26,9 +26,9 @@ export class LocalAdmin {
   readonly #node: Dependencies;
   readonly #secret: Uint8Array;
   /** The nonces of accepted proofs, with their times, to prevent replays. */
-  readonly #used = new Map<string, number>();
+  readonly #usedNonces = new Map<string, number>();
   /** The certificate fingerprint in the file; undefined if the file was not written. */
-  #written: string | null | undefined;
+  #writtenFingerprint: string | null | undefined;
   /** When this start first wrote the file, by the wall clock. */
   #firstWrittenAt: number | undefined;
 
@@ -43,20 +43,20 @@ export class LocalAdmin {
     const fingerprint = env.network.tls?.fingerprint ?? null;
     const file: AdminFile = { address: listens, secret: Buffer.from(this.#secret).toString('hex'), fingerprint };
     const bytes = Buffer.from(`${JSON.stringify(file)}\n`);
-    const failure = diskFailure(() => writeWhole(env.disk, options.dataDir, ADMIN_FILE, bytes));
-    this.#written = failure ? undefined : fingerprint;
+    const failure = catchDiskError(() => writeAtomically(env.disk, options.dataDir, ADMIN_FILE, bytes));
+    this.#writtenFingerprint = failure ? undefined : fingerprint;
     if (!failure) this.#firstWrittenAt ??= env.clock.wall();
   }
 
   /** Called every second. Rewrites the file after a certificate rotation, because local commands check it. */
   tick(): void {
-    if (this.#written !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
+    if (this.#writtenFingerprint !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
   }
 
   /** Deletes the file when the node stops. */
   end(): void {
     const { env, options } = this.#node;
-    diskFailure(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
+    catchDiskError(() => env.disk.unlink(`${options.dataDir}/${ADMIN_FILE}`));
   }
 
   /**
@@ -69,16 +69,16 @@ export class LocalAdmin {
   }
 
   /** Verifies a proof, and marks it as used. `address` is the client's host. */
-  isRight(proof: string, address: string): boolean {
+  verifyProof(proof: string, address: string): boolean {
     const { clock, secrets, network } = this.#node.env;
     const now = clock.wall();
     const [time = '', nonce = ''] = proof.split('.');
-    const isFresh = Math.abs(now - Number(time)) <= validMs && !this.#used.has(nonce);
+    const isFresh = Math.abs(now - Number(time)) <= validMs && !this.#usedNonces.has(nonce);
     const right = adminProof((text) => secrets.sign(this.#secret, Buffer.from(text)), time, nonce);
     if (!isFresh || !secrets.equal(Buffer.from(right), Buffer.from(proof))) return false;
     if (!network.isOwnAddress(address)) return false;
-    for (const [old, at] of this.#used) if (now - at > 2 * validMs) this.#used.delete(old);
-    this.#used.set(nonce, now);
+    for (const [old, at] of this.#usedNonces) if (now - at > 2 * validMs) this.#usedNonces.delete(old);
+    this.#usedNonces.set(nonce, now);
     return true;
   }
 }

@@ -18,8 +18,8 @@
 import type { Env, Timer } from '../../env/env.js';
 import { LOCAL_USER } from '../../protocol/local-admin.js';
 import type { ReplicaApi } from '../../replica/api.js';
-import { digestOf, isOf, isSlow, isToken } from '../../replica/users/secrets.js';
-import { CheckQueue, keep } from './check-queue.js';
+import { digestOf, isScryptHash, isToken, matchesPassword } from '../../replica/users/secrets.js';
+import { CheckQueue, setBounded } from './check-queue.js';
 import type { LocalAdmin } from './local-admin.js';
 
 interface Dependencies {
@@ -29,7 +29,7 @@ interface Dependencies {
 }
 
 /** A client that has to log in first has this long for it. */
-export const loginMs = 10_000;
+export const loginTimeoutMs = 10_000;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
 /** A wrong password is forgotten after this time without another. */
@@ -64,13 +64,13 @@ export class Logins {
   /** The HMAC key for *marks*, which identify a password and hash pair without revealing the password. */
   readonly #key: Uint8Array;
   /** Marks of right passwords. */
-  readonly #known = new Map<string, true>();
+  readonly #verifiedMarks = new Map<string, true>();
   /** Checks in progress, by mark. */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** Undecided attempts, by user, address and password, and the last one of each pair. */
   readonly #attempts = new Map<string, Pick<Attempt, 'clients'> & { readonly outcome: Outcome }>();
-  readonly #last = new Map<string, Outcome>();
-  readonly #undecided = new Map<string, number>();
+  readonly #lastAttempts = new Map<string, Outcome>();
+  readonly #pendingCounts = new Map<string, number>();
   readonly #failures = new Map<string, Failures>();
   readonly #queue: CheckQueue;
   readonly #pauses = new Set<Timer>();
@@ -84,10 +84,11 @@ export class Logins {
 
   /** Whether this is a password of the user. `address`: the host of the client. */
   async check(name: string, password: Uint8Array, address: string, isGone = () => false): Outcome {
-    if (name === LOCAL_USER) return this.#node.localAdmin.isRight(Buffer.from(password).toString('latin1'), address);
+    if (name === LOCAL_USER)
+      return this.#node.localAdmin.verifyProof(Buffer.from(password).toString('latin1'), address);
     if (this.#skipsThrottle(name, password)) return true;
     const pair = JSON.stringify([this.#node.replica.users.find(name)?.name ?? '', address]);
-    return this.#try({ name, password, address, pair, clients: [isGone] });
+    return this.#enqueueAttempt({ name, password, address, pair, clients: [isGone] });
   }
 
   /** Leaves no timer behind. Attempts that wait are never decided. */
@@ -98,7 +99,7 @@ export class Logins {
   }
 
   /** Whether the password is right, as far as that shows without scrypt. */
-  #isPlainlyRight(name: string, password: Uint8Array): boolean {
+  #matchesWithoutScrypt(name: string, password: Uint8Array): boolean {
     const user = this.#node.replica.users.find(name);
     return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#node.env.secrets, password)));
   }
@@ -107,58 +108,59 @@ export class Logins {
   #skipsThrottle(name: string, password: Uint8Array): boolean {
     return (
       (isToken(password) || this.#node.replica.users.find(name)?.isOpen === true) &&
-      this.#isPlainlyRight(name, password)
+      this.#matchesWithoutScrypt(name, password)
     );
   }
 
-  #decided(pair: string, isRight: boolean): boolean {
+  #recordOutcome(pair: string, isRight: boolean): boolean {
     if (isRight) this.#failures.delete(pair);
-    else this.#fail(pair);
+    else this.#recordFailure(pair);
     return isRight;
   }
 
   /** Identical attempts share one check. Different attempts of the same user and address run in sequence. */
-  #try(attempt: Attempt): Outcome {
+  #enqueueAttempt(attempt: Attempt): Outcome {
     const { name, address, pair, password, clients } = attempt;
     const id = this.#mark(JSON.stringify([name, address]), password);
     const same = this.#attempts.get(id);
     same?.clients.push(...clients);
     if (same) return same.outcome;
-    const undecided = this.#undecided.get(address) ?? 0;
-    if (undecided >= maxWaiting) return Promise.resolve(this.#decided(pair, false));
-    this.#undecided.set(address, undecided + 1);
-    const outcome: Outcome = this.#decide(attempt, this.#last.get(pair)).then((isRight) => {
+    const undecided = this.#pendingCounts.get(address) ?? 0;
+    if (undecided >= maxWaiting) return Promise.resolve(this.#recordOutcome(pair, false));
+    this.#pendingCounts.set(address, undecided + 1);
+    const outcome: Outcome = this.#decide(attempt, this.#lastAttempts.get(pair)).then((isRight) => {
       this.#attempts.delete(id);
-      if (this.#last.get(pair) === outcome) this.#last.delete(pair);
-      const left = this.#undecided.get(address)! - 1;
-      if (left > 0) this.#undecided.set(address, left);
-      else this.#undecided.delete(address);
+      if (this.#lastAttempts.get(pair) === outcome) this.#lastAttempts.delete(pair);
+      const left = this.#pendingCounts.get(address)! - 1;
+      if (left > 0) this.#pendingCounts.set(address, left);
+      else this.#pendingCounts.delete(address);
       return isRight;
     });
     this.#attempts.set(id, { clients, outcome });
-    this.#last.set(pair, outcome);
+    this.#lastAttempts.set(pair, outcome);
     return outcome;
   }
 
   async #decide({ name, password, address, pair, clients }: Attempt, before: Outcome | undefined): Outcome {
-    const isAmongMany = () => this.#undecided.get(address)! > fewWaiting;
+    const isAmongMany = () => this.#pendingCounts.get(address)! > fewWaiting;
     const cameAmongMany = isAmongMany();
     const isDropped = () => (cameAmongMany || isAmongMany()) && clients.every((isGone) => isGone());
     await before;
     if (!isDropped()) await this.#pause(pair);
     if (isDropped()) return undefined;
-    if (this.#isPlainlyRight(name, password)) return this.#decided(pair, true);
+    if (this.#matchesWithoutScrypt(name, password)) return this.#recordOutcome(pair, true);
     const slow = this.#slowSecrets(name);
-    if (slow.length === 0) return this.#decided(pair, false);
-    const known = slow.find((secret) => this.#known.has(this.#mark(secret, password)));
+    if (slow.length === 0) return this.#recordOutcome(pair, false);
+    const known = slow.find((secret) => this.#verifiedMarks.has(this.#mark(secret, password)));
     if (known) this.#queue.trust(address);
-    const found = known ?? (await this.#queue.run(address, this.#failures.has(pair), () => this.#find(slow, password)));
-    return this.#decided(pair, found !== undefined && this.#slowSecrets(name).includes(found));
+    const found =
+      known ?? (await this.#queue.run(address, this.#failures.has(pair), () => this.#findMatchingHash(slow, password)));
+    return this.#recordOutcome(pair, found !== undefined && this.#slowSecrets(name).includes(found));
   }
 
   #slowSecrets(name: string): readonly string[] {
     const user = this.#node.replica.users.find(name);
-    return user?.isOn ? user.secrets.filter(isSlow) : [];
+    return user?.isOn ? user.secrets.filter(isScryptHash) : [];
   }
 
   #mark(text: string, password: Uint8Array): string {
@@ -167,20 +169,20 @@ export class Logins {
   }
 
   /** Finds the hash that matches this password. */
-  async #find(slow: readonly string[], password: Uint8Array): Promise<string | undefined> {
-    for (const secret of slow) if (await this.#isOf(secret, password)) return secret;
+  async #findMatchingHash(slow: readonly string[], password: Uint8Array): Promise<string | undefined> {
+    for (const secret of slow) if (await this.#checkHash(secret, password)) return secret;
     return undefined;
   }
 
   /** Checks a password against a hash, reusing a cached or running check from any address. */
-  #isOf(secret: string, password: Uint8Array): Promise<boolean> {
+  #checkHash(secret: string, password: Uint8Array): Promise<boolean> {
     const mark = this.#mark(secret, password);
-    if (this.#known.has(mark)) return Promise.resolve(true);
+    if (this.#verifiedMarks.has(mark)) return Promise.resolve(true);
     const inProgress = this.#checks.get(mark);
     if (inProgress) return inProgress;
-    const check = isOf(this.#node.env.secrets, secret, password).then((isRight) => {
+    const check = matchesPassword(this.#node.env.secrets, secret, password).then((isRight) => {
       this.#checks.delete(mark);
-      if (isRight) keep(this.#known, mark, true);
+      if (isRight) setBounded(this.#verifiedMarks, mark, true);
       return isRight;
     });
     this.#checks.set(mark, check);
@@ -201,11 +203,11 @@ export class Logins {
     });
   }
 
-  #fail(pair: string): void {
+  #recordFailure(pair: string): void {
     const now = this.#node.env.clock.monotonic();
     const before = this.#failures.get(pair);
     const count = before && now - before.lastMs < forgetMs ? before.count + 1 : 1;
     const pauseMs = Math.min(firstPauseMs * 2 ** (count - 1), longestPauseMs);
-    keep(this.#failures, pair, { count, lastMs: now, untilMs: now + pauseMs });
+    setBounded(this.#failures, pair, { count, lastMs: now, untilMs: now + pauseMs });
   }
 }

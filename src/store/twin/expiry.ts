@@ -39,7 +39,7 @@ export class ExpiryIndex {
   /** No chunk is empty. */
   private readonly chunks: KeyDeadline[][] = [];
   /** Number of system records in the index. */
-  private systems = 0;
+  private systemCount = 0;
 
   /** Returns the index of the first chunk that does not end before `expiring`, or of the last chunk. */
   private chunkFor(expiring: KeyDeadline): number {
@@ -48,7 +48,7 @@ export class ExpiryIndex {
   }
 
   add(expiring: KeyDeadline): void {
-    if (expiring.system) this.systems++;
+    if (expiring.system) this.systemCount++;
     const at = this.chunkFor(expiring);
     const chunk = this.chunks[at];
     if (chunk === undefined) {
@@ -74,14 +74,14 @@ export class ExpiryIndex {
     const found = chunk?.[place];
     if (found === undefined || before(expiring, found))
       throw new Error('table: a record has a deadline, but is not in the index of deadlines');
-    if (expiring.system) this.systems--;
+    if (expiring.system) this.systemCount--;
     chunk!.splice(place, 1);
     if (chunk!.length === 0) this.chunks.splice(at, 1);
   }
 
   clear(): void {
     this.chunks.length = 0;
-    this.systems = 0;
+    this.systemCount = 0;
   }
 
   get first(): KeyDeadline | undefined {
@@ -89,8 +89,8 @@ export class ExpiryIndex {
   }
 
   /** Number of user records in the index. */
-  get users(): number {
-    return this.chunks.reduce((sum, chunk) => sum + chunk.length, -this.systems);
+  get userCount(): number {
+    return this.chunks.reduce((sum, chunk) => sum + chunk.length, -this.systemCount);
   }
 
   /** Returns how many users' records have expired by `time`. */
@@ -99,7 +99,7 @@ export class ExpiryIndex {
     const last = this.chunks[whole];
     let count = last === undefined ? 0 : countBefore(last, (expiring) => expiring.deadline <= time);
     for (let i = 0; i < whole; i++) count += this.chunks[i]!.length;
-    return count - (this.systems === 0 ? 0 : this.expiredSystems(time));
+    return count - (this.systemCount === 0 ? 0 : this.expiredSystems(time));
   }
 
   private expiredSystems(time: number): number {

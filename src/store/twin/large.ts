@@ -1,6 +1,6 @@
 /** Reads large strings (docs/internals/formats.md, "Large strings"), as assembly/table/large.ts does. */
 import { ID_BYTES, noPages, pageKey, ValueType } from '../collections.js';
-import type { Found } from '../store.js';
+import type { LiveRecord } from '../store.js';
 import type { Table } from './table.js';
 
 const MAX_LENGTH = 64 * 1024 ** 2;
@@ -9,7 +9,7 @@ const MAX_LENGTH = 64 * 1024 ** 2;
  * Returns a record as clients see it, with a large string assembled into an ordinary one. Pages are read at `revision`,
  * by default from the newest state.
  */
-export function shown<T extends Pick<Found, 'type' | 'value'> | undefined>(
+export function resolveLargeString<T extends Pick<LiveRecord, 'type' | 'value'> | undefined>(
   table: Table,
   found: T,
   revision?: number,

@@ -8,7 +8,7 @@ import type { Table } from './table.js';
 /** Bytes of the value of a RANGE before the key `to`. */
 export const RANGE_HEAD = 24;
 /** Maximum keys in the RANGEs of a COMMIT. */
-export const maxRanged = (version: number) => (version < WIPE_VERSION ? 10_000 : 1_000_000);
+export const maxRangeKeys = (version: number) => (version < WIPE_VERSION ? 10_000 : 1_000_000);
 const FIRST_CAPACITY = 4_096;
 
 export class RangeCheck {

@@ -5,16 +5,16 @@
 
 import { quote } from '../../base/quote.js';
 import {
-  head,
+  encodeSessionHead,
   i64,
-  type Kept,
   Outcome,
-  Plain,
+  PlainOutcome,
   parseSession,
-  plain,
+  plainOutcomeNames,
   QUOTED_KEY_BYTES,
-  repliedTo,
+  replyWithoutExecuting,
   type SessionRecord,
+  type StoredReply,
   sessionKey,
   sessionSize,
   u64,
@@ -29,7 +29,7 @@ import type { Table } from './table.js';
 const SESSION_MS = 3_600_000;
 
 /** The logical size of a newly registered session. */
-export const newSessionSize = (owner: number): number => sessionSize(head(1, owner).length);
+export const newSessionSize = (owner: number): number => sessionSize(encodeSessionHead(1, owner).length);
 
 /** How to process a command with a sequence. */
 export type Verdict =
@@ -54,7 +54,7 @@ export class Sessions {
   /** Registers a session and returns its number: the revision that the caller has taken for it. */
   register(owner: number): number {
     const number = this.users.revision;
-    this.write(sessionKey(number), head(1, owner));
+    this.write(sessionKey(number), encodeSessionHead(1, owner));
     return number;
   }
 
@@ -73,7 +73,7 @@ export class Sessions {
     if (this.has(number)) this.system.remove(sessionKey(number), ++this.users.revision);
   }
 
-  unknown(number: number): string {
+  unknownSessionError(number: number): string {
     return this.texts.number('sessionUnknown', number);
   }
 
@@ -94,7 +94,7 @@ export class Sessions {
   validate(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
     const record = parseSession(this.value(number));
     const command = { session: number, sequence, lowest: from, ordered: isOrdered };
-    const reply = repliedTo(record, command, this.texts);
+    const reply = replyWithoutExecuting(record, command, this.texts);
     if (reply !== undefined) return { reply };
     this.current = { command, record: record! };
     return { growth: sessionSize(record!.bytesWith(command, maxData)) - sessionSize(record!.bytes) };
@@ -104,13 +104,13 @@ export class Sessions {
    * Stores the reply to the last validated command, at the revision that the caller has taken for it. `key` is the
    * conflicting key, if any.
    */
-  note(reply: string, key: string | undefined): void {
+  recordReply(reply: string, key: string | undefined): void {
     const { command, record } = this.current!;
     record.add(command, this.outcomeOf(reply, key));
     this.write(sessionKey(command.session), record.encode());
   }
 
-  private outcomeOf(reply: string, key: string | undefined): Kept {
+  private outcomeOf(reply: string, key: string | undefined): StoredReply {
     const { fixed } = this.texts;
     if (key !== undefined) {
       if (key.length > QUOTED_KEY_BYTES) return { outcome: Outcome.conflictLong, data: key.slice(0, QUOTED_KEY_BYTES) };
@@ -123,8 +123,8 @@ export class Sessions {
       if (failed !== undefined) return { outcome: Outcome.failed, data: u64(failed) };
       return { outcome: Outcome.written, data: (u64(revision) + u64(deleted)).slice(0, WRITTEN_DATA) };
     }
-    const name = plain.find((each) => fixed[each] === reply);
+    const name = plainOutcomeNames.find((each) => fixed[each] === reply);
     if (name === undefined) throw new Error(`store: ${quote(reply)} is not a reply to a write`);
-    return { outcome: Plain[name], data: '' };
+    return { outcome: PlainOutcome[name], data: '' };
   }
 }

@@ -7,7 +7,7 @@ import { allocate } from '../../base/latin1.js';
 import { StateHasher } from '../../base/state-hash.js';
 import { isUserKind, Kind, type ValueType } from '../collections.js';
 import {
-  isState,
+  isValidState,
   keyLengthIn,
   keyWord,
   kindIn,
@@ -16,7 +16,7 @@ import {
   SnapshotEntry,
   type SnapshotState,
 } from '../snapshot.js';
-import type { Found } from '../store.js';
+import type { LiveRecord } from '../store.js';
 import type { Applier } from './apply.js';
 import { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
@@ -25,13 +25,13 @@ const TWO_32 = 4_294_967_296;
 /** Maximum keys that one call visits. */
 const MAX_KEYS = 2_048;
 
-interface Picked {
+interface SnapshotRecord {
   readonly key: string;
-  readonly found: Found;
+  readonly found: LiveRecord;
   readonly kind: number;
 }
 
-function entryBytes({ key, found }: Picked): number {
+function entryBytes({ key, found }: SnapshotRecord): number {
   return SnapshotEntry.data + pad4(key.length + found.value.length);
 }
 
@@ -46,7 +46,7 @@ export class SnapshotWriter {
   private readonly revision: number;
   private keys: IterableIterator<string>;
   /** The record that did not fit into the last chunk. */
-  private leftOver: Picked | undefined;
+  private leftOver: SnapshotRecord | undefined;
 
   constructor(users: Table) {
     this.users = users;
@@ -70,7 +70,7 @@ export class SnapshotWriter {
   /** See `Snapshots.snapshotNext`. */
   next(maxBytes: number): Uint8Array | undefined {
     const chunkBytes = Math.min(maxBytes, LARGEST_CHUNK);
-    const picked: Picked[] = [];
+    const picked: SnapshotRecord[] = [];
     let bytes = 0;
     if (this.done && this.leftOver === undefined) return undefined;
     for (let looked = 0; looked < MAX_KEYS; looked++) {
@@ -93,7 +93,7 @@ export class SnapshotWriter {
   /**
    * Returns the record of the next key. Undefined when the key has none at this revision, and at the end of a table.
    */
-  private pick(): Picked | undefined {
+  private pick(): SnapshotRecord | undefined {
     const next = this.keys.next();
     if (next.done) {
       this.tables.shift();
@@ -114,7 +114,7 @@ function writeU64(chunk: Buffer, value: number, at: number): void {
   chunk.writeUInt32LE(Math.floor(value / TWO_32), at + 4);
 }
 
-function encode(picked: readonly Picked[], bytes: number): Uint8Array {
+function encode(picked: readonly SnapshotRecord[], bytes: number): Uint8Array {
   const chunk = allocate(bytes);
   let at = 0;
   for (const one of picked) {
@@ -139,7 +139,7 @@ export class SnapshotLoader {
   private readonly hasSpace: (keys: number, bytes: number) => boolean;
   private readonly view = new EntryView();
   private readonly hasher = new StateHasher();
-  private highest = 0;
+  private highestRevision = 0;
 
   constructor(applier: Applier, users: Table, hasSpace: (keys: number, bytes: number) => boolean) {
     this.applier = applier;
@@ -176,23 +176,23 @@ export class SnapshotLoader {
     const key = bytes.latin1Slice(data, data + keyLength);
     const value = bytes.latin1Slice(data + keyLength, data + keyLength + valueLength);
     this.hasher.hash(words, data >>> 2, keyLength, valueLength, kind, revision, deadline);
-    if (revision > this.highest) this.highest = revision;
+    if (revision > this.highestRevision) this.highestRevision = revision;
     const type = (isUserKind(kind) ? kind / 2 : 0) as ValueType;
     return this.applier.load(key, kind, { type, value, revision, deadline }, this.hasher) ? size : 0;
   }
 
   /** Compares the loaded records with `state`, and publishes them if they agree. */
   end(state: SnapshotState): 'ok' | LoadFailure {
-    if (!isState(state)) return 'state';
+    if (!isValidState(state)) return 'state';
     const users = this.users;
-    if (this.highest > state.revision) return 'revision';
+    if (this.highestRevision > state.revision) return 'revision';
     // The log time decides which keys are live.
     users.time = state.logTimeMs;
     if (users.liveKeys() !== state.keys) return 'keys';
     if (users.logicalBytes !== state.logicalBytes) return 'logical-bytes';
     if (users.hash.toString() !== state.stateHash) return 'state-hash';
     if (this.applier.loadedLimit !== state.limitBytes) return 'limit';
-    this.applier.moveTo(state);
+    this.applier.publishLoaded(state);
     return 'ok';
   }
 }

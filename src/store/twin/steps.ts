@@ -8,10 +8,10 @@ import { Condition, DeadlineCondition, DeadlineEffect, Effect, HEAD_BYTES, Outco
 import type { Latin1Buffer } from '../../base/latin1.js';
 import { quote } from '../../base/quote.js';
 import { isString } from '../collections.js';
-import { type Found, logicalSize } from '../store.js';
+import { type LiveRecord, logicalSize } from '../store.js';
 import type { Texts } from '../texts.js';
 import type { EntryView } from './entry-view.js';
-import { shown } from './large.js';
+import { resolveLargeString } from './large.js';
 import type { Table } from './table.js';
 import { residentChange } from './table.js';
 import { parseInteger } from './text.js';
@@ -63,11 +63,11 @@ interface NewValue {
 }
 
 /** A step's effect on its key: a new state, removal (`delete`), or no change (`none`). */
-type Change = Found | 'delete' | 'none' | Failure;
+type Change = LiveRecord | 'delete' | 'none' | Failure;
 
 export class Steps {
   /** The new states of the keys that the command writes or deletes (undefined). */
-  readonly states = new Map<string, Found | undefined>();
+  readonly states = new Map<string, LiveRecord | undefined>();
   /** The outcome of each step as a line. */
   readonly lines: string[] = [];
   /** The command deletes all keys and pages before it writes `states`. */
@@ -178,12 +178,12 @@ export class Steps {
   }
 
   /** The live state of a key, with the effects of the command's earlier steps. */
-  private current(key: string): Found | undefined {
+  private current(key: string): LiveRecord | undefined {
     return this.states.has(key) || this.wipes ? this.states.get(key) : this.table.current(key);
   }
 
   private valueHolds({ key, condition, operand, revision }: Step): boolean {
-    const found = condition === Condition.none ? undefined : shown(this.table, this.current(key));
+    const found = condition === Condition.none ? undefined : resolveLargeString(this.table, this.current(key));
     switch (condition) {
       case Condition.absent:
         return found === undefined;
@@ -214,7 +214,7 @@ export class Steps {
   }
 
   /** The deadline that the step gives its key; 0: none; PAST: not after log time. */
-  private newDeadline(step: Step, found: Found | undefined): number {
+  private newDeadline(step: Step, found: LiveRecord | undefined): number {
     const { deadlineEffect, ms } = step;
     const { time } = this.table;
     if (keepsDeadline(step, found)) return found?.deadline ?? 0;
@@ -230,7 +230,7 @@ export class Steps {
     return BigInt(deadline) + BigInt(this.wallMs - this.table.time);
   }
 
-  private changeOf(step: Step, found: Found | undefined): Change {
+  private changeOf(step: Step, found: LiveRecord | undefined): Change {
     if (step.effect === Effect.delete) return found === undefined ? 'none' : 'delete';
     if (keepsValue(step) && (found === undefined || keepsDeadline(step, found))) return 'none';
     const fresh = this.newValue(step, found);
@@ -249,7 +249,7 @@ export class Steps {
     if (this.carriedBefore + this.carried > MAX_CARRIED) this.tooManyBytes = true;
   }
 
-  private newValue(step: Step, found: Found | undefined): NewValue | Failure {
+  private newValue(step: Step, found: LiveRecord | undefined): NewValue | Failure {
     const old = found?.value ?? '';
     if (keepsValue(step)) return { carried: old.length, build: () => old };
     if (step.effect === Effect.put) return { carried: 0, build: () => step.bytes };
@@ -265,16 +265,16 @@ export class Steps {
     return { carried: 0, build: () => String(this.sum) };
   }
 
-  private outcome({ key, outcome }: Step, before: Found | undefined, holds: boolean, changed: number): string {
+  private outcome({ key, outcome }: Step, before: LiveRecord | undefined, holds: boolean, changed: number): string {
     switch (outcome) {
       case Outcome.count:
         return `(integer) ${changed}`;
       case Outcome.integer:
         return holds ? `(integer) ${this.sum}` : this.texts.fixed.nil;
       case Outcome.length:
-        return `(integer) ${shown(this.table, this.current(key))?.value.length ?? 0}`;
+        return `(integer) ${resolveLargeString(this.table, this.current(key))?.value.length ?? 0}`;
       case Outcome.value:
-        return before === undefined ? this.texts.fixed.nil : quote(shown(this.table, before).value);
+        return before === undefined ? this.texts.fixed.nil : quote(resolveLargeString(this.table, before).value);
       case Outcome.timeLeft:
         return `(integer) ${before === undefined ? -2 : before.deadline === 0 ? -1 : before.deadline - this.table.time}`;
       case Outcome.date:
@@ -286,9 +286,9 @@ export class Steps {
 }
 
 /** Whether a record is the head of a collection or of a large string. No client may see the value of one. */
-export const isHead = (found: Pick<Found, 'type'> | undefined): boolean => !!found?.type;
+export const isHead = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found?.type;
 
-export const isCollection = (found: Pick<Found, 'type'> | undefined): boolean => !!found && !isString(found.type);
+export const isCollection = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found && !isString(found.type);
 
 function readsString({ outcome, condition, effect }: Step): boolean {
   if (outcome === Outcome.value || outcome === Outcome.length) return true;
@@ -309,7 +309,7 @@ function splice({ bytes, offset, longest }: Step, old: string): NewValue | Failu
   return { build, carried: length - bytes.length };
 }
 
-function keepsDeadline({ deadlineEffect }: Step, found: Found | undefined): boolean {
+function keepsDeadline({ deadlineEffect }: Step, found: LiveRecord | undefined): boolean {
   if (deadlineEffect === DeadlineEffect.keep) return true;
   if (found === undefined) return false;
   if (deadlineEffect === DeadlineEffect.clear) return found.deadline === 0;

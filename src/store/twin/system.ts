@@ -1,7 +1,7 @@
 /**
  * System records (docs/internals/formats.md, "System records"). They are in a table beside that of the users' records.
  */
-import type { Found } from '../store.js';
+import type { LiveRecord } from '../store.js';
 import type { Table } from './table.js';
 
 export class SystemRecords {
@@ -12,7 +12,7 @@ export class SystemRecords {
   }
 
   /** Returns the newest live state, including unpublished writes. */
-  current(key: string): Found | undefined {
+  current(key: string): LiveRecord | undefined {
     const { system, time } = this.users;
     system.time = time;
     return system.current(key);

@@ -2,19 +2,19 @@
 
 import { ReplyDecoder } from '../replies.js';
 import type { Args } from '../source.js';
-import { Stop } from './errors.js';
+import { FatalError } from './errors.js';
 
 /** A batch that is much larger overruns the budget of the leader's thread, and runs again as a long request. */
 export const batchCommands = 200;
 export const batchBytes = 512 * 1024;
 
 /** A position in the replication stream: its byte offset, and the database selected there. */
-export interface Place {
+export interface StreamPosition {
   readonly offset: number;
   readonly database: number;
 }
 
-export interface Batch extends Place {
+export interface Batch extends StreamPosition {
   /** The commands up to this position. They assume that database 0 is selected at the start. */
   readonly commands: readonly Args[];
   readonly changesLibraries: boolean;
@@ -23,7 +23,7 @@ export interface Batch extends Place {
 }
 
 /** Commands that change no data. Published messages have already reached Redis' subscribers. */
-const ignored = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
+const ignoredCommands = new Set(['PING', 'REPLCONF', 'PUBLISH', 'SPUBLISH', 'SCRIPT']);
 
 /** A command's size on the wire. It can be computed, because Redis always uses the shortest encoding. */
 const encodedLength = (args: Args): number =>
@@ -40,7 +40,7 @@ class OpenBatch implements Batch {
   /** The database that `commands` have selected so far. */
   #selected = 0;
 
-  constructor({ offset, database }: Place) {
+  constructor({ offset, database }: StreamPosition) {
     this.offset = this.#startOffset = offset;
     this.database = database;
   }
@@ -56,7 +56,7 @@ class OpenBatch implements Batch {
     if (name === 'MULTI' || name === 'EXEC') this.isInMulti = name === 'MULTI';
     else if (name === 'SELECT') this.database = Number(args[1]);
     else if (name === 'FUNCTION') this.changesLibraries = true;
-    else if (!ignored.has(name)) {
+    else if (!ignoredCommands.has(name)) {
       if (this.#selected !== this.database) this.commands.push(['SELECT', `${this.database}`]);
       this.#selected = this.database;
       this.commands.push(args.with(0, name));
@@ -65,13 +65,17 @@ class OpenBatch implements Batch {
 }
 
 /** Yields what has arrived without waiting for more. Ends at the offset `until`. Names are in upper case. */
-export async function* batchesIn(pieces: AsyncIterable<Buffer>, from: Place, until = Infinity): AsyncGenerator<Batch> {
+export async function* batchesIn(
+  pieces: AsyncIterable<Buffer>,
+  from: StreamPosition,
+  until = Infinity,
+): AsyncGenerator<Batch> {
   const decoder = new ReplyDecoder();
   let open = new OpenBatch(from);
   if (open.offset >= until) return;
   for await (const piece of pieces) {
     const decoded = decoder.push(piece.toString('latin1'));
-    if (!decoded?.every(Array.isArray)) throw new Stop(`Redis sent no command after offset ${open.offset}`);
+    if (!decoded?.every(Array.isArray)) throw new FatalError(`Redis sent no command after offset ${open.offset}`);
     for (const args of decoded as string[][]) {
       open.add(args);
       if (open.isInMulti || !(open.isFull || open.offset >= until || args === decoded.at(-1))) continue;

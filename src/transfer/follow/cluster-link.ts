@@ -8,11 +8,11 @@ import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { CliError, reasonOf } from '../../terminal/report.js';
 import { Redis } from '../redis.js';
 import type { Args } from '../source.js';
-import { pauseAfter, Stop } from './errors.js';
+import { FatalError, pauseAfter } from './errors.js';
 
 const statusMs = 5_000;
 
-const isSetback = (reply: RespValue): reply is Failure =>
+const isTransient = (reply: RespValue): reply is Failure =>
   reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN)$/.test(reply.code);
 
 export class ClusterLink {
@@ -29,9 +29,9 @@ export class ClusterLink {
       try {
         this.#node ??= await Redis.openNode(await this.#find());
         const replies = await this.#node.ask(commands);
-        const setback = replies.find(isSetback);
-        if (!setback) return replies;
-        throw new CliError(`the cluster does not serve: ${setback.text}`);
+        const transient = replies.find(isTransient);
+        if (!transient) return replies;
+        throw new CliError(`the cluster does not serve: ${transient.text}`);
       } catch (error) {
         this.#node?.close();
         this.#node = undefined;
@@ -64,7 +64,9 @@ export class ClusterLink {
       members.tryLast(outcome.wire.address);
       return { ...outcome.wire.address, database: 0 };
     }
-    const mayCome = members.wasReached ? !members.verdict(outcome) : outcome.some(({ isUnready }) => isUnready);
-    throw new (mayCome ? CliError : Stop)(reasonOf(outcome));
+    const mayRecover = members.wasReached
+      ? !members.permanentError(outcome)
+      : outcome.some(({ isUnready }) => isUnready);
+    throw new (mayRecover ? CliError : FatalError)(reasonOf(outcome));
   }
 }

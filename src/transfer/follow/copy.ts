@@ -5,31 +5,31 @@ import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../protocol/databases.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { printable } from '../../terminal/report.js';
 import { bytesIn } from '../collections.js';
-import { shown } from '../import-stats.js';
+import { displayKey } from '../import-stats.js';
 import { POSITION_KEY, SHIFT_MS, shiftedRange } from '../position.js';
-import { clusterIdIn, clusterIdOf, intoItself } from '../redis.js';
+import { clusterIdIn, clusterIdOf, selfImportMessage } from '../redis.js';
 import type { Args } from '../source.js';
 import { batchBytes, batchCommands } from './batches.js';
 import { ClusterLink } from './cluster-link.js';
-import { Stop } from './errors.js';
+import { FatalError } from './errors.js';
 import { failureOf, type Position, parsePosition } from './position-record.js';
 import { Rewriter } from './rewrite.js';
 import { commitScript, takeOverScript, unshiftScript } from './scripts.js';
 
-function checked(reply: RespValue | undefined): RespValue {
+function expectSuccess(reply: RespValue | undefined): RespValue {
   if (!(reply instanceof Failure)) return reply ?? null;
   const remedy = reply.code === 'OOM' ? '; raise it with distributed cluster memory-limit' : '';
-  throw new Stop(`the cluster refuses the import: ${printable(reply.text)}${remedy}`);
+  throw new FatalError(`the cluster refuses the import: ${printable(reply.text)}${remedy}`);
 }
 
 /** Blames the largest command. A script that exceeds a limit writes nothing and does not name the culprit. */
-function tooLarge(commands: readonly Args[], { text }: Failure, position: Position): Stop {
+function tooLarge(commands: readonly Args[], { text }: Failure, position: Position): FatalError {
   const weight = (args: Args): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
   const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
-  return new Stop(failureOf({ ...position, refusal: [command!, key, text] }));
+  return new FatalError(failureOf({ ...position, refusal: [command!, key, text] }));
 }
 
-const fenced = (): Stop => new Stop('another import, or --finish, has taken over; this one ends');
+const fencedError = (): FatalError => new FatalError('another import, or --finish, has taken over; this one ends');
 
 export class Copy {
   readonly rewriter: Rewriter;
@@ -56,12 +56,15 @@ export class Copy {
   /** Throws if the cluster has caches: a key that is evicted and then updated would be silently wrong. */
   async refuseCaches(): Promise<void> {
     if ((await this.#link.status()).includes('"caches":['))
-      throw new Stop('the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards');
+      throw new FatalError(
+        'the cluster may evict keys of the copy; run distributed cache remove, and add caches afterwards',
+      );
   }
 
-  async refuseItself(url: Address): Promise<void> {
+  async refuseSelfImport(url: Address): Promise<void> {
     const source = await clusterIdOf(url);
-    if (source !== undefined && source === clusterIdIn(await this.#link.status())) throw new Stop(intoItself);
+    if (source !== undefined && source === clusterIdIn(await this.#link.status()))
+      throw new FatalError(selfImportMessage);
   }
 
   /** Reads the position without taking ownership. */
@@ -69,16 +72,16 @@ export class Copy {
     return parsePosition(String(await this.#call(['GET', POSITION_KEY])));
   }
 
-  async unfinished(): Promise<Position> {
+  async requirePosition(): Promise<Position> {
     const position = await this.peek();
-    if (!position) throw new Stop('the cluster has no unfinished import; --follow begins one');
+    if (!position) throw new FatalError('the cluster has no unfinished import; --follow begins one');
     return position;
   }
 
   /** Fences the earlier owner, and goes on from its last commit. */
   async takeOver({ phase }: Position): Promise<void> {
     const value = String(await this.#call(['EVAL', takeOverScript, '1', POSITION_KEY, this.#owner, phase]));
-    if (!value.startsWith(this.#owner)) throw new Stop('the import has just changed its phase; run this again');
+    if (!value.startsWith(this.#owner)) throw new FatalError('the import has just changed its phase; run this again');
     this.#value = value;
     this.#position = parsePosition(value)!;
     this.rewriter.notes = { ...this.#position.notes };
@@ -105,8 +108,9 @@ export class Copy {
     const [reply] = await this.#link.ask([args]);
     if (reply instanceof Failure && reply.code === 'ERR' && commands.length > 0)
       throw tooLarge(commands, reply, this.#position);
-    const found = String(checked(reply));
-    if (found !== value) throw found.startsWith(stamp) ? new Stop(failureOf(parsePosition(found)!)) : fenced();
+    const found = String(expectSuccess(reply));
+    if (found !== value)
+      throw found.startsWith(stamp) ? new FatalError(failureOf(parsePosition(found)!)) : fencedError();
     [this.#value, this.#position] = [value, position];
   }
 
@@ -136,7 +140,7 @@ export class Copy {
       await this.commit([]);
       const [reply] = await this.#link.ask([['FUNCTION', 'LOAD', 'REPLACE', source]]);
       if (reply instanceof Failure)
-        throw new Stop(`cannot load the function library ${shown(name)}: ${reply.text}; change it in Redis`);
+        throw new FatalError(`cannot load the function library ${displayKey(name)}: ${reply.text}; change it in Redis`);
     }
   }
 
@@ -146,12 +150,12 @@ export class Copy {
     const ranges = [...shiftedRange(dates), ...shiftedRange(cutDates)];
     const settings = [database, SHIFT_MS, hasFieldDates ? 1 : 0, ...ranges].map(String);
     const count = await this.#call(['EVAL', unshiftScript, '1', POSITION_KEY, this.#value, ...settings, ...keys]);
-    if (typeof count !== 'number') throw fenced();
+    if (typeof count !== 'number') throw fencedError();
     return count;
   }
 
   async end(): Promise<void> {
-    if ((await this.#call(['EVAL', commitScript, '1', POSITION_KEY, this.#value, ''])) !== '') throw fenced();
+    if ((await this.#call(['EVAL', commitScript, '1', POSITION_KEY, this.#value, ''])) !== '') throw fencedError();
   }
 
   /** The number of keys in each database, without the position key. */
@@ -180,10 +184,10 @@ export class Copy {
   /** Runs a command in a database. Resolves to null if the database does not exist. */
   async #callIn(database: number, command: Args): Promise<RespValue> {
     const [selected, reply] = await this.#link.ask([['SELECT', `${database}`], command, ['SELECT', '0']]);
-    return database > 0 && selected instanceof Failure ? null : checked(reply);
+    return database > 0 && selected instanceof Failure ? null : expectSuccess(reply);
   }
 
   async #call(command: Args): Promise<RespValue> {
-    return checked((await this.#link.ask([command]))[0]);
+    return expectSuccess((await this.#link.ask([command]))[0]);
   }
 }

@@ -6,16 +6,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
-import { tell } from '../../terminal/report.js';
+import { printNotice } from '../../terminal/report.js';
 import { describeDifference, differences } from '../compare.js';
 import { confirmDeletion } from '../consent.js';
-import { shown } from '../import-stats.js';
+import { displayKey } from '../import-stats.js';
 import { Unreachable } from '../redis.js';
-import { counted, print } from '../streams.js';
+import { pluralize, print } from '../streams.js';
 import { Copy } from './copy.js';
-import { keepCopy, Stop } from './errors.js';
-import { checkResumable, type FollowOptions, handlingFailure, showing } from './follow.js';
-import { distrustForScan, identityOf, untrusted } from './identity.js';
+import { FatalError, keepCopyAdvice } from './errors.js';
+import { checkResumable, type FollowOptions, handlingFailure, showProgress } from './follow.js';
+import { identityOf, scanDistrustReason, untrustedError } from './identity.js';
 import type { Position } from './position-record.js';
 import { applyStream, awaitResumable, keysWritten } from './psync.js';
 import { Replication } from './replication.js';
@@ -34,26 +34,26 @@ const quietMs = 2_000;
 /** Finishes the import. Without `url`, it keeps the copy as it is and does not catch up. */
 export async function finish(addresses: readonly Address[], url: Address | undefined, options: FinishOptions) {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
-  const position = await copy.unfinished();
+  const position = await copy.requirePosition();
   if (position.phase === 'finishing') await copy.takeOver(position);
   else if (url) await handlingFailure(copy, position, () => catchUp(url, copy, position, options));
   else await takeOverWithoutSource(copy, position);
-  tell('the copy is complete, and programs may start; keys expire late until this command ends');
+  printNotice('the copy is complete, and programs may start; keys expire late until this command ends');
   await restoreDates(copy);
   const count = await copy.keyCount();
   await copy.end();
   const { cutLifetimes, droppedPending } = copy.position.notes ?? {};
-  await print(`finished: the cluster has ${counted(count, 'key')}\n`);
+  await print(`finished: the cluster has ${pluralize(count, 'key')}\n`);
   if (!url) await print(describeCopy(copy.position));
   if (options.skipCompare) await print('the values were not compared with Redis (--skip-compare)\n');
-  if (cutLifetimes) await print(`cut ${counted(cutLifetimes, 'TTL')} to 40 years\n`);
-  if (droppedPending) await print(`dropped ${counted(droppedPending, 'pending id')} of deleted stream entries\n`);
+  if (cutLifetimes) await print(`cut ${pluralize(cutLifetimes, 'TTL')} to 40 years\n`);
+  if (droppedPending) await print(`dropped ${pluralize(droppedPending, 'pending id')} of deleted stream entries\n`);
 }
 
 async function catchUp(url: Address, copy: Copy, position: Position, options: FinishOptions): Promise<void> {
   checkResumable(position, url);
   if (position.scanned && options.skipCompare)
-    throw new Stop('only the comparison makes a copy by scan exact; leave out --skip-compare');
+    throw new FatalError('only the comparison makes a copy by scan exact; leave out --skip-compare');
   await copy.refuseCaches();
   // This comes before the takeover, so that a refusal leaves the importer running.
   const quiet = await awaitQuiet(url, position);
@@ -63,18 +63,18 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
   await copy.takeOver(position);
   const drained = position.scanned ? undefined : await drain(url, copy);
   let keys = 0;
-  const progress = (): string => `comparing: ${counted(keys, 'key')} of both sides`;
+  const progress = (): string => `comparing: ${pluralize(keys, 'key')} of both sides`;
   const add = (count: number): void => {
     keys += count;
   };
   if (repairs) {
     // A key that is copied again is ahead of the offset, so the stream must never be resumed.
     await copy.commit([], { scanned: formatAddress(url), ...identityOf(quiet), refusedRunId: undefined });
-    const deleted = await showing(progress, repair(url, copy, add));
-    if (deleted > 0) await print(`deleted ${counted(deleted, 'key')} that Redis lacks\n`);
+    const deleted = await showProgress(progress, repair(url, copy, add));
+    if (deleted > 0) await print(`deleted ${pluralize(deleted, 'key')} that Redis lacks\n`);
   } else {
     await checkSizes(url, copy, drained!);
-    if (!options.skipCompare) await showing(progress, checkValues(url, copy, add));
+    if (!options.skipCompare) await showProgress(progress, checkValues(url, copy, add));
   }
   await copy.replaceLibraries(await librariesOf(url, quiet.run_id));
   const ended = '. The importer has ended, so start --follow again meanwhile';
@@ -84,25 +84,25 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
 
 async function checkRepair(url: Address, info: Info, copy: Copy, position: Position, options: FinishOptions) {
   const total = await copy.keyCount();
-  const reason = !options.yes && distrustForScan(info, position, total);
-  if (reason) throw untrusted(reason, position);
+  const reason = !options.yes && scanDistrustReason(info, position, total);
+  if (reason) throw untrustedError(reason, position);
   // Counting prolongs the downtime, so a script gets the count afterwards.
   if (options.ask)
     await confirmDeletion(options.repair ? '--repair' : '--finish', await countExtraKeys(url, copy), total, options);
 }
 
 /** Builds the error for a mismatch. Extra keys may be new data, if applications switched before --finish. */
-async function differing(url: Address, copy: Copy, difference: string): Promise<Stop> {
-  const deletes = `deletes ${counted(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
+async function mismatchError(url: Address, copy: Copy, difference: string): Promise<FatalError> {
+  const deletes = `deletes ${pluralize(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
   const repairs = `--finish --repair ${deletes}, and overwrites those that differ`;
-  return new Stop(`${difference}. If programs already write to the cluster, ${keepCopy}; ${repairs}`);
+  return new FatalError(`${difference}. If programs already write to the cluster, ${keepCopyAdvice}; ${repairs}`);
 }
 
 /** Checks that writes have stopped. For a replica, waits for traffic from its primary (a PING every 10 s). */
 async function awaitQuiet(url: Address, position: Position): Promise<Info> {
   const first = await infoOf(url);
   if (!Object.keys(first).some((field) => field.startsWith('cmdstat_')))
-    tell('cannot verify that the writers have stopped, because INFO has no commandstats');
+    printNotice('cannot verify that the writers have stopped, because INFO has no commandstats');
   for (;;) {
     await sleep(quietMs);
     const info = await infoOf(url);
@@ -116,9 +116,9 @@ async function checkQuiet(url: Address, { scanned }: Position, [before, after]: 
   const writes = writesBetween(before, after).join(', ').toUpperCase();
   if (!writes) return;
   const keys = scanned ? [] : await keysWritten(url, before, after);
-  const place = keys.length > 0 ? ` to ${keys.map(shown).join(', ')}` : '';
+  const place = keys.length > 0 ? ` to ${keys.map(displayKey).join(', ')}` : '';
   const remedy = 'stop all writers, including queue workers and health checks';
-  throw new Stop(`Redis still takes writes (${writes})${place}; ${remedy}${more}`);
+  throw new FatalError(`Redis still takes writes (${writes})${place}; ${remedy}${more}`);
 }
 
 /** Resolves with the INFO of the offset that the copy has reached. */
@@ -127,7 +127,7 @@ async function drain(url: Address, copy: Copy): Promise<Info> {
   const until = Number(info.master_repl_offset);
   if (copy.position.offset < until) {
     const replication = Replication.resume(url, copy.position);
-    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
+    await showProgress(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
   }
   return info;
 }
@@ -138,8 +138,8 @@ async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
   for (const [database, size] of (await copy.sizes()).entries()) {
     const wanted = expected.get(database) ?? 0;
     if (size === wanted) continue;
-    const counts = `${counted(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis`;
-    throw await differing(url, copy, `database ${database} has ${counts}; distributed compare names them`);
+    const counts = `${pluralize(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis`;
+    throw await mismatchError(url, copy, `database ${database} has ${counts}; distributed compare names them`);
   }
 }
 
@@ -160,7 +160,8 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
   const comparing = found.next().finally(() => replication.stream.end());
   const [first] = await Promise.all([comparing, following]);
   await found.return(undefined);
-  if (!first.done) throw await differing(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
+  if (!first.done)
+    throw await mismatchError(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }
 
 /** Unshifts all expiry dates. Repeats until none is left, because a key can be renamed to behind the scan. */
@@ -172,5 +173,5 @@ async function restoreDates(copy: Copy): Promise<void> {
       for await (const [database, keys] of copy.keys()) count += await copy.unshift(database, keys);
     }
   };
-  await showing(() => `finishing: ${counted(count, 'TTL')} restored`, work());
+  await showProgress(() => `finishing: ${pluralize(count, 'TTL')} restored`, work());
 }

@@ -13,14 +13,14 @@
  *                  └───────────┴─▶ failed ─▶ --replace
  */
 import { type Address, formatAddress } from '../../client/address.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, printNotice } from '../../terminal/report.js';
 import { type Consent, confirmDeletion } from '../consent.js';
 import type { ImportStats } from '../import-stats.js';
 import { Unreachable } from '../redis.js';
-import { counted, print, withProgress } from '../streams.js';
+import { pluralize, print, withProgress } from '../streams.js';
 import { Copy } from './copy.js';
-import { copyAgain, ifRedisIsGone, keepCopy, Stop, Unrecoverable } from './errors.js';
-import { distrust, distrustForScan, untrusted } from './identity.js';
+import { copyAgainAdvice, FatalError, keepCopyAdvice, redisGoneAdvice, Unrecoverable } from './errors.js';
+import { distrustReason, scanDistrustReason, untrustedError } from './identity.js';
 import { failureOf, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 import { applyStream, awaitResumable, copySnapshot } from './psync.js';
 import { LostStream, probePsync, Replication } from './replication.js';
@@ -37,7 +37,7 @@ export interface FollowOptions extends Consent {
 }
 
 const logMs = 60_000;
-const ownership =
+const ownershipNotice =
   'the import mirrors Redis, and owns the cluster until --finish; ' +
   'a DEL or FLUSHALL in Redis also deletes keys that other clients write here';
 
@@ -54,36 +54,37 @@ export async function follow(addresses: readonly Address[], url: Address, option
       else await checkEmpty(copy);
       await copy.begin(earlier ? [['FLUSHALL']] : [], { ...start, runId: info.run_id });
     };
-    tell(ownership);
+    printNotice(ownershipNotice);
     if (isScan) {
       await (resumed ? copy.takeOver(resumed) : begin({ phase: 'following', scanned: formatAddress(url) }));
       const scanner = new Scanner(url, copy, options.yes ? info : undefined);
-      return showing(() => scanner.progress, scanner.run());
+      return showProgress(() => scanner.progress, scanner.run());
     }
     const replication = await (resumed ? resume(url, copy, resumed) : copyAll(url, info, copy, begin));
     await copy.replaceLibraries(libraries);
-    await showing(() => `following: ${replication.lag}`, applyStream(url, copy, replication));
+    await showProgress(() => `following: ${replication.lag}`, applyStream(url, copy, replication));
   });
 }
 
 /** The checks before a run changes anything. */
 async function checkStart(url: Address, copy: Copy, earlier: Position | undefined, options: FollowOptions) {
-  if (earlier?.phase === 'finishing') throw new Stop('the import is being finished; if that has stopped, run --finish');
+  if (earlier?.phase === 'finishing')
+    throw new FatalError('the import is being finished; if that has stopped, run --finish');
   const resumed = options.replace ? undefined : earlier;
   if (resumed) checkResumable(resumed, url);
   if (resumed && options.scan && !resumed.scanned)
-    throw new Stop(`the import began without --scan; leave that flag out. ${waysToContinue(resumed)}`);
+    throw new FatalError(`the import began without --scan; leave that flag out. ${waysToContinue(resumed)}`);
   if (!earlier) await checkEmpty(copy);
   await copy.refuseCaches();
   const info = await infoOf(url);
-  if (info.run_id === undefined) await copy.refuseItself(url);
-  const reason = earlier && !resumed && !options.yes && distrust(info, earlier, await copy.keyCount());
-  if (reason) throw untrusted(reason, earlier);
+  if (info.run_id === undefined) await copy.refuseSelfImport(url);
+  const reason = earlier && !resumed && !options.yes && distrustReason(info, earlier, await copy.keyCount());
+  if (reason) throw untrustedError(reason, earlier);
   const [isScan, version] = [Boolean(options.scan || resumed?.scanned), info.redis_version ?? ''];
   if (isScan) await checkEvents(url);
   // Older versions replicate scripts and relative times, which would have other effects here.
   else if (Number.parseInt(version, 10) < 7)
-    throw new Stop(`Redis ${version} is older than 7.0; follow it with --scan`);
+    throw new FatalError(`Redis ${version} is older than 7.0; follow it with --scan`);
   else if (resumed) await awaitResumable(url, copy, resumed);
   return { info, resumed, isScan };
 }
@@ -104,26 +105,27 @@ export async function rehearse(
   const earlier = await copy.peek();
   await handlingFailure(copy, earlier, async () => {
     const { info, resumed, isScan } = await checkStart(url, copy, earlier, options);
-    const reason = resumed && isScan && !options.yes && distrustForScan(info, resumed, await copy.keyCount());
-    if (reason) throw untrusted(reason, resumed);
+    const reason = resumed && isScan && !options.yes && scanDistrustReason(info, resumed, await copy.keyCount());
+    if (reason) throw untrustedError(reason, resumed);
     await librariesOf(url);
     await (isScan ? probeEvents(url) : probePsync(url));
     if (!isScan) await print(await replicationCosts(url));
     const { uncopyable, droppedPending } = await count();
-    if (uncopyable > 0) throw new Stop(`the import would stop, because ${counted(uncopyable, 'key')} cannot be copied`);
+    if (uncopyable > 0)
+      throw new FatalError(`the import would stop, because ${pluralize(uncopyable, 'key')} cannot be copied`);
     // A stream that is resumed has its pending ids already.
     if (droppedPending > 0 && !options.dropDeletedPending && (isScan || !resumed))
-      throw new Stop(`the import would stop at the pending ids of deleted entries; ${pendingRemedy}`);
+      throw new FatalError(`the import would stop at the pending ids of deleted entries; ${pendingRemedy}`);
   });
 }
 
 /** Throws unless the import can go on from this position, with this source. */
 export function checkResumable(position: Position, url: Address): void {
   const { phase, scanned = formatAddress(url) } = position;
-  if (phase === 'failed') throw new Stop(`the import has failed: ${failureOf(position)}`);
+  if (phase === 'failed') throw new FatalError(`the import has failed: ${failureOf(position)}`);
   const ways = waysToContinue(position);
-  if (phase === 'copying') throw new Stop(`the snapshot is not copied yet. If that import has stopped: ${ways}`);
-  if (scanned !== formatAddress(url)) throw new Stop(`the import follows ${scanned}; name that address. ${ways}`);
+  if (phase === 'copying') throw new FatalError(`the snapshot is not copied yet. If that import has stopped: ${ways}`);
+  if (scanned !== formatAddress(url)) throw new FatalError(`the import follows ${scanned}; name that address. ${ways}`);
 }
 
 /** Records a failure that is final, and adds the ways to continue. `earlier`: the position before this run. */
@@ -132,17 +134,17 @@ export async function handlingFailure(copy: Copy, earlier: Position | undefined,
     await work();
   } catch (error) {
     if (error instanceof Unreachable && earlier && isCopyComplete(earlier) !== false)
-      throw new Stop(`${error.message}; ${ifRedisIsGone}`);
-    if (error instanceof LostStream) throw new Stop(`${error.message}. ${keepCopy}; ${copyAgain}`);
+      throw new FatalError(`${error.message}; ${redisGoneAdvice}`);
+    if (error instanceof LostStream) throw new FatalError(`${error.message}. ${keepCopyAdvice}; ${copyAgainAdvice}`);
     if (!(error instanceof Unrecoverable)) throw error;
     await copy.commit([], { phase: 'failed', failure: error.message });
-    throw new Stop(failureOf(copy.position));
+    throw new FatalError(failureOf(copy.position));
   }
 }
 
 async function checkEmpty(copy: Copy): Promise<void> {
   const count = await copy.keyCount();
-  if (count > 0) throw new Stop(`--follow needs an empty cluster, and this one has ${counted(count, 'key')}`);
+  if (count > 0) throw new FatalError(`--follow needs an empty cluster, and this one has ${pluralize(count, 'key')}`);
 }
 
 async function copyAll(url: Address, info: Info, copy: Copy, begin: (start: Partial<Position>) => Promise<void>) {
@@ -154,19 +156,19 @@ async function copyAll(url: Address, info: Info, copy: Copy, begin: (start: Part
     const lacksRemedy = error instanceof CliError && !/--replace|taken over/.test(error.message);
     throw lacksRemedy ? new Unrecoverable(error.message) : error;
   });
-  await showing(() => `copying: ${counted(keys, 'key')}`, copying);
-  tell(`copied ${counted(keys, 'key')}, now following`);
+  await showProgress(() => `copying: ${pluralize(keys, 'key')}`, copying);
+  printNotice(`copied ${pluralize(keys, 'key')}, now following`);
   return replication;
 }
 
 async function resume(url: Address, copy: Copy, position: Position): Promise<Replication> {
   await copy.takeOver(position);
-  tell(`now following from offset ${copy.position.offset}`);
+  printNotice(`now following from offset ${copy.position.offset}`);
   return Replication.resume(url, copy.position);
 }
 
 /** Shows progress on a terminal, and otherwise logs it every minute. */
-export async function showing<T>(progress: () => string, work: Promise<T>): Promise<T> {
-  const timer = process.stderr.isTTY ? undefined : setInterval(() => tell(progress()), logMs);
+export async function showProgress<T>(progress: () => string, work: Promise<T>): Promise<T> {
+  const timer = process.stderr.isTTY ? undefined : setInterval(() => printNotice(progress()), logMs);
   return withProgress(progress, () => work).finally(() => clearInterval(timer));
 }

@@ -8,8 +8,8 @@
  * A replica keeps its `run_id` when its primary restarts, and then loads that empty data set. So its replication id
  * is part of its identity.
  */
-import { counted } from '../streams.js';
-import { Stop } from './errors.js';
+import { pluralize } from '../streams.js';
+import { FatalError } from './errors.js';
 import { type Position, wayToKeep } from './position-record.js';
 import { type Info, keyCountIn, knowsHistory } from './source-info.js';
 
@@ -29,27 +29,27 @@ function changeOf(info: Info, { runId }: Identity): string {
 export const identityOf = (info: Info): Identity => ({ id: info.master_replid ?? '', runId: info.run_id });
 
 /** Returns why the copy's keys must not be deleted to match this server, or undefined if that is safe. */
-export function distrust(info: Info, position: Position, copyKeys: number): string | undefined {
+export function distrustReason(info: Info, position: Position, copyKeys: number): string | undefined {
   const keys = keyCountIn(info);
   const wasRefused = info.run_id !== undefined && info.run_id === position.refusedRunId;
   if (!wasRefused && (isSameServer(info, position) || keys >= copyKeys / 2)) return undefined;
-  return `${changeOf(info, position)}: it has ${counted(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
+  return `${changeOf(info, position)}: it has ${pluralize(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
 }
 
-/** Like `distrust`, but also rejects an empty server (FLUSHALL keeps its identity), as a scan deletes unasked. */
-export function distrustForScan(info: Info, position: Position, copyKeys: number): string | undefined {
+/** Like `distrustReason`, but also rejects an empty server (FLUSHALL keeps its identity), as a scan deletes unasked. */
+export function scanDistrustReason(info: Info, position: Position, copyKeys: number): string | undefined {
   const isEmptied = copyKeys > 0 && keyCountIn(info) === 0;
   const emptied = isEmptied ? `Redis has no keys, and the copy has ${copyKeys.toLocaleString('en')}` : undefined;
-  return distrust(info, position, copyKeys) ?? emptied;
+  return distrustReason(info, position, copyKeys) ?? emptied;
 }
 
-export const untrusted = (reason: string, position: Position): Stop =>
-  new Stop(`${reason}. ${wayToKeep(position)}; --yes trusts this Redis, and deletes the keys that it lacks`);
+export const untrustedError = (reason: string, position: Position): FatalError =>
+  new FatalError(`${reason}. ${wayToKeep(position)}; --yes trusts this Redis, and deletes the keys that it lacks`);
 
 /** Why PSYNC cannot continue from the position. */
 export function whyNoResume(info: Info, identity: Identity): string {
   const { id, runId } = identity;
-  const keys = counted(keyCountIn(info), 'key');
+  const keys = pluralize(keyCountIn(info), 'key');
   const lacks = 'Redis no longer has the writes that the copy lacks';
   if (runId !== undefined && !isSameServer(info, identity)) return `${changeOf(info, identity)}, and has ${keys}`;
   if (knowsHistory(info, id) && info.repl_backlog_active === '1') return `${lacks}; raise its repl-backlog-size`;

@@ -1,12 +1,12 @@
 /** The value of the position key: how far an import has come, and from which source. */
 import { printable } from '../../terminal/report.js';
-import { shown } from '../import-stats.js';
-import type { Place } from './batches.js';
-import { copyAgain, keepCopy, saveCopy } from './errors.js';
+import { displayKey } from '../import-stats.js';
+import type { StreamPosition } from './batches.js';
+import { copyAgainAdvice, keepCopyAdvice, saveCopyAdvice } from './errors.js';
 import type { Notes } from './rewrite.js';
 
 /** An import started by version 0.7 may lack `runId`, `isComplete`, `copiedMs` and `received`. */
-export interface Position extends Place {
+export interface Position extends StreamPosition {
   readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
   /** The replication id of the source. */
   readonly id: string;
@@ -40,14 +40,15 @@ export function isCopyComplete({ isComplete, phase, scanned }: Position): boolea
   return isComplete ?? (scanned || phase === 'failed' ? undefined : phase !== 'copying');
 }
 
-export const wayToKeep = (position: Position): string => (isCopyComplete(position) === false ? saveCopy : keepCopy);
+export const wayToKeep = (position: Position): string =>
+  isCopyComplete(position) === false ? saveCopyAdvice : keepCopyAdvice;
 
 /** For an import that cannot be resumed. Advice that deletes keys says so, and comes after a way that keeps them. */
-export const waysToContinue = (position: Position): string => `${wayToKeep(position)}; ${copyAgain}`;
+export const waysToContinue = (position: Position): string => `${wayToKeep(position)}; ${copyAgainAdvice}`;
 
 export function describeRefusal([command, key, error]: Refusal): string {
   const reason = /unknown redis command/i.test(error) ? 'Distributed does not have this command' : printable(error);
-  return `cannot copy ${printable(command)} ${shown(key)}: ${reason}; remove the cause`;
+  return `cannot copy ${printable(command)} ${displayKey(key)}: ${reason}; remove the cause`;
 }
 
 /** The cause of a failure, without the advice that version 0.7 stored with it. */

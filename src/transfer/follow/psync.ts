@@ -1,7 +1,7 @@
 /** Following by PSYNC: the snapshot, and then the stream of commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, printNotice } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';
 import { batchBytes, batchesIn } from './batches.js';
@@ -45,7 +45,7 @@ export async function applyStream(url: Address, copy: Copy, replication: Replica
 async function copyLibraries(url: Address, copy: Copy, runId: string | undefined): Promise<void> {
   const libraries = await librariesOf(url, runId).catch((error: Error) => {
     if (!(error instanceof Unreachable)) throw error;
-    tell(`cannot copy a change of the function libraries: ${error.message}`);
+    printNotice(`cannot copy a change of the function libraries: ${error.message}`);
   });
   if (libraries) await copy.replaceLibraries(libraries);
 }

@@ -21,17 +21,17 @@ import { CliError } from '../../terminal/report.js';
 import type { Read } from '../download.js';
 import type { Redis } from '../redis.js';
 import type { Batch } from './batches.js';
-import { ifRedisIsGone, pauseAfter, Stop, Unrecoverable } from './errors.js';
+import { FatalError, pauseAfter, redisGoneAdvice, Unrecoverable } from './errors.js';
 import { whyNoResume } from './identity.js';
 import type { Position } from './position-record.js';
 import { canResume, infoOf, isShuttingDown, openSource } from './source-info.js';
 import { Spool } from './spool.js';
 
 /** Redis cannot continue the stream. The message has the cause alone. */
-export class LostStream extends Stop {}
+export class LostStream extends FatalError {}
 
-const noPsync = (text: string): Stop =>
-  new Stop(`Redis refuses to replicate: ${text}; allow its user +psync +replconf, or follow it with --scan`);
+const noPsync = (text: string): FatalError =>
+  new FatalError(`Redis refuses to replicate: ${text}; allow its user +psync +replconf, or follow it with --scan`);
 
 class Link {
   readonly socket: Socket;
@@ -133,7 +133,7 @@ export class Replication {
   #received: number;
   #committed = 0;
   /** Redis has asked for an acknowledgement at the committed offset, and may be shutting down. */
-  #isAwaited = false;
+  #isAckRequested = false;
   /** When the bytes after these offsets arrived, for the lag. */
   #arrivals: { readonly offset: number; readonly timeMs: number }[] = [];
 
@@ -176,7 +176,7 @@ export class Replication {
 
   /** Acknowledges a batch to Redis. Call it only after the commit, because WAIT counts this replica. */
   committed({ offset, awaitsAck }: Batch): void {
-    [this.#committed, this.#isAwaited] = [offset, awaitsAck];
+    [this.#committed, this.#isAckRequested] = [offset, awaitsAck];
     const next = this.#arrivals.findLastIndex((arrival) => arrival.offset <= offset);
     this.#arrivals.splice(0, offset === this.#received ? Infinity : next);
     this.#link?.acknowledge(offset - 1);
@@ -186,13 +186,14 @@ export class Replication {
     for (;;) {
       await sleep(1_000, undefined, { ref: false });
       this.#link?.acknowledge(this.#committed - 1);
-      if (this.#link && this.#isAwaited && this.#committed === this.#received) await this.#allowShutdown(this.#link);
+      if (this.#link && this.#isAckRequested && this.#committed === this.#received)
+        await this.#allowShutdown(this.#link);
     }
   }
 
   /** SHUTDOWN waits up to 10 s until all replicas have acknowledged the exact offset. */
   async #allowShutdown(link: Link): Promise<void> {
-    this.#isAwaited = false;
+    this.#isAckRequested = false;
     if (!(await isShuttingDown(this.#url))) return;
     do {
       link.acknowledge(this.#committed);
@@ -206,7 +207,7 @@ export class Replication {
     void this.#keepAlive();
     try {
       for (let link = first; ; link = undefined)
-        await this.#drain(link).catch((error) => pauseAfter(error, ifRedisIsGone));
+        await this.#drain(link).catch((error) => pauseAfter(error, redisGoneAdvice));
     } catch (error) {
       this.stream.end(error as Error);
     }

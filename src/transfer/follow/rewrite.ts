@@ -1,12 +1,12 @@
 /** Turns the keys and commands of the source into commands for the cluster, with shifted dates (position.ts). */
 import { Encoding, Opcode } from '../../commands/rdb/format.js';
 import { commandsOf } from '../collections.js';
-import { shown } from '../import-stats.js';
+import { displayKey } from '../import-stats.js';
 import { type DateSpan, MAX_TTL_MS, shifted } from '../position.js';
 import { rdbKeys } from '../rdb.js';
 import { type Args, type Item, type Part, reasons, type Skip } from '../source.js';
 import { StreamIds } from '../stream-ids.js';
-import { Stop, Unrecoverable } from './errors.js';
+import { FatalError, Unrecoverable } from './errors.js';
 
 /** Facts that `--finish` needs, stored in the position. */
 export interface Notes {
@@ -51,7 +51,7 @@ export class Rewriter {
       const absent: readonly string[] = [reasons.gone, reasons.empty, ...(mayChange ? [reasons.replaced] : [])];
       if (absent.includes(item.skipped)) return [['DEL', key]];
       throw new Unrecoverable(
-        `cannot copy ${shown(key)}, a key ${item.skipped}; move it to another server, or delete it`,
+        `cannot copy ${displayKey(key)}, a key ${item.skipped}; move it to another server, or delete it`,
       );
     }
     const date = item.expiresMs === undefined || ('rows' in item && !item.isLast) ? '' : this.#shift(item.expiresMs);
@@ -92,15 +92,15 @@ export class Rewriter {
   }
 
   #withOnlyExpiry(args: Args, optionsAt: number): Args {
-    const kept = args.slice(0, optionsAt);
+    const rewrittenArgs = args.slice(0, optionsAt);
     for (let at = optionsAt; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
       const dateOf = dates.get(option);
-      if (dateOf) kept.push('PXAT', this.#shift(dateOf(Number(args[++at]))));
+      if (dateOf) rewrittenArgs.push('PXAT', this.#shift(dateOf(Number(args[++at]))));
       else if (/^IFD?(EQ|NE)$/.test(option)) at++;
-      else if (!/^(NX|XX|GET)$/.test(option)) kept.push(option);
+      else if (!/^(NX|XX|GET)$/.test(option)) rewrittenArgs.push(option);
     }
-    return kept;
+    return rewrittenArgs;
   }
 
   /** Redis 8 takes the options before or after the fields. */
@@ -126,7 +126,7 @@ export class Rewriter {
       yield Buffer.from(file, 'latin1');
     }
     const commands: Args[][] = [];
-    for await (const piece of rdbKeys(`RESTORE ${shown(key)}`, bytes(), { keepsExpired: true }))
+    for await (const piece of rdbKeys(`RESTORE ${displayKey(key)}`, bytes(), { keepsExpired: true }))
       for (const part of piece) commands.push(this.item({ ...part, key, expiresMs }));
     return commands.flat();
   }
@@ -138,8 +138,8 @@ export class Rewriter {
     if (lost.length === 0) return;
     this.notes.droppedPending = (this.notes.droppedPending ?? 0) + lost.length;
     if (this.#dropsPending) return;
-    throw new Stop(
-      `cannot copy ${shown(key)}: the id ${lost[0]![2]} is pending, but its entry was deleted; ${pendingRemedy}`,
+    throw new FatalError(
+      `cannot copy ${displayKey(key)}: the id ${lost[0]![2]} is pending, but its entry was deleted; ${pendingRemedy}`,
     );
   }
 
@@ -167,7 +167,7 @@ const idempotencyCommands = new Set(['XCFGSET', 'XIDMPRECORD']);
 /** The error for an unsupported option. It suggests --scan, which copies results instead of commands. */
 const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable =>
   new Unrecoverable(
-    `cannot copy ${command} ${shown(key)}: Distributed does not have its option ${option}; ` +
+    `cannot copy ${command} ${displayKey(key)}: Distributed does not have its option ${option}; ` +
       'stop using that, or add --scan to the next copy',
   );
 
@@ -176,7 +176,7 @@ const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable 
  * then has no meaning and is refused. KEEPREF is the default, and its alternatives matter only to a trim.
  */
 function plainStreamWrite(args: Args): Args[] {
-  const kept = args.slice(0, 2);
+  const rewrittenArgs = args.slice(0, 2);
   let [at, trims, isIdempotent] = [2, false, false];
   let policy: string | undefined;
   for (; at < args.length; at++) {
@@ -184,9 +184,9 @@ function plainStreamWrite(args: Args): Args[] {
     if (option === 'LIMIT') at++;
     else if (option === 'IDMP' || option === 'IDMPAUTO') [at, isIdempotent] = [at + (option === 'IDMP' ? 2 : 1), true];
     else if (option === 'MAXLEN' || option === 'MINID') {
-      kept.push(option, args[/^[=~]$/.test(args[++at]!) ? ++at : at]!);
+      rewrittenArgs.push(option, args[/^[=~]$/.test(args[++at]!) ? ++at : at]!);
       trims = true;
-    } else if (option === 'NOMKSTREAM') kept.push(option);
+    } else if (option === 'NOMKSTREAM') rewrittenArgs.push(option);
     else if (option === 'ACKED' || option === 'DELREF') policy = option;
     else if (option !== 'KEEPREF') break;
   }
@@ -194,8 +194,8 @@ function plainStreamWrite(args: Args): Args[] {
   if (isIdempotent && args[at] === '*') return [];
   if (policy && trims) throw cannotFollow(args, policy);
   // An option of a later Redis would otherwise be reported as an invalid id.
-  if (/^[a-z]/i.test(args[at] ?? '')) throw cannotFollow(args, shown(args[at]!));
-  return [kept.concat(args.slice(at))];
+  if (/^[a-z]/i.test(args[at] ?? '')) throw cannotFollow(args, displayKey(args[at]!));
+  return [rewrittenArgs.concat(args.slice(at))];
 }
 
 /** Throws for an option of Redis 8 or Valkey 9 that the cluster would refuse as a mere syntax error. */

@@ -8,15 +8,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { whyClosed } from '../../env/reasons.js';
 import { Failure, respRequest } from '../../protocol/resp-client.js';
-import { CliError, tell } from '../../terminal/report.js';
+import { CliError, printNotice } from '../../terminal/report.js';
 import { differences } from '../compare.js';
 import { fetchKeys, keyPages, Redis } from '../redis.js';
 import { ReplyDecoder } from '../replies.js';
 import type { Args } from '../source.js';
-import { counted } from '../streams.js';
+import { pluralize } from '../streams.js';
 import type { Copy } from './copy.js';
-import { ifRedisIsGone, pauseAfter, Stop } from './errors.js';
-import { distrustForScan, hasOtherPrimary, identityOf, isSameServer, untrusted } from './identity.js';
+import { FatalError, pauseAfter, redisGoneAdvice } from './errors.js';
+import { hasOtherPrimary, identityOf, isSameServer, scanDistrustReason, untrustedError } from './identity.js';
 import { isCopyComplete } from './position-record.js';
 import { askSource, type Info, infoOf, librariesOf, openSource, sizesIn } from './source-info.js';
 
@@ -61,13 +61,14 @@ export async function checkEvents(url: Address): Promise<void> {
   const reply = await askSource(url, ['CONFIG', 'GET', 'notify-keyspace-events']);
   const classes = Array.isArray(reply) ? (reply[1] as string | undefined) : undefined;
   const remedy = 'set notify-keyspace-events to EA in Redis';
-  if (classes === undefined) tell(`cannot verify that keyspace events are on; unless they are, ${remedy}`);
+  if (classes === undefined) printNotice(`cannot verify that keyspace events are on; unless they are, ${remedy}`);
   else if (!/[KE]/.test(classes) || !(classes.includes('A') || [...'g$lshzxet'].every((one) => classes.includes(one))))
-    throw new Stop(`--scan needs keyspace events of all types; ${remedy}`);
+    throw new FatalError(`--scan needs keyspace events of all types; ${remedy}`);
 }
 
 const subscription = ['PSUBSCRIBE', '__key*__:*'];
-const noEvents = ({ text }: Failure): Stop => new Stop(`--scan needs +psubscribe +ping &__key*__:*, but ${text}`);
+const noEvents = ({ text }: Failure): FatalError =>
+  new FatalError(`--scan needs +psubscribe +ping &__key*__:*, but ${text}`);
 
 /** Throws as the subscriber would if Redis refuses one of its commands. */
 export async function probeEvents(url: Address): Promise<void> {
@@ -98,22 +99,22 @@ export class Scanner {
   readonly #url: Address;
   readonly #copy: Copy;
   readonly #streams = new KeySet();
-  #changed = new KeySet();
+  #changedKeys = new KeySet();
   /** The number of keys copied by the running scan; undefined once it has finished. */
-  #scanned: number | undefined = 0;
+  #scannedCount: number | undefined = 0;
 
   /** The server that the user has accepted with --yes. It counts for the first scan only. */
-  #accepted: Info | undefined;
+  #acceptedServer: Info | undefined;
 
   constructor(url: Address, copy: Copy, accepted?: Info) {
-    this.#accepted = accepted;
+    this.#acceptedServer = accepted;
     this.#url = url;
     this.#copy = copy;
   }
 
   get progress(): string {
-    if (this.#scanned !== undefined) return `copying: ${counted(this.#scanned, 'key')}`;
-    return `following: ${counted(this.#changed.size, 'key')} behind`;
+    if (this.#scannedCount !== undefined) return `copying: ${pluralize(this.#scannedCount, 'key')}`;
+    return `following: ${pluralize(this.#changedKeys.size, 'key')} behind`;
   }
 
   /** Events may be missed whenever a connection is lost, so each attempt begins with a scan. */
@@ -127,7 +128,7 @@ export class Scanner {
         // If the server was replaced before `#identify`, the open connections are dead, so nothing is copied.
         await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
-        await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : ifRedisIsGone);
+        await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : redisGoneAdvice);
       } finally {
         for (const redis of open) redis.close();
       }
@@ -137,25 +138,25 @@ export class Scanner {
   /** Stops unless the server may be trusted, before anything is copied from it. */
   async #identify(): Promise<Info> {
     const [info, copy] = [await infoOf(this.#url), this.#copy];
-    const isAccepted = this.#accepted !== undefined && this.#accepted.run_id === info.run_id;
-    const reason = isAccepted ? undefined : distrustForScan(info, copy.position, await copy.keyCount());
+    const isAccepted = this.#acceptedServer !== undefined && this.#acceptedServer.run_id === info.run_id;
+    const reason = isAccepted ? undefined : scanDistrustReason(info, copy.position, await copy.keyCount());
     if (reason === undefined) {
       await copy.commit([], { ...identityOf(info), refusedRunId: undefined });
-      this.#accepted = undefined;
+      this.#acceptedServer = undefined;
       return info;
     }
     // A supervisor may restart this importer until the new server has enough keys to pass for the old one.
     if (!isSameServer(info, copy.position)) await copy.commit([], { refusedRunId: info.run_id });
-    throw untrusted(reason, copy.position);
+    throw untrustedError(reason, copy.position);
   }
 
   /** Resolves with a function that throws once events were missed. */
   async #subscribe(redis: Redis): Promise<() => void> {
     const { socket, read } = redis.detach();
     const changed = new KeySet();
-    this.#changed = changed;
+    this.#changedKeys = changed;
     const decoder = new ReplyDecoder();
-    const hear = async (): Promise<void> => {
+    const readEvents = async (): Promise<void> => {
       const bytes = await read().catch((error: Error) => error);
       if (!Buffer.isBuffer(bytes)) throw new CliError(`lost the keyspace events of Redis: ${whyClosed(bytes)}`);
       for (const reply of decoder.push(bytes.toString('latin1')) ?? []) {
@@ -167,11 +168,11 @@ export class Scanner {
       }
     };
     socket.write(respRequest(subscription));
-    await hear();
+    await readEvents();
     const pings = setInterval(() => socket.write(respRequest(['PING'])), 10_000);
     let lost: Error | undefined;
     void (async () => {
-      while (!lost) lost = (await hear().then(undefined, (error: Error) => error)) ?? undefined;
+      while (!lost) lost = (await readEvents().then(undefined, (error: Error) => error)) ?? undefined;
       clearInterval(pings);
     })();
     return () => {
@@ -185,21 +186,23 @@ export class Scanner {
       for (const [database, keys] of set.pages()) await recopy(redis, this.#copy, database, keys, this.#streams);
     };
     const startMs = performance.now();
-    this.#scanned = 0;
+    this.#scannedCount = 0;
     await this.#copy.replaceLibraries(await librariesOf(this.#url, info.run_id));
     for await (const [database, keys] of allKeys(info, redis, this.#copy)) {
       await recopy(redis, this.#copy, database, keys, this.#streams);
-      this.#scanned += keys.length;
+      this.#scannedCount += keys.length;
       checkSubscription();
       // Not after each page, because a large key that keeps changing would be copied each time.
-      if (this.#changed.bytes > maxSetBytes / 4) await copySet(this.#changed);
+      if (this.#changedKeys.bytes > maxSetBytes / 4) await copySet(this.#changedKeys);
     }
     await this.#copy.commit([], { isComplete: true });
     const seconds = Math.ceil((performance.now() - startMs) / 1_000);
-    tell(`copied ${counted(this.#scanned, 'key')}, now following; --finish will compare them for about ${seconds} s`);
-    this.#scanned = undefined;
+    printNotice(
+      `copied ${pluralize(this.#scannedCount, 'key')}, now following; --finish will compare them for about ${seconds} s`,
+    );
+    this.#scannedCount = undefined;
     for (let [checkMs, streamsDueMs] = [0, 0]; ; await sleep(50)) {
-      await copySet(this.#changed);
+      await copySet(this.#changedKeys);
       if (performance.now() < checkMs) continue;
       // These keep an idle connection open, and show an idle importer that another has taken over.
       await select(redis, 0);

@@ -8,7 +8,7 @@ import { Failure, type RespValue } from '../../protocol/resp-client.js';
 import { CliError } from '../../terminal/report.js';
 import { Redis, Unreachable } from '../redis.js';
 import type { Args } from '../source.js';
-import { Stop } from './errors.js';
+import { FatalError } from './errors.js';
 
 /** Connects, and with `runId` makes sure that the server which answers on this connection has that identity. */
 export async function openSource(url: Address, runId?: string): Promise<Redis> {
@@ -31,11 +31,14 @@ export async function infoOf(url: Address): Promise<Info> {
   const reply = await askSource(url, ['INFO', 'ALL']);
   if (reply instanceof Failure) throw new CliError(`following needs INFO (+info), which Redis refuses: ${reply.text}`);
   const info: Info = Object.fromEntries([...`${reply}`.matchAll(/^([^:\s]+):(.*)/gm)].map((found) => found.slice(1)));
-  if (info.cluster_enabled === '1') throw new Stop('cannot follow a Redis Cluster; import each of its masters once');
+  if (info.cluster_enabled === '1')
+    throw new FatalError('cannot follow a Redis Cluster; import each of its masters once');
   if (info.master_link_status === 'down') throw new Unreachable('Redis is a replica, and has no link to its primary');
   const beyond = [...sizesIn(info).keys()].find((database) => !isDatabase(database));
   if (beyond === undefined) return info;
-  throw new Stop(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`);
+  throw new FatalError(
+    `Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`,
+  );
 }
 
 /** False if Redis does not answer. */
@@ -76,7 +79,7 @@ export async function librariesOf(url: Address, runId?: string): Promise<Map<str
   if (Array.isArray(reply)) return new Map((reply as Args[]).map((library) => [library[1]!, library.at(-1)!]));
   if (reply instanceof Failure && /^ERR unknown command/i.test(reply.text)) return new Map();
   const text = reply instanceof Failure ? reply.text : reply;
-  throw new Stop(`following needs FUNCTION LIST (+function|list), which Redis refuses: ${text}`);
+  throw new FatalError(`following needs FUNCTION LIST (+function|list), which Redis refuses: ${text}`);
 }
 
 /** Describes what PSYNC would cost the source. Without a replica, the write rate is estimated from network input. */

@@ -6,11 +6,11 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, ftruncateSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Stop } from './errors.js';
+import { FatalError } from './errors.js';
 
 const pieceBytes = 256 * 1024;
 /** A file that has grown beyond this is truncated when it is empty. */
-const keptBytes = 16 * 1024 ** 2;
+const truncateAboveBytes = 16 * 1024 ** 2;
 
 /** A ring buffer on disk, for one writer and one reader. */
 export class Spool {
@@ -34,7 +34,7 @@ export class Spool {
     for (let from = 0; from < bytes.length && !this.#end; ) {
       const at = this.#written % this.#capacity;
       const length = Math.min(bytes.length - from, this.#capacity - at, this.#capacity - this.#written + this.#read);
-      if (length === 0) await this.#change();
+      if (length === 0) await this.#waitForChange();
       else {
         const count = onDisk(() => writeSync(this.#file, bytes, from, length, at));
         from += count;
@@ -53,7 +53,7 @@ export class Spool {
   async *pieces(): AsyncGenerator<Buffer, void> {
     try {
       while (this.#read < this.#written || !this.#end) {
-        if (this.#read === this.#written) await this.#change();
+        if (this.#read === this.#written) await this.#waitForChange();
         else yield this.#next();
       }
       if (this.#end !== true) throw this.#end;
@@ -69,14 +69,14 @@ export class Spool {
     const count = onDisk(() => readSync(this.#file, bytes, 0, bytes.length, at));
     this.#read += count;
     if (this.#read === this.#written) {
-      if (this.#written > keptBytes) onDisk(() => ftruncateSync(this.#file));
+      if (this.#written > truncateAboveBytes) onDisk(() => ftruncateSync(this.#file));
       this.#read = this.#written = 0;
     }
     this.#wake();
     return bytes.subarray(0, count);
   }
 
-  #change(): Promise<void> {
+  #waitForChange(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });
@@ -87,6 +87,6 @@ function onDisk<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw new Stop(`cannot buffer what Redis sends: ${(error as Error).message}; set TMPDIR to a larger disk`);
+    throw new FatalError(`cannot buffer what Redis sends: ${(error as Error).message}; set TMPDIR to a larger disk`);
   }
 }

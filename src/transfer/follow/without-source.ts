@@ -1,10 +1,10 @@
 /** The part of `import --finish --without-source` that replaces the catch-up. It never contacts Redis. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../base/sizes.js';
-import { tell } from '../../terminal/report.js';
+import { printNotice } from '../../terminal/report.js';
 import type { Copy } from './copy.js';
-import { Stop } from './errors.js';
-import { showing } from './follow.js';
+import { FatalError } from './errors.js';
+import { showProgress } from './follow.js';
 import { causeOfFailure, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 
 const pollMs = 500;
@@ -16,9 +16,11 @@ const spooledBytes = ({ offset, received = offset }: Position): number => Math.m
 export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise<void> {
   const position = await awaitImporter(copy, seen);
   if (isCopyComplete(position) === false)
-    throw new Stop(`the first copy is incomplete, so the cluster lacks keys of Redis. ${waysToContinue(position)}`);
+    throw new FatalError(
+      `the first copy is incomplete, so the cluster lacks keys of Redis. ${waysToContinue(position)}`,
+    );
   await copy.takeOver(position);
-  for (const warning of warningsAbout(copy.position)) tell(warning);
+  for (const warning of warningsAbout(copy.position)) printNotice(warning);
   await copy.commit([], { phase: 'finishing' });
 }
 
@@ -29,19 +31,19 @@ async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
     for (let [polls, arrivals] = [0, 0]; polls++ < (spooledBytes(position) > 0 ? stalledPolls : idlePolls); ) {
       await sleep(pollMs);
       const before = position;
-      position = await copy.unfinished();
+      position = await copy.requirePosition();
       if ((position.copiedMs ?? position.offset) === (before.copiedMs ?? before.offset)) continue;
       polls = 0;
       // The first changes may be writes that arrived before this command began.
       if (position.received !== before.received && ++arrivals > 2)
-        throw new Stop(
+        throw new FatalError(
           'the importer still receives writes from Redis; stop the writers, and run --finish with the URL',
         );
     }
   };
   const progress = (): string => `waiting for the importer: ${formatBytes(spooledBytes(position))} to commit`;
   // A scan has no spool.
-  if (!seen.scanned && seen.phase !== 'failed') await showing(progress, work());
+  if (!seen.scanned && seen.phase !== 'failed') await showProgress(progress, work());
   return position;
 }
 

@@ -1,6 +1,6 @@
 /** Recognises the strings that `db.cache` stores. Their first byte names the format (src/client/cache/values.ts). */
 import type { Bytes } from '../api.js';
-import { parsed } from './format.js';
+import { tryParseJson } from './format.js';
 
 export interface CachedValue {
   readonly format: 'JSON' | 'MessagePack' | 'bytes' | 'placeholder';
@@ -28,6 +28,8 @@ export function cachedValue({ text: stored, isCut, ttlMs }: Stored, isInCache: b
   // Maps, arrays and strings of MessagePack are not valid UTF-8.
   if (mark === '%' && (isInCache || /^\p{Cs}/u.test(text))) return { format: 'MessagePack', text };
   if (mark !== '=') return undefined;
-  const isJson = /^[[{"]/.test(text) ? isCut || parsed(text) !== undefined : isInCache && parsed(text) !== undefined;
+  const isJson = /^[[{"]/.test(text)
+    ? isCut || tryParseJson(text) !== undefined
+    : isInCache && tryParseJson(text) !== undefined;
   return isJson ? { format: 'JSON', text } : undefined;
 }

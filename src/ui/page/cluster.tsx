@@ -167,7 +167,7 @@ function ArchiveCard({ ageMs }: { readonly ageMs: number }) {
   );
 }
 
-function story({ leader, previous }: Election): string {
+function describeElection({ leader, previous }: Election): string {
   if (previous === null) return `Node ${leader} was already leading`;
   return previous === leader ? `Node ${leader} was elected again` : `Node ${leader} took over from node ${previous}`;
 }
@@ -180,7 +180,7 @@ function Elections({ elections }: { readonly elections: readonly Election[] }) {
         {elections.toReversed().map((election) => (
           <li key={election.time} class={election.previous === null ? undefined : 'elected'}>
             <time class="muted">{clock(election.time)}</time>
-            <span>{story(election)}</span>
+            <span>{describeElection(election)}</span>
             <span class="muted">term {election.term}</span>
           </li>
         ))}

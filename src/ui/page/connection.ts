@@ -9,9 +9,9 @@ const minQueryIntervalMs = 400;
 export const plotSeconds = 120;
 const maxElections = 50;
 
-const inAddress = Number(new URLSearchParams(location.search).get('db'));
+const databaseInUrl = Number(new URLSearchParams(location.search).get('db'));
 /** The selected database. Switching reloads the page, so no draft or running deletion carries over. */
-export const database = isDatabase(inAddress) ? inAddress : 0;
+export const database = isDatabase(databaseInUrl) ? databaseInUrl : 0;
 
 export class Failure extends Error {
   readonly code: Problem['code'];

@@ -34,7 +34,7 @@ export const escapes = (run: string): string =>
 export const quoted = (bytes: Bytes): string => JSON.stringify(bytes).replace(new RegExp(invisible, 'gu'), escapes);
 
 /** Parses JSON, or returns undefined if the text is invalid. */
-export function parsed(text: string): unknown {
+export function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -44,7 +44,7 @@ export function parsed(text: string): unknown {
 
 /** The content of a JSON string; undefined for any other text. */
 export function unquoted(text: string): Bytes | undefined {
-  const value = parsed(text);
+  const value = tryParseJson(text);
   return typeof value === 'string' ? value : undefined;
 }
 
@@ -60,7 +60,7 @@ const maxIndent = 16;
  * escapes and repeated names appear as they are stored.
  */
 export function indented(text: string): string | undefined {
-  if (!/^\s*[[{]/.test(text) || parsed(text) === undefined) return undefined;
+  if (!/^\s*[[{]/.test(text) || tryParseJson(text) === undefined) return undefined;
   let depth = 0;
   const newLine = (step: number): string => {
     depth += step;

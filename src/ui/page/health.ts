@@ -28,7 +28,7 @@ export interface Health {
   readonly detail: string;
 }
 
-function absence(member: Member): string {
+function describeAbsence(member: Member): string {
   const { id, process = 'running' } = member;
   return `Node ${id} ${{ running: 'does not answer', frozen: 'is frozen', killed: 'was killed' }[process]}.`;
 }
@@ -43,7 +43,7 @@ export function healthOf({ connection, cluster }: Live): Health {
   const voters = cluster.members.filter(({ voter }) => voter);
   const present = voters.filter(isUp).length;
   const absent = cluster.members.filter((member) => !isUp(member));
-  const say = (sentence: string): string => [...absent.map(absence), sentence].join(' ');
+  const say = (sentence: string): string => [...absent.map(describeAbsence), sentence].join(' ');
   const majority = Math.floor(voters.length / 2) + 1;
   const leader = leaderOf(cluster);
   if (present < majority) {

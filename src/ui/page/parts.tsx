@@ -8,7 +8,7 @@ interface Parent {
   readonly children?: ComponentChildren;
 }
 
-const marked = (bytes: Bytes, invisible: RegExp): ComponentChildren =>
+const withEscapes = (bytes: Bytes, invisible: RegExp): ComponentChildren =>
   bytes.split(invisible).map((part, i) => (i % 2 === 0 ? part : <span class="escape">{escapes(part)}</span>));
 
 const maxLineLength = 4096;
@@ -17,7 +17,7 @@ const maxLineLength = 4096;
 export function Text({ bytes }: { readonly bytes: Bytes }) {
   return (
     <span class="bytes">
-      {bytes === '' ? <i class="muted">empty</i> : marked(bytes.slice(0, maxLineLength), invisibleInLine)}
+      {bytes === '' ? <i class="muted">empty</i> : withEscapes(bytes.slice(0, maxLineLength), invisibleInLine)}
       {bytes.length > maxLineLength && '…'}
     </span>
   );
@@ -35,9 +35,9 @@ export function Shortened({ bytes }: { readonly bytes: Bytes }) {
   const start = characters.splice(0, 0.4 * characters.length).slice(0, maxEndLength);
   return (
     <span class="bytes shortened" title={toInput(bytes)}>
-      <span>{marked(start.join(''), invisibleInLine)}</span>
+      <span>{withEscapes(start.join(''), invisibleInLine)}</span>
       <span dir="rtl">
-        <span dir="ltr">{marked(characters.slice(-maxEndLength).join(''), invisibleInLine)}</span>
+        <span dir="ltr">{withEscapes(characters.slice(-maxEndLength).join(''), invisibleInLine)}</span>
       </span>
     </span>
   );
@@ -50,7 +50,7 @@ const blockStep = 20_000;
 export function Block({ bytes }: { readonly bytes: Bytes }) {
   const [length, setLength] = useState(blockStep);
   const text = useMemo(() => indented(bytes) ?? bytes, [bytes]);
-  const content = useMemo(() => marked(text.slice(0, length), invisibleInBlock), [text, length]);
+  const content = useMemo(() => withEscapes(text.slice(0, length), invisibleInBlock), [text, length]);
   return (
     <>
       <pre class="bytes">{text === '' ? <i class="muted">empty</i> : content}</pre>
@@ -78,7 +78,7 @@ export function Notice({ children, isWarning }: Parent & { readonly isWarning?: 
   if (!children) return null;
   return (
     <p class={isWarning ? 'notice warning' : 'notice'} role="alert">
-      {typeof children === 'string' ? marked(children, invisibleInBlock) : children}
+      {typeof children === 'string' ? withEscapes(children, invisibleInBlock) : children}
     </p>
   );
 }

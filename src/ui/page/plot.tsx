@@ -51,11 +51,11 @@ const topOf = (max: number, limit = 0): number => 1.15 * (4 * max >= limit ? Mat
 const timeLabels = (plot: uPlot, times: number[]): string[] =>
   times.map((time) => (plot.valToPos(time, 'x', true) / devicePixelRatio > plot.width - 26 ? '' : clock(time)));
 
-function optionsOf(now: { readonly current: Props }, onCursor: (index: number | null) => void): uPlot.Options {
+function optionsOf(propsRef: { readonly current: Props }, onCursor: (index: number | null) => void): uPlot.Options {
   const axis = { stroke: () => colour('--muted'), font: `11px ${colour('--sans')}`, ticks: { show: false }, gap: 6 };
-  const elections = () => now.current.live.elections.filter(({ previous }) => previous !== null);
-  const leads = (id: number): boolean => id === leaderOf(now.current.live.cluster)?.id;
-  const incrs = now.current.metric.endsWith('Bytes') ? { incrs: byteSteps } : {};
+  const elections = () => propsRef.current.live.elections.filter(({ previous }) => previous !== null);
+  const leads = (id: number): boolean => id === leaderOf(propsRef.current.live.cluster)?.id;
+  const incrs = propsRef.current.metric.endsWith('Bytes') ? { incrs: byteSteps } : {};
   return {
     width: 0,
     height,
@@ -65,7 +65,7 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
     cursor: { y: false, drag: { x: false }, points: { show: false } },
     scales: {
       x: { range: (_, min, max) => [Math.max(max - plotSeconds * 1000, Math.min(min, max - minSeconds * 1000)), max] },
-      y: { range: (_, __, max) => [0, max > 0 ? topOf(max, now.current.limit) : 1] },
+      y: { range: (_, __, max) => [0, max > 0 ? topOf(max, propsRef.current.limit) : 1] },
     },
     axes: [
       { ...axis, size: 22, space: 64, grid: { show: false }, values: timeLabels },
@@ -75,12 +75,12 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
         size: (_, labels) => 10 + 6.5 * Math.max(1, ...(labels ?? []).map(({ length }) => length)),
         space: 26,
         grid: { stroke: () => colour('--line'), width: 1 },
-        values: (_, values) => values.map((value) => (value === 0 ? '0' : now.current.format(value))),
+        values: (_, values) => values.map((value) => (value === 0 ? '0' : propsRef.current.format(value))),
       },
     ],
     series: [
       {},
-      ...now.current.live.cluster.members.map(({ id }) => ({
+      ...propsRef.current.live.cluster.members.map(({ id }) => ({
         stroke: () => colour(leads(id) ? '--accent' : '--faint'),
         fill: () => (leads(id) ? `${colour('--accent')}18` : 'transparent'),
         width: 1.5,
@@ -92,7 +92,7 @@ function optionsOf(now: { readonly current: Props }, onCursor: (index: number | 
     hooks: {
       setCursor: [({ cursor }) => onCursor(cursor.idx ?? null)],
       draw: [
-        (plot) => markLimit(plot, now.current.limit),
+        (plot) => markLimit(plot, propsRef.current.limit),
         (plot) =>
           markElections(
             plot,
@@ -114,18 +114,18 @@ export function Plot(props: Props) {
   const leader = leaderOf(live.cluster)?.id;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
-  const now = useRef(props);
-  now.current = props;
+  const propsRef = useRef(props);
+  propsRef.current = props;
   const [cursor, setCursor] = useState<number | null>(null);
   useEffect(() => {
     const element = box.current!;
-    const made = new uPlot({ ...optionsOf(now, setCursor), width: element.clientWidth }, [], element);
-    plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
+    const chart = new uPlot({ ...optionsOf(propsRef, setCursor), width: element.clientWidth }, [], element);
+    plot.current = chart;
+    const observer = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height }));
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      chart.destroy();
     };
   }, [ids.join()]);
   useEffect(() => {

@@ -69,7 +69,7 @@ export class RoundsOnStore {
       },
     };
     const keyspace = this.keyspace(source);
-    const budget = new Budget(Number.POSITIVE_INFINITY, { depth: 200, mayGoOn: () => true });
+    const budget = new Budget(Number.POSITIVE_INFINITY, { depth: 200, mayContinue: () => true });
     const outcome = runRequest({ program, permissions: 'all' }, keyspace, budget);
     assert(outcome.kind === 'done');
     return { ...outcome, reads, logged: this.#log(effectsOf(outcome.changes)) };
@@ -80,7 +80,7 @@ export class RoundsOnStore {
     const keyspace = this.keyspace();
     const trash = freeTrash(this.store, maxPages, assert.fail);
     const pages = new RoundPages();
-    const requests = work(keyspace).map((changes) => pages.keep(effectsOf(changes)));
+    const requests = work(keyspace).map((changes) => pages.bufferPages(effectsOf(changes)));
     requests.findLast((effects) => effects.length > 0)?.push(...pages.take());
     this.#log(trash, ...requests);
   }

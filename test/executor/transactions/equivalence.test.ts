@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { quote } from '../../../src/base/quote.js';
 import { commandNamed, subcommandNamed } from '../../../src/commands/table/lookup.js';
-import { redisOnLine, worksInTransaction } from '../../../src/protocol/line-commands.js';
+import { redisLineCommands, worksInTransaction } from '../../../src/protocol/line-commands.js';
 import { redisCommands } from '../../../src/protocol/redis-commands.js';
 import { type Argument, argumentsIn } from '../../../src/protocol/redis-usage.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
@@ -14,7 +14,7 @@ import { type Pipeline, pipelineOn } from './support.js';
 type Args = readonly string[];
 
 const rows = redisCommands
-  .filter((row) => redisOnLine.has(row.name) && worksInTransaction(row))
+  .filter((row) => redisLineCommands.has(row.name) && worksInTransaction(row))
   .flatMap((row) => (row.subcommands.length > 0 ? row.subcommands.filter(({ keys }) => keys.length > 0) : [row]));
 const key = (dice: Dice): string => dice.of('a', 'a', 'b', 'c', 'text', 'none');
 /** No TTL ends during a case. */

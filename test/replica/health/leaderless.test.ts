@@ -1,6 +1,6 @@
 /** What a node without a leader tells its operator: what it knows, and no more. */
 import { describe, expect, it } from 'vitest';
-import { type Follower, Leaderless } from '../../../src/replica/health/leaderless.js';
+import { type Follower, LeaderlessWarning } from '../../../src/replica/health/leaderless.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { three } from '../../support/sim-clusters.js';
 
@@ -10,7 +10,7 @@ const told = (node: SimNode): string[] =>
 /** What node 1 of `voters` reports if it has links to `here` only. */
 function says(voters: readonly number[], links: readonly number[], abstaining = false): string[] {
   const lines: string[] = [];
-  const leaderless = new Leaderless((_level, text) => lines.push(text));
+  const leaderless = new LeaderlessWarning((_level, text) => lines.push(text));
   const membership = { index: 0, committed: true, membership: { voters, outgoing: [], learners: [] } };
   const raft: Follower = { leader: 0, abstaining, membership };
   for (const now of [0, 1_000, 3_000, 4_000]) leaderless.tick(now, raft, 1, (peer) => links.includes(peer));

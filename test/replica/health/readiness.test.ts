@@ -55,7 +55,12 @@ describe('readiness', () => {
   });
 
   it('requires being a voter, having a healthy state, and having applied all confirmed entries', () => {
-    const raft = { isVoter: true, abstaining: false, leader: 1, readIndex: (id: number) => readiness.answer(id, 9) };
+    const raft = {
+      isVoter: true,
+      abstaining: false,
+      leader: 1,
+      readIndex: (id: number) => readiness.onReadIndex(id, 9),
+    };
     const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
     const parts = {
       raft,
@@ -66,20 +71,20 @@ describe('readiness', () => {
     };
     const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
     readiness.tick(0);
-    expect(readiness.obstacle).toBe('this node catches up: it has applied entry 8 of 9');
+    expect(readiness.notReadyReason).toBe('this node catches up: it has applied entry 8 of 9');
     store.applied = 9;
-    expect(readiness.obstacle).toBeUndefined();
+    expect(readiness.notReadyReason).toBeUndefined();
     parts.rejoining.refusesClients = true;
-    expect(readiness.obstacle).toBe('this node was restored, and waits for the other nodes');
+    expect(readiness.notReadyReason).toBe('this node was restored, and waits for the other nodes');
     parts.rejoining.refusesClients = false;
     snapshots.loading = true;
-    expect(readiness.obstacle).toBe('this node loads a snapshot');
+    expect(readiness.notReadyReason).toBe('this node loads a snapshot');
     snapshots.wrong = true;
-    expect(readiness.obstacle).toBe('the state of this node differs from that of the majority');
+    expect(readiness.notReadyReason).toBe('the state of this node differs from that of the majority');
     raft.abstaining = true;
-    expect(readiness.obstacle).toBe('this node repairs its log');
+    expect(readiness.notReadyReason).toBe('this node repairs its log');
     raft.isVoter = false;
-    expect(readiness.obstacle).toBe('this node is not a voter');
+    expect(readiness.notReadyReason).toBe('this node is not a voter');
   });
 
   it('is denied to a node without a cluster, and to a removed one', async () => {

@@ -275,12 +275,12 @@ describe('loading a new state', () => {
     expect(rebuild.resume(0)).toBe(false);
     for (const n of [1, 2, 3]) {
       expect(rebuild.begin(n * 1_024, [1, 2], n)).toBe(true);
-      rebuild.over();
+      rebuild.finish();
       expect(made().resume(0)).toBe(false);
     }
     expect(() => rebuild.begin(4_096, [1, 2], 4)).toThrow('for the 4th time in an hour');
     const next = made();
-    expect([next.resume(5), next.inProgress, next.keeps]).toEqual([true, true, true]);
+    expect([next.resume(5), next.inProgress, next.isEvidencePending]).toEqual([true, true, true]);
   });
 });
 
@@ -293,30 +293,30 @@ describe('the comparison of states', () => {
         id: 1,
         options: { log: () => {} },
         meters: { hashMismatches: 0 },
-        consensus: { membership: { voters: [1, 2, 3], outgoing: [], learners: [4, 5] }, tell: () => {} },
+        consensus: { membership: { voters: [1, 2, 3], outgoing: [], learners: [4, 5] }, sendToPeer: () => {} },
         snapshots: {
-          get wrong() {
+          get hasDiverged() {
             return wrong;
           },
           diverged: (_index, majority) => diverged.push(majority),
         },
       }),
     );
-    expect(check.passed(1_023)).toBe(false);
-    expect(check.passed(1_024)).toBe(true);
-    for (const id of [4, 5, 2]) check.heard(id, 1_024, 'b'.repeat(16));
+    expect(check.hasNewCheckpoint(1_023)).toBe(false);
+    expect(check.hasNewCheckpoint(1_024)).toBe(true);
+    for (const id of [4, 5, 2]) check.onHash(id, 1_024, 'b'.repeat(16));
     check.own({ index: 1_024, stateHash: 'a'.repeat(16) });
-    expect(check.passed(1_100)).toBe(false);
+    expect(check.hasNewCheckpoint(1_100)).toBe(false);
     expect(diverged).toEqual([]);
-    check.heard(3, 1_024, 'b'.repeat(16));
+    check.onHash(3, 1_024, 'b'.repeat(16));
     expect(diverged).toEqual([[2, 3]]);
     check.reset(2_000);
-    check.heard(3, 1_024, 'b'.repeat(16));
+    check.onHash(3, 1_024, 'b'.repeat(16));
     expect(diverged).toHaveLength(1);
     wrong = true;
-    check.heard(2, 2_048, 'c'.repeat(16));
+    check.onHash(2, 2_048, 'c'.repeat(16));
     expect(diverged).toHaveLength(1);
-    check.heard(3, 2_048, 'c'.repeat(16));
+    check.onHash(3, 2_048, 'c'.repeat(16));
     expect(diverged[1]).toEqual([2, 3]);
   });
 });

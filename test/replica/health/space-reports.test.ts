@@ -47,7 +47,7 @@ function deliver(...members: Member[]): number {
     const report = sent.shift();
     if (!report) return count;
     expect(count, 'reports without end').toBeLessThan(20);
-    members[report.to - 1]!.freeSpace.heard(report);
+    members[report.to - 1]!.freeSpace.onSpaceNotice(report);
   }
 }
 
@@ -59,7 +59,7 @@ describe('reports of free space', () => {
     for (const member of [one, two]) member.follow(1, 1);
     sent = [];
     expect(two.freeSpace.accepts(entry)).toBe(true);
-    for (const member of [one, two]) member.freeSpace.repeat(1_000);
+    for (const member of [one, two]) member.freeSpace.tick(1_000);
     deliver(one, two);
     expect(two.freeSpace.accepts(entry)).toBe(false);
   });
@@ -68,7 +68,7 @@ describe('reports of free space', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     one.follow(1, 1);
     two.follow(2, 2);
-    for (const member of [one, two]) member.freeSpace.link(3 - member.id, true);
+    for (const member of [one, two]) member.freeSpace.onLinkChanged(3 - member.id, true);
     expect(deliver(one, two)).toBeGreaterThan(1);
   });
 });

@@ -57,8 +57,8 @@ function member(id: number, options: MemberOptions = {}) {
     }),
     {
       joining,
-      heardOf: (address) => events.push(`heard of ${address}`),
-      bootstrapped: () => {
+      onMemberSeen: (address) => events.push(`heard of ${address}`),
+      onBootstrapped: () => {
         events.push('founded');
         roster.begin();
       },
@@ -242,7 +242,7 @@ describe("validating a peer's hello", () => {
 
   it('lets a single node bootstrap a cluster, unless a member knows its address with another data directory', () => {
     const alone = member(1, { peers: undefined });
-    alone.membership.foundAlone();
+    alone.membership.bootstrapAlone();
     expect(alone.log.bootstrap?.members).toHaveLength(1);
     const lost = member(1, { peers: undefined, folder: 1 });
     const [, two] = bootstrapped();

@@ -91,7 +91,7 @@ class Trial {
     const others = cluster.nodes.filter((node) => node !== original);
     const clone = copyOf(cluster, original, 'clone');
     const flags = movedAmong([...others, clone]);
-    for (const node of [original, clone]) this.#stage.excuse(node, displaced);
+    for (const node of [original, clone]) this.#stage.allowFailure(node, displaced);
     if (random.chance(0.7)) await this.#disturb(cluster.nodes);
     cluster.start(clone, flags);
     for (let step = 0; step < 8; step++) {

@@ -67,7 +67,7 @@ it.each([
     heard(stale, '', false);
     return () => {};
   });
-  (node.running as unknown as ReplicaHost).choice.clusterDiscovery.refused(forgotten.address);
+  (node.running as unknown as ReplicaHost).choice.clusterDiscovery.onRefused(forgotten.address);
   await cluster.sleep(100);
   expect(node.failure?.match(/is an old copy/)?.[0]).toBe(text);
 });

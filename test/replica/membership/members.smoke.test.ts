@@ -6,23 +6,23 @@ import type { Raft } from '../../../src/raft/raft.js';
 import type { PeerStatus } from '../../../src/raft/types.js';
 import { Changes, limitGoal, removeGoal } from '../../../src/replica/membership/changes.js';
 import {
-  atAddress,
+  afterJointChange,
   describeMembers,
   findMember,
   formatMembers,
   Kind,
-  leftJoint,
   MemberOffset,
   type Members,
   MembersOffset,
+  memberAtAddress,
   membershipFor,
   membershipOf,
   parseMembers,
-  promoted,
   toInitialMembers,
   withInvited,
   withLearner,
-  without,
+  withoutMember,
+  withPromoted,
 } from '../../../src/replica/membership/members.js';
 import type { Store } from '../../../src/store/store.js';
 import { drawing } from '../../log/drawing.js';
@@ -104,17 +104,17 @@ describe('a membership change', () => {
   function settle(from: Members, to: Members): Members {
     expect(isSingleStep(membershipOf(from), membershipOf(to))).toBe(true);
     if (membershipOf(to).outgoing.length === 0) return to;
-    return settle(to, leftJoint(to));
+    return settle(to, afterJointChange(to));
   }
 
   it('leads from initial members through learners and voters to removed members, and Raft accepts each one', () => {
     const learners = settle(three, withLearner(three, 4, 'host4:80', identityOf(4)));
     expect(membershipOf(learners)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [4] });
-    const joint = promoted(learners, [4]);
+    const joint = withPromoted(learners, [4]);
     expect(membershipOf(joint)).toEqual({ voters: [1, 2, 3, 4], outgoing: [1, 2, 3], learners: [] });
     const four = settle(learners, joint);
     expect(membershipOf(four)).toEqual({ voters: [1, 2, 3, 4], outgoing: [], learners: [] });
-    const gone = settle(four, without(four, 2, 'removed'));
+    const gone = settle(four, withoutMember(four, 2, 'removed'));
     expect(ids(gone)).toEqual([
       [1, Kind.voter],
       [2, Kind.removed],
@@ -122,7 +122,7 @@ describe('a membership change', () => {
       [4, Kind.voter],
     ]);
     expect(findMember(gone, 2)).toMatchObject({ address: 'host2:80', identity: identityOf(2) });
-    expect(atAddress(gone, 'host2:80')).toBeUndefined();
+    expect(memberAtAddress(gone, 'host2:80')).toBeUndefined();
     const back = settle(gone, withInvited(gone, 2, 'other:80'));
     expect(findMember(back, 2)).toEqual({
       id: 2,
@@ -136,14 +136,18 @@ describe('a membership change', () => {
   });
 
   it('removes a lost data directory before its replacement joins, so that one id never counts twice', () => {
-    const joint = without(three, 2, 'invited');
+    const joint = withoutMember(three, 2, 'invited');
     expect(membershipOf(joint)).toEqual({ voters: [1, 3], outgoing: [1, 2, 3], learners: [] });
     expect(findMember(joint, 2)!.identity).toEqual(identityOf(2));
     const out = settle(three, joint);
     expect(membershipOf(out)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
     expect(findMember(out, 2)).toMatchObject({ kind: Kind.invited, address: 'host2:80', identity: new Uint8Array(16) });
     const into = settle(out, withLearner(out, 2, 'host2:80', identityOf(22)));
-    expect(membershipOf(settle(into, promoted(into, [2])))).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
+    expect(membershipOf(settle(into, withPromoted(into, [2])))).toEqual({
+      voters: [1, 2, 3],
+      outgoing: [],
+      learners: [],
+    });
   });
 });
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeObserver } from '../../../src/config/observer.js';
 import type { NodeOptions } from '../../../src/config/options.js';
-import { ForgottenError } from '../../../src/raft/invariant.js';
+import { LostEntriesError } from '../../../src/raft/invariant.js';
 import { readNote } from '../../../src/replica/membership/notes.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
@@ -169,7 +169,7 @@ describe('a moved node', () => {
     cluster.world.observe = (_time, _host, what) => void packets.push(what);
     cluster.start(copy, { moved: true, peers: undefined, join: ['nowhere:8080'] });
     await cluster.until(() => copy.running !== undefined);
-    (copy.running as NodeRuntime).replica.fail(new ForgottenError());
+    (copy.running as NodeRuntime).replica.fail(new LostEntriesError());
     expect(await failureOf(cluster, copy)).toContain('lacks entries');
     expect(packets.filter((what) => /drill2 node/.test(what))).toEqual([]);
   });

@@ -4,13 +4,13 @@ import { RECORD_HEADER_BYTES, writeRecordHeader } from '../../../src/log/record.
 import type { BootstrapRecord } from '../../../src/log/types.js';
 import type { Entry } from '../../../src/raft/types.js';
 import {
+  afterJointChange,
   formatMembers,
-  leftJoint,
   type Members,
   toInitialMembers,
   withInvited,
   withLearner,
-  without,
+  withoutMember,
 } from '../../../src/replica/membership/members.js';
 import { Roster, scanMembers } from '../../../src/replica/membership/roster.js';
 import { encodeConfig } from '../../../src/store/config.js';
@@ -126,7 +126,7 @@ class Fixture {
   }
 }
 
-const without2 = leftJoint(without(three, 2, 'removed'));
+const without2 = afterJointChange(withoutMember(three, 2, 'removed'));
 
 describe('the active member record', () => {
   it('is the one in the snapshot before the log, even while the store is empty because it loads that snapshot', async () => {
@@ -142,7 +142,7 @@ describe('the active member record', () => {
     expect(roster.asOf).toBe(100);
     roster.installed(200, members);
     roster.refresh(0);
-    expect([roster.own?.id, roster.isOut]).toEqual([4, false]);
+    expect([roster.own?.id, roster.isRemoved]).toEqual([4, false]);
   });
 
   it('is the newest one in the log at startup, and Raft gets every record except entry 1', async () => {
@@ -151,7 +151,7 @@ describe('the active member record', () => {
       .append(three)
       .append()
       .append(four)
-      .append(without(four, 2, 'removed'))
+      .append(withoutMember(four, 2, 'removed'))
       .start();
     expect(roster.index).toBe(4);
     expect(roster.begin()).toEqual({
@@ -204,21 +204,21 @@ describe('the active member record', () => {
   it('gives a node no vote if it lists another directory under its id', async () => {
     const { roster } = await new Fixture(2, 7).append(three).start();
     expect(roster.begin().membership).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
-    expect([roster.own, roster.isOut]).toEqual([undefined, false]);
-    const [entry] = roster.note([entryOf(2, withLearner(three, 4, addressOf(4), identityOf(4)))]);
+    expect([roster.own, roster.isRemoved]).toEqual([undefined, false]);
+    const [entry] = roster.withMemberships([entryOf(2, withLearner(three, 4, addressOf(4), identityOf(4)))]);
     expect(entry!.membership).toEqual({ voters: [1, 3], outgoing: [], learners: [4] });
     const plain = [entryOf(2, undefined)];
-    expect(roster.note(plain)).toBe(plain);
+    expect(roster.withMemberships(plain)).toBe(plain);
   });
 
   it('tells a node that it was removed, at once or at its next start', async () => {
     const fixture = await new Fixture(2).append(three).start();
-    expect([fixture.roster.own?.id, fixture.roster.isOut]).toEqual([2, false]);
-    fixture.change(without(three, 2, 'removed'));
-    expect(fixture.roster.isOut).toBe(false);
+    expect([fixture.roster.own?.id, fixture.roster.isRemoved]).toEqual([2, false]);
+    fixture.change(withoutMember(three, 2, 'removed'));
+    expect(fixture.roster.isRemoved).toBe(false);
     fixture.change(without2);
-    expect([fixture.roster.own, fixture.roster.isOut]).toEqual([undefined, true]);
-    expect((await fixture.start()).roster.isOut).toBe(true);
+    expect([fixture.roster.own, fixture.roster.isRemoved]).toEqual([undefined, true]);
+    expect((await fixture.start()).roster.isRemoved).toBe(true);
   });
 });
 
@@ -234,7 +234,7 @@ describe('the node accepts', () => {
 
   it('a removed member for a moment, so that it learns of its removal, and refuses it after that', async () => {
     const fixture = await new Fixture(1).append(three).start();
-    fixture.change(without(three, 2, 'removed'));
+    fixture.change(withoutMember(three, 2, 'removed'));
     expect(fixture.check(2)).toBeUndefined();
     fixture.events.length = 0;
     fixture.change(without2);
@@ -250,7 +250,7 @@ describe('the node accepts', () => {
 
   it('no removed member once another directory has its id', async () => {
     const fixture = await new Fixture(1).append(three).start();
-    const out = leftJoint(without(three, 2, 'invited'));
+    const out = afterJointChange(withoutMember(three, 2, 'invited'));
     fixture.change(out);
     expect(fixture.check(2, { folder: 1 })).toContain('invited');
     expect(fixture.check(2)).toBeUndefined();

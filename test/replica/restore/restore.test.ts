@@ -1,6 +1,6 @@
 /** What `backup restore` and `recover` make of a directory, and what they refuse. */
 import { describe, expect, it } from 'vitest';
-import { writeWhole } from '../../../src/log/files.js';
+import { writeAtomically } from '../../../src/log/files.js';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
 import { decodeBackup } from '../../../src/replica/backup/transfer.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
@@ -144,7 +144,7 @@ describe('a recovery', () => {
   it('does not count a member that repairs its log towards a majority', async () => {
     const cluster = await running('abstains');
     stop(cluster, ...cluster.nodes);
-    writeWhole(cluster.node(2).disk, dataDir, 'damaged', Buffer.from('a test'));
+    writeAtomically(cluster.node(2).disk, dataDir, 'damaged', Buffer.from('a test'));
     cluster.start(cluster.node(2));
     await cluster.sleep(1_000);
     expect(await recover(cluster, cluster.node(3))).toMatchObject({ id: 3 });
@@ -167,7 +167,7 @@ describe('a recovery', () => {
 
   it.each(['damaged', 'diverged'])('refuses a directory that is marked as %s, even by force', async (mark) => {
     const { cluster, node } = await survivor(mark);
-    writeWhole(node.disk, dataDir, mark, Buffer.from('{}'));
+    writeAtomically(node.disk, dataDir, mark, Buffer.from('{}'));
     await expect(recover(cluster, node, { force: true })).rejects.toThrow(new RegExp(`^/data (is|has) ${mark}`));
   });
 

@@ -20,7 +20,7 @@ function ordered(least = 1) {
     log: { snapshot: info, openSnapshot: () => ({ info, close() {} }) },
     consensus: { tell() {}, raftForInput: () => raft },
   };
-  const sending = new SnapshotSending(replica as never, { wrong: false, isTaking: true, take() {} });
+  const sending = new SnapshotSending(replica as never, { hasDiverged: false, isTaking: true, take() {} });
   sending.order({ to: 2, least });
   const pass = (seconds: number, each: () => void = () => {}): void => {
     for (let i = 0; i < seconds; i++) {
@@ -40,7 +40,7 @@ it('the leader does not time out a transfer while it is still taking the snapsho
 
 it('the leader waits while a member verifies its partial snapshot, but not for an unresponsive member', () => {
   const { sending, answers, pass } = ordered();
-  pass(900, () => sending.want(fake({ ...about, offset: info.size })));
+  pass(900, () => sending.onChunkRequest(fake({ ...about, offset: info.size })));
   expect(answers).toEqual([]);
   pass(10);
   expect(answers).toEqual([false]);
@@ -54,7 +54,7 @@ it.each([
   sending.done(fake({ ...about, ok: true }));
   peer.match = info.index;
   pass(900, () => peer.match++);
-  expect(sending.needed).toBe(peer.match);
+  expect(sending.retainAfterIndex).toBe(peer.match);
   pass(seconds, () => (peer.match += step));
-  expect(sending.needed).toBe(Number.POSITIVE_INFINITY);
+  expect(sending.retainAfterIndex).toBe(Number.POSITIVE_INFINITY);
 });

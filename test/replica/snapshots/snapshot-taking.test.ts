@@ -65,7 +65,7 @@ function started(lastIndex: number) {
   const taking = new SnapshotTaking(fake(host), () => 0);
   /** The bytes that the snapshot writes after this many bytes of entries. */
   const step = (entryBytes: number): number => {
-    taking.stages(entryBytes);
+    taking.onStaged(entryBytes);
     deferred.shift()!();
     return write.mock.lastCall![0].length;
   };
@@ -142,7 +142,7 @@ describe('On a disk with little free space', () => {
       disk: { free: () => disk.free },
     };
     const options = { dataDir: '/data', log: () => {} };
-    const host = { env, options, store, log, roster: { applied: [] }, applier: { memoryIsFree: () => {} } };
+    const host = { env, options, store, log, roster: { applied: [] }, applier: { onMemoryFreed: () => {} } };
     const taking = new SnapshotTaking(fake(host), () => 0);
     const tries = (seconds: number): number => {
       const before = begun;

@@ -26,10 +26,10 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
 describe('an empty entry that advances log time', () => {
   it('is appended by the leader when its last entry is old, however many requests come', () => {
     const { state, time } = setUp('leader');
-    for (state.age of [0, 50, 100]) time.wanted();
+    for (state.age of [0, 50, 100]) time.requestRecentEntry();
     expect(state.did).toEqual([]);
     state.age = 101;
-    time.wanted();
+    time.requestRecentEntry();
     expect(state.did).toEqual(['appendResponse']);
     expect(time.now).toBe(5_000);
   });
@@ -37,10 +37,10 @@ describe('an empty entry that advances log time', () => {
   it('is not appended after one that is not committed yet', () => {
     const { state, time } = setUp('leader');
     Object.assign(state, { age: 60_000, commit: 6 });
-    time.wanted();
+    time.requestRecentEntry();
     expect(state.did).toEqual([]);
     state.commit = 7;
-    time.wanted();
+    time.requestRecentEntry();
     expect(state.did).toEqual(['appendResponse']);
   });
 
@@ -48,19 +48,19 @@ describe('an empty entry that advances log time', () => {
     const { state, time } = setUp('leader');
     state.hasSpace = false;
     state.age = 9_000;
-    time.wanted();
+    time.requestRecentEntry();
     expect([time.maxAgeMs, state.did]).toEqual([10_000, []]);
     state.age = 10_001;
-    time.wanted();
+    time.requestRecentEntry();
     expect(state.did).toEqual(['appendResponse']);
   });
 
   it('is requested from the leader by other nodes, and not without a leader', () => {
     const { state, time } = setUp('follower', 2);
-    time.wanted();
+    time.requestRecentEntry();
     expect([time.now, state.did]).toEqual([undefined, ['asked 2']]);
     const alone = setUp('follower', 0);
-    alone.time.wanted();
+    alone.time.requestRecentEntry();
     expect(alone.state.did).toEqual([]);
   });
 });

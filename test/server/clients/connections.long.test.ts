@@ -90,8 +90,8 @@ function setUp(tls?: Tls, sized: { memoryBytes?: number } = {}) {
       env: replica.env,
       options: replica.options,
       replica,
-      executor: { replica, limits: maxLimits, waiters: { left() {} } },
-      journal: { note() {}, noteFault() {} },
+      executor: { replica, limits: maxLimits, waiters: { onClientLeft() {} } },
+      journal: { logLogin() {}, logTlsRefusal() {} },
       tracking: { flushed() {} },
       answerClient() {},
       controlReply: () => ({ reply: '{}', quit: false }),
@@ -167,12 +167,12 @@ describe('unread replies', () => {
     expect(writer.send(writer.open(), `SET big ${'v'.repeat(mebibyte)}\n`)).toBe('OK\n');
     const reads: ReadBarrier = new ReadBarrier(
       fake({
-        applier: { serves: (index) => index <= store.applied, awaitsChain: false },
+        applier: { canServeRead: (index) => index <= store.applied, awaitsChain: false },
         options: { read: 'quorum', heartbeatMs: 100 },
         store,
-        consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.answer(id, 0, undefined) }) },
+        consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.onReadIndex(id, 0, undefined) }) },
         meters: { read() {} },
-        passingTime: { maxAgeMs: 100, wanted() {} },
+        passingTime: { maxAgeMs: 100, requestRecentEntry() {} },
         application: { connections },
       }),
     );

@@ -1,6 +1,6 @@
 /** The Redis commands on the line protocol, on the nodes of a simulated cluster. */
 import { beforeAll, expect, it } from 'vitest';
-import { redisOnLine } from '../../../src/protocol/line-commands.js';
+import { redisLineCommands } from '../../../src/protocol/line-commands.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 import { versions } from '../../../src/store/store.js';
 import { all } from '../../support/snapshots.js';
@@ -48,7 +48,7 @@ it('answers Redis server and pub/sub commands on the line protocol', async () =>
 });
 
 it('gives every Redis command a one-line reply, and refuses them all with --store js', async () => {
-  const lines = [...redisOnLine.values()].map(({ name, min }) => name + ' 1'.repeat(min));
+  const lines = [...redisLineCommands.values()].map(({ name, min }) => name + ' 1'.repeat(min));
   for (const [i, reply] of (await send(2, ...lines)).entries())
     expect(reply, lines[i]).toMatch(
       /^([A-Z]+|\(nil\)|\(integer\) -?\d+|["[{].*|ERR (syntax|failed|no-script|wrong-type) .*)$/,

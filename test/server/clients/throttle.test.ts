@@ -23,18 +23,18 @@ it.each([
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   function sender(...texts: string[]): Connection {
     const connection = newConnection();
-    for (const text of texts) throttle.fed(connection, Buffer.from(text));
+    for (const text of texts) throttle.onFed(connection, Buffer.from(text));
     throttle.admit();
     return connection;
   }
   const script = `*4\r\n$7\r\nEVALSHA\r\n${value}`;
-  for (let n = 0; n < 4; n++) throttle.submitted(sender(script, value.repeat(15)));
+  for (let n = 0; n < 4; n++) throttle.onSubmitted(sender(script, value.repeat(15)));
   const heads = ['*4\r\n$5\r\nFCALL\r\n', 'fcall_ro ', 'FUNCTION ', 'SEQ 7 EVAL ', 'SEQ 7 FROM 5 ORDERED FCALL '];
-  expect(heads.filter((head) => !throttle.holds(sender(head + value)))).toEqual([]);
+  expect(heads.filter((head) => !throttle.isThrottled(sender(head + value)))).toEqual([]);
   const later = [sender(script), sender(...chunks), sender(...chunks)];
-  const held = () => later.map((one) => throttle.holds(one));
+  const held = () => later.map((one) => throttle.isThrottled(one));
   expect(held()).toEqual([true, false, true]);
-  throttle.answered(later[1]!);
+  throttle.onExecutorReply(later[1]!);
   throttle.admit();
   expect(held()).toEqual([true, false, false]);
 });
@@ -45,11 +45,11 @@ it.each([0, 20_000])('clients that send %i bytes every 100 ms soon yield their t
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   const slow = Array.from({ length: 20 }, () => newConnection());
   const fast = newConnection();
-  for (const one of [...slow, fast]) throttle.fed(one, Buffer.from(value));
+  for (const one of [...slow, fast]) throttle.onFed(one, Buffer.from(value));
   throttle.admit();
-  expect(throttle.holds(fast)).toBe(true);
-  for (; throttle.holds(fast); now += 20) {
-    for (const one of slow) if (now % 100 === 0 && !throttle.holds(one)) throttle.fed(one, Buffer.alloc(bytes));
+  expect(throttle.isThrottled(fast)).toBe(true);
+  for (; throttle.isThrottled(fast); now += 20) {
+    for (const one of slow) if (now % 100 === 0 && !throttle.isThrottled(one)) throttle.onFed(one, Buffer.alloc(bytes));
     throttle.admit();
   }
   expect(now).toBeLessThan(500);
@@ -65,9 +65,9 @@ function slowSenders(count: number, isMemoryLow: boolean) {
   /** Each sends one chunk unless it is held. Then `ms` pass. */
   function send(bytes: number, ms: number): void {
     const chunk = Buffer.alloc(bytes);
-    for (const connection of connections.filter((one) => !throttle.holds(one))) {
+    for (const connection of connections.filter((one) => !throttle.isThrottled(one))) {
       connection.inputBytes += bytes;
-      throttle.fed(connection, chunk);
+      throttle.onFed(connection, chunk);
     }
     for (const end = now + ms; now < end; now += 20) throttle.admit();
   }
@@ -93,9 +93,9 @@ it.each([
   send(2e6, 20);
   for (let n = 0; n < 20; n++) send(chunkBytes, 100);
   const script = newConnection();
-  throttle.fed(script, Buffer.from(`EVAL ${value}`));
+  throttle.onFed(script, Buffer.from(`EVAL ${value}`));
   throttle.admit();
-  expect(throttle.holds(script)).toBe(false);
+  expect(throttle.isThrottled(script)).toBe(false);
 });
 
 it('back-to-back transactions lose their turn after 10 s', () => {
@@ -105,25 +105,25 @@ it('back-to-back transactions lose their turn after 10 s', () => {
   const [busy, later, chunk] = [[newConnection(), newConnection()], newConnection(), Buffer.from(value)];
   do {
     for (const one of busy) {
-      throttle.fed(one, chunk);
-      throttle.replied(one);
+      throttle.onFed(one, chunk);
+      throttle.onStoreReply(one);
     }
-    if (now === 0) throttle.fed(later, chunk);
+    if (now === 0) throttle.onFed(later, chunk);
     throttle.admit();
     now += 20;
-  } while (throttle.holds(later) && now < 60_000);
+  } while (throttle.isThrottled(later) && now < 60_000);
   expect(Math.round(now / 1_000)).toBe(10);
 });
 
 it('short requests never wait, however many a connection has sent', () => {
   const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
-  for (let n = 0; n < 2; n++) throttle.fed(newConnection(), Buffer.alloc(2e6));
+  for (let n = 0; n < 2; n++) throttle.onFed(newConnection(), Buffer.alloc(2e6));
   throttle.admit();
-  for (const reply of ['replied', 'answered'] as const)
+  for (const reply of ['onStoreReply', 'onExecutorReply'] as const)
     for (let n = 0, connection = newConnection(); n < 20; n++) {
-      throttle.fed(connection, Buffer.alloc(8_000));
-      expect(throttle.holds(connection)).toBe(false);
+      throttle.onFed(connection, Buffer.alloc(8_000));
+      expect(throttle.isThrottled(connection)).toBe(false);
       throttle[reply](connection);
     }
 });

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { statusOf } from '../../../src/bench/local-cluster.js';
-import { ownEnvironment, withDirectory } from '../../../src/bench/program.js';
+import { childEnvironment, withDirectory } from '../../../src/bench/program.js';
 import { type Address, formatAddress } from '../../../src/client/client.js';
 import { packageFile } from '../../../src/env/package-files.js';
 import { residentMebibytes } from '../cpu.js';
@@ -34,7 +34,7 @@ async function timed(args: readonly string[], stallMs = 0): Promise<number> {
   const program = fileURLToPath(packageFile('dist/cli/main.js'));
   const began = performance.now();
   const child = spawn(process.execPath, [program, ...args], {
-    env: ownEnvironment(),
+    env: childEnvironment(),
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   setTimeout(() => child.stdout.resume(), stallMs);
@@ -79,7 +79,7 @@ async function importFromRedis(fleet: Fleet, keys: number, at: readonly string[]
   const redis = (await fleet.get('redisMemory')).service.targets[0]!;
   redisCli(redis, `EVAL "for i = 0, ${keys - 1} do redis.call('SET', 'key:' .. i, '${value}') end" 0\n`);
   const seconds = await timed(['import', `redis://${formatAddress(redis)}`, ...at]);
-  await fleet.keep(new Set(['three']));
+  await fleet.stopAllExcept(new Set(['three']));
   return seconds;
 }
 

@@ -9,7 +9,7 @@ import { SeededRandom } from '../../../src/sim/random.js';
 import { logicalSize } from '../../../src/store/store.js';
 import { outputOf, redisCli } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { alternately, type Scenario } from './scenario.js';
+import { measureAlternately, type Scenario } from './scenario.js';
 
 const MIB = 1024 ** 2;
 const keys = 200_000;
@@ -124,7 +124,7 @@ export const caches: Scenario = {
       { title: 'empty', bytes: 1024 * MIB },
       { title: 'full', bytes: 32 * MIB },
     ];
-    const [empty, full] = await alternately(states, rounds, async ({ bytes }) => {
+    const [empty, full] = await measureAlternately(states, rounds, async ({ bytes }) => {
       redisCli(leader, 'FLUSHALL');
       await limit(bytes);
       setRate(leader, 32, 200_000);

@@ -1,9 +1,9 @@
 /** SETs of one client with 100 in flight, by `connect` and by ioredis, against the leader of three nodes. */
 import { connect } from '../../../src/client/client.js';
 import { DEFAULT_VALUE } from '../plan.js';
-import { packageOf } from '../programs.js';
+import { loadPackage } from '../programs.js';
 import { figure, medianRateText, spreadText } from '../text.js';
-import { alternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario } from './scenario.js';
 
 const inFlight = 100;
 const keys = 100_000;
@@ -31,7 +31,7 @@ export const client: Scenario = {
   title: 'SET from one client, 100 in flight',
   programs: [],
   async measure(fleet, { rounds, seconds }) {
-    const { Redis } = packageOf<Ioredis>('test/redis', 'ioredis');
+    const { Redis } = loadPackage<Ioredis>('test/redis', 'ioredis');
     const leader = (await fleet.get('three')).service.targets[0]!;
     const db = connect(leader);
     const plain = new Redis(leader.port, leader.host);
@@ -42,7 +42,7 @@ export const client: Scenario = {
       { title: 'ioredis, enableAutoPipelining', setter: pipelining },
     ];
     try {
-      const medians = await alternately(sides, rounds, ({ setter }) => measureSets(setter, seconds));
+      const medians = await measureAlternately(sides, rounds, ({ setter }) => measureSets(setter, seconds));
       const rows = medians.map((one, i) => [
         sides[i]!.title,
         medianRateText(one, 'rate'),

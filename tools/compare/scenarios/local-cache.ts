@@ -6,11 +6,11 @@
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { connect } from '../../../src/client/client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
-import { packageOf } from '../programs.js';
+import { loadPackage } from '../programs.js';
 import type { Table } from '../results.js';
 import { medianRateText, spreadText } from '../text.js';
 import { zipf } from './caches.js';
-import { alternately, repeat, type Scenario, type Settings } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, type Settings } from './scenario.js';
 
 const keys = 10_000;
 const inFlight = 50;
@@ -72,7 +72,7 @@ async function hitCosts(caches: Readonly<Record<string, Instance>>, { rounds, se
   const rows = [['time of a hit', ...Object.keys(caches)]];
   for (const [key, value] of Object.entries(hitValues)) {
     for (const { cache } of sides) await cache.set(key, value);
-    const medians = await alternately(sides, rounds, async ({ cache }) => {
+    const medians = await measureAlternately(sides, rounds, async ({ cache }) => {
       const readBatch = async (): Promise<void> => {
         for (let i = 0; i < batch; i++) await cache.get(key);
         await nextIteration();
@@ -87,9 +87,9 @@ async function hitCosts(caches: Readonly<Record<string, Instance>>, { rounds, se
 /** Returns a factory for cache-manager instances on this Redis. */
 function managersOn(url: string) {
   type Manager = Instance & { disconnect(): Promise<unknown> };
-  const { createCache } = packageOf<{ createCache(options: object): Manager }>('test/redis', 'cache-manager');
-  const { Keyv } = packageOf<{ Keyv: new (options: object) => object }>('test/redis', 'keyv');
-  const { default: Store } = packageOf<{ default: new (url: string) => object }>('test/redis', '@keyv/redis');
+  const { createCache } = loadPackage<{ createCache(options: object): Manager }>('test/redis', 'cache-manager');
+  const { Keyv } = loadPackage<{ Keyv: new (options: object) => object }>('test/redis', 'keyv');
+  const { default: Store } = loadPackage<{ default: new (url: string) => object }>('test/redis', '@keyv/redis');
   return (namespace: string, hasMemory = false) => {
     const memory = hasMemory ? [new Keyv({ serialization: false })] : [];
     return createCache({ ttl: ttlMs, stores: [...memory, new Keyv({ store: new Store(url), namespace })] });
@@ -116,7 +116,7 @@ export const localCache: Scenario = {
       ];
       // The local copies take two rounds to fill.
       for (const side of sides) await side.measure(seconds);
-      const medians = await alternately(sides, rounds, (side) => side.measure(seconds));
+      const medians = await measureAlternately(sides, rounds, (side) => side.measure(seconds));
       const rows = medians.map((one, at) => [
         sides[at]!.title,
         medianRateText(one, 'rate'),

@@ -5,9 +5,9 @@
 import { progress } from '../../../src/bench/statistics.js';
 import { connect, formatAddress } from '../../../src/client/client.js';
 import type { Fleet, ServiceName } from '../fleet.js';
-import { packageOf } from '../programs.js';
+import { loadPackage } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { alternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario } from './scenario.js';
 
 const ttlSeconds = 10;
 
@@ -40,7 +40,7 @@ interface Etcd3 {
   EtcdLockFailedError: new () => Error;
 }
 
-const own: Column = {
+const distributedColumn: Column = {
   title: 'Distributed',
   server: 'three',
   open(addresses) {
@@ -96,11 +96,13 @@ export const locks: Scenario = {
   title: 'Locks, beside etcd3',
   programs: ['etcd'],
   async measure(fleet, { rounds, seconds }) {
-    const columns = [own, ...etcdColumns(packageOf<Etcd3>('test/bench/etcd', 'etcd3'))];
+    const columns = [distributedColumn, ...etcdColumns(loadPackage<Etcd3>('test/bench/etcd', 'etcd3'))];
     const table = [['lock and unlock', ...columns.map(({ title }) => title), 'ratio']];
     for (const { title, names } of rows) {
       progress(`  ${title}`);
-      const medians = await alternately(columns, rounds, (column) => measureColumn(fleet, column, names, seconds));
+      const medians = await measureAlternately(columns, rounds, (column) =>
+        measureColumn(fleet, column, names, seconds),
+      );
       const rates = medians.map(({ rate }) => rate);
       table.push([
         title,

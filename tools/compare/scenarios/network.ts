@@ -5,9 +5,9 @@ import type { Address } from '../../../src/client/address.js';
 import { type DelayedService, protocolOf, type ServiceName, serviceNames } from '../fleet.js';
 import { grpcOptions } from '../grpc.js';
 import { DEFAULT_VALUE } from '../plan.js';
-import { numberOf } from '../programs.js';
+import { programVersion } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { alternately, type Scenario, type Settings } from './scenario.js';
+import { measureAlternately, type Scenario, type Settings } from './scenario.js';
 
 const diskMs = 1.5;
 
@@ -19,7 +19,7 @@ const places = {
 
 type Work = readonly [command: 'SET' | 'HSET', place: keyof typeof places, pipeline: number];
 
-const works: readonly Work[] = [
+const workloads: readonly Work[] = [
   ['SET', 'of the leader', 1],
   ['HSET', 'of the leader', 1],
   ['SET', 'of the followers', 1],
@@ -55,11 +55,13 @@ async function run({ name, service }: Server, [command, place, pipeline]: Work, 
 /** The first server is ours, and the last one is Redis. */
 async function rowOf(servers: readonly Server[], work: Work, { rounds, seconds }: Settings): Promise<string[]> {
   const [command, place, pipeline] = work;
-  const able = servers.filter(({ name }) => name !== 'etcd' || command === 'SET');
-  const rates = await alternately(able, rounds, (server) => run(server, work, seconds));
+  const capableServers = servers.filter(({ name }) => name !== 'etcd' || command === 'SET');
+  const rates = await measureAlternately(capableServers, rounds, (server) => run(server, work, seconds));
   return [
     `${command}, clients ${place}${pipeline > 1 ? `, ${pipeline} pipelined` : ''}`,
-    ...servers.map((server) => (able.includes(server) ? medianRateText(rates[able.indexOf(server)]!, 'rate') : '–')),
+    ...servers.map((server) =>
+      capableServers.includes(server) ? medianRateText(rates[capableServers.indexOf(server)]!, 'rate') : '–',
+    ),
     (rates[0]!.rate / rates.at(-1)!.rate).toFixed(2),
   ];
 }
@@ -70,15 +72,19 @@ export const network = (roundTripMs: number): Scenario => ({
   programs: ['etcd', 'redis-server'],
   async measure(fleet, settings) {
     const servers: Server[] = [];
-    for (const name of fleet.withBaseline(['three', ...(numberOf('etcd') ? ['etcd' as const] : []), 'redisDisk'])) {
+    for (const name of fleet.withBaseline([
+      'three',
+      ...(programVersion('etcd') ? ['etcd' as const] : []),
+      'redisDisk',
+    ])) {
       const server = { title: serviceNames[name], name, service: await fleet.delayed(name, { roundTripMs, diskMs }) };
       servers.push(server);
       // Warm up both commands' code paths on all nodes.
       if (name !== 'etcd' && protocolOf(name) === 'line')
-        for (const work of works.toReversed()) await run(server, work, settings.seconds);
+        for (const work of workloads.toReversed()) await run(server, work, settings.seconds);
     }
     const rows = [['50 clients', ...servers.map(({ title }) => title), 'ratio to Redis']];
-    for (const work of works) rows.push(await rowOf(servers, work, settings));
+    for (const work of workloads) rows.push(await rowOf(servers, work, settings));
     return [rows];
   },
 });

@@ -15,7 +15,7 @@ import { type Client, type EmbeddedNode, Reader, type ReaderHandle, startNode } 
 import { microsOfStat } from '../cpu.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { rateText } from '../text.js';
-import { alternately, type Scenario, type Settings } from './scenario.js';
+import { measureAlternately, type Scenario, type Settings } from './scenario.js';
 
 /** Key counts. The smaller data set fits in the CPU cache, and the larger does not. */
 const sizes = [10_000, 200_000];
@@ -145,7 +145,7 @@ async function measureSize(node: EmbeddedNode, keys: number, { rounds, seconds }
   for (let n = 0; n < keys; n += batchKeys)
     await Promise.all(Array.from({ length: batchKeys }, (_, i) => client.set(keyOf(n + i), value)));
   const writer = new WritingClient(client, keys);
-  const measuring = alternately(setups, rounds, (setup) => measureSetup(node, writer, setup, keys, seconds));
+  const measuring = measureAlternately(setups, rounds, (setup) => measureSetup(node, writer, setup, keys, seconds));
   return (await measuring.finally(() => writer.stop())).map(({ reads, readsByCpu, writes, writesByCpu }, i) => [
     keys.toLocaleString('en'),
     setups[i]!.title,

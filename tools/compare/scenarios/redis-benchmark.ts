@@ -9,7 +9,7 @@ import type { Address } from '../../../src/client/client.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { outputOf, redisCli } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { alternately, type Scenario } from './scenario.js';
+import { measureAlternately, type Scenario } from './scenario.js';
 
 const clients = 50;
 const keys = 100_000;
@@ -66,7 +66,9 @@ export const redisBenchmark: Scenario = {
     const columns = [1, 32].flatMap((pipeline) =>
       servers.map(({ name, at }) => ({ title: `${name}, -P ${pipeline}`, at, pipeline })),
     );
-    const rates = await alternately(columns, rounds, async ({ at, pipeline }) => benchmark(at, pipeline, seconds));
+    const rates = await measureAlternately(columns, rounds, async ({ at, pipeline }) =>
+      benchmark(at, pipeline, seconds),
+    );
     const besideSet = (command: string) =>
       rates
         .slice(0, servers.length)

@@ -6,9 +6,9 @@ import type { Address } from '../../../src/client/address.js';
 import { connect } from '../../../src/client/client.js';
 import { cpuMicros } from '../cpu.js';
 import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
-import { packageOf } from '../programs.js';
+import { loadPackage } from '../programs.js';
 import { figure, medianRateText, spreadText } from '../text.js';
-import { alternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario } from './scenario.js';
 
 const clients = 50;
 const initialStock = String(1e9);
@@ -50,7 +50,7 @@ interface Ioredis {
 
 /** The same transaction with WATCH and MULTI, which takes three round trips. */
 function throughIoredis({ host, port }: Address, prefix: string): Shop {
-  const redis = new (packageOf<new (address: Address) => Ioredis>('test/redis', 'ioredis'))({ host, port });
+  const redis = new (loadPackage<new (address: Address) => Ioredis>('test/redis', 'ioredis'))({ host, port });
   return {
     restock: () => redis.call('hset', `${prefix}stock`, 'apple', initialStock),
     async order(id) {
@@ -116,7 +116,7 @@ export const transactions: Scenario = {
   programs: ['redis-server'],
   async measure(fleet, { rounds, seconds }) {
     let runs = 0;
-    const medians = await alternately(sides, rounds, (one) => measureSide(fleet, one, runs++, seconds));
+    const medians = await measureAlternately(sides, rounds, (one) => measureSide(fleet, one, runs++, seconds));
     const rows = medians.map((one, i) => [
       sides[i]!.title,
       medianRateText(one, 'rate'),

@@ -23,7 +23,7 @@ const series = (count: number, text: (n: number) => string, separator = ' '): st
 const lines = (count: number, line: (n: number) => string): string => `${series(count, line, '\n')}\n`;
 
 /** Commands that add `count` elements, 500 at a time. */
-const filling = (head: string, count: number, element: (n: number) => string): string =>
+const fillCommands = (head: string, count: number, element: (n: number) => string): string =>
   lines(Math.ceil(count / 500), (line) => {
     const first = 500 * line;
     return `${head} ${series(Math.min(500, count - first), (i) => element(first + i))}`;
@@ -37,20 +37,21 @@ const field = (n: number): string => `field${n} value${n}`;
 
 /** The keys `a` and `b`, which share half of their elements. */
 const overlapping = (name: string, count: number, element: (n: number) => string) => (): string =>
-  filling(`${name} a`, count, element) + filling(`${name} b`, count, (n) => element(n + count / 2));
+  fillCommands(`${name} a`, count, element) + fillCommands(`${name} b`, count, (n) => element(n + count / 2));
 
-const strings = () => filling('MSET', 100_000, (n) => `key:${padded(n)} ${value}`);
-const fewStrings = () => filling('MSET', 1_000, (n) => `key:${padded(n)} ${value}`);
+const strings = () => fillCommands('MSET', 100_000, (n) => `key:${padded(n)} ${value}`);
+const fewStrings = () => fillCommands('MSET', 1_000, (n) => `key:${padded(n)} ${value}`);
 const smallHashes = () => lines(1_000, (n) => `HSET hash:${padded(n)} ${series(10, field)}`);
-const hash = () => filling('HSET hash', 1_000, field);
-const list = () => filling('RPUSH list', 1_000, (n) => `${(n * 7_919) % 10_007}`);
+const hash = () => fillCommands('HSET hash', 1_000, field);
+const list = () => fillCommands('RPUSH list', 1_000, (n) => `${(n * 7_919) % 10_007}`);
 const sets = overlapping('SADD', 1_000, member);
 const sortedSets = overlapping('ZADD', 1_000, scored);
 const sparse = () => lines(1_000, (n) => `PFADD counter:${padded(n)} ${series(100, (i) => member(n + i))}`);
 const dense = overlapping('PFADD', 20_000, member);
 const bitmaps = () => lines(2, (n) => `SET ${'ab'[n]} ${series(12_800, (i) => `${(n + i) % 10}`.repeat(8), '')}`);
 const stream = () => lines(1_000, (n) => `XADD stream ${n + 1}-0 ${series(3, field)}`);
-const places = () => filling('GEOADD places', 10_000, (n) => `${13 + (n % 100) / 100} ${52 + n / 10_000} ${padded(n)}`);
+const places = () =>
+  fillCommands('GEOADD places', 10_000, (n) => `${13 + (n % 100) / 100} ${52 + n / 10_000} ${padded(n)}`);
 
 const work = (title: string, line: string, prepare = () => '', range = 100_000): Workload => ({
   title,
@@ -69,8 +70,8 @@ export const commonWorkloads: readonly Workload[] = [
   work('LPUSH', `LPUSH list ${value}`),
   work('HGET among ten fields', `HGET hash:${random} field5`, smallHashes, 1_000),
   work('HGETALL of ten fields', `HGETALL hash:${random}`, smallHashes, 1_000),
-  work('HGET among 200,000', `HGET hash ${random}`, () => filling('HSET hash', large, pair), large),
-  work('ZADD among 200,000', `ZADD set ${random} ${random}`, () => filling('ZADD set', large, pair), large),
+  work('HGET among 200,000', `HGET hash ${random}`, () => fillCommands('HSET hash', large, pair), large),
+  work('ZADD among 200,000', `ZADD set ${random} ${random}`, () => fillCommands('ZADD set', large, pair), large),
   work(
     'a script of SET and INCR',
     `EVALSHA ${sha1(script)} 1 key:${random} ${value}`,
@@ -86,7 +87,7 @@ export const smallWorkloads: readonly Workload[] = [
   work('HSETEX of one field', `HSETEX hash:${random} EX 1000 FIELDS 1 field5 ${random}`, smallHashes, 1_000),
   work('LMOVE', 'LMOVE list list LEFT RIGHT', list),
   work('SADD', `SADD set:${random} ${random}`, undefined, 10_000),
-  work('ZINCRBY among 1,000', `ZINCRBY set 1 ${random}`, () => filling('ZADD set', 1_000, pair), 1_000),
+  work('ZINCRBY among 1,000', `ZINCRBY set 1 ${random}`, () => fillCommands('ZADD set', 1_000, pair), 1_000),
   work('XADD', `XADD stream MAXLEN ~ 1000 * field ${value}`),
   work('SETBIT', `SETBIT bits:${random} 1000 1`, undefined, 10_000_000),
   work('BITFIELD', `BITFIELD bits:${random} INCRBY u16 #5 1`, undefined, 1_000),

@@ -8,7 +8,7 @@ export class CallChecker {
   readonly #name: string;
   /** The last known count, and the number of increments since then whose outcome is unknown. */
   #count = 0;
-  #doubted = 0;
+  #unknownIncrements = 0;
   /** The values that the register may have. */
   #values: (string | null)[] = [null];
 
@@ -17,20 +17,20 @@ export class CallChecker {
   }
 
   /** Checks the result of an increment or transaction that added 1 to the counter. */
-  counted(checker: 'exactly once' | 'commits once', count: number): void {
+  checkIncrement(checker: 'exactly once' | 'commits once', count: number): void {
     const extra = count - this.#count - 1;
-    if (extra < 0 || extra > this.#doubted)
+    if (extra < 0 || extra > this.#unknownIncrements)
       throw new Violation(checker, `${this.#state}, and one more increment made it ${count}`);
     this.#count = count;
-    this.#doubted = 0;
+    this.#unknownIncrements = 0;
   }
 
   mayHaveCounted(): void {
-    this.#doubted++;
+    this.#unknownIncrements++;
   }
 
   readCount(count: number): void {
-    if (count < this.#count || count > this.#count + this.#doubted)
+    if (count < this.#count || count > this.#count + this.#unknownIncrements)
       throw new Violation('exactly once', `${this.#state}, and a read shows ${count}`);
   }
 
@@ -49,12 +49,12 @@ export class CallChecker {
   }
 
   /** Checks that a call ended within its timeout. */
-  ended(timeoutMs: number, tookMs: number): void {
+  checkDuration(timeoutMs: number, tookMs: number): void {
     if (tookMs > timeoutMs + 1)
       throw new Violation('call deadline', `a call of ${this.#name} took ${tookMs} ms; its deadline was ${timeoutMs}`);
   }
 
   get #state(): string {
-    return `the counter of ${this.#name} was ${this.#count}, with ${this.#doubted} increments of unknown outcome`;
+    return `the counter of ${this.#name} was ${this.#count}, with ${this.#unknownIncrements} increments of unknown outcome`;
   }
 }

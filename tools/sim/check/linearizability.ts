@@ -127,12 +127,12 @@ class KeySearch {
   readonly #shapes: Invocation[] = [];
   readonly #shapeOf = new Map<string, number>();
   /** The number of operations with an unknown outcome that were called so far, by kind of call. */
-  readonly #available: number[] = [];
+  readonly #unknownCounts: number[] = [];
   /** The numbers of the open operations with a known outcome. */
   readonly #pending = new Set<number>();
   #configurations: Configuration[] = [{ state: null, done: [], used: [] }];
   /** The values that were possible just before the return that nothing explains, for the report. */
-  #before: (string | null)[] = [];
+  #valuesBeforeReturn: (string | null)[] = [];
 
   constructor(operations: readonly Operation[]) {
     this.#operations = operations;
@@ -143,7 +143,7 @@ class KeySearch {
     for (const event of this.#events()) {
       const operation = this.#operations[event.number]!;
       if (event.isReturn) {
-        this.#before = [...new Set(this.#configurations.map((c) => c.state))];
+        this.#valuesBeforeReturn = [...new Set(this.#configurations.map((c) => c.state))];
         this.#return(event.number);
         if (this.#configurations.length === 0) return operation;
         this.largestSet = Math.max(this.largestSet, this.#configurations.length);
@@ -173,9 +173,9 @@ class KeySearch {
     if (shape === undefined) {
       shape = this.#shapes.push(call) - 1;
       this.#shapeOf.set(text, shape);
-      this.#available.push(0);
+      this.#unknownCounts.push(0);
     }
-    this.#available[shape]!++;
+    this.#unknownCounts[shape]!++;
   }
 
   /** Handles the return of operation `number`: keeps the configurations in which it can be linearized. */
@@ -205,7 +205,7 @@ class KeySearch {
       yield this.#takeReads({ state: result.state, done, used: configuration.used });
     }
     for (let shape = 0; shape < this.#shapes.length; shape++) {
-      if ((configuration.used[shape] ?? 0) >= this.#available[shape]!) continue;
+      if ((configuration.used[shape] ?? 0) >= this.#unknownCounts[shape]!) continue;
       const { state } = model(configuration.state, this.#shapes[shape]!);
       if (state === configuration.state) continue; // no effect, so leaving it unused is at least as good
       const used = this.#shapes.map((_, i) => (configuration.used[i] ?? 0) + (i === shape ? 1 : 0));
@@ -237,7 +237,7 @@ class KeySearch {
       .filter((o) => (o.returned ?? Number.POSITIVE_INFINITY) >= failed.invoked && o.invoked <= at)
       .concat(this.#last((o) => o.returned !== undefined && o.returned < failed.invoked, 8))
       .sort((a, b) => a.invoked - b.invoked);
-    const values = this.#before.slice(0, 12).map((v) => JSON.stringify(v));
+    const values = this.#valuesBeforeReturn.slice(0, 12).map((v) => JSON.stringify(v));
     return [
       `key ${failed.key}: no order of the operations explains`,
       `  ${describe(failed)}`,

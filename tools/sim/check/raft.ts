@@ -53,37 +53,40 @@ class Mirror {
   /** The term and vote that the node has reported as stored on disk. */
   saved = { term: 0, vote: 0 };
   /** The term that the node led at the last report, or 0; and the groups that decided then. */
-  led = 0;
+  ledTerm = 0;
   deciders: NodeState['deciders'];
   forgetful = false;
   /** The log on disk before the damage that the node is repairing. */
   before: readonly EntryMark[] = [];
   /** How far the current leader's appends have proved that the logs match, since this node last started. */
-  shown: Shown = { term: 0, last: 0, claims: [] };
+  shown: ProvenMatch = { term: 0, last: 0, claims: [] };
 }
 
-interface Shown {
+interface ProvenMatch {
   readonly term: number;
   last: number;
   claims: { prevIndex: number; prevTerm: number; last: number }[];
 }
 
-interface Known extends EntryMark {
+interface KnownEntry extends EntryMark {
   /** The term of the previous entry, in the log in which this one was first seen. */
   readonly before: number;
 }
 
-interface Committed extends EntryMark {
+interface CommittedEntry extends EntryMark {
   /** The term in which it was committed. */
   readonly by: number;
 }
 
-function same(a: EntryMark | undefined, b: EntryMark | undefined): boolean {
+function isSameEntry(a: EntryMark | undefined, b: EntryMark | undefined): boolean {
   return a !== undefined && b !== undefined && a.term === b.term && a.id === b.id;
 }
 
 /** Whether a log that ends with `entry` is more up to date than one that ends with `than` (§5.4.1). */
-function newer(entry: EntryMark | undefined, than: { readonly index: number; readonly term: number }): boolean {
+function isMoreUpToDate(
+  entry: EntryMark | undefined,
+  than: { readonly index: number; readonly term: number },
+): boolean {
   if (entry === undefined) return false;
   return entry.term > than.term || (entry.term === than.term && entry.index > than.index);
 }
@@ -102,8 +105,8 @@ export class RaftChecker {
   /** Each candidate's last log entry when it requested votes, keyed by `node term`. */
   readonly #candidacies = new Map<string, { readonly index: number; readonly term: number }>();
   /** All entries that were ever seen, by index. */
-  readonly #known: Known[][] = [];
-  readonly #committed: Committed[] = [];
+  readonly #knownEntries: KnownEntry[][] = [];
+  readonly #committed: CommittedEntry[] = [];
   /** For each applied index: the hash of the state. */
   readonly #hashes = new Map<number, string>();
   #base = 0;
@@ -135,7 +138,7 @@ export class RaftChecker {
   }
 
   /** The first group of `deciders` in which these nodes are no majority; undefined if they are a majority of each. */
-  #lacking(nodes: readonly number[], deciders: NodeState['deciders']): readonly number[] | undefined {
+  #groupWithoutMajority(nodes: readonly number[], deciders: NodeState['deciders']): readonly number[] | undefined {
     const members = new Set(nodes.map(this.#memberOf));
     return (deciders ?? [this.#voters]).find(
       (group) => group.filter((id) => members.has(id)).length <= group.length / 2,
@@ -159,7 +162,7 @@ export class RaftChecker {
   }
 
   /** Records that the node has repaired its data. */
-  remembers(node: number): void {
+  markRepaired(node: number): void {
     const mirror = this.#mirror(node);
     mirror.forgetful = false;
     mirror.before = [];
@@ -176,21 +179,21 @@ export class RaftChecker {
       mirror.forgetful = true;
       mirror.before = mirror.log.slice(0, mirror.persisted);
     }
-    const log = [...this.#replaced(node, dropped), ...behind];
+    const log = [...this.#snapshotEntries(node, dropped), ...behind];
     if (!mirror.forgetful) this.#checkRecovery(node, mirror, log, term, vote, dropped);
     mirror.log = [...log];
     mirror.persisted = log.length;
     mirror.commit = 0;
     mirror.term = term;
     mirror.saved = { term, vote };
-    mirror.led = 0;
+    mirror.ledTerm = 0;
     mirror.deciders = undefined;
     mirror.shown = { term: 0, last: 0, claims: [] };
-    for (const [position, entry] of log.entries()) this.#remember(node, entry, log[position - 1]);
+    for (const [position, entry] of log.entries()) this.#checkLogMatching(node, entry, log[position - 1]);
   }
 
   /** The entries that a snapshot of a node replaces. All of them must be committed. */
-  #replaced(node: number, index: number): EntryMark[] {
+  #snapshotEntries(node: number, index: number): EntryMark[] {
     if (index > this.#committed.length)
       throw new Violation(
         'State Machine Safety',
@@ -208,9 +211,9 @@ export class RaftChecker {
     dropped: number,
   ): void {
     // A snapshot of another node has replaced a log without the snapshot's last entry, including uncommitted entries.
-    const foreign = dropped > 0 && !same(log[dropped - 1], mirror.log[dropped - 1]);
+    const foreign = dropped > 0 && !isSameEntry(log[dropped - 1], mirror.log[dropped - 1]);
     for (let at = dropped; at < mirror.persisted && !foreign; at++) {
-      if (same(log[at], mirror.log[at])) continue;
+      if (isSameEntry(log[at], mirror.log[at])) continue;
       throw new Violation(
         'log durability',
         `node ${node} had reported that its disk holds ${show(mirror.log[at])}; started again it has ${show(log[at])} there`,
@@ -226,9 +229,9 @@ export class RaftChecker {
   }
 
   /** Checks Log Matching: an entry is the same in all logs, and follows an entry of the same term. */
-  #remember(node: number, entry: EntryMark, before: EntryMark | undefined): void {
-    this.#known[entry.index] ??= [];
-    const list = this.#known[entry.index]!;
+  #checkLogMatching(node: number, entry: EntryMark, before: EntryMark | undefined): void {
+    this.#knownEntries[entry.index] ??= [];
+    const list = this.#knownEntries[entry.index]!;
     const beforeTerm = before?.term ?? 0;
     const known = list.find((other) => other.term === entry.term);
     if (known === undefined) {
@@ -247,7 +250,7 @@ export class RaftChecker {
     const first = entries[0];
     if (first === undefined) return;
     const mirror = this.#mirror(node);
-    if (leads && mirror.led === term && first.index !== mirror.log.length + 1)
+    if (leads && mirror.ledTerm === term && first.index !== mirror.log.length + 1)
       throw new Violation(
         'Leader Append-Only',
         `node ${node}, leader of term ${term}, puts ${show(first)} in a log that ends at ${mirror.log.length}`,
@@ -257,7 +260,7 @@ export class RaftChecker {
     mirror.log.length = first.index - 1;
     mirror.persisted = Math.min(mirror.persisted, first.index - 1);
     for (const entry of entries) {
-      this.#remember(node, entry, mirror.log.at(-1));
+      this.#checkLogMatching(node, entry, mirror.log.at(-1));
       mirror.log.push(entry);
       this.counts.appended++;
     }
@@ -268,15 +271,15 @@ export class RaftChecker {
    */
   installed(node: number, index: number, term: number): void {
     const mirror = this.#mirror(node);
-    const replaced = this.#replaced(node, index);
+    const replaced = this.#snapshotEntries(node, index);
     if (replaced.at(-1)?.term !== term)
       throw new Violation(
         'State Machine Safety',
         `node ${node} installs a snapshot of entry ${index} of term ${term}; committed is ${show(replaced.at(-1))}`,
       );
-    if (mirror.led === mirror.term && mirror.led > 0)
-      throw new Violation('Leader Append-Only', `node ${node}, leader of term ${mirror.led}, installs a snapshot`);
-    const kept = same(mirror.log[index - 1], replaced.at(-1)) ? mirror.log.slice(index) : [];
+    if (mirror.ledTerm === mirror.term && mirror.ledTerm > 0)
+      throw new Violation('Leader Append-Only', `node ${node}, leader of term ${mirror.ledTerm}, installs a snapshot`);
+    const kept = isSameEntry(mirror.log[index - 1], replaced.at(-1)) ? mirror.log.slice(index) : [];
     mirror.log = [...replaced, ...kept];
     mirror.persisted = Math.max(index, Math.min(mirror.persisted, mirror.log.length));
     mirror.commit = Math.max(mirror.commit, index);
@@ -315,7 +318,7 @@ export class RaftChecker {
    * Checks a node's vote for a candidate or for itself. In the same step its log may change, before or after the
    * vote. `before` is the last entry before the step.
    */
-  granted(node: number, term: number, candidate: number, before: EntryMark | undefined): void {
+  checkVote(node: number, term: number, candidate: number, before: EntryMark | undefined): void {
     const key = `${node} ${term}`;
     const earlier = this.#votes.get(key);
     if (earlier !== undefined && earlier !== candidate)
@@ -324,7 +327,7 @@ export class RaftChecker {
     if (node === candidate || earlier !== undefined) return;
     const asked = this.#candidacies.get(`${candidate} ${term}`);
     const after = this.lastOf(node);
-    if (asked === undefined || !newer(before, asked) || !newer(after, asked)) return;
+    if (asked === undefined || !isMoreUpToDate(before, asked) || !isMoreUpToDate(after, asked)) return;
     throw new Violation(
       'Leader Completeness',
       `in term ${term} node ${node}, whose log ends with ${show(before)}, votes for node ${candidate}, whose log ends with entry ${asked.index} of term ${asked.term} (§5.4.1)`,
@@ -347,7 +350,7 @@ export class RaftChecker {
    * The index up to which the appends of this term's leader have shown the node that the logs match. Appends are
    * evaluated only now, when the mirror has their entries.
    */
-  #shownTo(mirror: Mirror, term: number): number {
+  #provenMatchIndex(mirror: Mirror, term: number): number {
     const { shown } = mirror;
     if (shown.term !== term) return 0;
     if (shown.claims.length === 0) return shown.last;
@@ -363,7 +366,7 @@ export class RaftChecker {
    * Checks a follower's acknowledgement of the leader's log up to `index`. `commit` is the commit index that the
    * follower learned in this step.
    */
-  vouched(node: number, leader: number, term: number, index: number, commit = 0): void {
+  checkAppendAck(node: number, leader: number, term: number, index: number, commit = 0): void {
     const mirror = this.#mirror(node);
     const theirs = this.#mirror(leader);
     if (mirror.persisted < index && !mirror.forgetful)
@@ -371,13 +374,13 @@ export class RaftChecker {
         'log durability',
         `node ${node} vouches for entry ${index} to node ${leader}; its disk is reported to hold ${mirror.persisted}`,
       );
-    const shown = Math.max(mirror.commit, commit, this.#shownTo(mirror, term));
+    const shown = Math.max(mirror.commit, commit, this.#provenMatchIndex(mirror, term));
     if (index > shown)
       throw new Violation(
         'Log Matching',
         `node ${node} vouches for entry ${index} to node ${leader}, leader of term ${term}, whose appends have shown it no more than ${shown}`,
       );
-    if (index === 0 || theirs.led !== term || same(mirror.log[index - 1], theirs.log[index - 1])) return;
+    if (index === 0 || theirs.ledTerm !== term || isSameEntry(mirror.log[index - 1], theirs.log[index - 1])) return;
     throw new Violation(
       'Log Matching',
       `node ${node} vouches for entry ${index} to node ${leader}, leader of term ${term}: it has ${show(mirror.log[index - 1])}, the leader ${show(theirs.log[index - 1])}`,
@@ -387,10 +390,10 @@ export class RaftChecker {
   /** Checks a node's state after a step. `appended` must be called before. */
   state(node: number, { term, leads, commit, deciders }: NodeState): void {
     const mirror = this.#mirror(node);
-    const ledBefore = mirror.led === term;
-    if (leads && !ledBefore) this.#elected(node, mirror, term, deciders);
-    mirror.led = leads ? term : 0;
-    this.#shownTo(mirror, mirror.shown.term);
+    const ledBefore = mirror.ledTerm === term;
+    if (leads && !ledBefore) this.#checkElection(node, mirror, term, deciders);
+    mirror.ledTerm = leads ? term : 0;
+    this.#provenMatchIndex(mirror, mirror.shown.term);
     mirror.term = term;
     const before = mirror.deciders;
     mirror.deciders = deciders;
@@ -405,21 +408,21 @@ export class RaftChecker {
     this.#commit(node, mirror, commit, term, groups);
   }
 
-  #elected(node: number, mirror: Mirror, term: number, deciders: NodeState['deciders']): void {
+  #checkElection(node: number, mirror: Mirror, term: number, deciders: NodeState['deciders']): void {
     this.counts.elections++;
     const other = this.#leaders.get(term);
     if (other !== undefined && other !== node)
       throw new Violation('Election Safety', `nodes ${other} and ${node} both lead term ${term}`);
     this.#leaders.set(term, node);
     const voters = [...this.#mirrors.keys()].filter((id) => this.#votes.get(`${id} ${term}`) === node);
-    const lacking = deciders && this.#lacking(voters, deciders);
+    const lacking = deciders && this.#groupWithoutMajority(voters, deciders);
     if (lacking)
       throw new Violation(
         'Election Safety',
         `node ${node} leads term ${term} with the votes of ${voters.join(', ')} only: no majority of ${lacking.join(', ')}`,
       );
     for (const [at, entry] of this.#committed.entries()) {
-      if (entry.by >= term || same(mirror.log[at], entry)) continue;
+      if (entry.by >= term || isSameEntry(mirror.log[at], entry)) continue;
       throw new Violation(
         'Leader Completeness',
         `node ${node} leads term ${term} without ${show(entry)}, committed in term ${entry.by}; it has ${show(mirror.log[at])}`,
@@ -427,7 +430,13 @@ export class RaftChecker {
     }
   }
 
-  #commit(node: number, mirror: Mirror, commit: number, term: number, either: readonly NodeState['deciders'][]): void {
+  #commit(
+    node: number,
+    mirror: Mirror,
+    commit: number,
+    term: number,
+    quorumOptions: readonly NodeState['deciders'][],
+  ): void {
     if (commit > mirror.log.length)
       throw new Violation(
         'State Machine Safety',
@@ -436,20 +445,21 @@ export class RaftChecker {
     for (let index = mirror.commit + 1; index <= commit; index++) {
       const entry = mirror.log[index - 1]!;
       const known = this.#committed[index - 1];
-      if (known === undefined) this.#firstCommit(node, entry, term, either);
-      else if (!same(known, entry))
+      if (known === undefined) this.#firstCommit(node, entry, term, quorumOptions);
+      else if (!isSameEntry(known, entry))
         throw new Violation('State Machine Safety', `node ${node} commits ${show(entry)}, others ${show(known)}`);
     }
     mirror.commit = commit;
   }
 
-  #firstCommit(node: number, entry: EntryMark, term: number, either: readonly NodeState['deciders'][]): void {
+  #firstCommit(node: number, entry: EntryMark, term: number, quorumOptions: readonly NodeState['deciders'][]): void {
     const holders = [...this.#mirrors].filter(
       ([, { persisted, log, before }]) =>
-        (persisted >= entry.index && same(log[entry.index - 1], entry)) || same(before[entry.index - 1], entry),
+        (persisted >= entry.index && isSameEntry(log[entry.index - 1], entry)) ||
+        isSameEntry(before[entry.index - 1], entry),
     );
     const ids = holders.map(([id]) => id);
-    const lacks = either.map((deciders) => this.#lacking(ids, deciders));
+    const lacks = quorumOptions.map((deciders) => this.#groupWithoutMajority(ids, deciders));
     const [lacking] = lacks;
     if (lacking && lacks.every((one) => one !== undefined))
       throw new Violation(

@@ -8,23 +8,23 @@ import { Violation } from './violation.js';
 
 export class RetryChecker {
   readonly #answers = new Map<string, string>();
-  readonly #done = new Map<string, number>();
+  readonly #executedCounts = new Map<string, number>();
   /** The keys whose last command has no reply. */
-  readonly #open = new Set<string>();
+  readonly #pendingKeys = new Set<string>();
 
   get keys(): string[] {
-    return [...this.#done.keys()];
+    return [...this.#executedCounts.keys()];
   }
 
   /** Called before a command that increments the key is first sent. */
   begun(key: string): void {
-    this.#done.set(key, this.#done.get(key) ?? 0);
-    this.#open.add(key);
+    this.#executedCounts.set(key, this.#executedCounts.get(key) ?? 0);
+    this.#pendingKeys.add(key);
   }
 
   /** Records that the command was never sent, so it has not incremented the key. */
   dropped(key: string): void {
-    this.#open.delete(key);
+    this.#pendingKeys.delete(key);
   }
 
   /** Checks that a reply equals any earlier reply to the command. Returns true for the first one. */
@@ -38,17 +38,17 @@ export class RetryChecker {
 
   /** Records the outcome of the key's command: whether it incremented the key, and to which `value` if known. */
   decided(key: string, counted: boolean, value?: number): void {
-    const done = this.#done.get(key)! + (counted ? 1 : 0);
+    const done = this.#executedCounts.get(key)! + (counted ? 1 : 0);
     if (value !== undefined && value !== done)
       throw new Violation('exactly once', `the command that counts ${key} to ${done} counted it to ${value}`);
-    this.#done.set(key, done);
-    this.#open.delete(key);
+    this.#executedCounts.set(key, done);
+    this.#pendingKeys.delete(key);
   }
 
   /** Checks the key's value at the end of the run. */
   final(key: string, value: number): void {
-    const done = this.#done.get(key)!;
-    if (value !== done && !(this.#open.has(key) && value === done + 1))
+    const done = this.#executedCounts.get(key)!;
+    if (value !== done && !(this.#pendingKeys.has(key) && value === done + 1))
       throw new Violation(
         value < done ? 'durability' : 'exactly once',
         `${key} was counted up ${done} times by commands that were answered, and holds ${value}`,

@@ -384,14 +384,14 @@ function findCycle(
   for (const from of component) {
     for (const edge of from.edges) {
       if (!first(edge)) continue;
-      const way = findWay(edge.to, from, rest, (best?.length ?? Number.POSITIVE_INFINITY) - 2);
-      if (way) best = [{ from, edge }, ...way];
+      const path = findPath(edge.to, from, rest, (best?.length ?? Number.POSITIVE_INFINITY) - 2);
+      if (path) best = [{ from, edge }, ...path];
     }
   }
   return best;
 }
 
-function findWay(start: Vertex, goal: Vertex, accepts: (edge: Edge) => boolean, maxSteps: number): Link[] | undefined {
+function findPath(start: Vertex, goal: Vertex, accepts: (edge: Edge) => boolean, maxSteps: number): Link[] | undefined {
   const cameBy = new Map<Vertex, Link | undefined>([[start, undefined]]);
   let frontier = [start];
   for (let steps = 0; steps < maxSteps && frontier.length > 0; steps++) {
@@ -410,9 +410,9 @@ function findWay(start: Vertex, goal: Vertex, accepts: (edge: Edge) => boolean, 
 }
 
 function trackBack(cameBy: ReadonlyMap<Vertex, Link | undefined>, goal: Vertex): Link[] {
-  const way: Link[] = [];
-  for (let link = cameBy.get(goal); link !== undefined; link = cameBy.get(link.from)) way.unshift(link);
-  return way;
+  const path: Link[] = [];
+  for (let link = cameBy.get(goal); link !== undefined; link = cameBy.get(link.from)) path.unshift(link);
+  return path;
 }
 
 function equal(a: readonly number[], b: readonly number[]): boolean {

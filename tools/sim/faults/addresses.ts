@@ -13,27 +13,27 @@ const name = 'members move';
  */
 function membersMove(stage: Stage, random: SeededRandom): Heal | undefined {
   const { cluster, nodes, world } = stage;
-  if (nodes.length < 3 || stage.hurt > 0 || !stage.mayDamage(nodes[0]!)) return undefined;
+  if (nodes.length < 3 || stage.damagedCount > 0 || !stage.mayDamage(nodes[0]!)) return undefined;
   const first = random.pick(nodes);
   const share = random.pick([0, 0.5, 1]);
   const movers = nodes.filter((node) => node === first || random.chance(share));
   const away = movers.map(({ id }) => `away${id}`);
   const swapped = movers.length > 1 && random.chance(0.5) ? [[...away.slice(1), away[0]!]] : [];
   const steps = [away, ...swapped, movers.map(({ host }) => host.name)];
-  const over = stage.await(name);
-  const usual = cluster.optionsOf;
+  const finishFault = stage.await(name);
+  const defaultOptionsOf = cluster.optionsOf;
   for (const node of nodes) stage.damage(node);
   const next = (): void => {
     const hosts = steps.shift();
     if (hosts) {
-      move(stage, random, new Map(movers.map((node, i) => [node, hosts[i]!])), usual, next);
+      move(stage, random, new Map(movers.map((node, i) => [node, hosts[i]!])), defaultOptionsOf, next);
       return;
     }
-    cluster.optionsOf = usual;
+    cluster.optionsOf = defaultOptionsOf;
     world.network.aliases.clear();
     for (const node of nodes) stage.repaired(node);
     stage.count(name);
-    over();
+    finishFault();
   };
   next();
   return () => {};
@@ -44,7 +44,7 @@ function move(
   stage: Stage,
   random: SeededRandom,
   hosts: ReadonlyMap<SimNode, string>,
-  usual: Stage['cluster']['optionsOf'],
+  defaultOptionsOf: Stage['cluster']['optionsOf'],
   done: () => void,
 ): void {
   const { cluster, world } = stage;
@@ -56,8 +56,8 @@ function move(
   const hints = random.chance(0.5) ? { peers, join: undefined } : { peers: undefined, join: some.map(addressOf) };
   cluster.optionsOf = (node) =>
     hosts.has(node)
-      ? { ...hints, moved: true, advertise: addressOf(node), makeStore: usual(node).makeStore! }
-      : usual(node);
+      ? { ...hints, moved: true, advertise: addressOf(node), makeStore: defaultOptionsOf(node).makeStore! }
+      : defaultOptionsOf(node);
   world.network.aliases.clear();
   let open = hosts.size;
   for (const [node, host] of hosts) {

@@ -2,7 +2,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 
 /** The first bytes of other protocols. */
 const greetings = [
@@ -13,8 +13,11 @@ const greetings = [
 ];
 
 /** Creates a fault that opens a connection to some node, and closes it at the end. */
-function guest(name: string, behave: (client: SimClient, random: SeededRandom, stage: Stage) => void): FaultKind {
-  return ofNode(name, (stage, random, node) => {
+function connectionFault(
+  name: string,
+  behave: (client: SimClient, random: SeededRandom, stage: Stage) => void,
+): FaultKind {
+  return nodeFault(name, (stage, random, node) => {
     const client = stage.cluster.client(node);
     behave(client, random, stage);
     return () => client.close();
@@ -24,14 +27,14 @@ function guest(name: string, behave: (client: SimClient, random: SeededRandom, s
 const line = (text: string): Uint8Array => Buffer.from(`${text}\n`);
 
 /** Makes the ordinary clients misbehave now and then, until the fault ends. */
-function rudeness(stage: Stage, what: keyof Stage['rude']): Heal {
+function enableMisbehavior(stage: Stage, what: keyof Stage['rude']): Heal {
   stage.rude[what] = 0.4;
   return () => {
     stage.rude[what] = 0;
   };
 }
 
-function junk(client: SimClient, random: SeededRandom): void {
+function sendGarbage(client: SimClient, random: SeededRandom): void {
   if (random.chance(0.4)) client.sendRaw(Buffer.from(random.pick(greetings), 'latin1'));
   client.sendRaw(random.bytes(random.integer(1, 3_000)));
 }
@@ -42,30 +45,34 @@ function falsePeer(client: SimClient, random: SeededRandom): void {
 }
 
 export const clientFaults: readonly FaultKind[] = [
-  { name: 'client vanishes in COMMIT', countsItself: true, inject: (stage) => rudeness(stage, 'vanishInCommit') },
-  { name: 'idle transactions', countsItself: true, inject: (stage) => rudeness(stage, 'idleInTransaction') },
-  guest('half a line', (client, random) => {
+  {
+    name: 'client vanishes in COMMIT',
+    countsItself: true,
+    inject: (stage) => enableMisbehavior(stage, 'vanishInCommit'),
+  },
+  { name: 'idle transactions', countsItself: true, inject: (stage) => enableMisbehavior(stage, 'idleInTransaction') },
+  connectionFault('half a line', (client, random) => {
     client.sendRaw(Buffer.from('SET junk half'.slice(0, random.integer(1, 13))));
     if (random.chance(0.5)) client.end();
   }),
-  guest('garbage bytes', junk),
-  guest('garbage from a peer', falsePeer),
-  guest('client that does not read', (client, random) => {
+  connectionFault('garbage bytes', sendGarbage),
+  connectionFault('garbage from a peer', falsePeer),
+  connectionFault('client that does not read', (client, random) => {
     client.pause();
     const text = `MGET ${'junk-counter '.repeat(200)}`;
     for (let n = random.integer(100, 600); n > 0; n--) client.sendRaw(line(text));
   }),
-  guest('huge pipeline', (client, random) => {
+  connectionFault('huge pipeline', (client, random) => {
     const lines = Array.from({ length: random.integer(200, 2_000) }, (_, n) =>
       n % 3 === 0 ? `SET junk ${n}` : n % 3 === 1 ? 'INCR junk-counter' : 'GET junk',
     );
     client.sendRaw(line(lines.join('\n')));
   }),
-  guest('huge values', (client, random) => {
+  connectionFault('huge values', (client, random) => {
     for (let n = random.integer(1, 3); n > 0; n--)
       client.sendRaw(line(`SET junk ${'x'.repeat(random.integer(1_000, 60_000))}`));
   }),
-  guest('many connections', (client, random, stage) => {
+  connectionFault('many connections', (client, random, stage) => {
     client.sendRaw(line('PING'));
     const node = stage.running(random);
     if (!node) return;

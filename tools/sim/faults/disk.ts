@@ -5,19 +5,19 @@ import { SimNode } from '../../../src/sim/cluster.js';
 import { type CrashMode, type DiskStep, SIM_SECTOR, type SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 
 const dataDir = '/data';
 
 /**
  * Makes one of the next steps of this kind fail on one node. For steps that only recovery takes, it restarts the node.
  */
-function failing(name: string, ...steps: readonly DiskStep[]): FaultKind {
-  return ofNode(
+function diskErrorFault(name: string, ...steps: readonly DiskStep[]): FaultKind {
+  return nodeFault(
     name,
     (stage, random, node) => {
       const step = random.pick(steps);
-      const forgive = stage.excuse(node, /ordered to fail/);
+      const disallowFailure = stage.allowFailure(node, /ordered to fail/);
       const { disk } = node;
       const recovers = step === 'read' && random.chance(0.5);
       if (recovers) stage.crash(node, 'kill');
@@ -25,7 +25,7 @@ function failing(name: string, ...steps: readonly DiskStep[]): FaultKind {
       if (recovers) stage.revive(node);
       return () => {
         disk.forgetFaults();
-        forgive();
+        disallowFailure();
         stage.revive(node);
       };
     },
@@ -42,21 +42,21 @@ function files(node: SimNode, pattern: RegExp): string[] {
 }
 
 /** The interval at which to check whether a node has repaired its directory. */
-const wholeAgainMs = 200;
+const repairPollMs = 200;
 
 function usedBytes(node: SimNode): number {
   return files(node, /^(?!damaged-)/).reduce((sum, path) => sum + node.disk.content(path).length, 0);
 }
 
 function fullDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal {
-  const forgive = stage.excuse(node, /no space left/);
+  const disallowFailure = stage.allowFailure(node, /no space left/);
   const { disk } = node;
   disk.capacity = usedBytes(node) + random.integer(0, 40_000);
   disk.copies = random.chance(0.3);
   return () => {
     disk.capacity = Number.POSITIVE_INFINITY;
     disk.copies = false;
-    forgive();
+    disallowFailure();
     stage.revive(node);
   };
 }
@@ -72,7 +72,7 @@ interface Bit {
 }
 
 /** Selects a bit anywhere in one of these files, or in its first sectors. */
-function somewhere(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | undefined {
+function randomBit(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | undefined {
   const paths = files(node, pattern);
   const path = paths[random.integer(0, paths.length - 1)];
   if (path === undefined) return undefined;
@@ -82,7 +82,7 @@ function somewhere(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | 
 }
 
 /** Selects a bit of the last write. There, a flipped bit looks most like a write that a crash has interrupted. */
-function newest(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | undefined {
+function bitOfLastWrite(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | undefined {
   if (random.chance(0.3)) return undefined;
   const present = files(node, pattern);
   const last = [...node.disk.lastWrites].findLast(([path]) => present.includes(path));
@@ -97,26 +97,26 @@ function newest(node: SimNode, pattern: RegExp, random: SeededRandom): Bit | und
  * restored if it is still in the file.
  */
 function bitFlip(name: string, pattern: RegExp): FaultKind {
-  return ofNode(name, (stage, random, node) => {
+  return nodeFault(name, (stage, random, node) => {
     if (files(node, pattern).length === 0 || !stage.mayDamage(node)) return undefined;
     stage.crash(node, random.chance(0.5) ? 'kill' : 'tear');
-    const place = newest(node, pattern, random) ?? somewhere(node, pattern, random);
+    const place = bitOfLastWrite(node, pattern, random) ?? randomBit(node, pattern, random);
     if (!place) return () => stage.revive(node);
     const { path, bit } = place;
     const before = node.disk.content(path);
     stage.damage(node);
     stage.tell(`node ${node.id}`, `bit ${bit} of ${path} flips`);
     node.disk.flipBit(path, bit);
-    const rotten = node.disk.content(path);
-    const forgive = stage.excuse(node, /corrupt|damaged|missing|unknown|is the data folder of/);
+    const corrupted = node.disk.content(path);
+    const disallowFailure = stage.allowFailure(node, /corrupt|damaged|missing|unknown|is the data folder of/);
     stage.revive(node);
     return () => {
-      if (node.disk.exists(path) && equalBytes(node.disk.content(path), rotten)) {
+      if (node.disk.exists(path) && equalBytes(node.disk.content(path), corrupted)) {
         stage.crash(node, 'kill');
-        if (equalBytes(node.disk.content(path), rotten)) node.disk.plant(path, before);
+        if (equalBytes(node.disk.content(path), corrupted)) node.disk.plant(path, before);
       }
-      whenWhole(stage, node);
-      forgive();
+      awaitRepair(stage, node);
+      disallowFailure();
       stage.revive(node);
     };
   });
@@ -126,21 +126,21 @@ function bitFlip(name: string, pattern: RegExp): FaultKind {
  * Calls `stage.repaired` once the node has repaired its directory. Until then the directory counts as damaged, and no
  * other disk may be damaged.
  */
-function whenWhole(stage: Stage, node: SimNode): void {
+function awaitRepair(stage: Stage, node: SimNode): void {
   if (files(node, /^damaged$/).length === 0) stage.repaired(node);
-  else stage.world.schedule(wholeAgainMs, undefined, 'whole again?', () => whenWhole(stage, node));
+  else stage.world.schedule(repairPollMs, undefined, 'whole again?', () => awaitRepair(stage, node));
 }
 
 /** The time until the machine of a lying disk loses power, in ms. */
-const liesMs = [100, 2_000] as const;
+const powerLossDelayMs = [100, 2_000] as const;
 
 /**
  * A disk reports writes as durable that are not, until its machine loses power. The node then cannot know what it has
  * forgotten, so it never returns to the cluster. Instead, a node that no other node can reach starts on a copy of the
  * disk. It must find an earlier valid state, or report what is wrong.
  */
-function lying(name: string, what: string, begin: (disk: SimDisk, random: SeededRandom) => void): FaultKind {
-  return ofNode(
+function lyingDiskFault(name: string, what: string, begin: (disk: SimDisk, random: SeededRandom) => void): FaultKind {
+  return nodeFault(
     name,
     (stage, random, node) => {
       if (!stage.mayDamage(node) || !random.chance(0.3)) return undefined;
@@ -151,9 +151,9 @@ function lying(name: string, what: string, begin: (disk: SimDisk, random: Seeded
       const mode = random.chance(0.5) ? 'drop' : 'tear';
       // Data from before the disk began to lie is still durable.
       const isWhole = what === 'lie' && mode === 'drop';
-      const power = stage.world.schedule(random.between(...liesMs), undefined, 'power loss', () => {
+      const power = stage.world.schedule(random.between(...powerLossDelayMs), undefined, 'power loss', () => {
         losePower(stage, node, mode);
-        leave = recluse(
+        leave = startIsolatedCopy(
           stage,
           node,
           isWhole ? undefined : /corrupt|damaged|missing|unknown|has forgotten what it had confirmed/,
@@ -176,10 +176,10 @@ function losePower(stage: Stage, node: SimNode, mode: CrashMode): void {
 }
 
 /**
- * Starts a node on a copy of another node's disk, on a machine without connections. `excuse`: the errors with which it
- * may stop.
+ * Starts a node on a copy of another node's disk, on a machine without connections. `allowFailure`: the errors with
+ * which it may stop.
  */
-function recluse(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal | undefined {
+function startIsolatedCopy(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal | undefined {
   const { world, cluster } = stage;
   if (world.host('recluse')?.up) return undefined;
   const host = world.host('recluse') ?? world.addHost('recluse');
@@ -189,7 +189,7 @@ function recluse(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal 
   node.disk = lost.disk.fork(node.diskOptions);
   // The fault that may have filled the original excuses only its own node, and never frees space on the copy.
   node.disk.capacity = Number.POSITIVE_INFINITY;
-  if (excuse) stage.excuse(node, excuse);
+  if (excuse) stage.allowFailure(node, excuse);
   stage.tell('recluse', `starts on what is left on the disk of node ${lost.id}`);
   cluster.start(node);
   return () => {
@@ -200,17 +200,17 @@ function recluse(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal 
 }
 
 export const diskFaults: readonly FaultKind[] = [
-  failing('write error', 'write'),
-  failing('write cut short', 'complete'),
-  failing('sync error', 'sync', 'syncDir'),
-  failing('create error', 'create', 'rename'),
-  failing('read error', 'read'),
-  lying('disk that lies', 'lie', (disk) => {
+  diskErrorFault('write error', 'write'),
+  diskErrorFault('write cut short', 'complete'),
+  diskErrorFault('sync error', 'sync', 'syncDir'),
+  diskErrorFault('create error', 'create', 'rename'),
+  diskErrorFault('read error', 'read'),
+  lyingDiskFault('disk that lies', 'lie', (disk) => {
     disk.lying = () => true;
   }),
-  lying('lost rename', 'lost rename', (disk, random) => disk.loseRename(random.integer(1, 2))),
-  ofNode('full disk', fullDisk, { strikes: ['full'] }),
-  ofNode('slow disk', (_stage, random, node) => node.slowDisk(5, random.between(20, 400))),
+  lyingDiskFault('lost rename', 'lost rename', (disk, random) => disk.loseRename(random.integer(1, 2))),
+  nodeFault('full disk', fullDisk, { strikes: ['full'] }),
+  nodeFault('slow disk', (_stage, random, node) => node.slowDisk(5, random.between(20, 400))),
   {
     // Entries of the old leader are not on the disks yet when the next leader begins.
     name: 'slow disks at an election',
@@ -229,7 +229,7 @@ export const diskFaults: readonly FaultKind[] = [
       };
     },
   },
-  ofNode('stuck disk', stuckDisk, { strikes: ['stuck'] }),
+  nodeFault('stuck disk', stuckDisk, { strikes: ['stuck'] }),
   bitFlip('bit flip in the log', /^wal-/),
   bitFlip('bit flip in a snapshot', /\.snap$/),
   bitFlip('bit flip in the vote', /^vote-/),

@@ -18,12 +18,12 @@ export interface FaultKind {
   /** The fault counts at its end, and only if one of these failures has occurred meanwhile (`World.struck`). */
   readonly strikes?: readonly string[];
   /** Stale reads are most likely during this fault, so additional clients check for them (freshness.ts). */
-  readonly alarms?: boolean;
+  readonly risksStaleReads?: boolean;
   readonly inject: Inject;
 }
 
 /** Defines a fault that affects one random running node. */
-export function ofNode(
+export function nodeFault(
   name: string,
   inject: (stage: Stage, random: SeededRandom, node: SimNode) => Heal | undefined,
   more: Omit<FaultKind, 'name' | 'inject'> = {},

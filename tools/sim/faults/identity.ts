@@ -10,10 +10,10 @@ import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import { crc32c } from '../../../src/store/crc32c.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 
 /** Observes a node that the members must refuse. It must never lead, learn of a commit or receive a snapshot. */
-function outcast(stage: Stage, what: string): NodeObserver {
+function rejectedNodeObserver(stage: Stage, what: string): NodeObserver {
   // The commit index from its own snapshot.
   let known = 0;
   return {
@@ -35,11 +35,11 @@ function outcast(stage: Stage, what: string): NodeObserver {
 /** Calls `then` once, when the node logs a line that matches the pattern. */
 export function onLine(stage: Stage, node: SimNode, pattern: RegExp, then: () => void): void {
   const before = stage.cluster.onLine;
-  let told = false;
+  let hasFired = false;
   stage.cluster.onLine = (source, level, text) => {
     before(source, level, text);
-    if (source !== node || told || !pattern.test(text)) return;
-    told = true;
+    if (source !== node || hasFired || !pattern.test(text)) return;
+    hasFired = true;
     then();
   };
 }
@@ -54,7 +54,7 @@ function staleDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal | un
   if (peers.length === 0 || !stage.mayDamage(node)) return undefined;
   const old = node.disk.fork(node.diskOptions);
   old.crash('drop');
-  const right = node.disk;
+  const currentDisk = node.disk;
   let over = false;
   // Each start on the old disk increments its start counter. So it may start only once, or the counter becomes valid.
   const watch = (crashed: SimNode): void => {
@@ -67,21 +67,27 @@ function staleDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal | un
     if (node.disk !== old) return;
     stage.crash(node, 'kill');
     stage.watch(node, undefined);
-    node.disk = right;
+    node.disk = currentDisk;
     stage.repaired(node);
-    stage.letGo(node, 'stale disk');
+    stage.releaseHold(node, 'stale disk');
     stage.tell(`node ${node.id}`, 'gets its right disk back');
     stage.revive(node);
   };
   const swap = (): void => {
-    if (over || node.disk !== right || !node.host.up || !linkedToAll(stage, node, peers) || !stage.mayDamage(node)) {
+    if (
+      over ||
+      node.disk !== currentDisk ||
+      !node.host.up ||
+      !linkedToAll(stage, node, peers) ||
+      !stage.mayDamage(node)
+    ) {
       putBack();
       return;
     }
     stage.crash(node, 'kill');
     stage.damage(node);
     node.disk = old;
-    stage.watch(node, outcast(stage, `node ${node.id} with an old disk`));
+    stage.watch(node, rejectedNodeObserver(stage, `node ${node.id} with an old disk`));
     stage.tell(`node ${node.id}`, 'is given an old copy of its disk');
     onLine(stage, node, /refused by .*an old copy of its folder/, () => stage.count('stale disk'));
     stage.revive(node);
@@ -105,7 +111,7 @@ function intruder(stage: Stage, name: string, id: number): SimNode {
   const host = world.host(name) ?? world.addHost(name);
   if (!host.up) host.restart();
   const node = new SimNode(id, host, 'js');
-  stage.watch(node, outcast(stage, name));
+  stage.watch(node, rejectedNodeObserver(stage, name));
   return node;
 }
 
@@ -118,18 +124,18 @@ function leave(stage: Stage, node: SimNode): Heal {
 }
 
 /** Starts a second process with the id of a member and a data directory of its own. */
-function twin(stage: Stage, random: SeededRandom): Heal | undefined {
+function startDuplicateId(stage: Stage, random: SeededRandom): Heal | undefined {
   if (stage.nodes.length < 2 || stage.world.host('twin')?.up) return undefined;
   const member = random.pick(stage.nodes);
   const node = intruder(stage, 'twin', member.id);
-  stage.excuse(node, /the data folder is new|was not let into the cluster/);
+  stage.allowFailure(node, /the data folder is new|was not let into the cluster/);
   onLine(stage, node, /refused by .*not the one that joined/, () => stage.count('two nodes of one id'));
   stage.cluster.start(node);
   return leave(stage, node);
 }
 
 /** Starts a node with an id that the cluster does not know. */
-function stranger(stage: Stage): Heal | undefined {
+function startUnknownNode(stage: Stage): Heal | undefined {
   if (stage.nodes.length < 2 || stage.world.host('stranger')?.up) return undefined;
   const node = intruder(stage, 'stranger', 77);
   onLine(stage, node, /refused by .*no member 77/, () => stage.count('stranger'));
@@ -138,7 +144,7 @@ function stranger(stage: Stage): Heal | undefined {
 }
 
 /** Starts a member of another cluster, with the addresses of this cluster as its peers. */
-function foreigner(stage: Stage, random: SeededRandom): Heal | undefined {
+function startForeignNode(stage: Stage, random: SeededRandom): Heal | undefined {
   if (stage.nodes.length < 2 || stage.world.host('foreigner')?.up) return undefined;
   const member = random.pick(stage.nodes);
   const node = intruder(stage, 'foreigner', member.id);
@@ -147,7 +153,7 @@ function foreigner(stage: Stage, random: SeededRandom): Heal | undefined {
   onLine(stage, node, /refused by .*another cluster/, () => stage.count('foreigner'));
   let gone = false;
   stage.world.unsettled++;
-  void foundElsewhere(node, peers, random).then(() => {
+  void bootstrapOtherCluster(node, peers, random).then(() => {
     stage.world.unsettled--;
     if (!gone) stage.cluster.start(node, { peers });
   });
@@ -157,7 +163,7 @@ function foreigner(stage: Stage, random: SeededRandom): Heal | undefined {
   };
 }
 
-async function foundElsewhere(
+async function bootstrapOtherCluster(
   node: SimNode,
   peers: readonly { readonly id: number; readonly address: string }[],
   random: SeededRandom,
@@ -181,8 +187,8 @@ async function foundElsewhere(
 }
 
 export const identityFaults: readonly FaultKind[] = [
-  ofNode('stale disk', staleDisk, { countsItself: true }),
-  { name: 'two nodes of one id', countsItself: true, inject: twin },
-  { name: 'stranger', countsItself: true, inject: stranger },
-  { name: 'foreigner', countsItself: true, inject: foreigner },
+  nodeFault('stale disk', staleDisk, { countsItself: true }),
+  { name: 'two nodes of one id', countsItself: true, inject: startDuplicateId },
+  { name: 'stranger', countsItself: true, inject: startUnknownNode },
+  { name: 'foreigner', countsItself: true, inject: startForeignNode },
 ];

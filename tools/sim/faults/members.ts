@@ -5,9 +5,9 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 import { onLine } from './identity.js';
-import { watch } from './snapshots.js';
+import { pollUntil } from './snapshots.js';
 
 /**
  * A node loses its data directory while it is down. It starts as before, and the cluster replaces the old directory by
@@ -15,7 +15,7 @@ import { watch } from './snapshots.js';
  * five, the majority of the remaining members is smaller than the one that the checker of commits requires.
  */
 function lostDataDir(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
-  if (stage.nodes.length < 3 || stage.hurt > 0 || !stage.mayDamage(node)) return undefined;
+  if (stage.nodes.length < 3 || stage.damagedCount > 0 || !stage.mayDamage(node)) return undefined;
   stage.crash(node, random.chance(0.5) ? 'kill' : 'drop');
   stage.damage(node);
   node.disk = new SimDisk(node.diskOptions);
@@ -30,7 +30,7 @@ function lostDataDir(stage: Stage, random: SeededRandom, node: SimNode): Heal | 
 }
 
 /** Asks the leader to transfer leadership to a member of its choice. */
-function handOver(stage: Stage): Heal | undefined {
+function transferLeadership(stage: Stage): Heal | undefined {
   const leader = stage.nodes.find((node) => stage.leads(node));
   if (!leader || stage.nodes.length < 2) return undefined;
   const client = stage.cluster.client(leader);
@@ -41,12 +41,12 @@ function handOver(stage: Stage): Heal | undefined {
 }
 
 /** The pause before another request, or another search for the leader. */
-const againMs = 200;
+const retryMs = 200;
 
 /** Asks the leader for a change of the members, and repeats that until it is done. */
 function request(stage: Stage, what: object, done: () => void): void {
   const again = (): void =>
-    void stage.world.schedule(againMs, undefined, 'ask again', () => request(stage, what, done));
+    void stage.world.schedule(retryMs, undefined, 'ask again', () => request(stage, what, done));
   const leader = stage.nodes.find((node) => stage.leads(node) && node.host.state === 'running');
   if (!leader) {
     again();
@@ -73,7 +73,7 @@ function killInJoint(stage: Stage, random: SeededRandom): void {
   const name = 'leader dies in a joint membership';
   const over = stage.await(name);
   const found = (): SimNode | undefined => [...stage.joint].find((node) => node.host.up);
-  watch(
+  pollUntil(
     stage,
     1,
     jointMs,
@@ -99,11 +99,14 @@ const jointMs = 10_000;
  * invited, and returns with a new directory. Until it has a vote again, no other disk is damaged, because fewer voters
  * hold the committed entries.
  */
-function removed(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
-  if (stage.nodes.length < 3 || stage.hurt > 0 || !stage.mayDamage(node)) return undefined;
+function removeAndReadd(stage: Stage, random: SeededRandom, node: SimNode): Heal | undefined {
+  if (stage.nodes.length < 3 || stage.damagedCount > 0 || !stage.mayDamage(node)) return undefined;
   const name = 'removed node returns';
   const over = stage.await(name);
-  const noExcuse = stage.excuse(node, /was removed from the cluster|another data folder|was not let into the cluster/);
+  const disallowFailure = stage.allowFailure(
+    node,
+    /was removed from the cluster|another data folder|was not let into the cluster/,
+  );
   stage.damage(node);
   if (random.chance(0.3)) stage.crash(node, 'kill');
   let seen = false;
@@ -116,7 +119,7 @@ function removed(stage: Stage, random: SeededRandom, node: SimNode): Heal | unde
     node.disk = new SimDisk(node.diskOptions);
     stage.renew(node, () => {
       stage.repaired(node);
-      noExcuse();
+      disallowFailure();
       over();
     });
     stage.tell(`node ${node.id}`, 'is invited to come back, with an empty folder');
@@ -135,7 +138,7 @@ function removed(stage: Stage, random: SeededRandom, node: SimNode): Heal | unde
 }
 
 export const memberFaults: readonly FaultKind[] = [
-  ofNode('lost folder', lostDataDir, { countsItself: true }),
-  ofNode('member removed', removed, { countsItself: true }),
-  { name: 'leadership handed over', countsItself: true, inject: handOver },
+  nodeFault('lost folder', lostDataDir, { countsItself: true }),
+  nodeFault('member removed', removeAndReadd, { countsItself: true }),
+  { name: 'leadership handed over', countsItself: true, inject: transferLeadership },
 ];

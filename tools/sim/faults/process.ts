@@ -3,7 +3,7 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import type { CrashMode } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 
 /** Crashes the nodes that `choose` selects. They start again when the fault ends. */
 function crash(
@@ -114,13 +114,13 @@ export const processFaults: readonly FaultKind[] = [
   crash('power loss of some', some, 'tear', 'drop'),
   crash('kill of all', all, 'kill'),
   crash('power loss of all', all, 'drop', 'tear'),
-  ofNode('crash in recovery', crashInRecovery),
-  ofNode('stop', stop),
-  ofNode('pause', (_stage, _random, node) => freeze(node, 'pause')),
-  { name: 'pause of the leader', alarms: true, inject: (stage) => freeze(leader(stage)[0], 'pause') },
-  { name: 'leader suspended', alarms: true, inject: (stage) => freeze(leader(stage)[0], 'suspend') },
-  ofNode('stalls', stalls),
-  ofNode('clock jumps forward', (_stage, random, node) => jump(node, random.between(1_000, 86_400_000))),
-  ofNode('clock jumps back', (_stage, random, node) => jump(node, -random.between(1_000, 86_400_000))),
-  ofNode('clock drifts', drift),
+  nodeFault('crash in recovery', crashInRecovery),
+  nodeFault('stop', stop),
+  nodeFault('pause', (_stage, _random, node) => freeze(node, 'pause')),
+  { name: 'pause of the leader', risksStaleReads: true, inject: (stage) => freeze(leader(stage)[0], 'pause') },
+  { name: 'leader suspended', risksStaleReads: true, inject: (stage) => freeze(leader(stage)[0], 'suspend') },
+  nodeFault('stalls', stalls),
+  nodeFault('clock jumps forward', (_stage, random, node) => jump(node, random.between(1_000, 86_400_000))),
+  nodeFault('clock jumps back', (_stage, random, node) => jump(node, -random.between(1_000, 86_400_000))),
+  nodeFault('clock drifts', drift),
 ];

@@ -7,17 +7,17 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import type { CrashMode } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, ofNode } from './fault.js';
+import { type FaultKind, type Heal, nodeFault } from './fault.js';
 
 const dataDir = '/data';
 /** The longest time for which the node stays down, and for which its return is observed. */
-const awayMs = 10_000;
+const maxDownMs = 10_000;
 const watchedMs = 5_000;
 /** Writes that make the logs grow while the node is down: the interval, the size of each value, and the keys. */
 const fillEveryMs = 100;
-const little = { bytes: 6_000, keys: ['junk'] };
+const smallFill = { bytes: 6_000, keys: ['junk'] };
 /** Enough data for a snapshot with several chunks. It takes most of a cache run's memory limit, so it is evictable. */
-const much = { bytes: 60_000, keys: Array.from({ length: 12 }, (_, n) => `cache/junk-${n}`) };
+const largeFill = { bytes: 60_000, keys: Array.from({ length: 12 }, (_, n) => `cache/junk-${n}`) };
 const modes: readonly CrashMode[] = ['kill', 'tear', 'drop'];
 
 function files(node: SimNode, pattern: RegExp): string[] {
@@ -25,7 +25,7 @@ function files(node: SimNode, pattern: RegExp): string[] {
 }
 
 /** The runs in which a node is down for one of these faults. There is only one at a time. */
-const away = new WeakSet<Stage>();
+const stagesWithNodeDown = new WeakSet<Stage>();
 
 /** The newest generation of log files in the directory of a node. */
 function generation(node: SimNode): number {
@@ -33,7 +33,7 @@ function generation(node: SimNode): number {
 }
 
 /** Calls `done` every `everyMs` until it returns true or `ms` have passed. Then calls `then` with the last result. */
-export function watch(
+export function pollUntil(
   stage: Stage,
   everyMs: number,
   ms: number,
@@ -58,21 +58,23 @@ interface Trap {
   begin(stage: Stage, node: SimNode): () => SimNode | undefined;
 }
 
-function leftBehind({ name, begin }: Trap): FaultKind {
-  return ofNode(name, (stage, random, node) => leave(stage, random, node, name, begin), { countsItself: true });
+function laggingNodeFault({ name, begin }: Trap): FaultKind {
+  return nodeFault(name, (stage, random, node) => keepDownUntilCompacted(stage, random, node, name, begin), {
+    countsItself: true,
+  });
 }
 
-function leave(
+function keepDownUntilCompacted(
   stage: Stage,
   random: SeededRandom,
   node: SimNode,
   name: string,
   begin: Trap['begin'],
 ): Heal | undefined {
-  if (stage.nodes.length < 3 || stage.leads(node) || away.has(stage)) return undefined;
+  if (stage.nodes.length < 3 || stage.leads(node) || stagesWithNodeDown.has(stage)) return undefined;
   const others = stage.nodes.filter((each) => each !== node);
   if (others.every((each) => files(each, /\.snap$/).length === 0)) return undefined;
-  away.add(stage);
+  stagesWithNodeDown.add(stage);
   const over = stage.await(name);
   stage.crash(node, random.pick(modes));
   stage.hold(node, name);
@@ -80,21 +82,21 @@ function leave(
   const segments = others.map((each) => new Set(files(each, /^wal-/)));
   const gone = (): boolean =>
     others.every((each, at) => files(each, /^wal-/).every((file) => !segments[at]!.has(file)));
-  const what = random.chance(0.4) ? much : little;
+  const what = random.chance(0.4) ? largeFill : smallFill;
   let back = false;
   const comeBack = (): void => {
     if (back) return;
     back = true;
-    away.delete(stage);
-    stage.letGo(node, name);
+    stagesWithNodeDown.delete(stage);
+    stage.releaseHold(node, name);
     stage.revive(node);
-    spring(stage, random, name, begin(stage, node), over);
+    crashWhenTriggered(stage, random, name, begin(stage, node), over);
     stage.world.schedule(watchedMs, undefined, 'tidy', () => write(stage, `DEL ${what.keys.join(' ')}`));
   };
   fill(stage, what, () => back);
-  watch(stage, 20, awayMs, () => back || gone(), comeBack);
+  pollUntil(stage, 20, maxDownMs, () => back || gone(), comeBack);
   // The node stays down until the others have shortened their logs, even if the fault was planned to be shorter.
-  return () => void stage.world.schedule(awayMs, undefined, 'come back', comeBack);
+  return () => void stage.world.schedule(maxDownMs, undefined, 'come back', comeBack);
 }
 
 /** Sends a write to the leader, if there is one. */
@@ -105,26 +107,26 @@ function write(stage: Stage, line: string): void {
   client.send(line, () => client.close());
 }
 
-function fill(stage: Stage, what: typeof little, over: () => boolean, count = 0): void {
+function fill(stage: Stage, what: typeof smallFill, over: () => boolean, count = 0): void {
   if (over()) return;
   const { bytes, keys } = what;
   write(stage, `SET ${keys[count % keys.length]} ${'x'.repeat(bytes)}`);
   stage.world.schedule(fillEveryMs, undefined, 'fill', () => fill(stage, what, over, count + 1));
 }
 
-function spring(
+function crashWhenTriggered(
   stage: Stage,
   random: SeededRandom,
   name: string,
-  prey: () => SimNode | undefined,
+  findVictim: () => SimNode | undefined,
   over: () => void,
 ): void {
   let caught: SimNode | undefined;
   const look = (): boolean => {
-    caught = prey();
+    caught = findVictim();
     return caught !== undefined;
   };
-  watch(stage, 2, watchedMs, look, () => {
+  pollUntil(stage, 2, watchedMs, look, () => {
     const victim = caught;
     if (!victim?.host.up) return over();
     const later = random.chance(0.6) ? random.between(0, 3) : random.between(0, 200);
@@ -146,10 +148,10 @@ function logs(node: SimNode, text: string): () => boolean {
   return () => node.lines.slice(before).some((line) => line.includes(text));
 }
 
-function crashInTaking(stage: Stage, random: SeededRandom, node: SimNode): Heal {
+function crashDuringSnapshot(stage: Stage, random: SeededRandom, node: SimNode): Heal {
   let over = false;
   const taking = (): boolean => over || files(node, /\.snap\.tmp$/).length > 0;
-  watch(stage, 1, watchedMs, taking, (held) => {
+  pollUntil(stage, 1, watchedMs, taking, (held) => {
     if (!held || over || !node.host.up) return;
     stage.count('crash while a snapshot is taken');
     stage.crash(node, random.pick(modes));
@@ -189,6 +191,6 @@ const traps: readonly Trap[] = [
 ];
 
 export const snapshotFaults: readonly FaultKind[] = [
-  ...traps.map(leftBehind),
-  ofNode('crash while a snapshot is taken', crashInTaking, { countsItself: true }),
+  ...traps.map(laggingNodeFault),
+  nodeFault('crash while a snapshot is taken', crashDuringSnapshot, { countsItself: true }),
 ];

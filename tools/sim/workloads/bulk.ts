@@ -7,7 +7,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import type { Store, StoreOptions } from '../../../src/store/store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Violation } from '../check/violation.js';
-import { countReply, type Works, work } from './worker.js';
+import { countReply, startWorker, type WorkloadContext } from './worker.js';
 
 const keys = Array.from({ length: 1_500 }, (_, n) => `bulk-${n}`);
 const maxCycles = 2;
@@ -24,12 +24,12 @@ const overwrite = `for _, key in ipairs(KEYS) do redis.call('psetex', key, 4000,
 const onAll = (script: string): string => `EVAL ${script} ${keys.length} ${keys.join(' ')}`;
 
 export class Bulk {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #stores: WasmStore[] = [];
   #cycles = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   get counts() {
@@ -38,18 +38,18 @@ export class Bulk {
 
   /** Makes the store for one start of a node. */
   readonly makeStore = (options: StoreOptions): Store => {
-    const heapBytes = this.#works.random.integer(...heapPages) * 65_536;
+    const heapBytes = this.#context.random.integer(...heapPages) * 65_536;
     this.#stores.push(new WasmStore({ ...options, heapBytes }));
     return this.#stores.at(-1)!;
   };
 
   start(): void {
-    work(this.#works, (client, done) => this.#cycle(client, done), 'resp', 5_000);
-    work(this.#works, (client, done) => this.#count(client, done), 'resp');
+    startWorker(this.#context, (client, done) => this.#cycle(client, done), 'resp', 5_000);
+    startWorker(this.#context, (client, done) => this.#count(client, done), 'resp');
   }
 
   #cycle(client: SimClient, done: () => void): void {
-    const { random, counts } = this.#works;
+    const { random, counts } = this.#context;
     client.send(this.#cycles++ < maxCycles ? onAll(create) : 'PING', (reply) => {
       countReply(counts, reply);
       if (reply !== '(nil)') done();
@@ -61,8 +61,10 @@ export class Bulk {
     const some = keys.filter((_, n) => n % 100 === 99 || n === 0);
     client.send(`EXISTS ${some.join(' ')}`, (reply) => {
       const isWhole = reply === '(integer) 0' || reply === `(integer) ${some.length}`;
-      if (countReply(this.#works.counts, reply) === 'acknowledged' && !isWhole)
-        this.#works.stage.fail(new Violation('replies', `of ${some.length} keys that change together, ${reply} exist`));
+      if (countReply(this.#context.counts, reply) === 'acknowledged' && !isWhole)
+        this.#context.stage.fail(
+          new Violation('replies', `of ${some.length} keys that change together, ${reply} exist`),
+        );
       done();
     });
   }

@@ -8,7 +8,7 @@ import { encodeRequest } from '../../../src/protocol/cluster.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
-import { countdown, countReply, type Works, work } from './worker.js';
+import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 /** The memory limit in cache runs: several times the data of the other workloads. */
 export const cacheLimitBytes = 1024 ** 2;
@@ -25,32 +25,32 @@ interface Written {
 }
 
 export class Caches {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #written: Written[] = [];
   readonly #durable = new WriteOnceChecker();
   #isDeclared = false;
   #number = 0;
   readonly counts = { 'evicted keys': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
     for (let writer = 0; writer < 2; writer++)
-      work(
-        this.#works,
+      startWorker(
+        this.#context,
         (client, done) => (this.#isDeclared ? this.#write(client, done) : this.#declare(done)),
         'line',
         600,
         true,
       );
-    work(this.#works, (client, done) => this.#read(client, done), 'line', 300, true);
+    startWorker(this.#context, (client, done) => this.#read(client, done), 'line', 300, true);
   }
 
   /** Declares the cache. This fails until it reaches a leader whose cluster has the required data version. */
   #declare(done: () => void): void {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     const client = stage.cluster.client([...stage.leaders][0] ?? random.pick(stage.nodes));
     client.send(encodeRequest({ request: 'cache', prefix: btoa(prefix), evicts: true }).trimEnd(), (reply) => {
       this.#isDeclared ||= reply === '{"done":true}';
@@ -60,7 +60,7 @@ export class Caches {
   }
 
   #write(client: SimClient, done: () => void): void {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const count = random.integer(1, 4);
     const one = countdown(count + 1, done);
     for (let left = count; left > 0; left--) {
@@ -82,7 +82,7 @@ export class Caches {
 
   #countReply(reply: string | undefined) {
     if (reply?.startsWith('ERR out-of-memory')) throw new Violation('caches', `a write was answered ${reply}`);
-    return countReply(this.#works.counts, reply);
+    return countReply(this.#context.counts, reply);
   }
 
   #read(client: SimClient, done: () => void): void {
@@ -90,7 +90,7 @@ export class Caches {
       done();
       return;
     }
-    const written = this.#works.random.pick(this.#written.slice(-readKeys));
+    const written = this.#context.random.pick(this.#written.slice(-readKeys));
     const { read, value, isEvicted } = written;
     client.send(read, (reply) => {
       if (reply === '(nil)' && !isEvicted) {

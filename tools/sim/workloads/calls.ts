@@ -9,7 +9,7 @@ import type { Db } from '../../../src/client/db/db.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { CallChecker } from '../check/calls.js';
 import { Violation } from '../check/violation.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 /** All transactions write this key too, so that they conflict. */
 const sharedKey = 'called-shared';
@@ -28,19 +28,19 @@ class Caller {
   readonly checker: CallChecker;
   readonly counter: string;
   readonly register: string;
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #counts: Counts;
   readonly #db: Db;
   readonly #isMixed: boolean;
   #written = 0;
 
-  constructor(works: Works, name: string, counts: Counts, isMixed: boolean) {
-    const { stage } = works;
+  constructor(context: WorkloadContext, name: string, counts: Counts, isMixed: boolean) {
+    const { stage } = context;
     this.checker = new CallChecker(name);
     this.counter = `${name}-counter`;
     this.register = `${name}-register`;
-    this.#works = works;
+    this.#context = context;
     this.#random = new SeededRandom(`${stage.world.seed}/${name}`);
     this.#counts = counts;
     this.#isMixed = isMixed;
@@ -49,19 +49,19 @@ class Caller {
   }
 
   async run(): Promise<void> {
-    const works = this.#works;
-    works.active++;
-    while (!works.over) {
-      await new Promise<void>((resolve) => this.#after(this.#random.between(0, 2 * works.restMs), resolve));
+    const context = this.#context;
+    context.active++;
+    while (!context.over) {
+      await new Promise<void>((resolve) => this.#after(this.#random.between(0, 2 * context.restMs), resolve));
       const choice = this.#random.float();
       await (choice < 0.3 ? this.#increment() : choice < 0.7 ? this.#write() : this.#transact());
     }
     await this.#db.close();
-    works.active--;
+    context.active--;
   }
 
   #after(ms: number, callback: () => void): void {
-    const { cluster, world } = this.#works.stage;
+    const { cluster, world } = this.#context.stage;
     cluster.clients.timers.after(ms, () => {
       world.settlesNext = true;
       callback();
@@ -71,12 +71,12 @@ class Caller {
   async #increment(): Promise<void> {
     const calls = this.#several(() =>
       this.#call((options) =>
-        this.#mixes()
+        this.#shouldUseRedisCommand()
           ? this.#db.command('INCRBY', this.counter, 1, options).then(Number)
           : this.#db.increment(this.counter, 1, options),
       ),
     );
-    for (const outcome of await Promise.all(calls)) this.#counted('exactly once', outcome);
+    for (const outcome of await Promise.all(calls)) this.#recordIncrement('exactly once', outcome);
   }
 
   /** Pipelines several writes and then a read, without waiting for any reply. */
@@ -84,7 +84,7 @@ class Caller {
     const writes = this.#several(async () => {
       const value = String(++this.#written);
       const write = (options: CallOptions): Promise<unknown> =>
-        this.#mixes()
+        this.#shouldUseRedisCommand()
           ? this.#db.command('MSET', this.register, value, options)
           : this.#db.set(this.register, value, options);
       return { value, outcome: await this.#call(write) };
@@ -107,16 +107,16 @@ class Caller {
         return count;
       }, options),
     );
-    this.#counted('commits once', outcome);
+    this.#recordIncrement('commits once', outcome);
   }
 
-  #counted(checker: 'exactly once' | 'commits once', outcome: Outcome<number>): void {
+  #recordIncrement(checker: 'exactly once' | 'commits once', outcome: Outcome<number>): void {
     if (outcome === 'unknown') this.checker.mayHaveCounted();
-    else if (outcome !== 'refused') this.checker.counted(checker, outcome.value);
+    else if (outcome !== 'refused') this.checker.checkIncrement(checker, outcome.value);
   }
 
   /** Whether the next write is a Redis command, which takes the calls after it to the executor. */
-  #mixes(): boolean {
+  #shouldUseRedisCommand(): boolean {
     const mixes = this.#isMixed && this.#random.chance(0.25);
     if (mixes) this.#counts['calls that mix a pipeline']++;
     return mixes;
@@ -127,7 +127,7 @@ class Caller {
   }
 
   async #call<T>(make: (options: CallOptions) => Promise<T>): Promise<Outcome<T>> {
-    const { clock } = this.#works.stage.cluster.clients;
+    const { clock } = this.#context.stage.cluster.clients;
     const random = this.#random;
     const timeoutMs = random.chance(0.15) ? random.pick([2, 30, 500, 2_500]) : 10_000;
     const controller = random.chance(0.05) ? new AbortController() : undefined;
@@ -145,7 +145,7 @@ class Caller {
       if (!error.definite) this.#counts['calls of unknown outcome']++;
       return error.definite ? 'refused' : 'unknown';
     } finally {
-      this.checker.ended(timeoutMs, clock.monotonic() - startMs);
+      this.checker.checkDuration(timeoutMs, clock.monotonic() - startMs);
     }
   }
 }
@@ -157,19 +157,19 @@ export class Calls {
     'transactions run again': 0,
     'calls that mix a pipeline': 0,
   };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #callers: Caller[] = [];
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   /** Starts the callers. `mayMix` means that all nodes support the Redis commands. */
   start(clients: number, mayMix: boolean): void {
     for (let id = 0; id < clients; id++) {
-      const caller = new Caller(this.#works, `called-${id}`, this.counts, mayMix && id % 2 === 0);
+      const caller = new Caller(this.#context, `called-${id}`, this.counts, mayMix && id % 2 === 0);
       this.#callers.push(caller);
-      caller.run().catch(this.#works.stage.fail);
+      caller.run().catch(this.#context.stage.fail);
     }
   }
 

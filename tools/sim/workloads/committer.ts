@@ -5,10 +5,10 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import type { Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
-import { countReply, outcomeOf, undecided, type Works } from './worker.js';
+import { countReply, outcomeOf, retryableReply, type WorkloadContext } from './worker.js';
 
 /** The probabilities that a COMMIT has a sequence, that its reply is lost, and that it is repeated after its reply. */
-const [sequenceChance, lossChance, againChance] = [0.75, 0.15, 0.15];
+const [sequenceChance, lossChance, resendChance] = [0.75, 0.15, 0.15];
 
 export interface Decision {
   readonly outcome: Transaction['outcome'];
@@ -17,7 +17,7 @@ export interface Decision {
   readonly isRetry: boolean;
 }
 
-interface Sequenced {
+interface SequencedCommit {
   readonly line: string;
   readonly decided: (decision: Decision) => void;
   sendings: number;
@@ -33,36 +33,36 @@ function decisionOf(reply: string | undefined, isRetry: boolean): Decision {
 }
 
 export class Committer {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   #session: string | undefined;
   /** The connection that uses the session. */
-  #holder: SimClient | undefined;
+  #sessionConnection: SimClient | undefined;
   #sequence = 0;
   /** The COMMIT that is to be sent again. */
-  #pending: Sequenced | undefined;
+  #pending: SequencedCommit | undefined;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   /** Calls `ready` if a transaction may begin on this connection, and otherwise `done`. */
   prepare(client: SimClient, done: () => void, ready: () => void): void {
     const proceed = (): void => (this.#pending ? this.#sendSequenced(client, this.#pending, done) : ready());
-    if (this.#holder === client) {
+    if (this.#sessionConnection === client) {
       proceed();
       return;
     }
     client.send(this.#session === undefined ? 'SESSION' : `SESSION ${this.#session}`, (reply) => {
       if (outcomeOf(reply) !== 'acknowledged') return done();
       this.#session ??= /\d+/.exec(reply!)![0];
-      this.#holder = client;
+      this.#sessionConnection = client;
       proceed();
     });
   }
 
   /** Calls `decided` once, possibly in a later burst. */
-  commit(client: SimClient, line: string, decided: Sequenced['decided'], done: () => void): void {
-    const { random, stage, counts } = this.#works;
+  commit(client: SimClient, line: string, decided: SequencedCommit['decided'], done: () => void): void {
+    const { random, stage, counts } = this.#context;
     if (random.chance(sequenceChance)) {
       const sequence = ++this.#sequence;
       this.#pending = { line: `SEQ ${sequence} FROM ${sequence} ${line}`, decided, sendings: 0, reply: undefined };
@@ -77,21 +77,21 @@ export class Committer {
     });
   }
 
-  #sendSequenced(client: SimClient, commit: Sequenced, done: () => void): void {
-    const { random, counts } = this.#works;
+  #sendSequenced(client: SimClient, commit: SequencedCommit, done: () => void): void {
+    const { random, counts } = this.#context;
     const isRetry = commit.sendings++ > 0;
     client.send(commit.line, (reply = 'UNKNOWN') => {
       // The refusal of a repeated COMMIT says nothing about the earlier attempts.
-      const isDefinite = countReply(counts, reply) !== 'unknown' && !(isRetry && undecided.test(reply));
-      if (isDefinite) this.#answered(commit, reply, isRetry);
-      if (commit.reply !== undefined && !random.chance(againChance)) this.#pending = undefined;
+      const isDefinite = countReply(counts, reply) !== 'unknown' && !(isRetry && retryableReply.test(reply));
+      if (isDefinite) this.#recordReply(commit, reply, isRetry);
+      if (commit.reply !== undefined && !random.chance(resendChance)) this.#pending = undefined;
       // Another node has to know the outcome too.
       else if (random.chance(0.5)) client.close();
       done();
     });
   }
 
-  #answered(commit: Sequenced, reply: string, isRetry: boolean): void {
+  #recordReply(commit: SequencedCommit, reply: string, isRetry: boolean): void {
     const first = commit.reply;
     commit.reply ??= reply;
     if (first === undefined) commit.decided(decisionOf(reply, isRetry));

@@ -11,7 +11,7 @@
 import type { Db, Lock, Mirror, WatchEvent } from '../../../src/client/client.js';
 import { hasCode } from '../../../src/client/core/errors.js';
 import { Violation } from '../check/violation.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 const contenders = 3;
 const name = 'coordinated/lock';
@@ -33,7 +33,7 @@ export class Coordination {
     'events watched': 0,
     'watch resets': 0,
   };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #writes: { readonly revision: number; readonly token: number }[] = [];
   readonly #watched = new Map<string, string>();
   readonly #stop = new AbortController();
@@ -43,22 +43,22 @@ export class Coordination {
   #lastToken = 0;
   #moves = 0;
 
-  constructor(works: Works, hasGoodClocks: boolean) {
-    this.#works = works;
+  constructor(context: WorkloadContext, hasGoodClocks: boolean) {
+    this.#context = context;
     this.#hasGoodClocks = hasGoodClocks;
   }
 
   start(): void {
-    const works = this.#works;
-    works.active++;
+    const context = this.#context;
+    context.active++;
     this.#run().then(
-      () => works.active--,
-      (error) => works.stage.fail(error),
+      () => context.active--,
+      (error) => context.stage.fail(error),
     );
   }
 
   async #run(): Promise<void> {
-    const { stage } = this.#works;
+    const { stage } = this.#context;
     // Faults may keep the reader from its first node for longer than any deadline.
     const reader = stage.cluster.db({ timeoutMs: Number.POSITIVE_INFINITY });
     const writers = Array.from({ length: contenders }, () => stage.cluster.db());
@@ -78,17 +78,17 @@ export class Coordination {
   }
 
   #sleep(minMs: number, maxMs: number): Promise<void> {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     return new Promise((resolve) => stage.cluster.clients.timers.after(random.between(minMs, maxMs), resolve));
   }
 
   // Locks
 
   async #contend(db: Db): Promise<void> {
-    const { random, restMs } = this.#works;
+    const { random, restMs } = this.#context;
     for (;;) {
       await this.#sleep(0, 4 * restMs);
-      if (this.#works.over) return;
+      if (this.#context.over) return;
       const options = { ttlMs: random.pick([1_000, 3_000]), timeoutMs: random.pick([50, 3_000, 3_000]) };
       const lock = await tolerate(random.chance(0.2) ? db.tryLock(name, options) : db.lock(name, options));
       if (lock === undefined) continue;
@@ -152,12 +152,12 @@ export class Coordination {
         // A prefix without keys has a state without events, and then the first change looks like a state.
         isState ||= event.type === 'reset';
         if (!isState) this.#checkChange(event, after!);
-        this.#note(event);
+        this.#applyEvent(event);
         if (!event.isLast) continue;
         checkSlots('watch', this.#watched);
         isState = false;
         after = event.revision;
-        if (!this.#works.over && this.#works.random.chance(0.05)) break;
+        if (!this.#context.over && this.#context.random.chance(0.05)) break;
       }
       if (!signal.aborted) await this.#sleep(0, 3_000);
     }
@@ -170,7 +170,7 @@ export class Coordination {
       throw new Violation('watch', `the count ${value} came after ${count}`);
   }
 
-  #note(event: WatchEvent<string>): void {
+  #applyEvent(event: WatchEvent<string>): void {
     this.counts[event.type === 'reset' ? 'watch resets' : 'events watched']++;
     if (event.type === 'reset') this.#watched.clear();
     else if (event.type === 'set') this.#watched.set(event.key, event.value);

@@ -8,7 +8,7 @@
 import { encodeRequest } from '../../../src/protocol/cluster.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
+import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const mark = '\\udcff'.repeat(7);
 const names = ['db/k', `"${mark}\\u0001db/k"`, `"${mark}"`];
@@ -18,22 +18,22 @@ const groupKeys = 12;
 const tagOf = (database: number): string => `tag${Math.min(database, 2)}`;
 
 export class Databases {
-  readonly #works: Works;
-  readonly #kept = new Set<string>();
+  readonly #context: WorkloadContext;
+  readonly #durableKeys = new Set<string>();
   #areEnabled = false;
   readonly counts = { 'flushed databases': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
     for (let worker = 0; worker < 2; worker++)
-      work(this.#works, (client, done) => this.#select(client, done), 'line', 400, true);
+      startWorker(this.#context, (client, done) => this.#select(client, done), 'line', 400, true);
   }
 
   #select(client: SimClient, done: () => void): void {
-    const database = this.#works.random.integer(this.#areEnabled ? 0 : 1, 3);
+    const database = this.#context.random.integer(this.#areEnabled ? 0 : 1, 3);
     const wereEnabled = this.#areEnabled;
     client.send(`SELECT ${database}`, (reply) => {
       const isRefused = reply?.includes('out of range');
@@ -46,7 +46,7 @@ export class Databases {
   }
 
   #enable(done: () => void): void {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     const client = stage.cluster.client([...stage.leaders][0] ?? random.pick(stage.nodes));
     client.send(encodeRequest({ request: 'databases' }).trimEnd(), () => {
       client.close();
@@ -55,18 +55,18 @@ export class Databases {
   }
 
   #use(client: SimClient, database: number, done: () => void): void {
-    const { random, counts } = this.#works;
+    const { random, counts } = this.#context;
     const [tag, name] = [tagOf(database), random.pick(names)];
     const fail = (line: string, reply: string | undefined): never => {
       throw new Violation('databases', `${line} in database ${database} gave ${reply?.slice(0, 200)}`);
     };
-    const isKept = this.#kept.has(`${database}${name}`);
+    const isKept = this.#durableKeys.has(`${database}${name}`);
     client.send(random.pick([`GET ${name}`, `GETEX ${name}`]), (reply) => {
       const text = textOf(reply);
       if (text !== undefined && text !== tag && (text !== null || isKept)) fail(`a read of ${name}`, reply);
     });
     client.send(`${random.pick(['SET', 'GETSET'])} ${name} ${tag}`, (reply) => {
-      if (countReply(counts, reply) === 'acknowledged' && database < 2) this.#kept.add(`${database}${name}`);
+      if (countReply(counts, reply) === 'acknowledged' && database < 2) this.#durableKeys.add(`${database}${name}`);
     });
     const change = this.#change(database);
     client.send(change, (reply) => {
@@ -81,7 +81,7 @@ export class Databases {
   }
 
   #change(database: number): string {
-    const { random } = this.#works;
+    const { random } = this.#context;
     if (database >= 2 && random.chance(0.5)) return random.pick(['FLUSHDB', 'SWAPDB 2 3', `MOVE db/k ${5 - database}`]);
     return `MSET ${Array.from({ length: groupKeys }, (_, n) => `db/${tagOf(database)}/${n} 1`).join(' ')}`;
   }

@@ -6,12 +6,12 @@
  * replicas remove a key at the same entry.
  */
 import { Violation } from '../check/violation.js';
-import { countdown, countReply, type Works, work } from './worker.js';
+import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 /** The highest speed of a leader's clock relative to the clock of the world. The fault "clock drifts" goes as far. */
-export const fastest = 1.2;
+export const maxClockRate = 1.2;
 /** The range of the times to live, in ms. */
-const lives = [30, 5_000] as const;
+const ttlRangeMs = [30, 5_000] as const;
 
 interface Key {
   readonly name: string;
@@ -20,7 +20,7 @@ interface Key {
    * node applies the write.
    */
   readonly sentAt: number;
-  readonly livesMs: number;
+  readonly ttlMs: number;
   gone: boolean;
   /** The lowest remaining time that a node has reported, in ms. */
   left: number;
@@ -29,26 +29,25 @@ interface Key {
 const reads = ['GET', 'TTL', 'PTTL'] as const;
 
 export class Deadlines {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   #written = 0;
   readonly counts = { 'deadlines passed': 0, 'times to live shown': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
     const keys: Key[] = [];
-    work(this.#works, (client, done) => {
-      const { random, stage, counts } = this.#works;
+    startWorker(this.#context, (client, done) => {
+      const { random, stage, counts } = this.#context;
       const { world } = stage;
       const one = countdown(2, done);
-      const livesMs = Math.round(random.between(...lives));
+      const ttlMs = Math.round(random.between(...ttlRangeMs));
       const name = `short-${++this.#written}`;
       const sentAt = world.now;
-      client.send(`SET ${name} ${livesMs} PX ${livesMs}`, (reply) => {
-        if (countReply(counts, reply) === 'acknowledged')
-          keys.push({ name, sentAt, livesMs, gone: false, left: livesMs });
+      client.send(`SET ${name} ${ttlMs} PX ${ttlMs}`, (reply) => {
+        if (countReply(counts, reply) === 'acknowledged') keys.push({ name, sentAt, ttlMs, gone: false, left: ttlMs });
         if (keys.length > 20) keys.shift();
         one();
       });
@@ -69,7 +68,7 @@ export class Deadlines {
   #checkTime(key: Key, reply: string, unitMs: number, before: number): void {
     const shown = Number(/^\(integer\) (-2|\d+)$/.exec(reply)?.[1]);
     if (Number.isNaN(shown)) throw new Violation('replies', `the time to live of ${key.name} is ${reply}`);
-    this.#check(key, shown !== -2, reply, this.#works.stage.world.now);
+    this.#check(key, shown !== -2, reply, this.#context.stage.world.now);
     if (shown === -2) return;
     // Seconds are rounded up.
     const left = (shown - 1) * unitMs + 1;
@@ -83,13 +82,13 @@ export class Deadlines {
   }
 
   #check(key: Key, isThere: boolean, reply: string, now: number): void {
-    const age = (now - key.sentAt) * fastest;
+    const age = (now - key.sentAt) * maxClockRate;
     if (isThere) {
       if (key.gone) throw new Violation('expiry', `${key.name} was gone, and reads ${reply} now`);
       return;
     }
-    if (age < key.livesMs)
-      throw new Violation('expiry', `${key.name}, which lives ${key.livesMs} ms, is gone after ${now - key.sentAt} ms`);
+    if (age < key.ttlMs)
+      throw new Violation('expiry', `${key.name}, which lives ${key.ttlMs} ms, is gone after ${now - key.sentAt} ms`);
     if (!key.gone) this.counts['deadlines passed']++;
     key.gone = true;
   }

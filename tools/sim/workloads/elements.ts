@@ -7,7 +7,7 @@ import type { Db } from '../../../src/client/db/db.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { ElementChecker } from '../check/elements.js';
 import { Violation } from '../check/violation.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 const key = 'called-list';
 /** Makes the reply of a pop too long for a session to keep. */
@@ -17,19 +17,19 @@ export class Elements {
   readonly counts = { 'elements popped by connect': 0, 'replies too long for a session': 0 };
   readonly keys = [key];
   readonly finalRead = `LRANGE ${key} 0 -1`;
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #checker = new ElementChecker();
   #pushed = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
-    this.#random = new SeededRandom(`${works.stage.world.seed}/elements`);
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    this.#random = new SeededRandom(`${context.stage.world.seed}/elements`);
   }
 
   /** `longShare`: the share of the elements that are padded. */
   start(longShare: number): void {
-    this.#run(longShare).catch(this.#works.stage.fail);
+    this.#run(longShare).catch(this.#context.stage.fail);
   }
 
   check(reply: string | undefined): void {
@@ -38,22 +38,22 @@ export class Elements {
   }
 
   async #run(longShare: number): Promise<void> {
-    const [works, random] = [this.#works, this.#random];
-    const { cluster, world } = works.stage;
+    const [context, random] = [this.#context, this.#random];
+    const { cluster, world } = context.stage;
     const db = cluster.db();
-    works.active++;
-    while (!works.over) {
+    context.active++;
+    while (!context.over) {
       const calls = Array.from({ length: random.integer(1, 3) }, () => this.#call(db, random.chance(longShare)));
       for (const report of await Promise.all(calls)) report();
       await new Promise<void>((resolve) =>
-        cluster.clients.timers.after(random.between(0, 2 * works.restMs), () => {
+        cluster.clients.timers.after(random.between(0, 2 * context.restMs), () => {
           world.settlesNext = true;
           resolve();
         }),
       );
     }
     await db.close();
-    works.active--;
+    context.active--;
   }
 
   /** Resolves with a function that reports the outcome, because the checker needs the order of the calls. */

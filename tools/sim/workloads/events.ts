@@ -9,7 +9,7 @@
 import { type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { countReply, type Works, work } from './worker.js';
+import { countReply, startWorker, type WorkloadContext } from './worker.js';
 
 const setup = ['CONFIG SET notify-keyspace-events KA', 'ACL SETUSER listener on nopass ~ev/open/* &* +@all'];
 const script = `local n = redis.call('incr', 'ev/open/n') local key = 'ev/open/' .. n .. '/' .. ARGV[1]
@@ -30,21 +30,21 @@ interface Subscription {
 }
 
 export class Events {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #tokens = new Map<number, string>();
   #setupSteps = 0;
   #sent = 0;
   #acknowledged = 0;
   readonly counts = { 'events of writes': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
     const burst = (client: SimClient, done: () => void) =>
       this.#setupSteps < setup.length ? this.#setUp(client, done) : this.#write(client, done);
-    for (let worker = 0; worker < 2; worker++) work(this.#works, burst, 'line', 500, true);
+    for (let worker = 0; worker < 2; worker++) startWorker(this.#context, burst, 'line', 500, true);
   }
 
   #setUp(client: SimClient, done: () => void): void {
@@ -57,19 +57,19 @@ export class Events {
   }
 
   #write(client: SimClient, done: () => void): void {
-    const { random, counts } = this.#works;
+    const { random, counts } = this.#context;
     const kind = random.chance(0.03) ? 'long' : random.chance(0.1) ? 'undone' : 'short';
     const token = `${kind}${++this.#sent}`;
     client.send(`EVAL "${script} ${endings[kind]} return n" 0 ${token}`, (reply) => {
       if (countReply(counts, reply) !== 'acknowledged') return done();
       const number = Number(reply!.slice('(integer) '.length));
-      this.#agree(number, token);
+      this.#checkToken(number, token);
       this.#acknowledged = Math.max(this.#acknowledged, number);
       client.send(`SET ev/open/${number}/plain 1 PX 300`, done);
     });
   }
 
-  #agree(number: number, token: string): void {
+  #checkToken(number: number, token: string): void {
     const known = this.#tokens.get(number) ?? token;
     if (known !== token || token.startsWith('undone'))
       throw new Violation('events', `the number ${number} belongs to ${known}, and was seen with ${token}`);
@@ -77,13 +77,13 @@ export class Events {
   }
 
   #subscribe(): void {
-    const { stage, random, over } = this.#works;
+    const { stage, random, over } = this.#context;
     if (over) return;
     const socket = stage.cluster.dial(random.pick(stage.nodes));
     const subscription: Subscription = { after: this.#acknowledged, plainKeys: new Set(), number: 0 };
     const received = (value: RespValue): void => {
       if (value === 'OK') socket.write(Buffer.from(respRequest(['PSUBSCRIBE', '__keyspace@0__:ev/*'])));
-      else if (Array.isArray(value) && value[0] === 'pmessage') this.#hear(subscription, value[2], value[3]);
+      else if (Array.isArray(value) && value[0] === 'pmessage') this.#checkEvent(subscription, value[2], value[3]);
     };
     let text = '';
     const data = (bytes: Uint8Array): void => {
@@ -101,7 +101,7 @@ export class Events {
     });
   }
 
-  #hear(subscription: Subscription, channel: string, event: string): void {
+  #checkEvent(subscription: Subscription, channel: string, event: string): void {
     const { after, plainKeys, number: last, place = cycle.indexOf(event) } = subscription;
     const check = (holds: boolean, problem: string): void => {
       if (!holds) throw new Violation('events', `${event} on ${channel}, after the number ${last}, ${problem}`);
@@ -121,7 +121,7 @@ export class Events {
     if (token === undefined) return;
     check(number > after, 'is older than the subscription');
     check(last === 0 || number === last + Number(event === 'rpush'), 'is out of order');
-    this.#agree(number, token);
+    this.#checkToken(number, token);
     subscription.number = number;
   }
 }

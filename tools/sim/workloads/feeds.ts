@@ -12,7 +12,7 @@ import { SeededRandom } from '../../../src/sim/random.js';
 import type { Store } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { Violation } from '../check/violation.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 const maxFeedMs = 4_000;
 const restMs = 100;
@@ -22,13 +22,13 @@ type Expectation = (name: string) => (store: Store) => void;
 
 export class Feeds {
   marks = 0;
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #expect: Expectation;
   #isFollowing = false;
 
-  constructor(works: Works, seed: number | string, expect: Expectation) {
-    this.#works = works;
+  constructor(context: WorkloadContext, seed: number | string, expect: Expectation) {
+    this.#context = context;
     this.#random = new SeededRandom(`${seed}/feeds`);
     this.#expect = expect;
   }
@@ -47,8 +47,8 @@ export class Feeds {
   }
 
   #follow(cluster: string, store: Store): void {
-    if (this.#works.over) return;
-    const { stage } = this.#works;
+    if (this.#context.over) return;
+    const { stage } = this.#context;
     const { timers } = stage.cluster.clients;
     const node = this.#random.pick(stage.nodes);
     const name = `the feed of node ${node.id} that began at ${stage.world.now.toFixed(1)}`;

@@ -7,7 +7,7 @@
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { countReply, type Works, work } from './worker.js';
+import { countReply, startWorker, type WorkloadContext } from './worker.js';
 
 // Uses an absolute expiry time, because in a long request a key's TTL would count from the commit.
 const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2], 'v')
@@ -18,16 +18,16 @@ const script = `redis.call('hsetex', KEYS[1], 'PX', ARGV[1], 'FIELDS', 1, KEYS[2
 const [absent, restMs] = ['(nil)', 400];
 
 export class Fields {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   #written = 0;
   readonly counts = { 'fields seen alive': 0, 'fields seen expired': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
-    const { random } = this.#works;
+    const { random } = this.#context;
     /** Recently acknowledged fields. Each field is named after its witness key. */
     const recent: (readonly [hash: string, field: string])[] = [];
     const write = (client: SimClient, done: () => void): void => {
@@ -39,12 +39,12 @@ export class Fields {
     };
     const read = (client: SimClient, done: () => void): void =>
       recent.length === 0 ? done() : this.#read(client, ...random.pick(recent), done);
-    for (let writer = 0; writer < 2; writer++) work(this.#works, write, 'line', restMs, true);
-    for (let reader = 0; reader < 4; reader++) work(this.#works, read, 'resp', restMs);
+    for (let writer = 0; writer < 2; writer++) startWorker(this.#context, write, 'line', restMs, true);
+    for (let reader = 0; reader < 4; reader++) startWorker(this.#context, read, 'resp', restMs);
   }
 
   #read(client: SimClient, hash: string, field: string, done: () => void): void {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     const [witness, get] = [`GET ${field}`, `HGET ${hash} ${field}`];
     const check = (holds: boolean, problem: string): void => {
       if (!holds) throw new Violation('expiry', `the field ${field} of ${hash} ${problem}`);
@@ -74,7 +74,7 @@ export class Fields {
     let left = lines.length;
     for (const line of lines)
       client.send(line, (reply) => {
-        if (countReply(this.#works.counts, reply) === 'acknowledged') replies.push(reply!);
+        if (countReply(this.#context.counts, reply) === 'acknowledged') replies.push(reply!);
         if (--left === 0) answered(replies.length === lines.length ? replies : undefined);
       });
   }

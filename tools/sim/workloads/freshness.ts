@@ -9,7 +9,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { Violation } from '../check/violation.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 const everyMs = 40;
 /** The largest number of commands of one client without a reply. */
@@ -18,44 +18,44 @@ const maxOpen = 3;
 const lingerMs = 600;
 
 export class Freshness {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   /** For each node: the last acknowledged value of its present key. */
   #acknowledged: number[] = [];
   #written: number[] = [];
-  #times = 0;
+  #generation = 0;
   #until = 0;
-  #on = false;
+  #isActive = false;
   reads = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
-    works.stage.onAlarm = (ms) => this.#alarm(ms);
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    context.stage.onStaleReadRisk = (ms) => this.#activate(ms);
   }
 
-  #alarm(ms: number): void {
-    const { stage } = this.#works;
+  #activate(ms: number): void {
+    const { stage } = this.#context;
     this.#until = Math.max(this.#until, stage.world.now + ms + lingerMs);
-    if (this.#on || this.#works.over) return;
-    this.#on = true;
-    this.#works.active++;
-    this.#times++;
+    if (this.#isActive || this.#context.over) return;
+    this.#isActive = true;
+    this.#context.active++;
+    this.#generation++;
     this.#acknowledged = stage.nodes.map(() => 0);
     this.#written = stage.nodes.map(() => 0);
     const clients = stage.nodes.map((node) => this.#begin(node));
     const look = (): void => {
-      if (stage.world.now < this.#until && !this.#works.over) {
+      if (stage.world.now < this.#until && !this.#context.over) {
         stage.cluster.clients.timers.after(everyMs, look);
         return;
       }
       for (const client of clients.flat()) client.close();
-      this.#on = false;
-      this.#works.active--;
+      this.#isActive = false;
+      this.#context.active--;
     };
     look();
   }
 
   #begin(node: SimNode): SimClient[] {
-    const { stage } = this.#works;
+    const { stage } = this.#context;
     const writer = stage.cluster.client(node);
     const reader = stage.cluster.client(node);
     this.#repeat(writer, () => this.#write(node, writer));
@@ -67,13 +67,13 @@ export class Freshness {
     const again = (): void => {
       if (client.closed) return;
       if (client.waiting < maxOpen) act();
-      this.#works.stage.cluster.clients.timers.after(everyMs, again);
+      this.#context.stage.cluster.clients.timers.after(everyMs, again);
     };
     again();
   }
 
   #key(id: number): string {
-    return `fresh-${this.#times}-${id}`;
+    return `fresh-${this.#generation}-${id}`;
   }
 
   #write({ id }: SimNode, client: SimClient): void {
@@ -85,7 +85,7 @@ export class Freshness {
   }
 
   #read({ id }: SimNode, client: SimClient): void {
-    const { stage } = this.#works;
+    const { stage } = this.#context;
     const floor = [...this.#acknowledged];
     const keys = stage.nodes.map((node) => this.#key(node.id));
     const invoked = stage.world.now;

@@ -4,7 +4,7 @@
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { outcomeOf, type Works, work } from './worker.js';
+import { outcomeOf, startWorker, type WorkloadContext } from './worker.js';
 
 /**
  * The library's source, without spaces so that it is one argument. Given an argument, its function runs long enough
@@ -16,21 +16,21 @@ callback=function(_,args)if\targs[1]then\tstring.rep('x',5e6)end\treturn'${load}
 
 export class Functions {
   readonly counts = { 'libraries replaced': 0, 'function calls': 0 };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   /** Outcomes by load number, where 0 means no library. A load with an unknown outcome may take effect at any time. */
   readonly #outcomes: ReturnType<typeof outcomeOf>[] = ['acknowledged'];
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
-    work(this.#works, (client, done) => this.#load(client, done), 'resp', 1_000);
-    work(this.#works, (client, done) => this.#call(client, done), 'resp', 500);
+    startWorker(this.#context, (client, done) => this.#load(client, done), 'resp', 1_000);
+    startWorker(this.#context, (client, done) => this.#call(client, done), 'resp', 500);
   }
 
   #load(client: SimClient, done: () => void): void {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     const load = this.#outcomes.push('unknown') - 1;
     client.send(`FUNCTION LOAD REPLACE ${libraryOf(load)}`, (reply) => {
       this.#outcomes[load] = outcomeOf(reply);
@@ -45,7 +45,7 @@ export class Functions {
   }
 
   #call(client: SimClient, done: () => void): void {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const newest = this.#outcomes.lastIndexOf('acknowledged');
     client.send(`${random.pick(['FCALL', 'FCALL_RO'])} load 0${random.chance(0.1) ? ' long' : ''}`, (reply) => {
       const load = reply?.endsWith('Function not found') ? 0 : Number(/^"(\d+)"$/.exec(reply ?? '')?.[1]);

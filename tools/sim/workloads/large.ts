@@ -9,7 +9,7 @@
  */
 import type { SimClient } from '../../../src/sim/client.js';
 import { Violation } from '../check/violation.js';
-import { countReply, refusal, textOf, type Works, work } from './worker.js';
+import { countReply, refusal, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const names = ['large-a', 'large-b'];
 const text = Array.from({ length: 150 }, (_, n) => n).join('.');
@@ -37,24 +37,24 @@ const valuesIn = (reply: string) => (JSON.parse(reply) as string[]).map(textOf);
 export class Large {
   /** The keys that may have pages. */
   readonly keys = names;
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   #isWritten = false;
   #generation = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
-    work(this.#works, (client, done) => this.#rename(client, done), 'resp', 2 * this.#works.restMs);
-    work(this.#works, (client, done) => this.#expire(client, done), 'resp', 5_000);
-    work(this.#works, (client, done) => this.#list(client, done), 'resp', 5_000);
+    startWorker(this.#context, (client, done) => this.#rename(client, done), 'resp', 2 * this.#context.restMs);
+    startWorker(this.#context, (client, done) => this.#expire(client, done), 'resp', 5_000);
+    startWorker(this.#context, (client, done) => this.#list(client, done), 'resp', 5_000);
   }
 
   /** Sends a command. Calls `use` with the reply if it is acknowledged, and otherwise `done`. */
   #send(client: SimClient, line: string, done: () => void, use: (reply: string) => void): void {
     client.send(line, (reply) => {
-      const outcome = countReply(this.#works.counts, reply);
+      const outcome = countReply(this.#context.counts, reply);
       if (outcome === 'refused' && !refusal.test(reply!)) throw new Violation('replies', `${line}: ${reply}`);
       if (outcome === 'acknowledged') use(reply!);
       else done();
@@ -78,7 +78,7 @@ export class Large {
     const prefix = `expiring-${++this.#generation}`;
     const keys = [`${prefix}-count`, ...Array.from({ length: expiringKeys }, (_, n) => `${prefix}-${n}`)];
     this.#send(client, call(create, keys), done, () => {
-      const { stage, random } = this.#works;
+      const { stage, random } = this.#context;
       const ignore = (): void => {};
       this.#send(client, call(count, keys), ignore, ignore);
       const reader = stage.cluster.client(random.pick(stage.nodes.filter(({ store }) => store !== 'js')), 'resp');
@@ -90,7 +90,7 @@ export class Large {
   }
 
   #list(client: SimClient, done: () => void): void {
-    const { stage, random } = this.#works;
+    const { stage, random } = this.#context;
     const name = `listed-${++this.#generation}`;
     const creator = stage.cluster.client(random.pick(stage.nodes.filter(({ store }) => store !== 'js')), 'resp');
     const ignore = (): void => {};
@@ -110,7 +110,7 @@ export class Large {
         if (counted !== null && Number(counted) !== created && Number(counted) !== created + 1)
           throw new Violation('listings', `${name} is ${counted}, with ${created} matching keys before it`);
         if (counted !== null || created === maxCreated) done();
-        else this.#works.stage.cluster.clients.timers.after(stepMs, next);
+        else this.#context.stage.cluster.clients.timers.after(stepMs, next);
       }),
     );
   }
@@ -124,7 +124,7 @@ export class Large {
         throw new Violation('expiry', `${keys[0]} is ${counted}, with ${fewest} keys before it and ${left} after it`);
       if (counted !== null || times === 0) done();
       else
-        this.#works.stage.cluster.clients.timers.after(stepMs / 2, () =>
+        this.#context.stage.cluster.clients.timers.after(stepMs / 2, () =>
           this.#read(reader, keys, times - 1, left, done),
         );
     });

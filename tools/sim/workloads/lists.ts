@@ -7,17 +7,17 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { checkSerializable, type Step, type Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
-import { countReply, outcomeOf, textOf, type Works, work } from './worker.js';
+import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const keysAtOnce = 4;
 /** The approximate length at which a list is replaced by a new one. */
-const valuesOfKey = 40;
+const valuesPerKey = 40;
 
 /** A list is stored as text: its values, separated by commas. APPEND leaves one at the beginning. */
 export const parse = (text: string | null): number[] => (text ?? '').split(',').filter(Boolean).map(Number);
 export const format = (list: readonly number[]): string => list.join(',');
 
-interface Under {
+interface OpenTransaction {
   readonly id: number;
   readonly client: SimClient;
   readonly steps: Step[];
@@ -33,18 +33,18 @@ interface Under {
 export class Lists {
   readonly history: Transaction[] = [];
   readonly outcomes = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, values: 0 }));
   #values = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(clients: number): void {
     for (let id = 0; id < clients; id++) {
-      work(this.#works, (client, done) => {
-        const dice = this.#works.random.float();
+      startWorker(this.#context, (client, done) => {
+        const dice = this.#context.random.float();
         if (dice < 0.6) this.#transaction(id, client, done);
         else if (dice < 0.8) this.#snapshot(id, client, done);
         else if (dice < 0.9) this.#read(id, client, done);
@@ -55,14 +55,14 @@ export class Lists {
 
   /** Picks one of the lists that are in use. */
   key(): string {
-    const number = this.#works.random.integer(0, keysAtOnce - 1);
+    const number = this.#context.random.integer(0, keysAtOnce - 1);
     return `list-${number}-${this.#slots[number]!.generation}`;
   }
 
   /** Returns a new value to append to a list. */
   value(key: string): number {
     const slot = this.#slots[Number(key.split('-')[1])]!;
-    if (++slot.values > valuesOfKey) {
+    if (++slot.values > valuesPerKey) {
       slot.values = 0;
       slot.generation++;
     }
@@ -76,7 +76,7 @@ export class Lists {
   }
 
   get #now(): number {
-    return this.#works.stage.world.now;
+    return this.#context.stage.world.now;
   }
 
   #record(id: number, invoked: number, began: number, steps: readonly Step[], outcome: Transaction['outcome']): void {
@@ -87,9 +87,9 @@ export class Lists {
   // Transactions of several commands
 
   #transaction(id: number, client: SimClient, done: () => void): void {
-    const { random, stage } = this.#works;
+    const { random, stage } = this.#context;
     const keys = Array.from({ length: random.integer(1, 4) }, () => this.key());
-    const under: Under = {
+    const tx: OpenTransaction = {
       id,
       client,
       steps: [],
@@ -101,12 +101,12 @@ export class Lists {
     };
     client.send('BEGIN', (reply) => {
       if (reply !== 'OK') {
-        countReply(this.#works.counts, reply);
-        this.#leave(under);
+        countReply(this.#context.counts, reply);
+        this.#leave(tx);
         return;
       }
-      under.began = this.#now;
-      const begin = (): void => this.#step(under, 0);
+      tx.began = this.#now;
+      const begin = (): void => this.#step(tx, 0);
       if (random.chance(stage.rude.idleInTransaction)) {
         stage.count('idle transactions');
         stage.cluster.clients.timers.after(random.between(1_000, 4_000), begin);
@@ -118,11 +118,11 @@ export class Lists {
    * Reads all lists of one slot, also those that do not exist yet: a range without a key says that it is absent. Then
    * goes on with the key at `position`.
    */
-  #range(under: Under, position: number): void {
-    const number = this.#works.random.integer(0, keysAtOnce - 1);
-    under.client.send(`RANGE list-${number}- list-${number}. VALUES`, (reply) => {
+  #range(tx: OpenTransaction, position: number): void {
+    const number = this.#context.random.integer(0, keysAtOnce - 1);
+    tx.client.send(`RANGE list-${number}- list-${number}. VALUES`, (reply) => {
       if (reply === undefined) {
-        this.#abandon(under, reply);
+        this.#abandon(tx, reply);
         return;
       }
       if (reply.startsWith('{')) {
@@ -131,51 +131,51 @@ export class Lists {
         const { generation } = this.#slots[number]!;
         for (let each = 0; each <= generation + 1; each++) {
           const key = `list-${number}-${each}`;
-          under.steps.push({ kind: 'read', key, list: parse(found.get(key) ?? null) });
+          tx.steps.push({ kind: 'read', key, list: parse(found.get(key) ?? null) });
         }
         this.outcomes.ranges++;
       } else if (!reply.startsWith('ERR unsupported ')) {
-        this.#abandon(under, reply);
+        this.#abandon(tx, reply);
         return;
       }
-      this.#use(under, position);
+      this.#use(tx, position);
     });
   }
 
   /** Continues with the key at `position`, possibly after a range. */
-  #step(under: Under, position: number): void {
-    if (this.#works.random.chance(0.2)) this.#range(under, position);
-    else this.#use(under, position);
+  #step(tx: OpenTransaction, position: number): void {
+    if (this.#context.random.chance(0.2)) this.#range(tx, position);
+    else this.#use(tx, position);
   }
 
   /** Reads the list of one key, possibly appends to it, and continues with the next key. */
-  #use(under: Under, position: number): void {
-    const { random } = this.#works;
-    const key = under.keys[position];
+  #use(tx: OpenTransaction, position: number): void {
+    const { random } = this.#context;
+    const key = tx.keys[position];
     if (key === undefined) {
-      this.#commit(under);
+      this.#commit(tx);
       return;
     }
-    under.client.send(`GET ${key}`, (reply) => {
+    tx.client.send(`GET ${key}`, (reply) => {
       const text = textOf(reply);
       if (text === undefined) {
-        this.#abandon(under, reply);
+        this.#abandon(tx, reply);
         return;
       }
       const list = parse(text);
-      under.steps.push({ kind: 'read', key, list });
+      tx.steps.push({ kind: 'read', key, list });
       if (random.chance(0.4)) {
-        this.#step(under, position + 1);
+        this.#step(tx, position + 1);
         return;
       }
       const value = this.value(key);
-      under.client.send(`SET ${key} ${format([...list, value])}`, (set) => {
+      tx.client.send(`SET ${key} ${format([...list, value])}`, (set) => {
         if (set !== 'OK') {
-          this.#abandon(under, set);
+          this.#abandon(tx, set);
           return;
         }
-        under.steps.push({ kind: 'append', key, value });
-        this.#step(under, position + 1);
+        tx.steps.push({ kind: 'append', key, value });
+        this.#step(tx, position + 1);
       });
     });
   }
@@ -184,38 +184,38 @@ export class Lists {
    * A command before COMMIT was refused, or the connection broke. The transaction did not happen, but its reads must
    * still be consistent.
    */
-  #abandon(under: Under, reply: string | undefined): void {
+  #abandon(tx: OpenTransaction, reply: string | undefined): void {
     if (outcomeOf(reply) === 'acknowledged') throw new Violation('replies', `in a transaction: ${reply}`);
-    countReply(this.#works.counts, reply);
-    this.#record(under.id, under.invoked, under.began, under.steps, 'aborted');
-    this.#leave(under);
+    countReply(this.#context.counts, reply);
+    this.#record(tx.id, tx.invoked, tx.began, tx.steps, 'aborted');
+    this.#leave(tx);
   }
 
-  #leave({ client, done }: Under): void {
+  #leave({ client, done }: OpenTransaction): void {
     // The transaction may still be open on this connection, so it is not used again.
     client.close();
     done();
   }
 
-  #commit(under: Under): void {
-    const { random, stage, counts } = this.#works;
+  #commit(tx: OpenTransaction): void {
+    const { random, stage, counts } = this.#context;
     const vanishes = random.chance(stage.rude.vanishInCommit);
-    under.client.send('COMMIT', (reply) => {
+    tx.client.send('COMMIT', (reply) => {
       if (reply?.startsWith('ERR conflict')) {
         this.outcomes.conflicts++;
-        this.#record(under.id, under.invoked, under.began, under.steps, 'aborted');
-        under.done();
+        this.#record(tx.id, tx.invoked, tx.began, tx.steps, 'aborted');
+        tx.done();
         return;
       }
       const outcome = countReply(counts, reply);
       if (outcome === 'acknowledged') this.outcomes.commits++;
       const known = outcome === 'acknowledged' ? 'committed' : outcome === 'refused' ? 'aborted' : 'unknown';
-      this.#record(under.id, under.invoked, under.began, under.steps, known);
-      under.done();
+      this.#record(tx.id, tx.invoked, tx.began, tx.steps, known);
+      tx.done();
     });
     if (!vanishes) return;
     stage.count('client vanishes in COMMIT');
-    stage.cluster.clients.timers.after(random.between(0, 5), () => under.client.close());
+    stage.cluster.clients.timers.after(random.between(0, 5), () => tx.client.close());
   }
 
   /** Reads several lists in a read-only transaction. */
@@ -235,7 +235,7 @@ export class Lists {
       });
     }
     client.send('COMMIT', (reply) => {
-      const outcome = countReply(this.#works.counts, reply);
+      const outcome = countReply(this.#context.counts, reply);
       if (outcome === 'acknowledged' && steps.length < keys.length)
         throw new Violation('replies', `COMMIT was answered ${reply}, and not all reads before it`);
       if (steps.length > 0) {
@@ -252,7 +252,7 @@ export class Lists {
     const key = this.key();
     const invoked = this.#now;
     client.send(`GET ${key}`, (reply) => {
-      countReply(this.#works.counts, reply);
+      countReply(this.#context.counts, reply);
       const text = textOf(reply);
       if (text !== undefined)
         this.#record(id, invoked, this.#now, [{ kind: 'read', key, list: parse(text) }], 'committed');
@@ -266,7 +266,7 @@ export class Lists {
     client.send(`GET ${key}`, (reply) => {
       const text = textOf(reply);
       if (text === undefined) {
-        countReply(this.#works.counts, reply);
+        countReply(this.#context.counts, reply);
         done();
         return;
       }
@@ -279,7 +279,7 @@ export class Lists {
         { kind: 'append', key, value },
       ];
       client.send(text === null ? `SET ${key} ${next} NX` : `CAS ${key} ${text} ${next}`, (answer) => {
-        const isUnknown = countReply(this.#works.counts, answer) === 'unknown';
+        const isUnknown = countReply(this.#context.counts, answer) === 'unknown';
         const outcome = answer === 'OK' ? 'committed' : isUnknown ? 'unknown' : 'aborted';
         this.#record(id, invoked, Number.POSITIVE_INFINITY, outcome === 'aborted' ? steps.slice(1) : steps, outcome);
         done();

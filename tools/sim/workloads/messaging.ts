@@ -12,7 +12,7 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import { Violation } from '../check/violation.js';
 import { Publisher } from './publisher.js';
-import type { Works } from './worker.js';
+import type { WorkloadContext } from './worker.js';
 
 const [waiting, moved, stream, effects] = [
   'waiting-list',
@@ -47,13 +47,13 @@ export class Messaging {
     'subscription resets': 0,
   };
   readonly keys = [waiting, moved, stream, effects];
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   #padding = '';
 
-  constructor(works: Works) {
-    this.#works = works;
-    this.#random = new SeededRandom(`${works.stage.world.seed}/messaging`);
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    this.#random = new SeededRandom(`${context.stage.world.seed}/messaging`);
   }
 
   /**
@@ -63,15 +63,15 @@ export class Messaging {
    * take most of the time for settling, and a worker has to pass through it twice for each entry.
    */
   start({ isLong, mayConsume, mayPublish }: Readonly<Record<'isLong' | 'mayConsume' | 'mayPublish', boolean>>): void {
-    const works = this.#works;
+    const context = this.#context;
     this.#padding = isLong ? ' '.repeat(1_100) : '';
-    works.active++;
+    context.active++;
     const all = Promise.all([this.#pops(), mayConsume && this.#consumers(), mayPublish && this.#subscription()]);
-    all.then(() => works.active--, works.stage.fail);
+    all.then(() => context.active--, context.stage.fail);
   }
 
-  #sleep(ms = this.#random.between(0, 8 * this.#works.restMs)): Promise<void> {
-    const { cluster, world } = this.#works.stage;
+  #sleep(ms = this.#random.between(0, 8 * this.#context.restMs)): Promise<void> {
+    const { cluster, world } = this.#context.stage;
     return new Promise((resolve) =>
       cluster.clients.timers.after(ms, () => {
         world.settlesNext = true;
@@ -82,14 +82,14 @@ export class Messaging {
 
   /** The nodes for a new client, beginning with a random one. */
   #nodes(): SimNode[] {
-    const { nodes } = this.#works.stage;
+    const { nodes } = this.#context.stage;
     const first = this.#random.pick(nodes);
     return [first, ...nodes.filter((node) => node !== first)];
   }
 
   /** Runs work with a client of its own. */
   async #withDb<R>(work: (db: Db) => Promise<R>, options = {}): Promise<R> {
-    const db = this.#works.stage.cluster.db({ nodes: this.#nodes(), ...options });
+    const db = this.#context.stage.cluster.db({ nodes: this.#nodes(), ...options });
     const result = await work(db);
     await db.close();
     return result;
@@ -99,7 +99,7 @@ export class Messaging {
   #produce(send: (db: Db, value: string) => Promise<unknown>): Promise<string[]> {
     return this.#withDb(async (db) => {
       const acknowledged: string[] = [];
-      for (let n = 0; !this.#works.over; await this.#sleep()) {
+      for (let n = 0; !this.#context.over; await this.#sleep()) {
         const value = `${n++}${this.#random.chance(0.3) ? this.#padding : ''}`;
         await send(db, value).then(() => acknowledged.push(value), tolerate);
       }
@@ -108,7 +108,7 @@ export class Messaging {
   }
 
   async #settle(checker: string, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
-    const { world } = this.#works.stage;
+    const { world } = this.#context.stage;
     for (const until = world.now + settleMs; ; await this.#sleep(200)) {
       const text = await problem();
       if (text === undefined) return;
@@ -121,7 +121,7 @@ export class Messaging {
     const take = (call: (db: Db, options: { timeoutMs: number }) => Promise<string>) =>
       this.#withDb(async (db) => {
         const taken: string[] = [];
-        while (!this.#works.over)
+        while (!this.#context.over)
           await call(db, { timeoutMs: this.#random.pick([5, 50, 1_000, 1_000]) }).then(
             (element) => taken.push(element),
             (error) => {
@@ -150,7 +150,7 @@ export class Messaging {
   async #consumers(): Promise<void> {
     const stop = new AbortController();
     const workers = [undefined, 'named'].map((name) => this.#withDb((db) => this.#consume(db, name, stop.signal)));
-    for (const worker of workers) worker.catch(this.#works.stage.fail);
+    for (const worker of workers) worker.catch(this.#context.stage.fail);
     const added = await this.#produce((db, value) => db.xadd(stream, { value }));
     const check = (db: Db) =>
       this.#settle('consume', async () => {
@@ -169,7 +169,7 @@ export class Messaging {
     const process = async (): Promise<void> => {
       for await (const { id, fields } of db.consume(stream, { group, consumer, claimAfterMs: 1_000, signal })) {
         // A worker that stalls has its entry claimed by the other.
-        if (!this.#works.over && this.#random.chance(0.03)) await this.#sleep(2_000);
+        if (!this.#context.over && this.#random.chance(0.03)) await this.#sleep(2_000);
         const isFirst = await db.transaction(async (tx) => {
           if ((await tx.xack(stream, group, [id])) === 0) return false;
           await tx.rpush(effects, [fields.value!.trim()]);
@@ -183,7 +183,7 @@ export class Messaging {
 
   #subscription(): Promise<void> {
     return this.#withDb(async (db) => {
-      const publisher = new Publisher(this.#works.stage.cluster, this.#nodes(), channel, tolerate);
+      const publisher = new Publisher(this.#context.stage.cluster, this.#nodes(), channel, tolerate);
       let sinceReset: string[] = [];
       const stretches = [sinceReset];
       let resetAt = Number.NEGATIVE_INFINITY;
@@ -191,7 +191,7 @@ export class Messaging {
         for await (const event of events) {
           this.counts[event.type === 'reset' ? 'subscription resets' : 'messages received']++;
           if (event.type === 'reset') {
-            resetAt = this.#works.stage.world.now;
+            resetAt = this.#context.stage.world.now;
             sinceReset = [];
             stretches.push(sinceReset);
           } else {
@@ -200,8 +200,8 @@ export class Messaging {
           }
         }
       };
-      listen(await db.subscribe([channel], noTimeout)).catch(this.#works.stage.fail);
-      for (; !this.#works.over; await this.#sleep(this.#random.between(0, 3 * this.#works.restMs)))
+      listen(await db.subscribe([channel], noTimeout)).catch(this.#context.stage.fail);
+      for (; !this.#context.over; await this.#sleep(this.#random.between(0, 3 * this.#context.restMs)))
         await publisher.burst(this.#padding);
       await publisher.close();
       await this.#settle('subscribe', () => {

@@ -12,7 +12,7 @@ import { Violation } from '../check/violation.js';
 import { Committer, type Decision } from './committer.js';
 import { type Commands, type DataType, encodings, lookUp, readAll, readLength, type Target } from './encodings.js';
 import { type Lists, parse } from './lists.js';
-import { countdown, countReply, outcomeOf, textOf, type Works, work } from './worker.js';
+import { countdown, countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const clients = 3;
 /** The first client id, chosen above those of the other clients in the history. */
@@ -20,7 +20,7 @@ const firstId = 100;
 /** The average pause between two transactions, and the longest one before a COMMIT, which makes them overlap. */
 const restMs = 600;
 /** Two keys are in use: a short-lived one and a long-lived one. A new key replaces each after this many values. */
-const valuesOfSlot = [1, 20];
+const valuesPerSlot = [1, 20];
 const dataTypes = ['string', 'list', 'list', 'stream', 'hash', 'zset'] as const;
 const wrongType = /^ERR wrong-type /;
 
@@ -62,28 +62,28 @@ export class Mixed {
     'mixed commits confirmed by a retry': 0,
     'queued appends that met another type': 0,
   };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #lists: Lists;
   readonly #keys: Key[] = [];
   readonly #slots: Key[];
   readonly #committers: Committer[] = [];
   #lastValue = 0;
 
-  constructor(works: Works, lists: Lists) {
-    this.#works = works;
+  constructor(context: WorkloadContext, lists: Lists) {
+    this.#context = context;
     this.#lists = lists;
-    this.#slots = valuesOfSlot.map(() => this.#newKey());
+    this.#slots = valuesPerSlot.map(() => this.#newKey());
   }
 
   start(): void {
     for (let id = firstId; id < firstId + clients; id++) {
-      const committer = new Committer(this.#works);
+      const committer = new Committer(this.#context);
       this.#committers.push(committer);
       const burst = (client: SimClient, done: () => void): void =>
         committer.prepare(client, done, () =>
           this.#pickFence(client, (fence) => this.#transact(this.#newAttempt(id, fence), client, committer, done)),
         );
-      work(this.#works, burst, 'line', restMs, true);
+      startWorker(this.#context, burst, 'line', restMs, true);
     }
   }
 
@@ -92,7 +92,7 @@ export class Mixed {
   }
 
   get #now(): number {
-    return this.#works.stage.world.now;
+    return this.#context.stage.world.now;
   }
 
   #newKey(): Key {
@@ -103,18 +103,18 @@ export class Mixed {
   }
 
   #pickKey(): Key {
-    const { random } = this.#works;
+    const { random } = this.#context;
     if (random.chance(0.2)) return { name: this.#lists.key(), padding: '', type: 'string', values: 0 };
     const slot = random.chance(0.35) ? 0 : 1;
     const { type, values } = this.#slots[slot]!;
-    if (type && values >= valuesOfSlot[slot]!) this.#slots[slot] = this.#newKey();
+    if (type && values >= valuesPerSlot[slot]!) this.#slots[slot] = this.#newKey();
     return this.#slots[slot]!;
   }
 
   /** The fence is a string of lists.ts, which other clients keep changing. */
   #pickFence(client: SimClient, then: (fence?: Attempt['fence']) => void): void {
     const key = this.#lists.key();
-    if (this.#works.random.chance(0.75)) then();
+    if (this.#context.random.chance(0.75)) then();
     else
       client.send(`GET ${key}`, (reply) => {
         const value = textOf(reply);
@@ -123,7 +123,7 @@ export class Mixed {
   }
 
   #newAttempt(id: number, fence: Attempt['fence']): Attempt {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const picked = Array.from({ length: random.integer(1, 3) }, () => this.#pickKey());
     const keys = [...new Map(picked.map((key) => [key.name, key])).values()];
     const uses = keys.map((key) => ({ key, type: key.type ?? random.pick(dataTypes), isTypeKnown: !!key.type }));
@@ -132,7 +132,7 @@ export class Mixed {
 
   /** The commands on different keys share a pipeline. */
   #transact(attempt: Attempt, client: SimClient, committer: Committer, done: () => void): void {
-    const { random, stage, counts } = this.#works;
+    const { random, stage, counts } = this.#context;
     const abandon = (): void => {
       // The transaction may still be open on this connection.
       client.close();
@@ -141,7 +141,7 @@ export class Mixed {
     };
     const commit = (): void => {
       const line = ['COMMIT', ...(attempt.fence ? ['IFVALUE', ...attempt.fence] : [])].join(' ');
-      committer.commit(client, line, (decision) => this.#decided(attempt, decision), done);
+      committer.commit(client, line, (decision) => this.#recordDecision(attempt, decision), done);
     };
     client.send('BEGIN', (reply) => {
       if (countReply(counts, reply) !== 'acknowledged') return abandon();
@@ -158,7 +158,7 @@ export class Mixed {
 
   /** Tries to create the key as a string, on another connection, while a transaction has it as some type. */
   #createString(id: number, key: Key, done: () => void): void {
-    const { random, stage, counts } = this.#works;
+    const { random, stage, counts } = this.#context;
     const rival = stage.cluster.client(random.pick(stage.nodes));
     const value = this.#nextValue(key);
     const steps: Step[] = [{ kind: 'append', key: key.name, value }];
@@ -173,7 +173,7 @@ export class Mixed {
   }
 
   *#commands({ key, type }: Use, steps: Step[]): Commands {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const encoding = encodings[type];
     const target: Target = {
       key: key.name,
@@ -208,7 +208,7 @@ export class Mixed {
         throw new Violation('replies', `${use.key.name} is a ${use.type}, and ${line} was answered ${reply}`);
       // With tiny thresholds, even a short string is too large for APPEND in a transaction.
       const isSkipped = wrongType.test(reply) || (line.startsWith('APPEND ') && reply.startsWith('ERR too-large '));
-      countReply(this.#works.counts, reply);
+      countReply(this.#context.counts, reply);
       if (!isSkipped) client.close();
       done();
     });
@@ -219,7 +219,7 @@ export class Mixed {
     this.#lists.history.push({ client: id, steps, invoked, began, returned, outcome });
   }
 
-  #decided(attempt: Attempt, decision: Decision): void {
+  #recordDecision(attempt: Attempt, decision: Decision): void {
     const { uses, steps, fence } = attempt;
     const written = uses.filter(({ key }) => steps.some((step) => step.kind === 'append' && step.key === key.name));
     if (decision.outcome === 'committed') {

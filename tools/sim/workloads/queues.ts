@@ -10,8 +10,8 @@ import type { SimClient } from '../../../src/sim/client.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { checkQueues, type End, type QueueAnswer, type QueueCall, type QueueOperation } from '../check/queues.js';
 import { Violation } from '../check/violation.js';
-import { fastest } from './deadlines.js';
-import { countdown, countReply, refusal, textOf, type Works, work } from './worker.js';
+import { maxClockRate } from './deadlines.js';
+import { countdown, countReply, refusal, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const clients = 3;
 const maxSleepers = 3;
@@ -33,7 +33,7 @@ interface Command {
   readonly line: string;
   readonly call: QueueCall;
   /** The TTL, if the command is PEXPIRE. */
-  readonly livesMs?: number;
+  readonly ttlMs?: number;
 }
 
 interface Sleeper {
@@ -92,30 +92,30 @@ const popName = ({ isSorted }: Pair, end: End): string =>
 
 export class Queues {
   readonly counts = { 'elements delivered': 0, 'sleepers woken': 0, 'collections of 64 elements': 0 };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #pairs: Pair[] = [];
   /** The keys that clients have left, and that no DEL is known to have deleted since. */
-  readonly #left = new Map<string, Pair>();
+  readonly #abandonedKeys = new Map<string, Pair>();
   readonly #sleepers = new Set<Sleeper>();
   #lastNumber = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(): void {
-    for (let n = 0; n < clients; n++) work(this.#works, (client, done) => this.#burst(client, done), 'resp');
+    for (let n = 0; n < clients; n++) startWorker(this.#context, (client, done) => this.#burst(client, done), 'resp');
   }
 
   #burst(client: SimClient, done: () => void): void {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const pair = this.#pair();
-    if (this.#sleepers.size < maxSleepers && random.chance(0.2)) this.#sleep(pair);
+    if (this.#sleepers.size < maxSleepers && random.chance(0.2)) this.#startSleeper(pair);
     const awaited = [...this.#sleepers].map(({ key }) => key);
-    const [key, old] = [...this.#left].find(([each]) => !awaited.includes(each)) ?? [];
+    const [key, old] = [...this.#abandonedKeys].find(([each]) => !awaited.includes(each)) ?? [];
     if (key && old && random.chance(0.3)) {
       this.#send(client, old, [range(old, key), del(key)], (answer) => {
-        if (answer !== undefined) this.#left.delete(key);
+        if (answer !== undefined) this.#abandonedKeys.delete(key);
         done();
       });
       return;
@@ -131,9 +131,9 @@ export class Queues {
     const last = this.#pairs.at(-1);
     if (last && last.commands < maxCommands && last.history.filter(({ result }) => !result).length < maxUnknown)
       return last;
-    for (const key of last?.keys ?? []) this.#left.set(key, last!);
+    for (const key of last?.keys ?? []) this.#abandonedKeys.set(key, last!);
     const keys = [`queue-${this.#pairs.length}-a`, `queue-${this.#pairs.length}-b`] as const;
-    this.#pairs.push({ keys, isSorted: this.#works.random.chance(0.4), history: [], elements: [], commands: 0 });
+    this.#pairs.push({ keys, isSorted: this.#context.random.chance(0.4), history: [], elements: [], commands: 0 });
     return this.#pairs.at(-1)!;
   }
 
@@ -141,7 +141,7 @@ export class Queues {
 
   /** Most elements go to the first key, so that it grows while the second one is often empty. */
   #command(pair: Pair): Command {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const [key, to] = random.chance(0.7) ? pair.keys : [pair.keys[1], pair.keys[0]];
     const end = random.chance(0.7) ? 'first' : 'last';
     const dice = random.float();
@@ -162,12 +162,12 @@ export class Queues {
     if (dice < 0.92) return { line: `COPY ${key} ${to} REPLACE`, call: { kind: 'copy', key, to } };
     if (dice < 0.96) return del(key);
     if (dice < 0.97) return { line: `SET ${key} text`, call: { kind: 'overwrite', key } };
-    const livesMs = random.pick([1, 100, 2_000]);
-    return { line: `PEXPIRE ${key} ${livesMs}`, call: { kind: 'expire', key, deadline: ++this.#lastNumber }, livesMs };
+    const ttlMs = random.pick([1, 100, 2_000]);
+    return { line: `PEXPIRE ${key} ${ttlMs}`, call: { kind: 'expire', key, deadline: ++this.#lastNumber }, ttlMs };
   }
 
   #push(pair: Pair, key: string, length: number): Command {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const elements = Array.from({ length }, () => 100_000 * random.integer(0, 99) + ++this.#lastNumber);
     pair.elements.push(...elements);
     if (pair.isSorted) {
@@ -180,7 +180,7 @@ export class Queues {
   }
 
   #blocking(pair: Pair, key: string, to: string, seconds: number): Command {
-    const { random } = this.#works;
+    const { random } = this.#context;
     if (!pair.isSorted && random.chance(0.4))
       return { line: `BLMOVE ${key} ${to} LEFT RIGHT ${seconds}`, call: { kind: 'move', key, to } };
     const end = random.chance(0.7) ? 'first' : 'last';
@@ -189,13 +189,13 @@ export class Queues {
 
   /** Sends a pipeline, and records its operations. `done` gets the last answer; undefined: refused or unknown. */
   #send(client: SimClient, pair: Pair, commands: readonly Command[], done: (answer?: QueueAnswer) => void): void {
-    const { stage, counts } = this.#works;
+    const { stage, counts } = this.#context;
     const invoked = stage.world.now;
     let follows: QueueOperation | undefined;
     let answer: QueueAnswer | undefined;
     const answered = countdown(commands.length, () => done(answer));
     pair.commands += commands.length;
-    for (const { line, call, livesMs = 0 } of commands)
+    for (const { line, call, ttlMs = 0 } of commands)
       client.send(line, (reply) => {
         answer = undefined;
         const isUnknown = countReply(counts, reply) === 'unknown';
@@ -208,7 +208,7 @@ export class Queues {
         } else if (call.kind !== 'count' && call.kind !== 'range')
           pair.history.push({ call, invoked, result: undefined, follows });
         // Subtract 1 ms, because log time is rounded to whole milliseconds.
-        const earliest = invoked + (livesMs - 1) / fastest;
+        const earliest = invoked + (ttlMs - 1) / maxClockRate;
         if (call.kind === 'expire' && answer !== 0)
           pair.history.push({ call: { ...call, kind: 'pass' }, invoked: earliest, result: undefined });
         answered();
@@ -220,9 +220,9 @@ export class Queues {
     if (typeof answer === 'number' && answer >= 64) this.counts['collections of 64 elements']++;
   }
 
-  #sleep(pair: Pair): void {
-    const works = this.#works;
-    const { random, stage } = works;
+  #startSleeper(pair: Pair): void {
+    const context = this.#context;
+    const { random, stage } = context;
     const node = random.pick(stage.nodes.filter(({ store }) => store !== 'js'));
     const client = stage.cluster.client(node, 'resp');
     const [to, key] = pair.keys;
@@ -246,7 +246,7 @@ export class Queues {
    * the keys of other workloads that may have pages.
    */
   async finish(strings: readonly string[], until: Until): Promise<void> {
-    const { cluster, members } = this.#works.stage;
+    const { cluster, members } = this.#context.stage;
     const node = members.find(({ store }) => store !== 'js');
     if (node && this.#pairs.length > 0) {
       const client = cluster.client(node, 'resp');
@@ -268,7 +268,7 @@ export class Queues {
   async #wakeSleepers(client: SimClient, until: Until): Promise<void> {
     let isBusy = false;
     const rest = () =>
-      this.#works.stage.cluster.clients.timers.after(200, () => {
+      this.#context.stage.cluster.clients.timers.after(200, () => {
         isBusy = false;
       });
     let lastCount: QueueAnswer | undefined;
@@ -306,7 +306,7 @@ export class Queues {
 
   /** Waits until all pages are freed. It takes backups, the only way for a client to see pages. */
   async #awaitNoPages(node: SimNode, until: Until): Promise<void> {
-    const { cluster, world } = this.#works.stage;
+    const { cluster, world } = this.#context.stage;
     let pages: number | undefined;
     for (let pauseMs = 100; pauseMs < 20_000; pauseMs *= 3) {
       const at = world.now + pauseMs;

@@ -3,39 +3,39 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../check/linearizability.js';
 import { Violation } from '../check/violation.js';
-import { countdown, countReply, type Works, work } from './worker.js';
+import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 const keysAtOnce = 4;
 /** A key is replaced after this many uses, because the checker cannot handle longer histories. */
-const usesOfKey = 150;
+const usesPerKey = 150;
 
 export class Registers {
   readonly history: Operation[] = [];
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, uses: 0 }));
   #values = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(clients: number): void {
-    for (let id = 0; id < clients; id++) work(this.#works, (client, done) => this.#burst(id, client, done));
+    for (let id = 0; id < clients; id++) startWorker(this.#context, (client, done) => this.#burst(id, client, done));
   }
 
   /** Sends one to four operations at once. */
   #burst(id: number, client: SimClient, done: () => void): void {
-    const count = this.#works.random.integer(1, 4);
+    const count = this.#context.random.integer(1, 4);
     const one = countdown(count, done);
     for (let n = count; n > 0; n--) {
       this.#operation(id, client, one);
-      if (this.#works.random.chance(0.1)) this.#constant(client);
+      if (this.#context.random.chance(0.1)) this.#constant(client);
     }
   }
 
   /** Sends a command that the node answers without the data. Its reply must still come in order. */
   #constant(client: SimClient): void {
-    const [line, wanted] = this.#works.random.chance(0.5) ? ['PING', 'PONG'] : ['GET', 'ERR syntax'];
+    const [line, wanted] = this.#context.random.chance(0.5) ? ['PING', 'PONG'] : ['GET', 'ERR syntax'];
     client.send(line!, (reply) => {
       if (reply !== undefined && !reply.startsWith(wanted!))
         throw new Violation('replies', `${line} was answered ${reply}`);
@@ -43,10 +43,10 @@ export class Registers {
   }
 
   #key(): string {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const number = random.integer(0, keysAtOnce - 1);
     const slot = this.#slots[number]!;
-    if (++slot.uses > usesOfKey) {
+    if (++slot.uses > usesPerKey) {
       slot.uses = 0;
       slot.generation++;
     }
@@ -54,24 +54,24 @@ export class Registers {
   }
 
   #operation(id: number, client: SimClient, done: () => void, key = this.#key(), call = this.#call()): void {
-    const invoked = this.#works.stage.world.now;
+    const invoked = this.#context.stage.world.now;
     const record = (reply: string | undefined, outcome: 'acknowledged' | 'refused' | 'unknown'): void => {
       if (outcome === 'unknown') {
         if (call.kind !== 'get')
           this.history.push({ client: id, key, call, invoked, returned: undefined, answer: null });
       } else if (outcome === 'acknowledged') {
-        const returned = this.#works.stage.world.now;
+        const returned = this.#context.stage.world.now;
         this.history.push({ client: id, key, call, invoked, returned, answer: answerOf(call, reply!) });
       }
       done();
     };
-    if (this.#works.random.chance(0.15)) this.#inTransaction(id, key, call, record);
+    if (this.#context.random.chance(0.15)) this.#inTransaction(id, key, call, record);
     else client.send(lineOf(key, call), (reply) => record(reply, this.#outcome(reply)));
   }
 
   /** An INCR on text is refused, but the refusal is evidence for the value, so it counts as acknowledged. */
   #outcome(reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
-    return reply?.startsWith('ERR not-an-integer') ? 'acknowledged' : countReply(this.#works.counts, reply);
+    return reply?.startsWith('ERR not-an-integer') ? 'acknowledged' : countReply(this.#context.counts, reply);
   }
 
   /**
@@ -84,7 +84,7 @@ export class Registers {
     call: Invocation,
     record: (reply: string | undefined, outcome: 'acknowledged' | 'refused' | 'unknown') => void,
   ): void {
-    const { stage, random, counts } = this.#works;
+    const { stage, random, counts } = this.#context;
     const client = stage.cluster.client(random.pick(stage.nodes));
     client.send('BEGIN', (began) => {
       if (began !== 'OK') {
@@ -104,14 +104,14 @@ export class Registers {
             if (reply === 'OK') record(answer, this.#outcome(answer));
             else record(answer, reply?.startsWith('ERR conflict') ? 'refused' : countReply(counts, reply));
           });
-        if (random.chance(0.5)) this.#rival(id, key, commit);
+        if (random.chance(0.5)) this.#sendRivalWrite(id, key, commit);
         else commit();
       });
     });
   }
 
-  #rival(id: number, key: string, done: () => void): void {
-    const { stage, random } = this.#works;
+  #sendRivalWrite(id: number, key: string, done: () => void): void {
+    const { stage, random } = this.#context;
     const client = stage.cluster.client(random.pick(stage.nodes));
     const call: Invocation = random.chance(0.5) ? { kind: 'del' } : { kind: 'set', value: String(++this.#values) };
     const end = (): void => {
@@ -122,7 +122,7 @@ export class Registers {
   }
 
   #call(): Invocation {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const value = String(++this.#values);
     const recent = () => String(Math.max(1, this.#values - random.integer(0, 12)));
     const r = random.float();
@@ -143,7 +143,7 @@ export class Registers {
 
   /** Adds a read from the end of the run to the history. */
   final(key: string, value: string | null): void {
-    const { now } = this.#works.stage.world;
+    const { now } = this.#context.stage.world;
     this.history.push({ client: -1, key, call: { kind: 'get' }, invoked: now, returned: now, answer: value });
   }
 

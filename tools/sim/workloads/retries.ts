@@ -6,10 +6,10 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { RetryChecker } from '../check/retries.js';
 import { Violation } from '../check/violation.js';
-import { countReply, undecided, type Works, work } from './worker.js';
+import { countReply, retryableReply, startWorker, type WorkloadContext } from './worker.js';
 
 /** The probability that an answered command is sent again. */
-const againChance = 0.2;
+const resendChance = 0.2;
 
 interface Command {
   readonly kind: 'INCR' | 'COMMIT';
@@ -27,19 +27,19 @@ interface Outcomes {
 }
 
 class Retrier {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #checker: RetryChecker;
   readonly #name: string;
   readonly #outcomes: Outcomes;
   #session: string | undefined;
   /** The connection that uses the session. */
-  #holder: SimClient | undefined;
+  #sessionConnection: SimClient | undefined;
   #sequence = 1;
   /** The commands that are sent together until all have a definite reply. */
   #commands: readonly Command[] = [];
 
-  constructor(works: Works, checker: RetryChecker, name: string, outcomes: Outcomes) {
-    this.#works = works;
+  constructor(context: WorkloadContext, checker: RetryChecker, name: string, outcomes: Outcomes) {
+    this.#context = context;
     this.#checker = checker;
     this.#name = name;
     this.#outcomes = outcomes;
@@ -47,7 +47,7 @@ class Retrier {
 
   /** Takes one step on a connection. */
   burst(client: SimClient, done: () => void): void {
-    if (this.#holder !== client) this.#connect(client, done);
+    if (this.#sessionConnection !== client) this.#connect(client, done);
     else if (this.#commands.length > 0) this.#send(client, done);
     else this.#begin(client, done);
   }
@@ -56,15 +56,15 @@ class Retrier {
     client.send(this.#session === undefined ? 'SESSION' : `SESSION ${this.#session}`, (reply) => {
       const registered = /^\(integer\) (\d+)$/.exec(reply ?? '')?.[1];
       this.#session ??= registered;
-      if (registered !== undefined || reply === 'OK') this.#holder = client;
-      else if (reply !== undefined && !undecided.test(reply))
+      if (registered !== undefined || reply === 'OK') this.#sessionConnection = client;
+      else if (reply !== undefined && !retryableReply.test(reply))
         throw new Violation('exactly once', `SESSION ${this.#session} was answered ${reply}`);
       done();
     });
   }
 
   #begin(client: SimClient, done: () => void): void {
-    const { random } = this.#works;
+    const { random } = this.#context;
     const kind = random.chance(0.3) ? 'COMMIT' : 'INCR';
     const count = kind === 'INCR' && random.chance(0.5) ? random.integer(2, maxAtOnce) : 1;
     const commands = Array.from({ length: count }, (_, at): Command => {
@@ -86,7 +86,7 @@ class Retrier {
         }
         // Closing the connection ends the transaction. Its COMMIT was never sent, so the sequence is unused.
         this.#checker.dropped(command.key);
-        this.#holder = undefined;
+        this.#sessionConnection = undefined;
         client.close();
         done();
       });
@@ -106,15 +106,15 @@ class Retrier {
     for (const command of commands) {
       const line = command.kind === 'COMMIT' ? 'COMMIT' : `INCR ${command.key}`;
       client.send(`SEQ ${command.sequence} FROM ${this.#sequence} ${line}`, (reply) => {
-        countReply(this.#works.counts, reply);
-        if (reply === undefined || undecided.test(reply)) this.#outcomes['sequences sent again']++;
+        countReply(this.#context.counts, reply);
+        if (reply === undefined || retryableReply.test(reply)) this.#outcomes['sequences sent again']++;
         else {
           command.answered = true;
           if (this.#checker.answered(`${this.#name}: SEQ ${command.sequence} ${line}`, reply))
-            this.#decided(command, reply);
+            this.#recordOutcome(command, reply);
         }
         if (--waiting > 0) return;
-        if (commands.every(({ answered }) => answered) && !this.#works.random.chance(againChance)) {
+        if (commands.every(({ answered }) => answered) && !this.#context.random.chance(resendChance)) {
           this.#sequence += commands.length;
           this.#commands = [];
         }
@@ -123,7 +123,7 @@ class Retrier {
     }
   }
 
-  #decided({ kind, key }: Command, reply: string): void {
+  #recordOutcome({ kind, key }: Command, reply: string): void {
     this.#outcomes['sequences answered']++;
     if (kind === 'INCR') {
       const value = /^\(integer\) (\d+)$/.exec(reply)?.[1];
@@ -137,18 +137,18 @@ class Retrier {
 }
 
 export class Retries {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #checker = new RetryChecker();
   readonly outcomes: Outcomes = { 'sequences answered': 0, 'sequences sent again': 0, 'COMMITs fenced': 0 };
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(clients: number): void {
     for (let id = 0; id < clients; id++) {
-      const retrier = new Retrier(this.#works, this.#checker, `retried-${id}`, this.outcomes);
-      work(this.#works, (client, done) => retrier.burst(client, done));
+      const retrier = new Retrier(this.#context, this.#checker, `retried-${id}`, this.outcomes);
+      startWorker(this.#context, (client, done) => retrier.burst(client, done));
     }
   }
 

@@ -10,7 +10,7 @@ import type { SimClient } from '../../../src/sim/client.js';
 import type { Step, Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
 import { format, type Lists, parse } from './lists.js';
-import { countdown, countReply, outcomeOf, textOf, type Works, work } from './worker.js';
+import { countdown, countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const pipeliningClients = 2;
 const maxPipeline = 5;
@@ -46,7 +46,7 @@ interface Request {
 }
 
 /** A script that is sent under one sequence until its client moves on. */
-interface Sequenced {
+interface SequencedScript {
   readonly sequence: number;
   readonly appends: readonly Append[];
   readonly invoked: number;
@@ -91,36 +91,36 @@ export class Scripts {
     'scripts sent again': 0,
     'scripts led by the store in JavaScript': 0,
   };
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #lists: Lists;
   #session: string | undefined;
   /** The connection that uses the session. */
-  #holder: SimClient | undefined;
+  #sessionConnection: SimClient | undefined;
   #sequencingId = 0;
   #sequence = 1;
-  #sequenced: readonly Sequenced[] = [];
+  #sequenced: readonly SequencedScript[] = [];
 
-  constructor(works: Works, lists: Lists) {
-    this.#works = works;
+  constructor(context: WorkloadContext, lists: Lists) {
+    this.#context = context;
     this.#lists = lists;
   }
 
   /** Starts the clients. `firstId` is the first client id not yet used in the history. */
   start(firstId: number): void {
-    const works = this.#works;
+    const context = this.#context;
     this.#sequencingId = firstId;
-    work(works, (client, done) => this.#sendSequenced(client, done), 'line', 2 * works.restMs, true);
+    startWorker(context, (client, done) => this.#sendSequenced(client, done), 'line', 2 * context.restMs, true);
     for (let id = firstId + 1; id <= firstId + pipeliningClients; id++) {
       const burst = (client: SimClient, done: () => void): void => {
-        if (works.random.chance(0.3)) this.#watched(id, client, done);
+        if (context.random.chance(0.3)) this.#runWatchedTransaction(id, client, done);
         else this.#send(id, client, this.#pipeline(), done);
       };
-      work(works, burst, 'resp', 1.5 * works.restMs);
+      startWorker(context, burst, 'resp', 1.5 * context.restMs);
     }
   }
 
   get #now(): number {
-    return this.#works.stage.world.now;
+    return this.#context.stage.world.now;
   }
 
   #keys(): string[] {
@@ -133,7 +133,7 @@ export class Scripts {
 
   #count(what: 'scripts' | 'execs'): void {
     this.counts[what]++;
-    const { leaders } = this.#works.stage;
+    const { leaders } = this.#context.stage;
     if (what === 'scripts' && [...leaders].some(({ store, host }) => store === 'js' && host.up))
       this.counts['scripts led by the store in JavaScript']++;
   }
@@ -141,7 +141,7 @@ export class Scripts {
   // Pipelines
 
   #pipeline(): Request[] {
-    const { random } = this.#works;
+    const { random } = this.#context;
     return Array.from({ length: random.integer(1, maxPipeline) }, () => {
       const dice = random.float();
       if (dice < 0.35) return this.#script(random.chance(0.3) ? `EVALSHA ${appendDigest}` : undefined);
@@ -175,14 +175,14 @@ export class Scripts {
 
   #read(byScript: boolean): Request {
     const keys = this.#keys();
-    const call = byScript ? `${this.#works.random.pick(['EVAL', 'EVAL_RO'])} ${readScript} ${keys.length}` : 'MGET';
+    const call = byScript ? `${this.#context.random.pick(['EVAL', 'EVAL_RO'])} ${readScript} ${keys.length}` : 'MGET';
     const stepsOf = (reply: string) => listsOf(reply).map((list, i): Step => ({ kind: 'read', key: keys[i]!, list }));
     return { lines: [`${call} ${keys.join(' ')}`], possible: [], stepsOf };
   }
 
   /** Sends requests without waiting for replies, some of them a moment later, and records each by its reply. */
   #send(id: number, client: SimClient, requests: readonly Request[], done: () => void): void {
-    const { random, stage, counts } = this.#works;
+    const { random, stage, counts } = this.#context;
     const answered = countdown(requests.length, done);
     let follows: Transaction | undefined;
     const sendFrom = (position: number): void => {
@@ -213,7 +213,7 @@ export class Scripts {
   }
 
   /** Reads two lists after WATCH. EXEC takes effect only if both are still the same then. */
-  #watched(id: number, client: SimClient, done: () => void): void {
+  #runWatchedTransaction(id: number, client: SimClient, done: () => void): void {
     const [from, to] = [this.#lists.key(), this.#lists.key()];
     let first: string | null | undefined;
     client.send(`WATCH ${from} ${to}`, () => {});
@@ -223,7 +223,7 @@ export class Scripts {
     client.send(`GET ${to}`, (reply) => {
       const second = textOf(reply);
       if (first === undefined || second === undefined) {
-        countReply(this.#works.counts, reply);
+        countReply(this.#context.counts, reply);
         client.close();
         done();
         return;
@@ -232,7 +232,7 @@ export class Scripts {
       const list = parse(second);
       const steps: Step[] = [{ kind: 'read', key: from, list: parse(first) }, { kind: 'read', key: to, list }, append];
       // The kernel checks the watched keys for SET, and the executor for a script.
-      const set = this.#works.random.pick(['SET', "EVAL return(redis.call('SET',KEYS[1],ARGV[1])) 1"]);
+      const set = this.#context.random.pick(['SET', "EVAL return(redis.call('SET',KEYS[1],ARGV[1])) 1"]);
       const lines = [`${set} ${to} ${format([...list, append.value])}`];
       this.#send(id, client, [inMulti({ lines, possible: steps, stepsOf: () => steps })], done);
     });
@@ -242,11 +242,11 @@ export class Scripts {
 
   /** Takes one step on a connection: joins the session, or sends the current scripts, also those with a reply. */
   #sendSequenced(client: SimClient, done: () => void): void {
-    if (this.#holder !== client) {
+    if (this.#sessionConnection !== client) {
       this.#join(client, done);
       return;
     }
-    const { random } = this.#works;
+    const { random } = this.#context;
     if (this.#sequenced.length === 0)
       this.#sequenced = Array.from({ length: random.integer(1, 2) }, (_, at) => ({
         sequence: this.#sequence + at,
@@ -277,13 +277,13 @@ export class Scripts {
   #join(client: SimClient, done: () => void): void {
     client.send(this.#session === undefined ? 'SESSION' : `SESSION ${this.#session}`, (reply) => {
       this.#session ??= /^\(integer\) (\d+)$/.exec(reply ?? '')?.[1];
-      if (outcomeOf(reply) === 'acknowledged') this.#holder = client;
+      if (outcomeOf(reply) === 'acknowledged') this.#sessionConnection = client;
       done();
     });
   }
 
-  #noteReply(script: Sequenced, reply: string | undefined): void {
-    const outcome = countReply(this.#works.counts, reply);
+  #noteReply(script: SequencedScript, reply: string | undefined): void {
+    const outcome = countReply(this.#context.counts, reply);
     if (outcome === 'unknown') script.isUnknown = true;
     if (outcome !== 'acknowledged') return;
     const first = script.answer?.reply;

@@ -4,19 +4,19 @@
  */
 import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
-import { countdown, countReply, type Works, work } from './worker.js';
+import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 /** A counter is replaced by a new one after this many uses. */
 const usesOfCounter = 60;
 
 export class Singles {
-  readonly #works: Works;
+  readonly #context: WorkloadContext;
   readonly #counters = new CounterChecker();
   readonly #once = new WriteOnceChecker();
   #written = 0;
 
-  constructor(works: Works) {
-    this.#works = works;
+  constructor(context: WorkloadContext) {
+    this.#context = context;
   }
 
   start(clients: number): void {
@@ -24,9 +24,9 @@ export class Singles {
   }
 
   #client(id: number): void {
-    const { random, counts } = this.#works;
+    const { random, counts } = this.#context;
     let uses = 0;
-    work(this.#works, (client, done) => {
+    startWorker(this.#context, (client, done) => {
       const key = `counter-${id}-${Math.floor(uses++ / usesOfCounter)}`;
       const count = random.integer(1, 3);
       const one = countdown(count, done);

@@ -13,7 +13,7 @@ interface Counts {
 }
 
 /** The state that all workloads share. */
-export interface Works {
+export interface WorkloadContext {
   readonly stage: Stage;
   readonly random: SeededRandom;
   readonly restMs: number;
@@ -28,7 +28,7 @@ export interface Works {
 export const refusal = /^ERR (CLUSTERDOWN|TRYAGAIN|MISCONF|.*older program)/;
 
 /** Replies after which a sequenced command is sent again: this attempt had no effect, or its outcome is unknown. */
-export const undecided = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost|disk-full) )/;
+export const retryableReply = /^(UNKNOWN |ERR (no-leader|timeout|stopping|busy|lost|disk-full) )/;
 
 /** The outcome of a command: unknown after `UNKNOWN` or without a reply; refused, without any effect, after `ERR`. */
 export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused' | 'unknown' {
@@ -40,23 +40,23 @@ export function outcomeOf(reply: string | undefined): 'acknowledged' | 'refused'
  * Starts a client: calls `burst` again and again, with an open connection. `burst` calls `done` at its end. Only nodes
  * with the kernel speak RESP and know the commands of Redis.
  */
-export function work(
-  works: Works,
+export function startWorker(
+  context: WorkloadContext,
   burst: (client: SimClient, done: () => void) => void,
   protocol: Protocol = 'line',
-  restMs = works.restMs,
+  restMs = context.restMs,
   needsKernel = protocol === 'resp',
 ): void {
-  const { stage, random } = works;
+  const { stage, random } = context;
   const nodes = stage.nodes.filter(({ store }) => !needsKernel || store !== 'js');
   if (nodes.length === 0) return;
   const { timers } = stage.cluster.clients;
   let client: SimClient | undefined;
-  works.active++;
+  context.active++;
   const next = (): void => {
-    if (works.over) {
+    if (context.over) {
       client?.close();
-      works.active--;
+      context.active--;
       return;
     }
     if (!client || client.closed || random.chance(0.02)) {

@@ -29,7 +29,7 @@ const maxLagMs = 1_000;
 /** A request is overdue when slow readers have filled the pool for this much of its wait. */
 export const maxBlockedMs = 8_000;
 /** Waiters admitted per loop iteration. Admitting all at once would exceed the limit, and delay heartbeats. */
-const admittedTogether = 4;
+const admitBatchSize = 4;
 
 /** The multiple of the limit from which each use waits. So reads always leave room for the replies of writes. */
 const levels = { read: 1, write: 1.5 };
@@ -93,7 +93,7 @@ export class Pool {
   /** A clock that runs only while requests wait, and slow readers alone fill the pool. */
   blockedMs = 0;
   /** The number of requests that wait in the throttle's own queue (throttle.ts). */
-  heldBack = 0;
+  throttledCount = 0;
   readonly limitBytes: number;
   readonly #defer: Timers['defer'];
   readonly #watch: () => void;
@@ -114,7 +114,9 @@ export class Pool {
   }
 
   get waiters(): number {
-    return this.#reservations.size + this.#awaitingSpace.read.length + this.#awaitingSpace.write.length + this.heldBack;
+    return (
+      this.#reservations.size + this.#awaitingSpace.read.length + this.#awaitingSpace.write.length + this.throttledCount
+    );
   }
 
   hasSpace(use: Use = 'read'): boolean {
@@ -168,7 +170,7 @@ export class Pool {
     }
     assert(lease.bytes >= 0 && this.bytes >= 0, 'client memory: more is released than was leased');
     assert(this.#leases.size > 0 || this.bytes === 0, 'client memory: bytes are left without a lease');
-    if (bytes < 0 && this.waiters > this.heldBack) this.#admitSoon();
+    if (bytes < 0 && this.waiters > this.throttledCount) this.#admitSoon();
   }
 
   #isOldest(lease: Lease): boolean {
@@ -202,12 +204,12 @@ export class Pool {
       reservation.granted();
     }
     for (const use of uses.filter((one) => this.hasSpace(one))) {
-      for (const { resolve } of this.#awaitingSpace[use].splice(0, admittedTogether)) resolve();
+      for (const { resolve } of this.#awaitingSpace[use].splice(0, admitBatchSize)) resolve();
       if (this.#awaitingSpace[use].length > 0) this.#admitSoon();
     }
   }
 
-  get #isAwaited(): boolean {
+  get #hasBlockedWaiters(): boolean {
     for (const [lease, { bytes }] of this.#reservations) if (!this.#fits(lease, bytes)) return true;
     return uses.some((use) => this.#awaitingSpace[use].length > 0 && !this.hasSpace(use));
   }
@@ -222,14 +224,14 @@ export class Pool {
     const held = [...this.#leases].filter(({ holder }) => holder);
     const awaited = held.filter(measureProgress);
     const stalled = awaited.filter(({ stallMs }) => stallMs >= maxStallMs);
-    if (this.#isAwaited) this.#limitSubscribers();
-    for (const lease of stalled.sort(largestFirst)) if (lease.bytes > 0 && this.#isAwaited) evict(lease);
+    if (this.#hasBlockedWaiters) this.#limitSubscribers();
+    for (const lease of stalled.sort(largestFirst)) if (lease.bytes > 0 && this.#hasBlockedWaiters) evict(lease);
     this.#limitSlowReaders(awaited.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
     return held.length > 0;
   }
 
   #limitSlowReaders(slow: Lease[]): void {
-    if (!this.#isAwaited || slow.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
+    if (!this.#hasBlockedWaiters || slow.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
     this.blockedMs += tickMs;
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
     const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
@@ -247,7 +249,7 @@ export class Pool {
     const lagging = this.subscribers.filter(({ holder }) => holder!.isAwaited());
     for (const lease of lagging) lease.delayMs += tickMs;
     for (const lease of lagging) {
-      if (lease.delayMs < maxSubscriberDelayMs || !this.#isAwaited) break;
+      if (lease.delayMs < maxSubscriberDelayMs || !this.#hasBlockedWaiters) break;
       evict(lease);
     }
   }

@@ -127,7 +127,7 @@ export class Connection {
   }
 
   /** Records that an unanswered command got a reply of `length` bytes. */
-  answered(length: number): void {
+  recordReply(length: number): void {
     this.unanswered--;
     if (length > this.longestReplyBytes) this.longestReplyBytes = length;
     if (this.unanswered > 0) return;

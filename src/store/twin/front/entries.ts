@@ -7,7 +7,7 @@
  */
 
 import type { Origin } from '../../store.js';
-import { type GiveUp, type SealedEntry, StoreEvent } from '../../store.js';
+import { type GiveUpReason, type SealedEntry, StoreEvent } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import type { OwnEntries } from '../apply.js';
 import { type CommandSink, ignoreReplies } from '../operations.js';
@@ -18,14 +18,14 @@ import type { Reads, View } from './reads.js';
 import type { Replies } from './replies.js';
 
 /** An undecided sealed entry; or the items of an open entry that was given up (sequence 0). */
-interface Sealed {
+interface UndecidedEntry {
   readonly sequence: number;
   items: ItemList;
   /** Set when the entry was given up: the replies to its reads and to its writes. */
   givenUp: { readonly forReads: string; readonly forWrites: string } | undefined;
 }
 
-interface Deferred {
+interface DeferredOutput {
   readonly connection: Connection | undefined;
   /** A reply, or the number of the entry to which the event refers. */
   readonly line: string | number;
@@ -39,14 +39,14 @@ export class Entries implements OwnEntries, CommandSink {
   private readonly reads: Reads;
   private readonly newest: View;
   /** Undecided entries in order, including those that were given up while still open (sequence 0). */
-  private readonly sealed: Sealed[] = [];
+  private readonly sealed: UndecidedEntry[] = [];
   private lastSequence = 0;
-  /** The last own sequence that has taken effect. Batches and commands of the node have no `Sealed`. */
-  private decided = 0;
+  /** The last own sequence that has taken effect. Batches and commands of the node have no `UndecidedEntry`. */
+  private lastDecided = 0;
   /** Items of the own entry that is being applied, and the position of the next unanswered one. */
   private applying: ItemList | undefined;
   private at = 0;
-  private deferred: Deferred[] = [];
+  private deferred: DeferredOutput[] = [];
 
   /** `newest` is the state between two commands of an entry. */
   constructor(origin: Origin, texts: Texts, replies: Replies, reads: Reads, newest: View) {
@@ -71,29 +71,29 @@ export class Entries implements OwnEntries, CommandSink {
   }
 
   /** See `Store.giveUp`. For an entry that was already given up or decided, only returns the empty entry again. */
-  giveUp(sequence: number, why: GiveUp, mayHaveLeft: boolean): SealedEntry {
+  giveUp(sequence: number, why: GiveUpReason, mayHaveLeft: boolean): SealedEntry {
     const sealed = this.sealed.find((one) => one.sequence === sequence);
     if (sealed !== undefined && sealed.givenUp === undefined) {
       const { stoppingUnknown, writeTimeout } = this.texts.fixed;
       const unknown = why === 'stopping' ? stoppingUnknown : writeTimeout;
       const forReads = this.reads.failure(why);
       sealed.givenUp = { forReads, forWrites: mayHaveLeft ? unknown : forReads };
-      this.settle();
+      this.answerGivenUp();
     }
     return this.open.empty(sequence);
   }
 
   /** See `Store.giveUpOpen`. */
-  giveUpOpen(why: GiveUp): void {
+  giveUpOpen(why: GiveUpReason): void {
     if (this.open.commands === 0) return;
     const givenUp = { forReads: this.reads.failure(why), forWrites: this.reads.failure(why) };
     this.sealed.push({ sequence: 0, items: this.open.items, givenUp });
     this.open.clear();
-    this.settle();
+    this.answerGivenUp();
   }
 
   /** Answers the entries that were given up, as long as all earlier entries are decided and answered. */
-  private settle(): void {
+  private answerGivenUp(): void {
     if (this.applying !== undefined || this.deferred.length > 0) return;
     for (const sealed of this.sealed) {
       if (sealed.givenUp === undefined) break;
@@ -101,12 +101,12 @@ export class Entries implements OwnEntries, CommandSink {
     }
     while (this.sealed[0]?.sequence === 0) this.sealed.shift();
     this.replies.failing = true;
-    this.handOut();
+    this.emitDeferred();
     this.replies.failing = false;
   }
 
   /** Queues the replies for an entry that was given up, and removes its items. */
-  private deferGivenUp(sealed: Sealed, givenUp: NonNullable<Sealed['givenUp']>): void {
+  private deferGivenUp(sealed: UndecidedEntry, givenUp: NonNullable<UndecidedEntry['givenUp']>): void {
     const { items } = sealed;
     sealed.items = new ItemList();
     for (let at = 0; at < items.length; at++) {
@@ -115,7 +115,11 @@ export class Entries implements OwnEntries, CommandSink {
   }
 
   /** The reply to an item whose entry was given up. Constants keep their reply. */
-  private givenUpLine(items: ItemList, at: number, { forReads, forWrites }: NonNullable<Sealed['givenUp']>): string {
+  private givenUpLine(
+    items: ItemList,
+    at: number,
+    { forReads, forWrites }: NonNullable<UndecidedEntry['givenUp']>,
+  ): string {
     const kind = items.kinds[at];
     if (kind === ItemKind.constant) return items.args[at] as string;
     return kind === ItemKind.command ? forWrites : forReads;
@@ -141,8 +145,8 @@ export class Entries implements OwnEntries, CommandSink {
       const sealed = this.sealed.shift()!;
       this.deferGivenUp(sealed, sealed.givenUp ?? { forReads: readLost, forWrites: writeLost });
     }
-    while (this.decided < Math.min(sequence, this.lastSequence)) {
-      this.deferred.push({ connection: undefined, line: ++this.decided, event: StoreEvent.applied });
+    while (this.lastDecided < Math.min(sequence, this.lastSequence)) {
+      this.deferred.push({ connection: undefined, line: ++this.lastDecided, event: StoreEvent.applied });
     }
   }
 
@@ -191,23 +195,23 @@ export class Entries implements OwnEntries, CommandSink {
     this.before();
     this.applying = undefined;
     if (sequence > this.lastSequence) return;
-    this.decided = sequence;
+    this.lastDecided = sequence;
     this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.applied });
   }
 
   gap(sequence: number): void {
-    const undecided = sequence > this.decided && sequence <= this.lastSequence;
+    const undecided = sequence > this.lastDecided && sequence <= this.lastSequence;
     if (undecided) this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.gap });
   }
 
   /** Hands out the replies of the entries that were just published. */
   flush(): void {
     if (this.deferred.length === 0) return;
-    this.handOut();
-    this.settle();
+    this.emitDeferred();
+    this.answerGivenUp();
   }
 
-  private handOut(): void {
+  private emitDeferred(): void {
     const { deferred } = this;
     this.deferred = [];
     for (const { connection, line, event } of deferred) {

@@ -8,9 +8,9 @@
 import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
 import { latin1View } from '../../../base/latin1.js';
 import { type Command, usageError } from '../../../protocol/commands.js';
-import { type DatabaseMode, isMarked, storedKey } from '../../../protocol/databases.js';
-import { isNumber } from '../../session-record.js';
-import { type GiveUp, StoreEvent, type StoreLimits } from '../../store.js';
+import { type DatabaseMode, hasDatabaseMark, storedKey } from '../../../protocol/databases.js';
+import { isSessionNumber } from '../../session-record.js';
+import { type GiveUpReason, StoreEvent, type StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
 import type { Table } from '../table.js';
 import { commandNamed, helpReply, parseInteger, splitArgs } from '../text.js';
@@ -27,7 +27,7 @@ const MAX_CONNECTIONS = 65_535;
 /** `feed` parses at once when this many unparsed bytes are staged. */
 const STAGING_BYTES = 4_194_304;
 /** Once the open entry's expected replies reach this size, further reads wait until their connection is idle. */
-const MAX_REPLIES = 4_194_304;
+const MAX_REPLY_BYTES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
 const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
@@ -175,7 +175,7 @@ export class Front {
     }
   }
 
-  refuseHeld(since: number, why: GiveUp): void {
+  refuseHeld(since: number, why: GiveUpReason): void {
     this.refusal = { since, line: this.parts.reads.failure(why) };
     this.entryClosed();
   }
@@ -226,8 +226,8 @@ export class Front {
   private advance(connection: Connection): void {
     if (connection.closed) return;
     const { output } = this.parts.replies;
-    const before = output.waiting;
-    const enough = () => output.full || output.waiting - before >= QUOTA_BYTES;
+    const before = output.queuedBytes;
+    const enough = () => output.full || output.queuedBytes - before >= QUOTA_BYTES;
     while (!connection.ended && !connection.blocked && !enough() && this.nextLine(connection));
     if (enough() && !connection.ended && connection.pending > 0) this.enqueue(connection);
     const held = connection.blocked && !connection.ended && connection.pending > 0;
@@ -249,11 +249,11 @@ export class Front {
   /** Dispatches the next line. False when there is no complete line, or the line has to wait. */
   private nextLine(connection: Connection): boolean {
     const line = connection.peekLine();
-    if (line === undefined) return this.noLine(connection);
+    if (line === undefined) return this.onIncompleteLine(connection);
     if (line.length > this.parts.limits.maxLine) return this.lineTooLong(connection);
     // Unlike the kernel, this front does not tell long replies from short ones.
     if (this.holdsLongReplies) return this.waitUntilSealed(connection);
-    if (!this.place(connection, line) && !this.refuseLate(connection)) return false;
+    if (!this.dispatchLine(connection, line) && !this.refuseLate(connection)) return false;
     this.parsed++;
     connection.consume();
     return true;
@@ -266,7 +266,7 @@ export class Front {
   private refuseLate(connection: Connection): boolean {
     if (!this.waitedTooLong) return false;
     this.waitedTooLong = false;
-    if (!this.constant(connection, this.refusal.line)) return false;
+    if (!this.replyConstant(connection, this.refusal.line)) return false;
     this.endTransaction(connection);
     return true;
   }
@@ -277,18 +277,18 @@ export class Front {
     return this.waitedTooLong;
   }
 
-  private noLine(connection: Connection): boolean {
+  private onIncompleteLine(connection: Connection): boolean {
     // One byte more than the limit, because the last byte may be the \r of the line end.
     if (connection.pending > this.parts.limits.maxLine + 1) return this.lineTooLong(connection);
     if (!connection.finished || connection.pending === 0) return false;
-    if (!this.constant(connection, this.parts.texts.fixed.cutLine)) return false;
+    if (!this.replyConstant(connection, this.parts.texts.fixed.cutLine)) return false;
     this.parsed++;
     connection.dropInput();
     return false;
   }
 
   private lineTooLong(connection: Connection): boolean {
-    if (!this.constant(connection, this.parts.texts.fixed.lineTooLong)) return false;
+    if (!this.replyConstant(connection, this.parts.texts.fixed.lineTooLong)) return false;
     this.parsed++;
     connection.ended = true;
     connection.dropInput();
@@ -296,43 +296,44 @@ export class Front {
   }
 
   /** Parses and dispatches a line. False when the line has to wait; the connection notes the reason. */
-  private place(connection: Connection, line: string): boolean {
+  private dispatchLine(connection: Connection, line: string): boolean {
     const { args } = this;
     const { texts } = this.parts;
     // Any input counts as activity, even an invalid line.
     if (connection.transaction !== undefined) connection.transaction.lastMs = this.nowMs;
     const bad = splitArgs(line, args);
-    if (bad !== undefined) return this.constant(connection, texts.fixed[bad]);
-    if (args.length === 0) return this.constant(connection, texts.fixed.emptyLine);
+    if (bad !== undefined) return this.replyConstant(connection, texts.fixed[bad]);
+    if (args.length === 0) return this.replyConstant(connection, texts.fixed.emptyLine);
     const command = commandNamed(args[0]!);
-    if (command === undefined) return this.constant(connection, texts.arg('unknownCommand', args[0]!));
-    if (!argumentsFit(command, args)) return this.constant(connection, usageError(command));
-    if (command.name === 'SEQ') return this.placeSequenced(connection, command);
-    if (command.kernelOnly) return this.constant(connection, texts.arg('kernelOnly', command.name));
+    if (command === undefined) return this.replyConstant(connection, texts.arg('unknownCommand', args[0]!));
+    if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
+    if (command.name === 'SEQ') return this.dispatchSequenced(connection, command);
+    if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
     const { transaction } = connection;
-    if (transaction !== undefined) return this.placeInTransaction(connection, transaction, command);
+    if (transaction !== undefined) return this.dispatchInTransaction(connection, transaction, command);
     if (command.name === 'COMMIT' || command.name === 'ROLLBACK') {
-      return this.constant(connection, texts.arg('noTransaction', command.name));
+      return this.replyConstant(connection, texts.arg('noTransaction', command.name));
     }
     const error = this.argumentError(command);
-    if (error !== undefined) return this.constant(connection, error);
-    return this.placeCommand(connection, command);
+    if (error !== undefined) return this.replyConstant(connection, error);
+    return this.dispatchCommand(connection, command);
   }
 
   /** Dispatches a line of the form SEQ n [FROM m] command. */
-  private placeSequenced(connection: Connection, seq: Command): boolean {
+  private dispatchSequenced(connection: Connection, seq: Command): boolean {
     const { args } = this;
     const { texts } = this.parts;
     const number = sessionNumber(args[1]!);
-    if (number === 0) return this.constant(connection, texts.arg('seqNumber', args[1]!));
+    if (number === 0) return this.replyConstant(connection, texts.arg('seqNumber', args[1]!));
     const hasFrom = /^from$/i.test(args[2]!);
-    if (hasFrom && args.length < 5) return this.constant(connection, usageError(seq));
+    if (hasFrom && args.length < 5) return this.replyConstant(connection, usageError(seq));
     const from = hasFrom ? sessionNumber(args[3]!) : 0;
-    if (hasFrom && (from === 0 || from > number)) return this.constant(connection, texts.arg('seqNumber', args[3]!));
+    if (hasFrom && (from === 0 || from > number))
+      return this.replyConstant(connection, texts.arg('seqNumber', args[3]!));
     args.splice(0, hasFrom ? 4 : 2);
     if (/^ordered$/i.test(args[0]!)) {
-      if (args.length === 1) return this.constant(connection, usageError(seq));
-      return this.lacks(connection, args[0]!, commandNamed(args[1]!)?.name === 'COMMIT');
+      if (args.length === 1) return this.replyConstant(connection, usageError(seq));
+      return this.refuseKernelOnly(connection, args[0]!, commandNamed(args[1]!)?.name === 'COMMIT');
     }
     this.sequence = { session: connection.session, number, from };
     const placed = this.sequencedCommand(connection);
@@ -345,24 +346,24 @@ export class Front {
     const { texts } = this.parts;
     const { transaction } = connection;
     const command = commandNamed(args[0]!);
-    if (command === undefined) return this.constant(connection, texts.arg('unknownCommand', args[0]!));
-    if (!argumentsFit(command, args)) return this.constant(connection, usageError(command));
-    if (command.kernelOnly) return this.constant(connection, texts.arg('kernelOnly', command.name));
-    if (!command.takesSequence) return this.constant(connection, texts.arg('seqCommand', command.name));
+    if (command === undefined) return this.replyConstant(connection, texts.arg('unknownCommand', args[0]!));
+    if (!argumentsFit(command, args)) return this.replyConstant(connection, usageError(command));
+    if (command.kernelOnly) return this.replyConstant(connection, texts.arg('kernelOnly', command.name));
+    if (!command.takesSequence) return this.replyConstant(connection, texts.arg('seqCommand', command.name));
     const isCommit = command.name === 'COMMIT';
     if (transaction !== undefined && !isCommit) {
-      return this.constant(
+      return this.replyConstant(
         connection,
         transaction.expired ? texts.fixed.transactionExpired : texts.fixed.seqInTransaction,
       );
     }
-    if (connection.session === 0) return this.constant(connection, texts.fixed.noSession);
+    if (connection.session === 0) return this.replyConstant(connection, texts.fixed.noSession);
     if (isCommit) {
       const open = transaction !== undefined && !transaction.expired;
       return open ? this.commit(connection, transaction) : this.fence(connection);
     }
     const error = this.argumentError(command);
-    return error === undefined ? this.write(connection, command) : this.constant(connection, error);
+    return error === undefined ? this.write(connection, command) : this.replyConstant(connection, error);
   }
 
   /**
@@ -373,11 +374,11 @@ export class Front {
     if (!this.entryOpen(connection)) return false;
     this.endTransaction(connection);
     this.encode().fence();
-    return this.encodedFor(connection);
+    return this.trackEncoded(connection);
   }
 
   /** SESSION runs alone, because later commands depend on its result. */
-  private attach(connection: Connection): boolean {
+  private attachSession(connection: Connection): boolean {
     if (connection.unanswered > 0) return this.waitUntilIdle(connection);
     if (!this.entryOpen(connection)) return false;
     const { open } = this.parts.entries;
@@ -385,30 +386,30 @@ export class Front {
     connection.session = 0;
     connection.barrier = true;
     open.session(this.args.length === 1 ? 0 : sessionNumber(this.args[1]!));
-    return this.encodedFor(connection);
+    return this.trackEncoded(connection);
   }
 
-  private placeCommand(connection: Connection, command: Command): boolean {
+  private dispatchCommand(connection: Connection, command: Command): boolean {
     const { args } = this;
     switch (command.name) {
       case 'PING':
-        return this.constant(connection, this.parts.texts.fixed.pong);
+        return this.replyConstant(connection, this.parts.texts.fixed.pong);
       case 'HELP':
         return this.help(connection);
       case 'GET':
-        return args.length > 2 ? this.stale(connection) : this.ask(connection, ItemKind.get, args[1]);
+        return args.length > 2 ? this.readStale(connection) : this.queueRead(connection, ItemKind.get, args[1]);
       case 'TTL':
-        return this.ask(connection, ItemKind.ttl, args[1]);
+        return this.queueRead(connection, ItemKind.ttl, args[1]);
       case 'PTTL':
-        return this.ask(connection, ItemKind.pttl, args[1]);
+        return this.queueRead(connection, ItemKind.pttl, args[1]);
       case 'MGET':
-        return this.ask(connection, ItemKind.mget, args.slice(1));
+        return this.queueRead(connection, ItemKind.mget, args.slice(1));
       case 'EXISTS':
-        return this.ask(connection, ItemKind.exists, args.slice(1));
+        return this.queueRead(connection, ItemKind.exists, args.slice(1));
       case 'COUNT':
-        return this.ask(connection, ItemKind.count, undefined);
+        return this.queueRead(connection, ItemKind.count, undefined);
       case 'SESSION':
-        return this.attach(connection);
+        return this.attachSession(connection);
       case 'BEGIN':
         return this.barrierRead(connection, ItemKind.begin, undefined);
       case 'KEYS':
@@ -420,29 +421,29 @@ export class Front {
 
   private help(connection: Connection): boolean {
     const arg = this.args[1];
-    return this.constant(connection, helpReply(arg) ?? this.parts.texts.arg('unknownCommand', arg!));
+    return this.replyConstant(connection, helpReply(arg) ?? this.parts.texts.arg('unknownCommand', arg!));
   }
 
   /**
    * Answers GET STALE from this node's published state, once the connection is idle. So a connection never reads a
    * state older than its own writes.
    */
-  private stale(connection: Connection): boolean {
+  private readStale(connection: Connection): boolean {
     if (connection.mode !== Mode.idle) return this.waitUntilIdle(connection);
     const { reads, replies, texts, isUnloaded } = this.parts;
-    if (this.refusesStale) return this.constant(connection, texts.fixed.noLeader);
+    if (this.refusesStale) return this.replyConstant(connection, texts.fixed.noLeader);
     replies.send(connection, isUnloaded() ? texts.fixed.notLoaded : reads.stale(this.args[1]!));
     return true;
   }
 
   /** Answers a command whose reply is already known: at once if the connection is idle, otherwise in order. */
-  private constant(connection: Connection, line: string): boolean {
-    if (connection.mode !== Mode.idle) return this.ask(connection, ItemKind.constant, line);
+  private replyConstant(connection: Connection, line: string): boolean {
+    if (connection.mode !== Mode.idle) return this.queueRead(connection, ItemKind.constant, line);
     this.parts.replies.send(connection, line);
     return true;
   }
 
-  private ask(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
+  private queueRead(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
     const { open } = this.parts.entries;
     if (kind !== ItemKind.constant && this.isLate(connection)) return false;
     const since = connection.waitsSinceMs || this.nowMs;
@@ -450,7 +451,7 @@ export class Front {
       this.parts.reads.gathering.push(connection, kind, args, since);
       connection.mode = Mode.reading;
     } else {
-      if (open.commands === 0 || open.replies >= MAX_REPLIES) return this.waitUntilIdle(connection);
+      if (open.commands === 0 || open.replies >= MAX_REPLY_BYTES) return this.waitUntilIdle(connection);
       let expected = kind === ItemKind.get ? this.expectedBytes(connection, args as string) : 0;
       if (kind === ItemKind.mget)
         for (const key of args as readonly string[]) expected += this.expectedBytes(connection, key);
@@ -474,7 +475,7 @@ export class Front {
 
   private barrierRead(connection: Connection, kind: ItemKind, args: ItemArgs): boolean {
     if (connection.unanswered > 0) return this.waitUntilIdle(connection);
-    connection.barrier = this.ask(connection, kind, args);
+    connection.barrier = this.queueRead(connection, kind, args);
     return connection.barrier;
   }
 
@@ -516,7 +517,7 @@ export class Front {
     return false;
   }
 
-  private encodedFor(connection: Connection): true {
+  private trackEncoded(connection: Connection): true {
     this.parts.entries.open.items.push(connection, ItemKind.command, undefined, connection.waitsSinceMs || this.nowMs);
     connection.mode = Mode.writing;
     connection.longestWriteBytes = Math.max(
@@ -530,7 +531,7 @@ export class Front {
 
   private write(connection: Connection, command: Command): boolean {
     if (command.name === 'DEL') return this.del(connection);
-    if (this.deletionsOnly) return this.constant(connection, this.parts.texts.fixed.diskFull);
+    if (this.deletionsOnly) return this.replyConstant(connection, this.parts.texts.fixed.diskFull);
     if (!this.entryOpen(connection, command.name === 'PERSIST')) return false;
     const { args } = this;
     const open = this.encode();
@@ -541,7 +542,7 @@ export class Front {
     } else if (command.name === 'PERSIST') open.persist(key);
     else if (command.name === 'INCR') open.incr(key, BigInt(args[2] ?? '1'));
     else open.cas(key, args[2]!, args[3]!);
-    return this.encodedFor(connection);
+    return this.trackEncoded(connection);
   }
 
   /** DEL takes as many keys as fit into a line, so it is the only command that may not fit into the entry. */
@@ -549,54 +550,54 @@ export class Front {
     const { open } = this.parts.entries;
     let bytes = this.sequenceBytes;
     for (let at = 1; at < this.args.length; at++) bytes += HEAD_BYTES + pad4(this.args[at]!.length);
-    if (!open.canHold(bytes)) return this.constant(connection, this.parts.texts.fixed.transactionTooLarge);
+    if (!open.canHold(bytes)) return this.replyConstant(connection, this.parts.texts.fixed.transactionTooLarge);
     if (!this.entryOpen(connection)) return false;
     if (!open.fits(bytes)) return this.waitUntilSealed(connection);
     this.encode().del(this.args.slice(1));
-    return this.encodedFor(connection);
+    return this.trackEncoded(connection);
   }
 
-  private placeInTransaction(connection: Connection, transaction: Transaction, command: Command): boolean {
+  private dispatchInTransaction(connection: Connection, transaction: Transaction, command: Command): boolean {
     const { fixed } = this.parts.texts;
     if (transaction.expired && !allowedWhenExpired.has(command.name)) {
       if (command.name === 'COMMIT') this.endTransaction(connection);
-      return this.constant(connection, fixed.transactionExpired);
+      return this.replyConstant(connection, fixed.transactionExpired);
     }
-    if (command.name === 'BEGIN') return this.constant(connection, fixed.inTransaction);
+    if (command.name === 'BEGIN') return this.replyConstant(connection, fixed.inTransaction);
     if (!command.inTransaction) {
-      return this.constant(connection, this.parts.texts.arg('notInTransaction', command.name));
+      return this.replyConstant(connection, this.parts.texts.arg('notInTransaction', command.name));
     }
     if (command.name === 'KEYS' || command.name === 'COUNT') {
-      return this.constant(connection, this.parts.texts.arg('kernelOnly', `${command.name} in a transaction`));
+      return this.replyConstant(connection, this.parts.texts.arg('kernelOnly', `${command.name} in a transaction`));
     }
     if (command.name === 'COMMIT') return this.commit(connection, transaction);
     if (command.name === 'ROLLBACK') {
       this.endTransaction(connection);
-      return this.constant(connection, fixed.ok);
+      return this.replyConstant(connection, fixed.ok);
     }
     if (command.name === 'PING' || command.name === 'HELP' || controls.has(command.name)) {
-      return this.placeCommand(connection, command);
+      return this.dispatchCommand(connection, command);
     }
     const refused = this.argumentError(command) ?? this.staleError(command);
-    return this.constant(connection, refused ?? this.parts.transactions.run(transaction, command, this.args));
+    return this.replyConstant(connection, refused ?? this.parts.transactions.run(transaction, command, this.args));
   }
 
   /** Refuses an option that only the kernel has. A refused COMMIT ends its transaction. */
-  private lacks(connection: Connection, option: string, isCommit: boolean): boolean {
-    if (!this.constant(connection, this.parts.texts.arg('kernelOnly', option))) return false;
+  private refuseKernelOnly(connection: Connection, option: string, isCommit: boolean): boolean {
+    if (!this.replyConstant(connection, this.parts.texts.arg('kernelOnly', option))) return false;
     if (isCommit) this.endTransaction(connection);
     return true;
   }
 
   private commit(connection: Connection, transaction: Transaction): boolean {
-    if (this.args.length > 1) return this.lacks(connection, this.args[1]!, true);
+    if (this.args.length > 1) return this.refuseKernelOnly(connection, this.args[1]!, true);
     const writes = transaction.writes.size > 0;
     if (!writes && this.sequence === undefined) {
       this.endTransaction(connection);
-      return this.constant(connection, this.parts.texts.fixed.ok);
+      return this.replyConstant(connection, this.parts.texts.fixed.ok);
     }
     if (this.deletionsOnly && [...transaction.writes.values()].some((write) => write !== undefined)) {
-      const refused = this.constant(connection, this.parts.texts.fixed.diskFull);
+      const refused = this.replyConstant(connection, this.parts.texts.fixed.diskFull);
       if (refused) this.endTransaction(connection);
       return refused;
     }
@@ -605,7 +606,7 @@ export class Front {
     if (writes) this.encode().commit(transaction);
     else this.encode().emptyCommit();
     this.endTransaction(connection);
-    return this.encodedFor(connection);
+    return this.trackEncoded(connection);
   }
 
   private begin(connection: Connection): void {
@@ -702,7 +703,7 @@ export class Front {
 
   /** Maps a key argument into database 0, the only one served. Returns an error while databases are being enabled. */
   private mapKey(at: number): string | undefined {
-    if (!isMarked(this.args[at]!)) return undefined;
+    if (!hasDatabaseMark(this.args[at]!)) return undefined;
     const { reads, texts } = this.parts;
     if (reads.databases === 'off') this.hasSeenMarkedKey = true;
     else this.args[at] = storedKey(0, this.args[at]!);
@@ -727,5 +728,5 @@ function argumentsFit(command: Command, args: readonly string[]): boolean {
 /** Parses the number of a session or of a sequence; 0 when the argument is not one. */
 function sessionNumber(arg: string): number {
   const number = Number(parseInteger(arg) ?? 0n);
-  return isNumber(number) ? number : 0;
+  return isSessionNumber(number) ? number : 0;
 }

@@ -17,9 +17,9 @@ const JOINED_BYTES = 1_048_576;
  * Parsing stops when this many bytes wait for the node. A call that answers reads returns when it has produced this
  * many.
  */
-export const ENOUGH_BYTES = 4_194_304;
+export const OUTPUT_LIMIT_BYTES = 4_194_304;
 
-interface Queued {
+interface QueuedOutput {
   readonly connection: Connection | undefined;
   /** 0 for replies. */
   readonly event: StoreEvent | 0;
@@ -28,18 +28,18 @@ interface Queued {
 }
 
 export class Output {
-  private queue: Queued[] = [];
+  private queue: QueuedOutput[] = [];
   private bytes = allocate(FIRST_BYTES);
   /** Bytes of replies that wait for the node. */
-  waiting = 0;
+  queuedBytes = 0;
 
   get full(): boolean {
-    return this.waiting >= ENOUGH_BYTES;
+    return this.queuedBytes >= OUTPUT_LIMIT_BYTES;
   }
 
   reply(connection: Connection, line: string): void {
     const last = this.queue[this.queue.length - 1];
-    this.waiting += line.length + 1;
+    this.queuedBytes += line.length + 1;
     const joins = last !== undefined && last.event === 0 && last.connection === connection;
     if (joins && last.text.length < JOINED_BYTES) last.text += `${line}\n`;
     else this.queue.push({ connection, event: 0, text: `${line}\n`, arg: 0 });
@@ -57,7 +57,7 @@ export class Output {
     const queue = this.queue;
     if (queue.length === 0) return;
     this.queue = [];
-    this.waiting = 0;
+    this.queuedBytes = 0;
     for (const { connection, event, text, arg } of queue) {
       if (connection?.closed) continue;
       const slot = connection?.slot ?? NO_SLOT;

@@ -5,16 +5,16 @@
 
 import { quote } from '../../../base/quote.js';
 import { type DatabaseMode, databaseOf } from '../../../protocol/databases.js';
-import type { Found, GiveUp } from '../../store.js';
+import type { GiveUpReason, LiveRecord } from '../../store.js';
 import type { Texts } from '../../texts.js';
-import { shown } from '../large.js';
+import { resolveLargeString } from '../large.js';
 import { isCollection } from '../steps.js';
 import type { Table } from '../table.js';
 import type { Connection } from './connection.js';
 import { DeferredReads, lineOf } from './deferred-reads.js';
 import { type ItemArgs, ItemKind, ItemList, type KeysQuery } from './items.js';
 import { KeysScan } from './keys.js';
-import { ENOUGH_BYTES } from './output.js';
+import { OUTPUT_LIMIT_BYTES } from './output.js';
 import type { Replies } from './replies.js';
 
 /** Keys that one slice looks up, and keys that KEYS processes in one slice. */
@@ -27,7 +27,7 @@ export const QUOTA_BYTES = 65_536;
 
 /** The state on which a read is evaluated. */
 export interface View {
-  find(key: string): Found | undefined;
+  find(key: string): LiveRecord | undefined;
   count(): number;
   /** Log time. */
   time(): number;
@@ -35,7 +35,7 @@ export interface View {
 
 export class Reads {
   /** Reads answered outside transactions. */
-  answered = 0;
+  answeredCount = 0;
   gathering = new ItemList();
   /** Called when a BEGIN is executed. */
   onBegin: (connection: Connection) => void = () => {};
@@ -46,7 +46,7 @@ export class Reads {
   private readonly published: View;
   /** The batch sealed last has a read that depends on the current log time: TTL, PTTL or BEGIN. */
   showTime = false;
-  private flight: ItemList | undefined;
+  private inFlightBatch: ItemList | undefined;
   private at = 0;
   private readonly deferred = new DeferredReads();
   databases: DatabaseMode = 'off';
@@ -60,7 +60,7 @@ export class Reads {
     this.replies = replies;
     this.maxReply = maxReply;
     this.published = {
-      find: (key) => shown(table, table.at(key, table.published, table.publishedTime), table.published),
+      find: (key) => resolveLargeString(table, table.at(key, table.published, table.publishedTime), table.published),
       count: () => table.publishedKeys,
       time: () => table.publishedTime,
     };
@@ -68,36 +68,36 @@ export class Reads {
 
   /** See `Store.sealReads`. */
   seal(): boolean {
-    if (this.flight !== undefined || this.gathering.length === 0) return false;
-    this.flight = this.gathering;
+    if (this.inFlightBatch !== undefined || this.gathering.length === 0) return false;
+    this.inFlightBatch = this.gathering;
     this.gathering = new ItemList();
-    this.showTime = this.flight.showsTime;
+    this.showTime = this.inFlightBatch.showsTime;
     this.at = 0;
     return true;
   }
 
   /** See `Store.evalReads`. */
   evaluate(): boolean {
-    const { flight } = this;
-    if (flight === undefined) return true;
+    const { inFlightBatch } = this;
+    if (inFlightBatch === undefined) return true;
     let left = SLICE_KEYS;
     const { output } = this.replies;
-    const enough = output.waiting + ENOUGH_BYTES;
-    while (this.at < flight.length) {
-      if (left <= 0 || output.waiting >= enough) return false;
-      left -= this.step(flight, this.at);
+    const enough = output.queuedBytes + OUTPUT_LIMIT_BYTES;
+    while (this.at < inFlightBatch.length) {
+      if (left <= 0 || output.queuedBytes >= enough) return false;
+      left -= this.step(inFlightBatch, this.at);
     }
-    this.flight = undefined;
+    this.inFlightBatch = undefined;
     return true;
   }
 
   /** See `Store.resumeReads`. */
   resume(): boolean {
     const { output } = this.replies;
-    const enough = output.waiting + ENOUGH_BYTES;
+    const enough = output.queuedBytes + OUTPUT_LIMIT_BYTES;
     let left = SLICE_KEYS;
     for (;;) {
-      if (left <= 0 || output.waiting >= enough) return false;
+      if (left <= 0 || output.queuedBytes >= enough) return false;
       const connection = this.deferred.next();
       if (connection === undefined) return true;
       left -= this.serve(connection);
@@ -106,16 +106,16 @@ export class Reads {
   }
 
   /** Number of connections that have deferred reads. */
-  get waiting(): number {
+  get deferredCount(): number {
     return this.deferred.connections.size;
   }
 
   /** Answers reads of one connection until its quota is used up. Returns the number of keys that this took. */
   private serve(connection: Connection): number {
     const { output } = this.replies;
-    const before = output.waiting;
+    const before = output.queuedBytes;
     let keys = 0;
-    while (connection.deferred !== undefined && keys < SLICE_KEYS && output.waiting - before < QUOTA_BYTES) {
+    while (connection.deferred !== undefined && keys < SLICE_KEYS && output.queuedBytes - before < QUOTA_BYTES) {
       const { deferred, deferredAt } = connection;
       const args = deferred.args[deferredAt];
       keys += Array.isArray(args) ? args.length : 1;
@@ -145,20 +145,20 @@ export class Reads {
   }
 
   /** See `Store.failReads`. */
-  fail(why: GiveUp): void {
+  fail(why: GiveUpReason): void {
     if (why === 'stopping') for (const connection of this.deferred.connections) this.failDeferred(connection);
-    const { flight } = this;
-    if (flight === undefined) return;
+    const { inFlightBatch } = this;
+    if (inFlightBatch === undefined) return;
     this.replies.failing = true;
-    for (; this.at < flight.length; this.at++) {
-      const connection = flight.connections[this.at]!;
-      const line = lineOf(flight, this.at, this.failure(why));
+    for (; this.at < inFlightBatch.length; this.at++) {
+      const connection = inFlightBatch.connections[this.at]!;
+      const line = lineOf(inFlightBatch, this.at, this.failure(why));
       // The error must follow the replies to the deferred reads.
       if (connection.deferred !== undefined) this.deferred.push(connection, ItemKind.constant, line);
       else this.replies.answer(connection, line);
     }
     this.replies.failing = false;
-    this.flight = undefined;
+    this.inFlightBatch = undefined;
   }
 
   private failDeferred(connection: Connection): void {
@@ -170,7 +170,7 @@ export class Reads {
   }
 
   /** The reply to a command that was given up and had no effect. */
-  failure(why: GiveUp): string {
+  failure(why: GiveUpReason): string {
     const { noLeader, readTimeout, stopping, diskFull, overloaded } = this.texts.fixed;
     if (why === 'overloaded') return overloaded;
     if (why === 'disk-full') return diskFull;
@@ -178,11 +178,11 @@ export class Reads {
   }
 
   /** Answers the item at `at`, or defers it. Returns the number of keys that this took. */
-  private step(flight: ItemList, at: number): number {
+  private step(inFlightBatch: ItemList, at: number): number {
     this.at++;
-    const connection = flight.connections[at]!;
-    const kind = flight.kinds[at]!;
-    const args = flight.args[at];
+    const connection = inFlightBatch.connections[at]!;
+    const kind = inFlightBatch.kinds[at]!;
+    const args = inFlightBatch.args[at];
     if (connection.closed) this.replies.answer(connection, '');
     else if (connection.paused || connection.deferred !== undefined) this.deferred.push(connection, kind, args);
     else {
@@ -199,13 +199,13 @@ export class Reads {
     if (kind === ItemKind.get) {
       const found = this.published.find(args as string);
       if (found !== undefined && found.value.length > SHORT_REPLY_BYTES) return undefined;
-      this.answered++;
+      this.answeredCount++;
       return valueLine(found, this.texts);
     }
     if (kind !== ItemKind.mget) return this.reply(connection, kind, args);
     const line = valueList(args as readonly string[], (key) => this.published.find(key), SHORT_REPLY_BYTES);
     if (line.length > SHORT_REPLY_BYTES) return undefined;
-    this.answered++;
+    this.answeredCount++;
     return line;
   }
 
@@ -226,7 +226,7 @@ export class Reads {
   /** Returns the reply to a constant, GET, TTL, PTTL, MGET, EXISTS or COUNT. */
   line(kind: ItemKind, args: ItemArgs, view: View): string {
     if (kind === ItemKind.constant) return args as string;
-    this.answered++;
+    this.answeredCount++;
     if (kind === ItemKind.count) return `(integer) ${view.count() - this.otherKeys(view)}`;
     if (kind === ItemKind.get) return valueLine(view.find(args as string), this.texts);
     if (kind === ItemKind.ttl || kind === ItemKind.pttl) {
@@ -239,7 +239,7 @@ export class Reads {
 
   /** Returns the reply to GET key STALE. */
   stale(key: string): string {
-    this.answered++;
+    this.answeredCount++;
     const found = this.published.find(key);
     if (isCollection(found)) return this.texts.fixed.wrongType;
     const value = found === undefined ? 'null' : quote(found.value);
@@ -252,7 +252,7 @@ export class Reads {
     this.scanner = connection;
     const { scan } = this;
     if (!scan.step(SLICE_LISTED)) return false;
-    this.answered++;
+    this.answeredCount++;
     this.endScan();
     this.deferred.answered(connection);
     this.replies.answer(connection, scan.text);
@@ -288,7 +288,7 @@ function countExisting(keys: readonly string[], view: Pick<View, 'find'>): numbe
   return count;
 }
 
-type Typed = Pick<Found, 'type' | 'value'>;
+type Typed = Pick<LiveRecord, 'type' | 'value'>;
 
 /** Returns the reply to GET. */
 export function valueLine(found: Typed | undefined, { fixed }: Texts): string {

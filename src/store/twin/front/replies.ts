@@ -34,7 +34,7 @@ export class Replies {
   answer(connection: Connection, line: string): void {
     const reply = this.limited(line);
     if (!connection.closed) this.output.reply(connection, reply);
-    connection.answered(reply.length);
+    connection.recordReply(reply.length);
     this.onAnswered(connection);
   }
 }

@@ -8,9 +8,9 @@
 import { HEAD_BYTES, OpFlag, pad4 } from '../../../base/format.js';
 import { allocate } from '../../../base/latin1.js';
 import type { Command } from '../../../protocol/commands.js';
-import type { Found, StoreLimits } from '../../store.js';
+import type { LiveRecord, StoreLimits } from '../../store.js';
 import type { Texts } from '../../texts.js';
-import { shown } from '../large.js';
+import { resolveLargeString } from '../large.js';
 import { ttlBytes } from '../operations.js';
 import { isCollection, isHead } from '../steps.js';
 import type { Table } from '../table.js';
@@ -32,7 +32,7 @@ export interface Expiry {
 
 interface Value {
   /** For a write, this is a string unless PERSIST rewrites the checked head of a collection. */
-  readonly type: Found['type'];
+  readonly type: LiveRecord['type'];
   readonly value: string;
   readonly expiry: Expiry | undefined;
 }
@@ -96,7 +96,7 @@ export class TransactionRunner {
    * be valid.
    */
   run(transaction: Transaction, command: Command, args: readonly string[]): string {
-    const checks = this.newChecks(transaction, dependsOn(command, args));
+    const checks = this.newChecks(transaction, dependencyKeys(command, args));
     const plan = this.plan(transaction, command, args);
     let size = transaction.size;
     for (const key of checks.keys()) size += HEAD_BYTES + pad4(key.length);
@@ -105,9 +105,9 @@ export class TransactionRunner {
       if (transaction.writes.has(key)) size -= writeSize(key, transaction.writes.get(key));
     }
     if (size > this.limits.maxTransaction) return this.texts.fixed.transactionTooLarge;
-    for (const [key, revision] of checks) transaction.checks.set(compact(key), revision);
+    for (const [key, revision] of checks) transaction.checks.set(copyString(key), revision);
     for (const [key, value] of plan.writes ?? []) {
-      transaction.writes.set(compact(key), value && { ...value, value: compact(value.value) });
+      transaction.writes.set(copyString(key), value && { ...value, value: copyString(value.value) });
     }
     transaction.size = size;
     return plan.line;
@@ -123,7 +123,7 @@ export class TransactionRunner {
   }
 
   /** Returns the record of a key as of BEGIN. */
-  private recordAtBegin(transaction: Transaction, key: string): Found | undefined {
+  private recordAtBegin(transaction: Transaction, key: string): LiveRecord | undefined {
     return this.table.at(key, transaction.revision, transaction.time);
   }
 
@@ -137,8 +137,8 @@ export class TransactionRunner {
   }
 
   /** Returns a key's state as the transaction sees it, with a large string resolved to its bytes. */
-  private seen(transaction: Transaction, key: string): Write {
-    return shown(this.table, this.state(transaction, key), transaction.revision);
+  private resolvedState(transaction: Transaction, key: string): Write {
+    return resolveLargeString(this.table, this.state(transaction, key), transaction.revision);
   }
 
   /** Returns the value of a key as the transaction sees it. */
@@ -151,9 +151,9 @@ export class TransactionRunner {
     const keys = args.slice(1);
     switch (command.name) {
       case 'GET':
-        return { line: valueLine(this.seen(transaction, key), this.texts) };
+        return { line: valueLine(this.resolvedState(transaction, key), this.texts) };
       case 'MGET':
-        return { line: valueList(keys, (k) => this.seen(transaction, k), this.limits.maxReply) };
+        return { line: valueList(keys, (k) => this.resolvedState(transaction, k), this.limits.maxReply) };
       case 'EXISTS':
         return { line: `(integer) ${keys.filter((k) => this.view(transaction, k) !== undefined).length}` };
       case 'SET':
@@ -220,7 +220,7 @@ export class TransactionRunner {
   }
 
   private planCas(transaction: Transaction, key: string, expected: string, value: string): Plan {
-    const state = this.seen(transaction, key);
+    const state = this.resolvedState(transaction, key);
     if (isCollection(state)) return { line: this.texts.fixed.wrongType };
     if (state?.value !== expected) return { line: NIL };
     return { line: OK, writes: new Map([[key, { ...state, value }]]) };
@@ -228,7 +228,7 @@ export class TransactionRunner {
 }
 
 /** Returns the keys whose state determines the command's reply or effect. */
-function dependsOn(command: Command, args: readonly string[]): readonly string[] {
+function dependencyKeys(command: Command, args: readonly string[]): readonly string[] {
   if (command.name === 'SET') return setOptions(args).condition === 0 ? [] : [args[1]!];
   if (command.name === 'CAS' || command.name === 'INCR') return [args[1]!];
   return args.slice(1);
@@ -242,7 +242,7 @@ const KEPT_BYTES = 65_536;
 const scratch = allocate(KEPT_BYTES);
 
 /** Copies the text. A slice would keep the whole input string in memory. */
-function compact(text: string): string {
+function copyString(text: string): string {
   const buffer = text.length <= KEPT_BYTES ? scratch : allocate(text.length);
   return buffer.latin1Slice(0, buffer.latin1Write(text, 0));
 }

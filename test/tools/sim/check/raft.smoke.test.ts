@@ -46,9 +46,9 @@ describe('the Raft checker', () => {
     begin([], [], []);
     lead(1, 1);
     expect(found(() => lead(2, 1))).toBe('Election Safety');
-    checker.granted(3, 1, 1, checker.lastOf(3));
+    checker.checkVote(3, 1, 1, checker.lastOf(3));
     checker.began(3, [], 1, 1);
-    expect(found(() => checker.granted(3, 1, 2, checker.lastOf(3)))).toBe('Election Safety');
+    expect(found(() => checker.checkVote(3, 1, 2, checker.lastOf(3)))).toBe('Election Safety');
   });
 
   it('counts majorities by the active membership, by both halves if joint, and by member id rather than directory', () => {
@@ -60,13 +60,13 @@ describe('the Raft checker', () => {
     ];
     const leadBy = (deciders: number[][], commit: number) =>
       checker.state(1, { term: 1, leads: true, commit, deciders });
-    for (const voter of [1, 4]) checker.granted(voter, 1, 1, undefined);
+    for (const voter of [1, 4]) checker.checkVote(voter, 1, 1, undefined);
     expect(found(() => leadBy(joint, 0))).toBe('Election Safety');
     begin([], [], [], []);
     checker = new RaftChecker(3, (node) => node % 100);
     for (const voter of [1, 4, 102]) {
       checker.began(voter, [], 0, 0);
-      checker.granted(voter, 1, 1, undefined);
+      checker.checkVote(voter, 1, 1, undefined);
     }
     leadBy(joint, 0);
     for (const node of [1, 4, 3]) {
@@ -81,7 +81,7 @@ describe('the Raft checker', () => {
 
   it('lets a leader commit by the old membership only in the step in which it changes the members', () => {
     begin([], [], []);
-    for (const voter of [1, 2]) checker.granted(voter, 1, 1, undefined);
+    for (const voter of [1, 2]) checker.checkVote(voter, 1, 1, undefined);
     const leadBy = (voters: number[], commit: number) =>
       checker.state(1, { term: 1, leads: true, commit, deciders: [voters] });
     leadBy([1, 2, 3], 0);
@@ -147,17 +147,17 @@ describe('the Raft checker', () => {
   it('finds a vote for a log that is behind the voter’s own', () => {
     begin(log(1, 1), log(1), log(1, 2));
     checker.asked(2, 3, 1, 1);
-    expect(found(() => checker.granted(1, 3, 2, checker.lastOf(1)))).toBe('Leader Completeness');
+    expect(found(() => checker.checkVote(1, 3, 2, checker.lastOf(1)))).toBe('Leader Completeness');
     checker.asked(1, 4, 2, 1);
-    expect(found(() => checker.granted(3, 4, 1, checker.lastOf(3)))).toBe('Leader Completeness');
-    expect(found(() => checker.granted(2, 4, 1, checker.lastOf(2)))).toBe('nothing');
+    expect(found(() => checker.checkVote(3, 4, 1, checker.lastOf(3)))).toBe('Leader Completeness');
+    expect(found(() => checker.checkVote(2, 4, 1, checker.lastOf(2)))).toBe('nothing');
   });
 
   it('accepts an empty log that grows in the step in which the node votes', () => {
     begin([], [], []);
     checker.asked(2, 1, 0, 0);
     checker.appended(1, [entry(1, 1)], 1, false);
-    expect(found(() => checker.granted(1, 1, 2, undefined))).toBe('nothing');
+    expect(found(() => checker.checkVote(1, 1, 2, undefined))).toBe('nothing');
   });
 
   it('accepts a log that grows in the step in which the node votes', () => {
@@ -165,27 +165,27 @@ describe('the Raft checker', () => {
     checker.asked(2, 3, 1, 1);
     const before = checker.lastOf(1);
     checker.appended(1, [entry(2, 3)], 3, false);
-    expect(found(() => checker.granted(1, 3, 2, before))).toBe('nothing');
+    expect(found(() => checker.checkVote(1, 3, 2, before))).toBe('nothing');
   });
 
   it('finds a follower that acknowledges entries which its disk or the leader does not have', () => {
     begin(log(1, 1), log(1, 1), log(1));
     lead(1, 2);
     checker.appended(1, [entry(3, 2)], 2, true);
-    expect(found(() => checker.vouched(2, 1, 2, 2))).toBe('Log Matching');
+    expect(found(() => checker.checkAppendAck(2, 1, 2, 2))).toBe('Log Matching');
     checker.received(2, 2, 2, 2, 3);
-    expect(found(() => checker.vouched(2, 1, 2, 2))).toBe('Log Matching');
+    expect(found(() => checker.checkAppendAck(2, 1, 2, 2))).toBe('Log Matching');
     checker.received(2, 2, 2, 1, 3);
     checker.received(3, 2, 0, 0, 1);
     checker.received(3, 2, 1, 9, 3);
-    expect(found(() => checker.vouched(2, 1, 2, 2))).toBe('nothing');
-    expect(found(() => checker.vouched(3, 1, 2, 2))).toBe('log durability');
+    expect(found(() => checker.checkAppendAck(2, 1, 2, 2))).toBe('nothing');
+    expect(found(() => checker.checkAppendAck(3, 1, 2, 2))).toBe('log durability');
     checker.began(3, log(1, 1, 1), 1, 0);
     checker.received(3, 2, 2, 1, 3);
-    expect(found(() => checker.vouched(3, 1, 2, 3))).toBe('Log Matching');
+    expect(found(() => checker.checkAppendAck(3, 1, 2, 3))).toBe('Log Matching');
     // Entries that were verified before a restart do not count.
     checker.began(2, log(1, 1, 1), 1, 0);
-    expect(found(() => checker.vouched(2, 1, 2, 1))).toBe('Log Matching');
+    expect(found(() => checker.checkAppendAck(2, 1, 2, 1))).toBe('Log Matching');
   });
 
   it('finds entries that a disk has lost, unless the test made the disk lie', () => {
@@ -211,7 +211,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.installed(3, 4, 1))).toBe('State Machine Safety');
     expect(found(() => checker.installed(3, 4, 2))).toBe('nothing');
     expect(checker.lastOf(3)).toEqual(entry(4, 2));
-    expect(found(() => checker.vouched(3, 1, 2, 4))).toBe('nothing');
+    expect(found(() => checker.checkAppendAck(3, 1, 2, 4))).toBe('nothing');
     // The node starts with it, and with the entries that followed in its log.
     expect(found(() => checker.began(3, [], 2, 0, 4))).toBe('nothing');
     checker.appended(3, [entry(5, 2)], 2, false);

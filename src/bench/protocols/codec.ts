@@ -1,13 +1,13 @@
 /** The interface that each protocol of the load generator implements. */
 
 /** Callbacks through which a codec writes bytes and reports error replies. */
-export interface TalkHost {
+export interface CodecHost {
   write(bytes: Uint8Array): void;
   error(text: string): void;
 }
 
 /** Per-connection protocol codec: sends requests and counts replies. */
-export interface Talk {
+export interface LoadCodec {
   /** Number of error replies that the last chunk completed. */
   readonly failed: number;
   /** Sends the requests of a round, as `requestOf` made them. */
