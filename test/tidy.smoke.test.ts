@@ -210,6 +210,40 @@ describe('the tree', () => {
     const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
     expect(files.filter((path) => oldWords.test(path))).toEqual([]);
   });
+
+  /** Words with a legitimate second meaning, such as word, folder, due and silent, are left to the reviewer. */
+  const oldTerms = new RegExp(
+    `\\b(${[
+      'found(ing|ers?)|tall(y|ies|ied)|lifetimes?|judg(e[sd]?|ing)|patience|surroundings|under way|so many',
+      'carr(y|ies|ied) out|data folders?|time-outs?|fail-overs?|log-ins?|gives? way|clients? of redis',
+    ].join('|')})\\b`,
+    'i',
+  );
+
+  it('has no identifier with a term that the glossary replaces, except released names', () => {
+    const released = new Map([
+      ['founding', /^src\/(protocol\/cluster|replica\/membership\/(admin|joining))\.ts$/],
+      ['patienceMs', /^(src|tools)\/sim\//],
+      ['cutLifetimes', /^src\/transfer\/follow\//],
+    ]);
+    const found = code.flatMap((path) =>
+      violations(path, (node) => {
+        if (!ts.isMemberName(node) || released.get(node.text)?.test(path)) return undefined;
+        return oldTerms.test(node.text.replace(/_|(?<=[a-z\d])(?=[A-Z])/g, ' ')) ? node.text : undefined;
+      }),
+    );
+    expect(found).toEqual([]);
+  });
+
+  it('has no comment with a term that the glossary replaces, except in backticks', () => {
+    const found = code.flatMap((path) =>
+      (read(path).match(/(?<=^|\s)(\/\*[\s\S]*?\*\/|(\/\/ .*\s*)+)/g) ?? []).flatMap((comment) => {
+        const term = oldTerms.exec(comment.replace(/`[^`\n]+`/g, '').replace(/\s*\n\s*(\*|\/\/) */g, ' '));
+        return term ? [`${path}: ${term[0]}`] : [];
+      }),
+    );
+    expect(found).toEqual([]);
+  });
 });
 
 describe('the checkers of the simulation', () => {
