@@ -70,7 +70,7 @@ it('a message reaches a subscriber of another node', async () => {
   expect(await subscriber.reply()).toBe('*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$5\r\nhello\r\n');
 });
 
-it('a watch sees a write that a lock has fenced', async () => {
+it('a watch sees a write that was fenced by a lock', async () => {
   const db = database();
   await db.withLock('report', { ttlMs: 60_000 }, (lock) => db.set('reports/1', 'done', { fence: lock }));
   for await (const event of db.watch('reports/')) {
@@ -107,7 +107,7 @@ it('an embedded node starts on a restored backup, and its reader finds the data'
   expect(new Reader(await node.reader()).get('saved')?.toString()).toBe('yes');
 });
 
-it('acknowledged writes outlive the leader, and then all nodes', async () => {
+it('acknowledged writes survive the death of the leader, and then of all nodes', async () => {
   const own = await Cluster.start();
   onTestFinished(() => own.stop());
   const db = database(own);

@@ -102,7 +102,7 @@ const seams: Readonly<Record<string, readonly string[]>> = {
 const nodeVersion = '../../scripts/node-version.mjs';
 
 describe('imports', () => {
-  it('point one way', () => {
+  it('follow the allowed direction between layers', () => {
     const wrong = imports.filter(({ path, from, typeOnly }) => {
       if (!from.startsWith('.') || from === nodeVersion) return false;
       const [here, there] = [folderOf(path), folderOf(fileOf({ path, from, typeOnly }))];
@@ -112,21 +112,21 @@ describe('imports', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('lead from src to no tool, and from the modules of tools to no test', () => {
+  it('never go from src to tools, or from tool modules to tests', () => {
     const leaving = (files: readonly string[], allowed: RegExp) =>
       files.flatMap(importsOf).filter((one) => one.from.startsWith('.') && !allowed.test(fileOf(one)));
     expect(leaving(sources, /^(src|scripts)\//)).toEqual([]);
     expect(leaving(tools, /^(src|tools)\//)).toEqual([]);
   });
 
-  it('take nothing from the twin but the store itself, for `--store js`, the simulation and the benchmark', () => {
+  it('from outside the twin use only its js-store module', () => {
     const outside = [...imports, ...tools.flatMap(importsOf)].filter(
       ({ path, from }) => from.includes('/twin/') && !path.startsWith('src/store/twin/'),
     );
     expect(outside.filter(({ from }) => !from.endsWith('/js-store.js'))).toEqual([]);
   });
 
-  it.each(['src', 'assembly', 'tools'])('go in no circle between files of %s', (folder) => {
+  it.each(['src', 'assembly', 'tools'])('form no cycle between files of %s', (folder) => {
     expect(importCircles(filesUnder(folder, '.ts'))).toEqual([]);
   });
 
@@ -149,22 +149,22 @@ describe('imports', () => {
     expect(cycleSize(sources, path)).toBe(size);
   });
 
-  it('go in no other circle of types, except in the simulated world and the front of the twin', () => {
+  it("of types form no other cycle, except in the simulated world and the twin's front", () => {
     const others = /^src\/(sim\/(world|socket)\.ts|store\/twin\/front\/)/;
     const files = [...sources, ...tools].filter((path) => !composing.includes(path) && !others.test(path));
     expect(importCircles(files, { withTypes: true })).toEqual([]);
   });
 
-  it('take only types from a file that composes a layer, except to compose the next one', () => {
+  it("from a layer's composition file are type-only, except in the files that compose the next layer", () => {
     const values = imports.filter((found) => !found.typeOnly && composing.includes(fileOf(found)));
     expect([...new Set(values.map(({ path }) => path))]).toEqual(['src/server/main.ts', 'src/server/node.ts']);
   });
 
-  it('have a layer for every directory', () => {
+  it('are governed by a layer rule for every directory', () => {
     expect([...new Set(sources.map(folderOf))].sort()).toEqual(Object.keys(layers).sort());
   });
 
-  it('name few packages, and no native addon', () => {
+  it('use only a few external packages, and no native addon', () => {
     const packages = new Set(imports.map(({ from }) => from).filter((from) => !/^(\.|node:)/.test(from)));
     // msgpackr's main entry would load a native addon where there is one.
     const ofProgram = ['@peculiar/x509', 'aws4fetch', 'commander', 'msgpackr/pack', 'prom-client'];
@@ -188,23 +188,23 @@ describe('a directory', () => {
     archive: 'storage',
   };
 
-  it.each(Object.keys(layers))('begins with an essay in the main file of src/%s', (folder) => {
+  it.each(Object.keys(layers))('has an overview comment at the top of its main file: src/%s', (folder) => {
     const text = read(`src/${folder}/${mains[folder] ?? folder}.ts`).replace(/^#!.*\n/, '');
     const essay = /^\/\*\*([\s\S]*?)\*\//.exec(text)?.[1] ?? '';
     expect(essay.split('\n').length).toBeGreaterThanOrEqual(6);
   });
 });
 
-describe('the tree', () => {
+describe('the source tree', () => {
   const code = ['src', 'assembly', 'tools'].flatMap((folder) => filesUnder(folder, '.ts', '.tsx'));
 
-  it('has at most 30 files side by side', () => {
+  it('has at most 30 files per directory', () => {
     const folders = code.map(dirname);
     const isTooLarge = (folder: string): boolean => folders.filter((other) => other === folder).length > 30;
     expect([...new Set(folders)].filter(isTooLarge)).toEqual([]);
   });
 
-  it('has no word in a file name that the glossary of CONTRIBUTING.md replaces', () => {
+  it('has no file name with a term that the glossary in CONTRIBUTING.md replaces', () => {
     const oldWords =
       /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|shape|speech|room|rights|take|give|exchange|most|least|turn)s?\b/;
     const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
@@ -275,7 +275,7 @@ describe('the deterministic parts', () => {
   ];
   const files = sources.filter((path) => !exempt.includes(folderOf(path)));
 
-  it('are all directories but some that exist', () => {
+  it('have an exemption list that names only existing directories', () => {
     expect(exempt.filter((folder) => !(folder in layers))).toEqual([]);
   });
 
@@ -288,7 +288,7 @@ describe('the deterministic parts', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('touch no clock, timer, randomness or process', () => {
+  it('do not access clocks, timers, randomness or `process` directly', () => {
     const members = new Set(['Date.now', 'performance.now', 'Math.random', 'process.hrtime', 'crypto.getRandomValues']);
     const globals = new Set(['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'fetch', 'process']);
     const wrong = files.flatMap((path) =>
@@ -306,7 +306,7 @@ describe('the deterministic parts', () => {
 });
 
 describe('kernel memory', () => {
-  it('has views that src/kernel makes, and no others', () => {
+  it('is accessed only through views created in src/kernel', () => {
     const wrong = [...sources, ...tools]
       .filter((path) => folderOf(path) !== 'kernel')
       .flatMap((path) =>
@@ -356,7 +356,7 @@ describe('the kernel', () => {
     for (const path of texts) expect(/^\s*\(data\b/m.test(read(path)), path).toBe(false);
   });
 
-  it('writes no number of a command, message or operation twice: the build generates them from the tables', () => {
+  it('hard-codes no command, message or operation number, since the build generates them from the tables', () => {
     const text = filesUnder('build/numbers', '.ts').map(read).join('');
     const namespaces: string[] = text.match(/(?<=namespace )\w+/g) ?? [];
     expect(text.split(' const ').length).toBeGreaterThan(300);
@@ -373,7 +373,7 @@ describe('the kernel', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('has a state half that does not know the front', () => {
+  it('has a state half that does not depend on the front', () => {
     const below = files.filter((path) => !path.startsWith('assembly/front/') && path.split('/').length > 2);
     expect(below.length).toBeGreaterThan(20);
     expect(below.flatMap(importsOf).filter(({ from }) => from.includes('/front/'))).toEqual([]);
@@ -412,7 +412,7 @@ describe('every file', () => {
     expect(kernel.flatMap((path) => linesWith(path, /^.{121,}/))).toEqual([]);
   });
 
-  it('says "who" of people alone: a node is "it", and has a name', () => {
+  it('uses personal pronouns only for people, not for nodes', () => {
     const people = ['user', 'client', 'operator', 'engineer', 'attacker', 'reader'].join('|');
     const wrong = new RegExp(`\\b(whoever|whom|nobody|(?<!\\b(${people})s?,? )who)\\b.{0,40}`, 'gi');
     const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.smoke.test.ts');
@@ -429,7 +429,7 @@ describe('every file', () => {
     expect(files.filter((path) => banned.test(read(path)))).toEqual([]);
   });
 
-  it('has no test that is skipped, alone or repeated', () => {
+  it('has no skipped, focused or retried test', () => {
     const names = new Set(['skip', 'only', 'todo', 'fails', 'skipIf']);
     const wrong = filesUnder('test', '.ts').flatMap((path) =>
       violations(path, (node) => {
@@ -441,7 +441,7 @@ describe('every file', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('has no note of work that is left', () => {
+  it('has no marker for unfinished work', () => {
     const words = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`);
     expect(texts.filter((path) => words.test(read(path)))).toEqual([]);
   });

@@ -15,18 +15,18 @@ const run = (script: string, input?: Buffer): Buffer =>
 const recipients = ['first', 'second'].map((key) => `${run(`age-keygen -o ${key}; age-keygen -y ${key}`)}`.trim());
 const plain = randomBytes(300_000);
 
-it('age and gunzip read an object, with the key of any recipient', async () => {
+it('the age and gunzip tools can read an archive object, with the key of any recipient', async () => {
   const sealed = await bytesOf(seal([plain], { recipients }));
   for (const key of ['first', 'second']) expect(run(`age -d -i ${key} | gunzip`, sealed).equals(plain)).toBe(true);
 });
 
-it('reads what gzip and age have written', async () => {
+it('reads an object written by the gzip and age tools', async () => {
   const sealed = run(`gzip | age -r ${recipients[0]}`, plain);
   const identities = readIdentities(join(folder, 'first'));
   expect((await bytesOf(unseal([sealed], 'it', { identities }))).equals(plain)).toBe(true);
 });
 
-it('reads what age --armor has written, and names an SSH key', async () => {
+it('reads the output of age --armor, and explains the error for a file encrypted to an SSH key', async () => {
   const identities = readIdentities(join(folder, 'first'));
   const read = (script: string) => bytesOf(unseal([run(script, plain)], 'it', { identities }));
   expect((await read(`gzip | age -a -r ${recipients[0]}`)).equals(plain)).toBe(true);

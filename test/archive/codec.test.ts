@@ -30,7 +30,7 @@ describe.each([
     }
   });
 
-  it('passes on the error of its source', async () => {
+  it('propagates an error from its source stream', async () => {
     const failure = new CliError('the source has failed');
     function* failing(bytes: Buffer): Generator<Uint8Array> {
       yield bytes.subarray(0, 100_000);
@@ -41,12 +41,12 @@ describe.each([
   });
 });
 
-it('writes gzip, and reads other bytes as they are', async () => {
+it('compresses with gzip, and passes unrecognized input through unchanged when reading', async () => {
   expect(gunzipSync(await bytesOf(seal([plain], {}))).equals(plain)).toBe(true);
   expect(`${await bytesOf(unseal([Buffer.from('age')], 'x', {}))}`).toBe('age');
 });
 
-it('says which key is missing or wrong, and shows none', async () => {
+it('says which decryption key is missing or wrong, without printing any key', async () => {
   const sealed = [await bytesOf(seal([plain], withAge))];
   await expect(bytesOf(unseal(sealed, 'x', {}))).rejects.toThrow('x is encrypted; pass --identity');
   await expect(bytesOf(unseal(sealed, 'x', { identities: [other] }))).rejects.toThrow('x is encrypted to another key');

@@ -77,7 +77,7 @@ it('backup follow resumes after a kill without a gap, and its archive can undo a
   expect(late).toMatchObject({ code: 1, stderr: expect.stringMatching(/^.*it ends at .*\n$/) });
 });
 
-it("backup follow deletes what --keep does not need, but no foreign file or other cluster's history", async () => {
+it("backup follow prunes objects outside the --keep period, but not unrelated files or another cluster's history", async () => {
   const folder = join(cluster.directory, 'kept');
   // Its indexes and dates lie before everything that the followed cluster keeps.
   const lost = '0'.repeat(32);
@@ -101,7 +101,7 @@ it("backup follow deletes what --keep does not need, but no foreign file or othe
   expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
 });
 
-it('takes a new base if the archive is moved away under it', async () => {
+it('backup follow takes a new base backup if the archive is moved away while it runs', async () => {
   const folder = join(cluster.directory, 'moved');
   const follower = follow(folder);
   await stored(folder);
@@ -155,7 +155,7 @@ it('exits on a permanent storage error, and retries any other error', async () =
   await expect(follower.run()).rejects.toThrow('lasting');
 });
 
-it('does not take - for the name of a directory', async () => {
+it('does not treat "-" as a directory name', async () => {
   await expect(openStorage('-')).rejects.toThrow(/cannot be a pipe/);
 });
 

@@ -53,7 +53,7 @@ describe('retention', () => {
     expect([mayPruneAt(firstMs + gapMs - 1), mayPruneAt(firstMs + gapMs)]).toEqual([false, true]);
   });
 
-  it('lists no segment while all bases are inside its period', async () => {
+  it('does not list segments while all base backups are within the retention period', async () => {
     const storage = storageOf([object('base', 1), ...segments(3)]);
     const list = vi.spyOn(storage, 'list');
     await new Retention(storage, hourMs, () => {}).prune(object('base', 3), () => false);
@@ -66,7 +66,7 @@ describe('reading ahead', () => {
     [1, MAX_REQUESTS_AHEAD],
     [MAX_BYTES_AHEAD / 4, 4],
     [MAX_BYTES_AHEAD + 1, 1],
-  ])('of segments of %i bytes holds %i at a time, and keeps their order', async (bytes, expected) => {
+  ])('with segments of %i bytes buffers %i segments at a time, and keeps their order', async (bytes, expected) => {
     const objects = segments(100, bytes);
     const storage = storageOf(objects);
     const get = vi.spyOn(storage, 'get');

@@ -20,7 +20,7 @@ it.each([
   ['Fri, 01 Feb 2030 00:04:05 +1100', '2030-01-31T13:04:05Z'],
   ['10m', '2030-01-31T14:50Z'],
   ['2 days ago', '2030-01-29T15:00Z'],
-])('reads %s', (text, date) => {
+])('parses %s', (text, date) => {
   expect(momentAt(text, nowMs)).toBe(Date.parse(date));
 });
 
@@ -39,7 +39,7 @@ it.each([
   expect(() => momentAt(text, nowMs)).toThrow(message);
 });
 
-it('needs a unit for a period', () => {
+it('requires a unit in a duration', () => {
   expect(period('7d')).toBe(7 * 86_400_000);
   for (const text of ['7', '0d', '7ms']) expect(() => period(text)).toThrow(/with its unit/);
 });

@@ -33,12 +33,12 @@ beforeAll(async () => {
 
 const cart = '{"key":"cart:7","type":"hash","value":[["apples","3"]]}\n';
 
-it('exports a prefix as JSON Lines, and all as RDB', async () => {
+it('exports one prefix as JSON Lines, and all keys as RDB', async () => {
   expect(await runProgram(['export', 'cart:', '--from', path('plain')])).toMatchObject({ code: 0, stdout: cart });
   expect((await runProgram(['export', '--from', path('gz'), '--rdb'])).stdout).toMatch(/^REDIS00.*other.*apples/s);
 });
 
-it('verifies and restores an encrypted backup, with its key only', async () => {
+it('verifies and restores an encrypted backup only when given its key', async () => {
   const key = ['--identity', path('identity')];
   expect((await runProgram(['backup', 'verify', path('age')])).stderr).toContain('is encrypted; pass --identity');
   expect((await runProgram(['backup', 'verify', path('age'), ...key])).stdout).toContain('is a complete backup');

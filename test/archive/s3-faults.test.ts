@@ -43,7 +43,7 @@ it('refuses an invalid S3 URL without printing it', async () => {
     await expect(openS3(location, env)).rejects.toThrow(/^name a bucket as (?!.*hidden)/);
 });
 
-it('forms the address of a bucket', () => {
+it('builds the URL of a bucket', () => {
   expect(bucketUrl('b', { AWS_REGION: 'eu-west-1' })).toBe('https://b.s3.eu-west-1.amazonaws.com/');
   expect(bucketUrl('a.b', {})).toBe('https://s3.us-east-1.amazonaws.com/a.b/');
   expect(() => bucketUrl('b', { AWS_ENDPOINT_URL: 'localhost:9000' })).toThrow('must be like https://HOST');
@@ -66,7 +66,7 @@ it.each([
   'AWS_REGION',
   'AWS_DEFAULT_REGION',
   'AWS_ENDPOINT_URL',
-] as const)('trims %s, and shows no value that it refuses', async (name) => {
+] as const)('trims whitespace from %s, and does not print a rejected value', async (name) => {
   const signed: string[] = [];
   const note: Answer = (response, { headers }) => {
     signed.push(`${headers.authorization} ${headers['x-amz-security-token']}`);

@@ -36,17 +36,17 @@ const keysIn = async (location: string) => (await all((await openStorage(locatio
 describe('a bucket', () => {
   storageContract(() => openStorage(`s3://bucket/case ${cases++}/`), 2 * PART_BYTES + 5);
 
-  it('lists more than a page, and nothing of a neighbouring prefix', async () => {
+  it('lists objects across several pages, excluding neighbouring prefixes', async () => {
     expect(await keysIn('s3://bucket/many')).toEqual(manyKeys);
   });
 
-  it('says that it does not exist, or that the key is wrong', async () => {
+  it('gives a clear error if it does not exist or the secret key is wrong', async () => {
     await expect(keysIn('s3://absent/prod')).rejects.toThrow(/^cannot list s3:\/\/absent\/prod: .*NoSuchBucket/);
     vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
     await expect(keysIn('s3://bucket/many')).rejects.toThrow('SignatureDoesNotMatch');
   });
 
-  it('takes its keys from a profile', async () => {
+  it('reads its credentials from an AWS profile', async () => {
     const file = join(folder, 'credentials');
     writeFileSync(file, '[backup]\naws_access_key_id = dummy\naws_secret_access_key = dummy-secret\n');
     for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, undefined);

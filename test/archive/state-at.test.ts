@@ -54,7 +54,7 @@ const at = async (until?: number): Promise<string | undefined> => (await valuesA
 const writeIn = (segment: number): Uint8Array => own.parts[segment]!.flatMap(({ entries }) => entries).at(-1)!;
 
 describe('an archive', () => {
-  it('restores each moment, to the millisecond and to the entry', async () => {
+  it('restores the state at any millisecond or log index', async () => {
     for (const n of [1, 2, 3, 4, 5]) {
       const wallMs = stampedMs(readHeader(writeIn(n)));
       expect([await at(wallMs - 1), await at(wallMs)]).toEqual([`${n - 1}`, `${n}`]);
@@ -63,7 +63,7 @@ describe('an archive', () => {
     expect([await at(dateOf(6)), await at()]).toEqual(['5', '5']);
   });
 
-  it('refuses what lies before its first base, or after its last mark', async () => {
+  it('refuses a restore target before its first base backup or after its last progress mark', async () => {
     await expect(at(own.bases[0]!.dateMs - 1)).rejects.toThrow(/it begins at/);
     await expect(at(dateOf(6) + 1)).rejects.toThrow(/it ends at/);
     await expect(valuesAt(archive, { beforeIndex: own.segments[6]!.last + 2 })).rejects.toThrow(/it ends at/);
@@ -136,7 +136,9 @@ describe('a damaged newest base', () => {
   const damage = ({ key }: StoredObject, how = 'truncated') =>
     archive.storage.objects.set(key, damages[how]!(own.storage.objects.get(key)!));
 
-  it.each(Object.keys(damages))('that is %s is named, and replaced by an older base and its segments', async (how) => {
+  it.each(
+    Object.keys(damages),
+  )('that is %s is reported, and the restore uses an older base and its segments', async (how) => {
     damage(own.bases[1]!, how);
     for (const target of [{}, { until: dateOf(5) }, { beforeIndex: own.segments[5]!.last + 1 }]) {
       const told: string[] = [];
@@ -157,7 +159,7 @@ describe('a damaged newest base', () => {
     await expect(at()).rejects.toThrow(`${own.bases[1]!.key} is truncated`);
   });
 
-  it('is an error after a gap, which names the moment before the gap', async () => {
+  it('fails the restore if a gap precedes it, and the error gives the last restorable time', async () => {
     await archive.storage.delete(own.segments[2]!.key);
     damage(own.bases[1]!);
     await expect(at()).rejects.toThrow(`an earlier state is at --until ${new Date(dateOf(1)).toISOString()}`);
@@ -186,7 +188,7 @@ describe.each([
 });
 
 describe('a well-formed segment', () => {
-  it('is refused if it leads to another state hash', async () => {
+  it('is refused if replaying it gives a different state hash', async () => {
     const parts = own.parts[4]!.map(({ entries, mark }) => ({ entries, mark: { ...mark, stateHash: '0'.repeat(16) } }));
     const { key } = await putSegment(archive, own.id, own.segments[4]!.after, parts);
     await expect(at()).rejects.toThrow(`${key} does not continue the objects before it`);
@@ -222,7 +224,7 @@ describe('retention', () => {
     expect([...archive.storage.objects.keys()].sort()).toEqual(left.sort());
   });
 
-  it('leaves other files, and other clusters', async () => {
+  it("does not delete unrelated files or other clusters' objects", async () => {
     archive = { storage: new MemoryStorage(own.storage, other.storage), keys: {} };
     for (const key of strangers()) await archive.storage.put(key, []);
     await prune(dateOf(6) + 86_400_000);

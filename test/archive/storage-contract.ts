@@ -25,7 +25,11 @@ export function storageContract(open: () => Promise<Storage>, largeBytes: number
     for (const key of keys) expect(`${await bytesOf(storage.get(key))}`).toBe(key);
   });
 
-  it.each([0, 1, largeBytes])('returns an object of %i bytes as it was put, also over another', async (size) => {
+  it.each([
+    0,
+    1,
+    largeBytes,
+  ])('round-trips an object of %i bytes, also when it overwrites an existing object', async (size) => {
     const [storage, bytes] = [await open(), randomBytes(size)];
     await storage.put('c/object', [Buffer.from('former')]);
     await storage.put('c/object', [bytes.subarray(0, 1000), bytes.subarray(1000)]);

@@ -126,7 +126,7 @@ for (const [name, clients, start] of [...cases, ...slowCases])
   );
 
 for (const [name, start] of slowClients)
-  it(`bystanders beside ${name}`, { timeout }, ({ task }) =>
+  it(`other clients are still served during ${name}`, { timeout }, ({ task }) =>
     expectServed(task.name, () => failuresOf(name, [besideSlowClient(ports, start)])),
   );
 

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { root } from '../support/sources.js';
 
-it('the benchmark of changes gets one event for each write, on three real nodes', async () => {
+it('the change-feed benchmark receives one event per write on three real nodes', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [
     join(root, 'build/tools/compare/changes.js'),
     '1',

@@ -13,7 +13,7 @@ function expectServed(runs: readonly LoadResult[]): void {
 }
 
 describe('distributed bench cluster without addresses', () => {
-  it('starts three nodes, measures them beside a bare server, and finds the counters equal to the commands served', async () => {
+  it('starts three nodes, benchmarks them against a bare server, and its counts match the commands served', async () => {
     const args = ['bench', 'cluster', '--clients', '20', '--pipeline', '8', '--read-ratio', '0.5', '--seconds', '1'];
     const run = await runProgram([...args, '--baseline', '--json'], { deadlineMs: 60_000 });
     expect(run.stderr).not.toMatch(/ERR|UNKNOWN/);

@@ -32,7 +32,7 @@ describe('the command lists of the store benchmark', () => {
     expect(map.size).toBe(1000);
   });
 
-  it('restore what their deletes remove', () => {
+  it('recreate the keys that they delete', () => {
     const map = filled();
     const { batches, restore } = makeList('delete', shape, 16);
     expect(new Set(replies(map, batches))).toEqual(new Set(['(integer) 1']));
@@ -55,7 +55,7 @@ describe('the command lists of the store benchmark', () => {
     expect(new Set(replies(map, batches))).toEqual(new Set(['ERR conflict']));
   });
 
-  it('give the plain map the operations that their lines contain', () => {
+  it('also run on the baseline Map when encoded as lines', () => {
     const { batches } = makeList('encode', shape, 128);
     const map = new BareMap();
     const answers = replies(map, batches.map(encodeLines));
@@ -64,7 +64,7 @@ describe('the command lists of the store benchmark', () => {
     expect(map.size).toBeLessThanOrEqual(1000);
   });
 
-  it('are the same each time', () => {
+  it('are deterministic', () => {
     for (const operation of ['set', 'get', 'delete', 'mixed', 'txn', 'encode'] as const) {
       const [one, other] = [makeList(operation, shape, 16).batches, makeList(operation, shape, 16).batches];
       expect(Buffer.concat(one).equals(Buffer.concat(other)), operation).toBe(true);

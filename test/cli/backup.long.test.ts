@@ -141,7 +141,7 @@ it('saves from a node whose disk is full', async () => {
   }
 });
 
-it.each(readdirSync(released))('saves the data directory that %s wrote, once it runs', async (commit) => {
+it.each(readdirSync(released))('backs up a node started on a data directory that %s wrote', async (commit) => {
   const folder = temporaryDirectory();
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
   unpack(commit, 'folder', node.directory);

@@ -66,7 +66,7 @@ describe('commands in messages', () => {
     expect(withInvocation(text)).toContain(' cluster memory-limit SIZE, or');
   });
 
-  it('are written as the user calls the program, except under a supervisor', () => {
+  it('use the program name that the user invoked, except under a supervisor', () => {
     const text = 'invite it with: distributed cluster add 4 10.0.0.4:8080';
     process.argv = ['node', '/srv/node_modules/.bin/distributed'];
     setChannel({});

@@ -89,13 +89,13 @@ describe('the CLI’s connection to a cluster', () => {
     );
   });
 
-  it('passes on the reason why a node cannot serve it', async () => {
+  it("reports the node's reason when a node refuses to serve it", async () => {
     const { members } = await fakes(1);
     members[0]!.script = () => 'ERR busy no slot for another connection';
     await expect(talk([members[0]!.address])).rejects.toThrow(`${members[0]!.address}: ERR busy no slot`);
   });
 
-  it('continues with a member that it learned of when its node dies, and says so', async () => {
+  it('fails over to a discovered member when its node dies, and tells the user', async () => {
     const { members } = await fakes(3);
     const { session, send, answered, notes } = await talk([members[0]!.address]);
     send('SET a 1');
@@ -116,7 +116,7 @@ describe('the CLI’s connection to a cluster', () => {
     ['{}', 'CHANGES AFTER NOW WAIT 60000 a', 75_000],
     ['{}', 'changes after 1 skip 2 wait 20000 a', 35_000],
     ['{}', 'CHANGES AFTER 1 a WAIT 60000', 15_000],
-  ])('gives a node the time that a request may take: with %s, %s gets %i ms', async (status, request, limitMs) => {
+  ])("derives its reply timeout from the node's request timeout: with %s, %s gets %i ms", async (status, request, limitMs) => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     try {
       const { members } = await fakes(2);
@@ -276,7 +276,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(session.address).toBe(members[1]!.address);
   });
 
-  it('answers every line if no node answers, and tries again with the next line', async () => {
+  it('returns an error for each line while no node answers, and reconnects for the next line', async () => {
     const { members } = await fakes(2);
     const { send, answered, events, replies } = await talk([members[0]!.address], 10_000, 200);
     for (const node of members) node.kill();
@@ -316,7 +316,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(state.map.has('a')).toBe(true);
   });
 
-  it('is full while many lines have no answer, and reports when it has drained', async () => {
+  it('signals backpressure while many lines are unanswered, and reports when it has drained', async () => {
     const { members } = await fakes(1);
     const { session, send, answered, events } = await talk([members[0]!.address]);
     const lines = Array.from({ length: 4_096 }, () => 'PING');
@@ -356,7 +356,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(state.map.get('a')).toBe('2');
   });
 
-  it('registers no session before the first write, and one for all writes', async () => {
+  it('registers a single session, and only at the first write', async () => {
     const { members, sessions, send, answered } = await sequenced(1);
     send('GET a', 'PING');
     await answered();
@@ -419,7 +419,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(members[1]!.received).toEqual(['SESSION 100', 'GET a', 'SESSION', 'SEQ 1 FROM 1 INCR a']);
   });
 
-  it('reports ERR for writes that it did not send because there is no session, and UNKNOWN for the others', async () => {
+  it('without a session, reports ERR for unsent writes and UNKNOWN for writes already sent', async () => {
     const { members, send, answered, replies } = await sequenced();
     members[0]!.script = (line) => (line.startsWith('SESSION') ? 'UNKNOWN timeout no majority' : undefined);
     members[1]!.script = (line) => (line === 'STATUS' ? '{"leader":null}' : undefined);
@@ -614,7 +614,7 @@ describe('a connection to a partitioned member', () => {
     expect(second!.received).toEqual([]);
   });
 
-  it('asks another node for the outcome of a write that this node does not know', async () => {
+  it("asks another node for a write's outcome if the partitioned node does not know it", async () => {
     const { members } = await fakes(2, new Map());
     const [first] = members;
     const { send, answered } = await talk([first!.address]);

@@ -55,12 +55,12 @@ describe("the CLI's display of a reply", () => {
     expect(shown(command, reply)).toBe(expected);
   });
 
-  it('shows rows one by one if their columns do not fit', () => {
+  it('shows table rows as separate records if the columns do not fit the width', () => {
     const row = { name: 'workers', consumers: 1, pending: 2, 'last-delivered-id': '1-0', 'entries-read': 3 };
     expect(shown('XINFO', JSON.stringify([row]), 40)).toMatch(/^name {15}workers\nconsumers {10}1\n/);
   });
 
-  it('takes a few lines for an entry of the slow log, whatever its arguments', () => {
+  it('shows a slow log entry in a few lines, whatever its arguments', () => {
     const entry = [1, 0, 10_000, ['EVALSHA', ...Array(31).fill('\x1b'.repeat(128))], '127.0.0.1:50000', ''];
     expect(shown('SLOWLOG GET', JSON.stringify([entry]))).toMatch(/^([ -~…]+\n){2,6}the raw reply/);
   });
@@ -74,7 +74,7 @@ describe("the CLI's display of a reply", () => {
   const parts = fc.constantFrom(...'a "{}[]:1日😀\u0301\x1b\n\x7f\x9b\u202e\u2028\udcff');
   const text = fc.string({ unit: parts, maxLength: 60, size: 'max' });
 
-  it('fits the width as a table', () => {
+  it('keeps a table within the terminal width', () => {
     const rows = fc.array(fc.tuple(text, text, fc.nat(), fc.integer()), { minLength: 1 });
     const fits = fc.property(rows, fc.integer({ min: 20, max: 100 }), (entries, width) => {
       const lines = replyLines('RANGE', JSON.stringify({ revision: 1, entries, next: entries[0]![0] }), view(width));
@@ -158,6 +158,6 @@ it.each([
   ['GET a', 'ERR wrong-type the key', /HGETALL/],
   ['WATCH a', 'ERR syntax unknown command "WATCH"', /COMMIT fails/],
   ['PSUBSCRIBE a', 'ERR syntax unknown command "PSUBSCRIBE"', /distributed cli has SUBSCRIBE/],
-])('advice for %s', (line, reply, advice) => {
+])('the CLI gives the expected hint for %s', (line, reply, advice) => {
   expect(adviceFor(line, reply) ?? 'none').toMatch(advice);
 });

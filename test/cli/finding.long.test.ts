@@ -47,7 +47,11 @@ it("clients use the current directory's node, unless a node on port 8080 has ser
   expect(await run('get a', { cwd: elsewhere })).toBe('usual');
 });
 
-it.each(['du', 'cache add pages/', 'npx distributed backup save x'])('the prompt sends %s to the shell', (line) => {
+it.each([
+  'du',
+  'cache add pages/',
+  'npx distributed backup save x',
+])('the prompt explains that %s is a shell command', (line) => {
   expect(adviceFor(line, 'ERR syntax unknown command')).toMatch(
     /belongs in a shell.*: distributed (du$|cache add p|backup)/,
   );

@@ -138,7 +138,7 @@ describe('hash fields with a TTL', () => {
     expect(await run(['import', source, '--strict'])).toMatchObject({ code: 0 });
   });
 
-  it('keep their expiry times, as their key does, however long the batch takes', async () => {
+  it('keep their absolute expiry times, as does the hash, however long the import batch takes', async () => {
     const dateMs = Date.now() + 1e6;
     const value = numbers(3_000).map((field, i) => [field, '', new Date(dateMs + i)]);
     await run(['import', '-'], {}, linesOf({ key: 'h', type: 'hash', value, expires: new Date(dateMs) }));
@@ -295,7 +295,7 @@ it('warns if the target of an import from Redis already has keys', async () => {
   expect(await importing('--all-databases')).toMatchObject(warning('the cluster'));
 });
 
-it('shares commits among small hashes, and keeps the order of the writes to each key', async () => {
+it('imports many small hashes per commit, and keeps the order of the writes to each key', async () => {
   const hashes = numbers(500).map((key) => ({ key, type: 'hash', value: [['f', 'v']], ttlMs: 1e6 }));
   const twice = ['old', 'new'].map((element) => ({ key: 'twice', type: 'list', value: [element] }));
   const skipped = [{ value: [['1-1', 'f', 'v']], more: true }, { groups: [['g'.repeat(70_000), '0-0', '0']] }];
@@ -345,7 +345,7 @@ describe('permissions', () => {
     expect(await importing()).toMatchObject({ code: 1, stderr: expect.stringMatching(/NOPERM.*needs .*\+select\n$/) });
   });
 
-  it('need not include the commands that give a length', async () => {
+  it("need not include the commands that return a collection's length", async () => {
     await redis('ACL', 'SETUSER', 'pages', 'on', 'nopass', '~*', '+@read', '-llen');
     await redis('RPUSH', 'long', ...Array.from({ length: 5_000 }, (_, n) => `${n}`));
     expect(await run(['import', `redis://pages@${redisAt}`])).toMatchObject({ code: 0 });

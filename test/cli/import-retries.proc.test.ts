@@ -27,7 +27,7 @@ it.each([messages.noLeader, 'undecided', 'die'])('continues in order on the next
   expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
 });
 
-it('leaves a node only after its last reply, so that no SET there can overwrite a later one', async () => {
+it("switches nodes only after the old node's last reply, so that a delayed SET cannot overwrite a later one", async () => {
   const first = await start((line) =>
     line.startsWith('SET "b"') ? messages.noLeader : line.startsWith('SET "c"') ? 'silent' : undefined,
   );

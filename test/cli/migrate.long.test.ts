@@ -38,7 +38,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-it('exports what it has imported: any bytes, and TTLs', async () => {
+it('import and export round-trip arbitrary bytes and TTLs', async () => {
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
   const objects = [
     { key: 'trip:empty', value: '' },
@@ -130,7 +130,7 @@ async function contents(port: number, ...first: string[][]): Promise<unknown[]> 
   return seen;
 }
 
-it('exports and imports elements that are longer than a short reply', async () => {
+it('exports and imports collection elements that exceed the normal reply size limit', async () => {
   const long = 'v'.repeat(9 * 1024 ** 2);
   const objects = [
     { key: 'elements:hash', type: 'hash', value: [['f', long]] },
@@ -189,7 +189,7 @@ describe('from Redis', () => {
     expect(await run(['cli'], 'SELECT 2\nFLUSHDB\nSELECT 5\nFLUSHDB\n')).toMatchObject({ code: 0 });
   });
 
-  it('copies keys with their TTLs, and counts the rest, also with TLS and a user', async () => {
+  it('copies keys with their TTLs, and counts the skipped keys, also with TLS and a user', async () => {
     const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
     for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])
@@ -262,7 +262,7 @@ it('can be killed half-way and repeated, and continues when its node dies', asyn
   expect(await exported('many:')).toHaveLength(keys);
 });
 
-it('repeats no element of a list when its node dies', async () => {
+it('duplicates no list element when its node dies during the import', async () => {
   const [lines, each] = [600, 500];
   const lineOf = (i: number) => Array.from({ length: each }, (_, j) => `${i * each + j}`);
   const objects = Array.from({ length: lines }, (_, i) => ({

@@ -16,7 +16,7 @@ function temporaryFile(text: string): string {
   return join(folder, 'file');
 }
 
-describe('an output that fails', () => {
+describe('a failure to write to stdout', () => {
   it.each(['EPIPE', 'ENOSPC'])('with %s stops a possibly endless script with exit code 1', async (code) => {
     const run = new ScriptRun((await fakeNode()).node, { output: failing(code) });
     run.input.write('SET a 1\n');

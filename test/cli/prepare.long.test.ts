@@ -222,7 +222,7 @@ describe('prepare', () => {
     expect(kernels(folder)).toEqual(['release', 'release', 'release']);
   });
 
-  it('builds again if a source or an output has changed, but not if only its time has', async () => {
+  it('rebuilds if the content of a source or output has changed, but not if only its modification time has', async () => {
     const folder = project();
     await prepare(folder);
     utimesSync(join(folder, 'src/cli/main.ts'), new Date(), new Date());
@@ -245,7 +245,7 @@ describe('prepare', () => {
     expect(existsSync(join(folder, 'dist/more.js'))).toBe(false);
   });
 
-  it('runs before the program only in a clone that is not built', async () => {
+  it('runs automatically at program start only in an unbuilt clone', async () => {
     const folder = project();
     const program = () => script(folder, 'distributed', '--port', '1');
     const first = await program();

@@ -75,6 +75,6 @@ it.each([
   ['set t 2 exat 99 pxat 99', undefined],
   ['delex t ifne 2', expect.stringMatching(/^IFNE is an option only /)],
   ['set t we get it', 'a value with blanks needs quotes: SET t "we get it"'],
-])('the advice for a refused `%s` puts no option into the value', (line, advice) => {
+])('the quoting hint for a refused `%s` does not include options in the quoted value', (line, advice) => {
   expect(adviceFor(line, 'ERR syntax SET takes EX seconds or more')).toEqual(advice);
 });

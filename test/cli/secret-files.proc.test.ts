@@ -57,7 +57,7 @@ it('refuses a password in another encoding', async () => {
 it.each<Record<string, string>>([
   { DISTRIBUTED_USER: 'app', DISTRIBUTED_PASSWORD: 'secret\r\n' },
   { DISTRIBUTED_TOKEN: '\ufeffapp:secret\n' },
-])('logs in with the variables %j, which hold a whole file', async (env) => {
+])("logs in with the environment variables %j, which hold a secret file's raw contents", async (env) => {
   await add('app', Buffer.from('secret'));
   expect(await runProgram(['set', 'key', 'value', '--at', address], { env })).toMatchObject({ code: 0 });
   onTestFinished(() => void vi.unstubAllEnvs());

@@ -38,7 +38,7 @@ describe('the CLI’s own session', () => {
     expect(once(sequencer)).toBe('SEQ 4 FROM 4 ');
   });
 
-  it('is checked after ten minutes without use, before it can expire unnoticed', () => {
+  it('is revalidated after ten idle minutes, so that it cannot expire unnoticed', () => {
     const { sequencer, clock } = withSession();
     clock.ms += 600_000;
     expect(once(sequencer)).toBe('SEQ 1 FROM 1 ');
@@ -54,7 +54,7 @@ describe('the CLI’s own session', () => {
     expect(once(sequencer)).toBe('SEQ 1 FROM 1 ');
   });
 
-  it('is checked when the answer to a write says that there is no such session', () => {
+  it("is revalidated when a write's reply says that the session does not exist", () => {
     const { sequencer } = withSession();
     expect(once(sequencer, 'ERR session number 7')).toBe('SEQ 1 FROM 1 ');
     expect(once(sequencer)).toBeUndefined();

@@ -8,7 +8,7 @@ afterEach(() => void vi.unstubAllEnvs());
 const values = Array.from({ length: 300 }, (_, i) => String.fromCharCode(i % 256).repeat(i % 61));
 const fill = (spool: Spool): number[] => values.map((value) => spool.add(Buffer.from(value, 'latin1'), 1));
 
-it('returns more values than its memory holds, and leaves no file', () => {
+it('the spool returns more values than fit in its memory buffer, and leaves no temporary file', () => {
   const folder = temporaryDirectory();
   vi.stubEnv('TMPDIR', folder);
   const spool = new Spool(64);

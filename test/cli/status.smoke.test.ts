@@ -83,7 +83,7 @@ describe('distributed status', () => {
       [{ disk: { full: false, majorityFull: false } }, { disk: { full: true, majorityFull: false } }],
       /^the disk of node 2 is full, and the other members still accept writes; free/,
     ],
-  ])('warns of a shortage, once for the cluster: %j', async (fields, warning) => {
+  ])('prints one resource shortage warning for the whole cluster: %j', async (fields, warning) => {
     const members = await cluster(fields.map((own, i) => JSON.stringify({ ...JSON.parse(status(i + 1)), ...own })));
     expect(await show(members)).toMatchObject({ code: 0, told: [expect.stringMatching(warning)] });
   });
@@ -188,7 +188,7 @@ describe('distributed status', () => {
     expect({ code, told }).toEqual({ code: 0, told: [text] });
   });
 
-  it('says which of two leaders is the old one', async () => {
+  it('marks the stale leader if two nodes claim to lead', async () => {
     const later = (answer: string) => answer.replace('"term":3', '"term":5');
     const members = await cluster([status(1), later(status(2, undefined, 42, 2)), later(status(3, undefined, 42, 2))]);
     const { code, told } = await show([members[0]!]);

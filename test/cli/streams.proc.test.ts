@@ -46,7 +46,7 @@ it('a piped subscription follows the earlier replies, and ends when its reader h
   expect(program.stderr).toContain('the lines after it do not run');
 });
 
-it('a stream runs as the user of a typed AUTH, and a refusal is a reply after which the script continues', async () => {
+it('SUBSCRIBE and MONITOR run as the user of an earlier AUTH, and the script continues if they are refused', async () => {
   const script = ['SUBSCRIBE', 'MONITOR x', 'BEGIN', 'MONITOR', 'ROLLBACK', 'AUTH reader secret'];
   const input = [...script, 'SUBSCRIBE other', 'MONITOR', 'PING'].join('\n');
   const { code, stdout } = await runProgram(['cli', address], { input });
@@ -79,7 +79,7 @@ it('on a terminal, Ctrl-C ends a stream and returns to the prompt', async () => 
   await terminal.shows('PONG\n>');
 });
 
-it('a subscription drops messages that its reader does not take, and says so', async () => {
+it('a subscription drops messages while its output is not being read, and reports that', async () => {
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => stderr.mockRestore());
   const stalled = new Writable({ write: () => {} });
@@ -93,7 +93,7 @@ it('a subscription drops messages that its reader does not take, and says so', a
   expect(await code).toBe(0);
 });
 
-it('a piped KEYS keeps its output, and explains a pattern and the default limit on standard error', async () => {
+it('a piped KEYS prints hints about patterns and the default limit to stderr, leaving stdout unchanged', async () => {
   await other.ask(`MSET ${Array.from({ length: 1_001 }, (_, n) => `k:${1_000 + n} v`).join(' ')}`);
   const input = 'KEYS *\nKEYS k:\nKEYS k: LIMIT 1000\nKEYS none\nLRANGE * 0 1\n';
   const { code, stdout, stderr } = await runProgram(['cli', address], { input });

@@ -125,7 +125,7 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
   });
 });
 
-it('ends a blocking command on Ctrl-C, which then takes no element', async () => {
+it('cancels a blocking command on Ctrl-C, without popping an element', async () => {
   const { terminal, ask } = await open(80);
   terminal.type('BLPOP queue 0\r');
   await terminal.shows('(waiting; Ctrl-C ends the wait)\n');

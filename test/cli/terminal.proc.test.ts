@@ -176,7 +176,7 @@ describe('the CLI on a terminal', () => {
     expect(node!.received).toEqual(['SESSION', 'SET a "hello"', String.raw`SET a "{\"b\": 1}"`]);
   });
 
-  it('continues an open value on the next line, shows that in the prompt, and recalls the lines as one', async () => {
+  it('continues an unclosed quoted value on the next line, shows that in the prompt, and recalls the lines as one', async () => {
     const [node] = await fakes(1);
     const history = join(folder(), 'history');
     const terminal = open(node!, history);
@@ -245,7 +245,7 @@ describe('the CLI on a terminal', () => {
     await terminal.shows('> GET ab\n(nil)\n>');
   });
 
-  it('stops on Ctrl-Z, and continues at once when the shell continues it', async () => {
+  it('suspends on Ctrl-Z, and resumes at once when the shell continues it', async () => {
     const [node] = await fakes(1);
     const terminal = new PseudoTerminal(['cli', node!.address], { DISTRIBUTED_HISTORY: '' }, undefined, (job) => job);
     terminals.push(terminal);
@@ -266,7 +266,7 @@ describe('the CLI on a terminal', () => {
     expect(await terminal.exited).toBe(0);
   });
 
-  it('does not stop if there is no shell that could continue it', async () => {
+  it('does not suspend if there is no shell that could resume it', async () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');

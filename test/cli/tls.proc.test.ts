@@ -89,7 +89,7 @@ describe('a cluster with TLS', () => {
     expect(noPair.stderr).toMatch(/ca\.key is not the key of the certificate in .*app\.pem/);
   });
 
-  it('tells a client without TLS what it needs, and one with TLS that a node has none', async () => {
+  it('explains the mismatch to a plain client of a TLS node, and to a TLS client of a plain node', async () => {
     const { address } = cluster.nodes[0]!;
     const plain = await runProgram(['cli', address, '--reconnect', '0'], { input: 'GET a\n' });
     expect(plain).toMatchObject({ code: 1, stdout: '' });

@@ -97,7 +97,7 @@ describe('a typed line', () => {
     expect(read(typed)).toEqual({ line, open: '' });
   });
 
-  it('continues on the next line while a value is open', () => {
+  it('continues on the next line while a value is unterminated', () => {
     const json = ['{', '  "a": [', '    "x } y"', '  ]', '}'];
     const [first, ...rest] = json;
     expect(stored(`SET cfg ${first}`, ...rest)).toBe(json.join('\n'));

@@ -99,7 +99,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('continues with the data of a node that ran alone before, on three disks', async () => {
+  it('expands a former single node into a three-node cluster that keeps its data', async () => {
     const here = await place();
     const [port] = here.ports;
     const alone = start(['--port', `${port}`, '--data-dir', `${here.dataDir}/node-1`]);
@@ -404,7 +404,7 @@ describe('distributed up', () => {
     await until('the remedy', 30_000, () => terminal.screen.replaceAll('\n', '').includes('--rest-port'));
   });
 
-  it('starts the CLI on a terminal, and stops when the user leaves that', async () => {
+  it('starts the CLI on a terminal, and stops when the user exits the CLI', async () => {
     const here = await place();
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
     ended.push(() => terminal.kill());

@@ -143,7 +143,7 @@ it('setting a password on a terminal requires typing it twice', async () => {
   expect(typed.screen).not.toMatch(/: *typed/);
 });
 
-it("status and cluster need no login on a node's machine", async () => {
+it("the `status` and `cluster` commands need no login on a node's machine", async () => {
   // On a busy machine a member may answer too late for the command, or an election may be in progress.
   await until('status shows a leader and two followers', hangMs, async () => {
     const status = await here(['status', first]);

@@ -131,7 +131,7 @@ describe('an address', () => {
     ['box.example:8080', '127.0.0.1', undefined],
     ['10.0.0.2:9001', '127.0.0.1', '--port 9001 --host 10.0.0.2 --insecure'],
     ['10.0.0.2:9001', '10.0.0.2', '--port 9001'],
-  ])('of %s leads to a node on %s, port 8080, if that is started with %s', (known, host, flags) => {
+  ])('of %s reaches a node on %s, port 8080, given the suggested flags %s', (known, host, flags) => {
     expect(flagsToMatchAddress(known, host, 8080)).toBe(flags);
   });
 });

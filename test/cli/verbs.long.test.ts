@@ -41,7 +41,7 @@ it.concurrent('set and get keep every byte', async () => {
   expect(await client.ask('TTL bytes')).toMatch(/^\(integer\) 3\d{3}$/);
 });
 
-it.concurrent('a missing key is exit code 1', async () => {
+it.concurrent('a missing key gives exit code 1', async () => {
   await client.ask('SET there 1');
   const script = 'd get none; echo $?; d set there 2 --if-absent; echo $?; d del there none --json; echo $?';
   expect(await shell(script)).toBe('1\n1\n{"deleted":1}\n1\n');
@@ -52,7 +52,7 @@ it.concurrent('cli and status take --at too', async () => {
   expect(output).toMatch(new RegExp(`^PONG\n.*\n +1 +${cluster.nodes[0]!.address} +leader`));
 });
 
-it.concurrent('an error is one line and exit code 3', async () => {
+it.concurrent('an error prints one line and gives exit code 3', async () => {
   await client.ask('HSET hash a 1');
   const dead = `127.0.0.1:${await freePort()}`;
   const script = `d get hash; echo $?; d get a --at ${dead}; echo $?; d get a --tls-ca none.pem; echo $?`;
@@ -92,7 +92,7 @@ it.concurrent('a TTL or a wait needs a unit', async () => {
   expect(output).toMatch(/^(distributed: .*It needs a unit, such as 30s.*\n2\n){2}$/);
 });
 
-it.concurrent('lock passes on input, token and exit code, and then releases the lock', async () => {
+it.concurrent('lock passes stdin and the fencing token to the command, returns its exit code, and releases the lock', async () => {
   const inner = 'cat; echo $DISTRIBUTED_LOCK_TOKEN; "$NODE" "$MAIN" lock job --wait 0 -- true; echo $?; exit 7';
   const output = await shell(
     `echo in | d lock job -- sh -c '${inner}'; echo $?; d lock job --wait 0 -- ./none; echo $?`,

@@ -128,7 +128,7 @@ describe('command', () => {
       expect(await db.command('EVAL', `return #${pop}`, 0)).toBe(count);
     }));
 
-  it('keeps fields apart whose names are not UTF-8', () =>
+  it('keeps hash fields distinct even if their names are not valid UTF-8', () =>
     withDb(async (db) => {
       interface User {
         é: string;
@@ -195,7 +195,7 @@ describe('command', () => {
       expect(packets.filter((packet) => packet.includes('second'))).toHaveLength(1);
     }));
 
-  it('names the alternative to a command that it refuses', () =>
+  it('suggests an alternative when it refuses a command', () =>
     withDb(async (db) => {
       const alternatives = {
         'select 1': '{ database }',

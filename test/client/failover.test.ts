@@ -94,7 +94,7 @@ describe('a client', () => {
     });
   });
 
-  it('backs off while no node answers, and says that nothing happened', async () => {
+  it('backs off while no node answers, and reports that the call had no effect', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       cluster.kill(await cluster.leader());
@@ -167,7 +167,7 @@ describe('a client', () => {
     });
   });
 
-  it('leaves a frozen node even if each call gives up before the node is probed', async () => {
+  it('fails over from a frozen node even if each call times out before the node is probed', async () => {
     await simulate({}, async (cluster) => {
       const [, follower] = await leaderAndFollower(cluster);
       const db = cluster.db({ nodes: [follower], timeoutMs: 100 });
@@ -222,7 +222,7 @@ describe('a write with an unknown outcome', () => {
         });
   });
 
-  it('results from an abort only if the write was already sent', async () => {
+  it('is reported for an aborted call only if the write was already sent', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const db = cluster.db();
       await db.set('a', '0');

@@ -159,7 +159,7 @@ describe('lines', () => {
     );
   });
 
-  it('that are too long take no memory', () => {
+  it('that are too long are discarded without being buffered', () => {
     let dropped = 0;
     const splitter = new LineSplitter(10, { line: () => expect.fail(), tooLong: () => dropped++ });
     for (let i = 0; i < 1_000; i++) splitter.push(Buffer.alloc(1_000, 'x'));

@@ -50,7 +50,7 @@ function clientOf(...given: string[]) {
 const clusterOf = (lists: readonly string[], applied: number) =>
   Object.fromEntries(lists.map((host) => [host, { lists, applied }]));
 
-it('forgets former members, and tries the given ones after the current ones', async () => {
+it('forgets former members, and tries the configured addresses after the current members', async () => {
   const { reconnect, hosts } = clientOf('n0', 'n1');
   for (let first = 0; first <= 36; first++) {
     const lists = [first, first + 1, first + 2].map((id) => `n${id}`);
@@ -64,7 +64,7 @@ it('forgets former members, and tries the given ones after the current ones', as
   expect([hosts().slice(0, 2).sort(), hosts().slice(2)]).toEqual([['n0', 'n38'], ['n1']]);
 });
 
-it('keeps a given address that no node lists, as behind a port mapping', async () => {
+it('keeps a configured address that no node lists, as behind a port mapping', async () => {
   const { reconnect, hosts } = clientOf('mapped');
   await reconnect({ mapped: { lists: ['a'], applied: 1 } });
   await reconnect({ mapped: { lists: ['b'], applied: 2 } });

@@ -30,7 +30,7 @@ describe('Client.once', () => {
     expect(froms()).toEqual([1, lowest, 1, 3]);
   });
 
-  it('stays within the 256 answers that the node keeps', async () => {
+  it("stays within the node's window of 256 stored replies", async () => {
     const { client, froms } = await inSession();
     const sequences = Array.from({ length: 300 }, (_, i) => i + 1);
     await Promise.all(sequences.map((sequence) => client.once(sequence, incr)));

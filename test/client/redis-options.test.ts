@@ -39,7 +39,7 @@ it("slows a queue's attempts to reconnect after five seconds, and never gives up
     expect([undefined, 1, 50, 51, 1e6].map(delayMs)).toEqual([100, 100, 100, 1_000, 1_000]);
 });
 
-it("makes ioredis 5 reject commands at the first attempt only, and keeps the program's own limit", async () => {
+it("makes ioredis 5 reject pending commands only at the first reconnect, then restores the user's maxRetriesPerRequest", async () => {
   const options = { ...ioredisOptions('a:1'), maxRetriesPerRequest: 7 };
   options.retryStrategy!(1);
   expect(options.maxRetriesPerRequest).toBe(0);

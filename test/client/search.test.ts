@@ -42,7 +42,7 @@ async function search(delayMs: number, login?: { user: string; password: string 
   return outcome;
 }
 
-it('waits longer for the check of a password than for a plain greeting', async () => {
+it('allows a longer connection timeout when a password has to be checked', async () => {
   const login = { user: 'app', password: 'secret' };
   expect(isFound(await search(5_000))).toBe(false);
   expect(isFound(await search(5_000, login))).toBe(true);

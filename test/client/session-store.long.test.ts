@@ -85,7 +85,7 @@ it.each([
   ['express, connect-redis', 'express, second'],
   ['fastify 11.1, connect-redis', 'fastify 11.1'],
   ['fastify 11.1, connect-redis', 'fastify'],
-])('a session of %s continues on %s, and back', async (theirs, ours) => {
+])('a session created with %s can be used with %s, and vice versa', async (theirs, ours) => {
   const ann = browser();
   expect(await ann.get(theirs, 'visit')).toBe(1);
   const [[key], first] = [await storedKeys(), ann.copy()];

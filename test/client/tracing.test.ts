@@ -92,7 +92,7 @@ it("runs a transaction's function inside the bound AsyncLocalStorage context", a
   });
 });
 
-it('publishes no renewal, poll, heartbeat or local hit', async () => {
+it('publishes no trace events for lock renewals, polls, heartbeats or local cache hits', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const db = cluster.db().on('ready', () => {});
     await db.set('a', '1');

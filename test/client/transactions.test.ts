@@ -40,7 +40,7 @@ describe('collections in a transaction', () => {
       expect(await db.hgetall('inside/space/h')).toEqual({ b: '2', n: '2' });
     }));
 
-  it('sell the stock exactly once to competing orders', () =>
+  it('let competing orders sell each stock item exactly once', () =>
     withDb(async (db) => {
       await db.hset('stock', { apple: '5' });
       const ids = Array.from({ length: 12 }, (_, id) => String(id));

@@ -206,7 +206,7 @@ describe('--store js', () => {
 });
 
 describe('a node that cannot start says why in one line, and exits', () => {
-  it('with 1 and both ids, if the directory has another id', async () => {
+  it('with code 1, naming both ids, if the data directory belongs to another node id', async () => {
     const node = await single();
     await node.start();
     await node.terminate();
@@ -216,7 +216,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expectOneLine(run.stderr, /node 1/, /node 2|--id 2/);
   });
 
-  it('with 1 if the directory is in use, and the first process continues', async () => {
+  it('with code 1 if the data directory is in use, and the first process keeps running', async () => {
     const node = await single();
     await node.start();
     const args = ['--id', '1', '--port', String(await freePort()), '--data-dir', node.directory];
@@ -226,7 +226,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expect(await reply(node, 'SET a 1')).toBe('OK\n');
   });
 
-  it('with 1 and the name of the file, if the log is damaged', async () => {
+  it('with code 1, naming the file, if the log is damaged', async () => {
     const node = await single();
     await node.start();
     expect(await reply(node, 'SET a rot-me')).toBe('OK\n');
@@ -243,7 +243,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expectOneLine(run.stderr, name, /corrupt/);
   });
 
-  it('with 1 and the port, if that is in use', async () => {
+  it('with code 1, naming the port, if the port is in use', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as { port: number };
@@ -253,7 +253,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expectOneLine(run.stderr, new RegExp(String(port)));
   });
 
-  it('with 1 and the flag, if Node.js runs without WebAssembly', async () => {
+  it('with code 1, naming the flag, if Node.js runs without WebAssembly', async () => {
     const run = await runProgram(['--port', String(await freePort())], { cwd: folder(), nodeArgs: ['--jitless'] });
     expect(run.code).toBe(1);
     expect(run.stderr).toMatch(/the store needs WebAssembly: run Node.js without --jitless\n$/);
@@ -267,7 +267,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     ['a store that is none', ['--store', 'paper'], /--store|paper/],
     ['peers that are none', ['--peers', '1=x'], /--peers|1=x/],
     ['peers without this node', ['--id', '1', '--peers', '2=127.0.0.1:1,3=127.0.0.1:2'], /--peers|--id/],
-  ])('with 2, and writes nothing: %s', async (_name, args, named) => {
+  ])('with code 2, without writing any file: %s', async (_name, args, named) => {
     const cwd = folder();
     const run = await runProgram([...args, ...(args.includes('--port') ? [] : ['--port', String(await freePort())])], {
       cwd,

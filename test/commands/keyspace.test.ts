@@ -146,7 +146,7 @@ it.each([
     'cursor',
     '',
   ],
-])('a script that scans and %s takes steps in proportion to the keys', (_, before, cursor, each) => {
+])('a script that scans and %s uses a number of steps linear in the number of keys', (_, before, cursor, each) => {
   const program = scriptOf(`${before} local cursor, seen = '0', 0
     repeat
       local page = redis.call('scan', ${cursor}, 'match', 'k*')
@@ -168,7 +168,7 @@ function scanned(keyspace: Keyspace, cursor = '0'): readonly string[] {
   return next === '0' ? keys : [...keys, ...scanned(keyspace, next)];
 }
 
-it('a request reads a key once, and a page of SCAN lists little more than its keys', () => {
+it('a request reads each key only once, and a SCAN page examines few more keys than it returns', () => {
   const source = new MapSource(Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`k${i}`, '1'])));
   done(keyspaceOver(source), scriptOf("for i = 1, 9 do redis.call('incr', 'k1') end redis.call('scan', 0)"));
   expect([source.reads, source.listed]).toEqual([1, 11]);

@@ -23,7 +23,7 @@ beforeAll(() => void rounds.call('MSET', ...Array.from({ length: count }, (_, i)
 describe.each([
   ['with', store, 0],
   ['without', unindexed, 4],
-])('%s an index', (_, source, maxWalks) => {
+])('RANDOMKEY %s an index', (_, source, maxWalks) => {
   function run(script: string) {
     const keys = vi.spyOn(store, 'keys').mockClear();
     const budget = new Budget(1e9, { depth: 200, mayContinue: () => true });

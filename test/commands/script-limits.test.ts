@@ -70,7 +70,7 @@ it.each(["s = s .. 'x'", 's:sub(i, i)'])('%s copies nothing, and is cheap', (bod
 it.each([
   "for i = 1, 100 do redis.call('incr', 'k') end",
   "redis.call('incr', 'k') for i = 1, 2e5 do end",
-])('%s moves off the main thread, with nothing changed, if its few steps take long', (source) => {
+])('%s moves off the main thread, with nothing changed, if it uses few steps but much time', (source) => {
   const replyAt = (msALook: number, cpuShare = 1, keyspace = holding()) => {
     let now = 0;
     const time = () => (now += msALook);

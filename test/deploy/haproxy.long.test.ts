@@ -76,7 +76,9 @@ it.each(Object.entries(dnsErrors))('keeps serving while DNS fails with the statu
   await serves();
 });
 
-it.each(faults)('ioredis and node-redis continue after the leader is %s, and count nothing twice', async (fault) => {
+it.each(
+  faults,
+)('ioredis and node-redis continue after the leader is %s, and apply no increment twice', async (fault) => {
   const leader = await preferredLeader(cluster, proxy, port);
   const step = started(process.execPath, ['test/redis/failover/proxied.mjs', String(port)], []);
   await step('write');

@@ -407,7 +407,7 @@ describe('a reader of an embedded node', () => {
   });
 });
 
-test('CLIENT KILL spares the client inside the program, which cannot reconnect', async () => {
+test("CLIENT KILL does not close the host program's in-process client, which cannot reconnect", async () => {
   const node = await start();
   const client = node.client();
   await client.set('a', '1');

@@ -107,7 +107,7 @@ describe('a new certificate', () => {
     expect(lines).toEqual([expect.stringContaining('is not valid yet')]);
   });
 
-  it('is used with a warning if the one in use has the same fault, as on a single node', async () => {
+  it('is accepted with a warning if the current certificate has the same defect, as may happen on a single node', async () => {
     const { rotate, look } = open(await leaf({ extensions: [serverAuth] }));
     const next = await leaf({ extensions: [serverAuth] });
     expect(await rotate(next)).toEqual([

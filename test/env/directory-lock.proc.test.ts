@@ -201,7 +201,7 @@ describe('the lock on a directory', () => {
     );
   });
 
-  it('stays with an owner that is frozen', async () => {
+  it('stays held while its owner is frozen', async () => {
     const folder = newFolder();
     const owner = locker(folder, { within: ownNetwork() });
     expect(await answer(owner)).toBe('1 held');

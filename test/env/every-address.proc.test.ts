@@ -33,6 +33,6 @@ it.each([
   expect((await promisify(execFile)(command!, args, { cwd, env })).stdout).toBe('PONG 200\n'.repeat(hosts.length));
 });
 
-it('the chart has the same host as the image', () => {
+it('the Helm chart has the same default listen host as the container image', () => {
   expect(read('deploy/helm/templates/_node.tpl')).toContain(`.Values.host | default "${host}"`);
 });

@@ -55,7 +55,7 @@ describe('the memory that a process may use', () => {
     expect(memory({ ...files, '/proc/self/cgroup': '4:memory:/../elsewhere\n' })).toBe(GIB / 2);
   });
 
-  it('is what Node reports if that is less', () => {
+  it('is the value that Node.js reports if that is lower', () => {
     expect(memory({}, 5 * GIB)).toBe(5 * GIB);
   });
 });

@@ -177,7 +177,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect(server.bytes.equals(expected)).toBe(true);
     });
 
-    it('has copied the bytes of `writeCopy` at once, and keeps their order while the other end pauses', async () => {
+    it('`writeCopy` copies its bytes immediately, and keeps their order while the receiver is paused', async () => {
       const [client, server] = await pair();
       client.socket.writeLatin1('a');
       server.socket.writeLatin1('b');

@@ -40,7 +40,7 @@ it.each([
   ['key', 'base64', Buffer.from(Buffer.from(key).toString('base64'))],
   ['key', 'line breaks', Buffer.from(key.replaceAll('\n', '\\n'))],
   ['cert', 'line breaks', Buffer.from(cert.replaceAll('\n', ' '))],
-])('names the form of a %s: %s', (part, form, content) => {
+])('the error for a %s that is not PEM names its actual format: %s', (part, form, content) => {
   const paths = { cert: join(folder, 'cert'), key: join(folder, 'key'), [part]: saved('other', content) };
   expect(() => readCertAndKey(paths)).toThrow(new RegExp(`other does not hold .* in PEM format: it.*${form}`));
   expect(() => contextOf({ [part === 'cert' ? 'ca' : 'key']: content })).toThrow(form);

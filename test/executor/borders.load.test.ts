@@ -39,7 +39,7 @@ async function started(options: Parameters<typeof Cluster.start>[0]) {
   return { cluster, leader: await cluster.leader() };
 }
 
-it('a purge by pattern delays no other write, and no lock is lost', async () => {
+it('a script that deletes keys by pattern delays no other write, and no client loses its lock', async () => {
   const { leader } = await started({ steady: true, args: ['--script-timeout', '300s', '--request-timeout', '60s'] });
   const keys = isFullSize ? 1_000_000 : 100_000;
   for (let from = 0; from < keys; from += 5_000)
@@ -75,7 +75,7 @@ it('scripts that take nearly a whole round each cause no election', async () => 
   expect((await leader.status()).term).toBe(term);
 });
 
-describe('a node of 1 GiB', () => {
+describe('a node with 1 GiB of memory', () => {
   const container = `data:text/javascript,${encodeURIComponent(`process.constrainedMemory = () => ${1024 * MIB}`)}`;
   const small = times(100, (i) => `small${i}`);
   let cluster: Cluster;
@@ -95,7 +95,7 @@ describe('a node of 1 GiB', () => {
     ['MGET of 100 MB', ['MGET', ...small], 1e8],
     ['GETRANGE of 49 MiB', ['GETRANGE', 'large', '0', '-1'], 49 * MIB],
     ['a script that returns 100 MB', ['EVAL', "return redis.call('mget', unpack(KEYS))", '100', ...small], 1e8],
-  ])('answers four clients within its memory: %s', async (title, args, bytes) => {
+  ])('sends large replies to four clients without exceeding its memory: %s', async (title, args, bytes) => {
     const client = async () => {
       for (let n = 0; n < (isFullSize ? 4 : 1); n++) {
         const reply = await ask(cluster.node(1), args);

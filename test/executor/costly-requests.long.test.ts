@@ -60,7 +60,7 @@ it('COMMAND LIST and CONFIG GET handle a pattern with a 1 MB character class', a
   expect(await replies(`COMMAND LIST FILTERBY PATTERN ${pattern}`, `CONFIG GET ${pattern}`)).toEqual(['[]', '[]']);
 });
 
-it('every command refuses a pattern past the limit', async () => {
+it('every command that takes a pattern refuses one above the complexity limit', async () => {
   const pattern = `*${'a?'.repeat(4_096)}b*`;
   const commands = ['KEYS', 'SCAN 0 MATCH', 'PSUBSCRIBE fine', 'PUBSUB CHANNELS', 'COMMAND LIST FILTERBY PATTERN'];
   for (const command of [...commands, 'CONFIG GET', "EVAL return(redis.call('keys',ARGV[1])) 0"])
@@ -106,7 +106,7 @@ it('messages keep their order while their patterns are matched over several loop
   for (const client of [idle, subscriber]) client.close();
 });
 
-it('PSUBSCRIBE refuses more than 1 MiB of patterns with sets, and keeps long patterns uncompiled', async () => {
+it('PSUBSCRIBE refuses more than 1 MiB of patterns with character classes, and keeps long patterns uncompiled', async () => {
   const patterns = (count: number) => times(count, (i) => `${i}${'[a]'.repeat(5_000)}`).join(' ');
   expect((await replies(`PSUBSCRIBE ${patterns(500)}`))[0]).toMatch(/^ERR the patterns with \[ .* several commands$/);
   const subscriber = connect();

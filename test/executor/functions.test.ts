@@ -27,7 +27,7 @@ const library = (name: string, body: string, top = ''): string =>
     '\t',
   );
 
-it('every node has a library of 900 kB after a power loss, and after FLUSHALL and SCRIPT FLUSH', async () => {
+it('a 900 kB function library survives a power loss, FLUSHALL and SCRIPT FLUSH on every node', async () => {
   const { cluster, ask } = await started('large');
   const large = (name: string) => library(name, 'return #text', `local text='${'x'.repeat(900_000)}'`);
   expect(await ask(`FUNCTION LOAD ${large('one')}`)).toBe('"one"');
@@ -41,7 +41,7 @@ it('every node has a library of 900 kB after a power loss, and after FLUSHALL an
   for (const node of cluster.nodes) expect(await ask('FCALL one 0', node)).toBe('(integer) 1');
 });
 
-it('concurrent FUNCTION LOADs all apply, and exactly one wins a contested name', async () => {
+it('concurrent FUNCTION LOADs all succeed for distinct names, and exactly one succeeds for the same name', async () => {
   const { cluster, ask, askAll } = await started('rivals');
   const load = (i: number) => `FUNCTION LOAD ${library(`f${i >> 1}`, `return ${i}`)}`;
   const replies = await askAll(Array.from({ length: 200 }, (_, i) => [load(i), cluster.nodes[i % 3]!]));

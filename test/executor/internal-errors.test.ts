@@ -68,7 +68,7 @@ it('an error that belongs to no single request refuses the whole round', async (
   expect(await ask('LLEN list', 'LLEN other')).toEqual(['(integer) 1', '(integer) 0']);
 });
 
-it('an error after the commit leaves the outcome unknown', async () => {
+it('an internal error after the commit gives an UNKNOWN reply', async () => {
   plant(Dispatcher.prototype, 'publish', '');
   expect(await ask(long)).toEqual([expect.stringMatching(/^UNKNOWN .*planted/)]);
   await expectReported(1);

@@ -24,7 +24,7 @@ describe('the number of log entries', () => {
     ['limit and hset', (db, key) => [db.limit(key, { max: 5, windowMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['sadd and expire', (db, key) => [db.sadd(key, ['v']), db.expire(key, { ttlMs: 9_000 })]],
     ['getMany, delete and sadd', (db, key) => [db.getMany([key, 'k']), db.delete(key), db.sadd('s', [key])]],
-  ])('is at most 10 for 100 times %s through connect', async (name, calls) => {
+  ])('is at most 10 for 100 pipelined repetitions of %s through the client library', async (name, calls) => {
     const cluster = await Queues.start(name);
     const db = cluster.db();
     const before = await cluster.entries();
@@ -39,7 +39,7 @@ describe('the number of log entries', () => {
     'HSET h f #,PUBLISH news #',
     'MULTI,SET k #,PUBLISH news #,EXEC',
     'MULTI,PUBLISH news #,HSET h f #,SPUBLISH shard #,EXEC',
-  ])('is at most 10 for 200 times %s', async (commands) => {
+  ])('is at most 10 for 200 pipelined repetitions of %s', async (commands) => {
     const cluster = await Queues.start(commands);
     const heard = await subscribe(cluster);
     const before = await cluster.entries();
@@ -49,7 +49,7 @@ describe('the number of log entries', () => {
   });
 });
 
-describe('a message in a pipeline', () => {
+describe('a PUBLISH in a pipeline', () => {
   it.each([
     'SET k v,PUBLISH news after',
     'MULTI,PUBLISH news after,SET k v,EXEC',
@@ -66,7 +66,7 @@ describe('a message in a pipeline', () => {
     expect(await heard()).toEqual(['after']);
   });
 
-  it('is dropped with a transaction of unknown outcome', async () => {
+  it('is not delivered if its transaction has an unknown outcome', async () => {
     const cluster = await Queues.start('unknown');
     const heard = await subscribe(cluster);
     cluster.partition(cluster.node(2));
@@ -89,7 +89,7 @@ describe('a message in a pipeline', () => {
   });
 });
 
-describe('a line command in a run', () => {
+describe('a line-protocol command in an executor run', () => {
   it("gets a read's timeout error, not a write's, if it only reads", async () => {
     const cluster = await Queues.start('timeout');
     cluster.partition(cluster.node(2));

@@ -3,7 +3,7 @@ import { SimCluster } from '../../src/sim/cluster.js';
 import type { StoreOptions } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 
-it('refuses the writes that an older leader lacks, and runs the commands around them', async () => {
+it('refuses write commands that a leader on an older version does not support, and runs the rest of the pipeline', async () => {
   const makeStore = (options: StoreOptions) =>
     Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 8 } });
   const cluster = new SimCluster('newer', ['wasm', 'wasm', 'wasm'], { makeStore });

@@ -21,7 +21,7 @@ function prechecked(deadlineOfB: number, deadlineOfA = 0) {
   return { stats, precheck };
 }
 
-it('the precheck does not vouch for a key that may expire before the round', () => {
+it('the precheck does not count a key as verified if it may expire before the round', () => {
   expect(prechecked(Infinity).precheck.verifiedAt(1_100)?.length).toBe(checks.length);
   expect(prechecked(1_050).precheck.verifiedAt(1_100)?.length).toBe(absent.length);
   expect(prechecked(Infinity, 1_200).precheck.verifiedAt(1_100)?.length).toBe(0);
@@ -34,7 +34,7 @@ it('the precheck is invalid for a much later round, or after a write', () => {
   expect(precheck.verifiedAt(1_100)).toBeUndefined();
 });
 
-it('the round still runs the remaining checks, and sees the writes of its earlier requests', () => {
+it('the round runs the checks that the precheck left open, and sees the writes of earlier requests in the round', () => {
   const keyspace = keyspaceOver(new MapSource({}));
   keyspace.verified = { checks, length: absent.length };
   expect(keyspace.hasRevisions(checks)).toBe(false);

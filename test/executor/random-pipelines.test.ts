@@ -103,7 +103,7 @@ const cases = (['line', 'resp'] as const).flatMap((protocol) =>
 
 it.each(
   cases,
-)('a random %s pipeline with %s behaves like single commands: seed %i', async (protocol, name, seed, setting) => {
+)('a random %s pipeline with %s gives the same replies as its commands sent one by one: seed %i', async (protocol, name, seed, setting) => {
   const random = new SeededRandom(`${protocol}/${name}/${seed}`);
   const commands = pipelineOf(random, protocol);
   const packetBytes = () => random.integer(1, random.pick([3, 100, 3_000]));

@@ -59,7 +59,7 @@ function repeat(cluster: SimCluster, node: SimNode, protocol: 'line' | 'resp', .
   };
 }
 
-describe('a long script commits beside constant writes to its key', () => {
+describe('a long script commits despite constant writes to its key', () => {
   const double = script(`local n = redis.call('get', 'hot') ${spin(100)} return redis.call('set', 'copy', n or 0)`);
 
   it.each([
@@ -92,7 +92,7 @@ async function timeOf(cluster: SimCluster, work: () => Promise<unknown>): Promis
   return cluster.now - since;
 }
 
-it('while a script holds its keys for 30 s, their writers wait without an error, and all others continue', async () => {
+it('while a script reserves keys for 30 s, writes to those keys wait without an error and other writes continue', async () => {
   const { cluster, leader, holder, other, ask } = await started('30 s');
   const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!);
   // The run under the reservation takes 30 s, without the steps that this would take.
@@ -125,7 +125,7 @@ it('while a script holds its keys for 30 s, their writers wait without an error,
   expect(JSON.parse((await cluster.ask(leader, 'STATUS'))!).term).toBe(term);
 });
 
-it('a script that loops delays no writer of its keys', async () => {
+it('a script in an endless loop does not delay writes to its keys', async () => {
   const { cluster, holder, other, ask } = await started('loop', { scriptTimeoutMs: 500 });
   const stop = repeat(cluster, other, 'line', 'INCR hot');
   const reply = await ask(holder, script("while true do redis.call('incr', KEYS[1]) end", 'hot'));
@@ -174,7 +174,7 @@ it.each([200, 2_000])('equal TTLs of %i keys all start when the last part of the
   cluster.assertHealthy();
 });
 
-it('a listing conflicts with the expiry of its key in an entry that is half applied during the check', async () => {
+it("a script's key listing conflicts if a listed key expires in an entry that is only partly applied at the check", async () => {
   // No empty entry removes the key, so the MSET does. Its entry stands still after that, as if for a snapshot.
   const expiry = vi.spyOn(ExpiryClock.prototype, 'tick').mockReturnValue();
   const pauses = { until: 0, count: 0 };
@@ -212,7 +212,7 @@ it("a read-only rerun commits after an earlier run's uploaded writes were discar
   expect([uploads.mock.calls.length, await ask(holder, 'DBSIZE')]).toEqual([2, '(integer) 0']);
 });
 
-it('scripts that began on the thread of their node commit once when the data version rises from 5', async () => {
+it('scripts already running on a local thread commit exactly once when the data version rises from 5', async () => {
   let newest = 5;
   const { cluster, leader, holder, other, ask } = await started('rise', {
     makeStore: (options) => Object.assign(new WasmStore(options), { versions: { oldest: 1, newest } }),
@@ -312,7 +312,7 @@ describe('a long script that lists by a pattern', () => {
     expect((await stopMatching()).longestMs).toBeGreaterThan(200);
   });
 
-  it('notices a new match among keys that it has deleted and listed by another pattern', async () => {
+  it('detects a new matching key after it has deleted keys and listed them by another pattern', async () => {
     const { cluster, holder, other, ask } = await started('two patterns');
     await ask(other, 'MSET 1:a: 1 3:a: 1');
     const list = "redis.call('del', '1:a:', '3:a:') redis.call('keys', '*:a:*') local n = #redis.call('keys', '*:b:*')";

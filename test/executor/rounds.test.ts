@@ -57,7 +57,7 @@ describe('rounds', () => {
     expect(revisions.every((revision, i) => revision > (revisions[i - 1] ?? 0))).toBe(true);
   });
 
-  it('give pipelined transactions the same replies as single ones, even if they abort, fail or need a thread', async () => {
+  it('give transactions the same replies whether pipelined or sent one by one, even if they abort, fail or need a thread', async () => {
     const cluster = await start('mixed transactions');
     const long = script("for i = 1, 3000000 do end return redis.call('incr', KEYS[1])", 'n');
     const odd = [long, `EVALSHA ${'0'.repeat(40)} 0`, 'GET', 'LPUSH n a', 'BLPOP none 0', 'KEYS n', 'PING'];
@@ -88,7 +88,9 @@ describe('rounds', () => {
     expect(plain).not.toContain('"200"');
   });
 
-  it.each([1, 2])('and empty entries are not needed to read collections on node %i of an idle cluster', async (id) => {
+  it.each([
+    1, 2,
+  ])('are not needed, nor are empty entries, to read collections on node %i of an idle cluster', async (id) => {
     const cluster = await start('quiet');
     const ask = (...lines: readonly string[]) => pipeline(cluster, cluster.node(id), lines);
     await ask('HSET h f v', 'RPUSH l a', 'SADD s a', 'ZADD z 1 a', 'XADD x 1 f v', 'EXPIRE h 20');
@@ -189,7 +191,7 @@ describe('rounds', () => {
   });
 });
 
-it('a rate limiter that sums 5,000 entries for ten clients needs no thread', async () => {
+it('a rate-limiter script that sums 5,000 entries for ten clients runs without a worker thread', async () => {
   const cluster = new SimCluster('limiter', ['wasm']);
   cluster.startAll();
   const entries = Array.from({ length: 5_000 }, (_, n) => `${n} ${n}:1`).join(' ');

@@ -16,7 +16,7 @@ it('the worker pool limits how many scripts run at once', async () => {
   expect(await Promise.all(ends)).toEqual([100, 100, 200, 200, 300]);
 });
 
-it('refuses scripts that run, wait or arrive when the node stops', async () => {
+it('a stopping worker pool fails running, queued and newly arriving scripts', async () => {
   const { clock, timers } = new World('pool').addHost('a');
   const pool = new WorkerPool({ clock, timers, threads: simThreads(timers) }, 4, 60_000);
   const use = () => pool.use((worker) => worker.call({ source: '' })).catch(({ text }: Failure) => text);

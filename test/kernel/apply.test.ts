@@ -101,7 +101,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats().applied).toBe(11);
   });
 
-  test('the state hash of any mix of operations is the sum over the records that are left', () => {
+  test("after any mix of operations, the state hash is the sum of the remaining records' hashes", () => {
     const key = fc.constantFrom('', 'a', 'bb', 'key with blanks', 'k'.repeat(40));
     const text = fc.string({ unit: 'binary-ascii', maxLength: 30 });
     const anyOperation = fc.oneof(
@@ -161,7 +161,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(lines).toHaveLength(7);
   });
 
-  test('a COMMIT writes all at one revision if every check holds, else nothing', () => {
+  test('a COMMIT applies all its writes at one revision if every check passes, and none otherwise', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('a', '1'), set('b', '2'));
     expect(
@@ -512,7 +512,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       expect(Number(kernel.call64('recordPages'))).toBeGreaterThanOrEqual(taken);
     });
 
-    test('for values that a round retains, and for sequenced commands of a session with long replies', () => {
+    test('for existing values that a round copies, and for sequenced commands whose session stores long replies', () => {
       const { kernel, stage, last } = start();
       stage(EntryType.config, configPayload({ key: 'version', value: u64(6n) }));
       const apply = (type: number, body: Uint8Array, leastPages: number) => {
@@ -583,7 +583,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.stats().applied).toBe(1);
   });
 
-  test('staging says when there is no free space, and has space again after apply', () => {
+  test('staging returns false when its buffer is full, and succeeds again after apply', () => {
     const { kernel, stage, last } = start();
     const body = payload(origin, 1, 1, set('k', 'x'.repeat(1_000_000)));
     for (let i = 0; i < 31; i++) stage(EntryType.data, body);

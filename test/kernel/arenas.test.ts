@@ -47,7 +47,7 @@ test.each([
   { segments: 300, segmentBytes: 1_024, slots: 1_000, longest: 400, steps: 20_000, fills: false },
   { segments: 4, segmentBytes: 4_096, slots: 100, longest: 400, steps: 20_000, fills: true },
   { segments: 6, segmentBytes: 2 ** 23, slots: 30, longest: 2 ** 20, steps: 200, fills: false },
-])('$segments segments of $segmentBytes bytes keep every value', (sizes) => {
+])('arenas of $segments segments of $segmentBytes bytes preserve every value under random operations', (sizes) => {
   const [model, dice] = [new Model(sizes.segments, sizes.segmentBytes), new Dice(1)];
   let refused = 0;
   for (let step = 1; step <= sizes.steps; step++) {
@@ -60,7 +60,7 @@ test.each([
   expect(model.moves).toBeGreaterThan(sizes.steps / 10);
 });
 
-test('handles address more than 32 GiB, and a torn handle is refused', () => {
+test('arena handles can address more than 32 GiB, and a torn handle is refused', () => {
   const model = new Model(4_200, 16);
   for (let slot = 0; slot < 4_150; slot++) model.set(slot, `value ${slot}`);
   expect(Math.max(...[...model.values.keys()].map(model.handleOf))).toBeGreaterThan(2 ** 31);

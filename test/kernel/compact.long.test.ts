@@ -174,7 +174,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.moved).toBeGreaterThan(100);
   });
 
-  test('moves heads, pages and trash, and finds them afterwards', () => {
+  test('still finds heads, pages and trash records after compaction has moved them', () => {
     const both = new Both(build, 480);
     both.entry(EntryType.config, Buffer.from(configPayload({ key: 'version', value: u64(6n) })));
     const kept: { key: string; value: string }[] = [];
@@ -267,7 +267,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.moved).toBeGreaterThan(5);
   });
 
-  test('frees the deletions that wait for a batch before it moves a record', () => {
+  test('completes pending batched deletions before compaction moves a record', () => {
     const both = new Both(build);
     sparse(both);
     expect(both.small.call('leavingKeys')).toBeGreaterThan(0);
@@ -318,7 +318,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('continues compacting a window when a snapshot starts partway through', () => {
+  test('continues a compaction in progress when a snapshot starts', () => {
     const both = new Both(build);
     sparse(both);
     both.stageData(set('next', 'entry'));

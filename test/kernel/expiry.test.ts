@@ -176,7 +176,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
   });
 });
 
-test('records of every length expire', () => {
+test('records expire whatever their key length', () => {
   const timed = new Timed('test-debug');
   for (let length = 0; length < 70; length++) timed.apply(1, 1, setFor('k'.repeat(length), 'v'.repeat(length % 13), 5));
   expect(timed.expired(6)).toBe(70);

@@ -49,7 +49,7 @@ function crc32c(data: Uint8Array, seed = 0): number {
   return ~c >>> 0;
 }
 
-test('the reference implementation of SipHash gives the vector of the paper', () => {
+test('the reference SipHash implementation matches the test vector in the SipHash paper', () => {
   const bytes = Uint8Array.from({ length: 16 }, (_, i) => i);
   expect(siphash([2, 4], bytes, bytes.subarray(0, 15))).toBe(0xa129ca6149be45e5n);
 });
@@ -89,7 +89,7 @@ describe.each(builds)('hashes of the %s kernel', (build) => {
     );
   });
 
-  test('crc32c equals the definition for input that is folded, once or several times', () => {
+  test('crc32c matches the reference implementation for input long enough to be folded once or several times', () => {
     const dice = new Dice(1);
     const maximum = kernel.kernel.constant('MAX_FOLDED');
     const data = Uint8Array.from({ length: 3 * maximum }, () => dice.below(256));

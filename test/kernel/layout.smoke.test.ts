@@ -25,7 +25,7 @@ function sizeOf(name: string): number {
   return size;
 }
 
-describe('a structure', () => {
+describe('a kernel struct', () => {
   test.each([
     ['RecordHeader', 'REC_KEY', 40],
     ['Deletion', 'REC_KEY', 40],
@@ -116,7 +116,7 @@ describe('the address map', () => {
     expect(regions.at(-1)!.name).toBe('HEAP');
   });
 
-  test('the parts of a front follow one another in its region', () => {
+  test("the sections of a front's memory region are in the documented order and do not overlap", () => {
     const drawn = [...source('layout.ts').matchAll(/^ \*\s+(0x[0-9a-f]{8})\s+(0x[0-9a-f]{8})\s+(F_[A-Z]+|fixed)\s/gm)];
     expect(drawn.map(([, , , name]) => name)).toEqual([
       'fixed',
@@ -141,7 +141,7 @@ describe('the address map', () => {
     expect(constant('OWNER') + sizeOf('Owner')).toBeLessThanOrEqual(constant('F_CHANNEL'));
   });
 
-  test('the parts of STATE lie inside it, a kibibyte apart', () => {
+  test('the sections of the STATE region lie within it, at least 1 KiB apart', () => {
     const parts = [...source('layout.ts').matchAll(/^export const (\w+_STATE): u32/gm)].map(([, name]) =>
       constant(name!),
     );

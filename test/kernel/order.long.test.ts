@@ -95,7 +95,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(bytesPerKey(kernel, count / 8)).toBeLessThan(20);
   });
 
-  test('takes no more pages in an entry than are reserved for it', () => {
+  test('allocates no more pages while applying an entry than were reserved', () => {
     const kernel = new TestKernel(build);
     const dice = new Dice(3);
     const nodes = () => [kernel.word('ORDER_STATE', 'OR_LEAVES'), kernel.word('ORDER_STATE', 'OR_INNER')] as const;
@@ -265,7 +265,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(new OrderCheck(kernel).keys()).toEqual(sorted([...all, ...more]));
   });
 
-  test('frees no node in the epoch in which it was unlinked', () => {
+  test('does not free a tree node in the epoch in which it was unlinked', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
     const keys = Array.from({ length: 1_000 }, (_, i) => number(i));

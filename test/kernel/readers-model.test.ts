@@ -150,11 +150,11 @@ function explore(fault: Fault): number {
 }
 
 describe('the protocol between the writer and its readers', () => {
-  test('validates only correct reads, in every interleaving', () => {
+  test('lets only correct reads pass validation, in every interleaving', () => {
     expect(explore('none')).toBeGreaterThan(1_000);
   });
 
-  test.each(Object.entries(faults))('would not hold if %s', (_, fault) => {
+  test.each(Object.entries(faults))('would accept an incorrect read if %s', (_, fault) => {
     expect(() => explore(fault)).toThrow(/confirmed/);
   });
 });

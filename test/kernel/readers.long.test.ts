@@ -269,7 +269,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(keys).toEqual(writer.all(Number(kernel.published)).map(([key]) => key));
   });
 
-  test('start again when the table that they search is freed', () => {
+  test('retry when the hash table that they are searching is freed', () => {
     const { kernel, readerSlot, keys } = growing(build);
     expect(kernel.call('begin', readerSlot)).toBe(1);
     for (let i = 0; kernel.call('tableMoving') === 1; i++) kernel.run(set('k', `${i}`));
@@ -296,7 +296,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     }
   });
 
-  test('keep a deletion record they have found from being freed, even if an entry without a revision follows', () => {
+  test('keep a deletion record that they have found from being freed, even if the next entry adds no revision', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
     const readerSlot = kernel.call('newReaderSlot') >>> 0;

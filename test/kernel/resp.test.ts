@@ -121,7 +121,7 @@ const steps = fixtureFiles()
   .flatMap(readCases)
   .flatMap((one) => one.steps);
 
-describe.each(builds)('the splitter of the %s kernel', (build) => {
+describe.each(builds)('the RESP request parser of the %s kernel', (build) => {
   const kernel = new TestFront(build);
 
   test('parses the arguments of every request in the fixtures', () => {
@@ -149,7 +149,7 @@ describe.each(builds)('the splitter of the %s kernel', (build) => {
     }
   });
 
-  test('skips a value that is too long, keeps none of it, and continues', () => {
+  test('skips an oversized value without buffering it, and continues parsing', () => {
     const small = new TestFront(build, { maxValue: 1000, maxLine: 5000 });
     const ping = array('PING');
     const long = Buffer.concat([array('SET', 'k', 'v'.repeat(1001)), ping]);
@@ -254,7 +254,7 @@ const replies: [string, Buffer, string, string?][] = [
   ],
 ];
 
-describe.each(builds)('the encoder of the %s kernel', (build) => {
+describe.each(builds)('the RESP reply encoder of the %s kernel', (build) => {
   const kernel = new TestFront(build);
 
   /** What `write` writes. */

@@ -153,7 +153,7 @@ function meanDistance(kernel: TestKernel): number {
   return distance / Math.max(1, keys);
 }
 
-describe.each(builds)('loading into the %s kernel', (build: Build) => {
+describe.each(builds)('loading a snapshot into the %s kernel', (build: Build) => {
   test('frees all memory of records and tables, whatever state they are in', () => {
     const kernel = new TestKernel(build);
     const pages = () => kernel.call('totalPages') - kernel.call('freePages');

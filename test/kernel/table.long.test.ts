@@ -29,7 +29,7 @@ function numbered(from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, i) => `key ${from + i}`);
 }
 
-test('a slot that readers look at is written by one atomic store', () => {
+test('a table slot that reader threads can see is written with a single atomic store', () => {
   const source = readFileSync(new URL('../../assembly/table/table.ts', import.meta.url), 'utf8');
   for (const name of ['setSlot', 'clearSlot', 'insertSlot']) {
     const body = new RegExp(`function ${name}\\([\\s\\S]*?\\n}\\n`).exec(source)![0];
@@ -40,7 +40,7 @@ test('a slot that readers look at is written by one atomic store', () => {
   expect(readers).toContain('if (anyReaders()) atomic.store<u64>(at, value);');
 });
 
-describe.each(builds)('the table of the %s kernel', (build: Build) => {
+describe.each(builds)('the hash table of the %s kernel', (build: Build) => {
   test('grows from one page to many keys, and finds every key at each step', () => {
     const kernel = new TestKernel(build);
     const sizes = new Set<number>();
@@ -145,7 +145,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(wasted.filter((more) => more > 0).length).toBeLessThan(wasted.length / 20);
   });
 
-  test('fits the most keys that a memory limit allows into half a gigabyte', () => {
+  test('needs at most half a gigabyte for the maximum number of keys that the heap limit allows', () => {
     const kernel = new TestKernel(build);
     const maximum = HEAP_LIMIT_BYTES / 64;
     const state = kernel.kernel.constant('TABLE_STATE');
@@ -272,7 +272,7 @@ describe.each(builds)('the table of the %s kernel', (build: Build) => {
     expect(kernel.scan(kernel.published)).toEqual([]);
   });
 
-  test('a scan finds every key that stays exactly once, though the table grows, shrinks and is written between its steps', () => {
+  test('a scan returns every surviving key exactly once, despite writes and resizes between its steps', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 7000 }),

@@ -99,7 +99,7 @@ class Checked {
   }
 }
 
-describe.each(builds)('versions in the %s kernel', (build) => {
+describe.each(builds)('record versions in the %s kernel', (build) => {
   test('every pin sees the state published when it was taken, and releasing the pins frees the memory', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

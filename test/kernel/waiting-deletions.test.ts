@@ -28,7 +28,7 @@ function expectOnly(kernel: TestKernel, keys: string[]): void {
 }
 
 describe.each(builds)('pending deletions in the %s kernel', (build) => {
-  test('are freed with wiped records, unless their keys are written again', () => {
+  test('are freed along with the other records after a wipe, and keys that are written again survive', () => {
     const kernel = withWaiting(build);
     kernel.run(wipe(), ...sets(range(0, 3)));
     expect(kernel.call('leavingKeys')).toBe(WAITING - 3);
@@ -52,7 +52,7 @@ describe.each(builds)('pending deletions in the %s kernel', (build) => {
     expectOnly(kernel, []);
   });
 
-  test('find their slots while the table grows, and afterwards', () => {
+  test('are removed from the correct slots during and after a table resize', () => {
     for (const generations of [1, 2]) {
       const kernel = withWaiting(build);
       const wanted = kernel.call('tableGeneration') + generations;
@@ -64,7 +64,7 @@ describe.each(builds)('pending deletions in the %s kernel', (build) => {
     }
   });
 
-  test('are in no snapshot, and are forgotten when one is loaded', () => {
+  test('are excluded from snapshots, and are discarded when a snapshot is loaded', () => {
     const kernel = withWaiting(build);
     const snapshot = new Snapshot(kernel);
     snapshot.rest();

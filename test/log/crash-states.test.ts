@@ -11,7 +11,7 @@ const states = Number(LOG_CRASH_STATES);
 /** States that one workload contributes. */
 const PER_WORKLOAD = 500;
 
-it(`the log recovers without loss from ${states} states after crashes of workloads of some hundred entries each`, {
+it(`the log recovers without loss from ${states} crash states, with workloads of a few hundred entries`, {
   timeout: 600_000 + states * 100,
 }, async () => {
   const first = Number(LOG_CRASH_SEED);

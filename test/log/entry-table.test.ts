@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { EntryTable } from '../../src/log/segments/entry-table.js';
 
-it('the entry table keeps its rows while both its ends cross page boundaries', () => {
+it('the entry table stays correct as appends and trims cross page boundaries', () => {
   const table = new EntryTable();
   table.reset(2 ** 33, 1);
   const segmentOf = (index: number): number => index - 2 ** 33;

@@ -92,8 +92,8 @@ async function opens(disk: SimDisk, options: Partial<LogOptions>, same: (text: s
 }
 
 // The name contains the seed, so that every failure shows it.
-describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
-  it('of a log of 64 KiB is noticed, unless it hits unwritten space', SWEEP, async () => {
+describe(`a single flipped bit (sampling 1 in ${every}, LOG_FLIP_SEED=${seed})`, () => {
+  it('in a 64 KiB log is detected, unless it is in unwritten space', SWEEP, async () => {
     const { disk, all, end } = await fullSegment();
     for (const bit of sample(SIZE * 8)) {
       disk.flipBit(FIRST_SEGMENT, bit);
@@ -105,7 +105,7 @@ describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
     expect(await opens(disk, OPTIONS, (text) => text === all)).toBe(true);
   });
 
-  it('of a snapshot is noticed, if the log before it is gone', SWEEP, async () => {
+  it('in a snapshot is detected if the log entries that it covers have been dropped', SWEEP, async () => {
     const { disk, path } = await compacted();
     for (const bit of sample(disk.content(path).length * 8)) {
       disk.flipBit(path, bit);
@@ -115,7 +115,7 @@ describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
     expect(await opens(disk, SMALL, () => true)).toBe(true);
   });
 
-  it('of a vote is repaired from the other copy', SWEEP, async () => {
+  it('in a vote file is repaired from the other copy', SWEEP, async () => {
     const { disk, all } = await fullSegment();
     for (const name of ['vote-1', 'vote-2']) {
       for (const bit of sample(512 * 8)) {
@@ -129,24 +129,28 @@ describe(`one flipped bit (of each ${every}, LOG_FLIP_SEED=${seed})`, () => {
     }
   });
 
-  it('in any file leaves a prefix of the log for repair, with a warning (100 samples)', SWEEP, async () => {
-    const from = await compacted();
-    const random = seeded(7);
-    const names = from.disk.list(FOLDER).filter((name) => name !== 'meta');
-    for (let i = 0; i < 100; i++) {
-      const path = `${FOLDER}/${names[Math.floor(random() * names.length)]}`;
-      const bit = Math.floor(random() * from.disk.content(path).length * 8);
-      const [plain, repaired] = [from.disk.fork(simOptions()), from.disk.fork(simOptions())];
-      for (const disk of [plain, repaired]) disk.flipBit(path, bit);
-      const sound = await opens(plain, SMALL, () => true);
-      const log = await open(repaired, { ...SMALL, repair: true });
-      if (log.damaged === sound) throw new Error(`bit ${bit} of ${path}: sound ${sound}, damaged ${log.damaged}`);
-      expect(contents(log)).toEqual(from.all.slice(log.firstIndex() - 1, log.lastIndex()));
-      if (sound) expect(log.lastIndex()).toBe(20);
-      if (log.snapshot) expect(snapshotContent(log)).toEqual(from.content);
-      else expect(log.firstIndex()).toBe(1);
-    }
-  });
+  it(
+    'in any file still lets repair mode recover a prefix of the log, with a warning (100 samples)',
+    SWEEP,
+    async () => {
+      const from = await compacted();
+      const random = seeded(7);
+      const names = from.disk.list(FOLDER).filter((name) => name !== 'meta');
+      for (let i = 0; i < 100; i++) {
+        const path = `${FOLDER}/${names[Math.floor(random() * names.length)]}`;
+        const bit = Math.floor(random() * from.disk.content(path).length * 8);
+        const [plain, repaired] = [from.disk.fork(simOptions()), from.disk.fork(simOptions())];
+        for (const disk of [plain, repaired]) disk.flipBit(path, bit);
+        const sound = await opens(plain, SMALL, () => true);
+        const log = await open(repaired, { ...SMALL, repair: true });
+        if (log.damaged === sound) throw new Error(`bit ${bit} of ${path}: sound ${sound}, damaged ${log.damaged}`);
+        expect(contents(log)).toEqual(from.all.slice(log.firstIndex() - 1, log.lastIndex()));
+        if (sound) expect(log.lastIndex()).toBe(20);
+        if (log.snapshot) expect(snapshotContent(log)).toEqual(from.content);
+        else expect(log.firstIndex()).toBe(1);
+      }
+    },
+  );
 });
 
 describe('a failed read', () => {

@@ -68,7 +68,7 @@ function isPersisted(log: Log, index: number): Promise<void> {
 }
 
 describe('the log on a full disk', () => {
-  it('reports at once that there is no space, and that there is space again', async () => {
+  it('reports immediately when space runs out and when it is available again', async () => {
     const { disk, log, reports } = await cramped();
     expect(log.hasSpace).toBe(false);
     expect(log.checkSpace()).toBe(false);
@@ -84,7 +84,7 @@ describe('the log on a full disk', () => {
     expect(reports).toEqual([true, false]);
   });
 
-  it('needs some space for a new directory, and names the amount; an existing directory opens without', async () => {
+  it('refuses to create a data directory and states the space needed, but opens an existing directory', async () => {
     const disk = simDisk();
     disk.mkdir(`${FOLDER}/damaged-1`);
     const file = disk.open(`${FOLDER}/damaged-1/vote-1`, { create: true });
@@ -120,18 +120,18 @@ describe('the log on a full disk', () => {
     expect(failures).toEqual([`the data folder ${FOLDER} was deleted while its node ran; start the node again`]);
   });
 
-  it('has space from the start if the disk has some, before it has made any segment', async () => {
+  it('reports available space right after opening on a disk that is not full, before creating a segment', async () => {
     expect((await open(simDisk(), SMALL)).hasSpace).toBe(true);
   });
 
-  it('reserves the last segment for entries that are appended anyway', async () => {
+  it('keeps its last segment in reserve for entries that are appended after it has reported no space', async () => {
     const { log, reports } = await cramped();
     expect(log.checkSpace()).toBe(false);
     for (let index = 1; index <= 7; index++) await persist(log, [entry(index, 1, 40)]);
     expect([log.lastIndex(), reports]).toEqual([7, []]);
   });
 
-  it('lets a batch without a segment wait, continues reading, and writes the batch when there is space', async () => {
+  it('holds a batch while no segment can be created, still serves reads, and writes the batch once there is space', async () => {
     const { disk, log, reports } = await cramped();
     const entries = [entry(1, 1, 6000), entry(2, 1, 6000), entry(3, 1, 100)];
     await persist(log, [entries[0]!]);
@@ -156,7 +156,7 @@ describe('the log on a full disk', () => {
     expect(contents(await open(disk, SMALL))).toEqual(entries.map(told));
   });
 
-  it('never acknowledges a waiting batch, and closes and opens without it', async () => {
+  it('does not acknowledge a batch that is waiting for space, and reopens without that batch', async () => {
     const { disk, log } = await cramped();
     await persist(log, [entry(1, 1, 6000)]);
     log.onPersisted = () => expect.fail('acknowledged');
@@ -177,7 +177,7 @@ describe('the log on a full disk', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(1);
   });
 
-  it('keeps space for a snapshot: the given number of bytes, or the size of the newest one', async () => {
+  it('reserves space for a snapshot: the requested number of bytes, or the size of the latest snapshot', async () => {
     const { disk, log } = await cramped(200_000);
     expect(log.checkSpace()).toBe(true);
     log.reserve(200_001);
@@ -214,7 +214,7 @@ describe('the log on a full disk', () => {
     expect(disk.exists(SECOND_SEGMENT)).toBe(true);
   });
 
-  it('reports by itself that there is more space when it has dropped segments', async () => {
+  it('reports the freed space after dropping segments, without being polled', async () => {
     const disk = simDisk();
     disk.capacity = 1_000_000;
     const log = await open(disk, SMALL);
@@ -233,7 +233,7 @@ describe('the log on a full disk', () => {
     expect(reported.deletionBytes).toBeGreaterThan(32_768);
   });
 
-  it('continues by itself when a snapshot has freed space, and accepts entries meanwhile', async () => {
+  it('resumes writing automatically when a snapshot has freed space, and accepts entries meanwhile', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     disk.capacity = 16 * 8192;
@@ -347,7 +347,7 @@ describe('the log on a full disk', () => {
     });
   });
 
-  it('says how much more it needs, and for what', async () => {
+  it('reports how much more disk space it needs, and what for', async () => {
     const disk = simDisk();
     const reports: string[] = [];
     const log = await open(disk, { segmentBytes: 2 ** 20, onWarning: (message) => reports.push(message) });
@@ -440,7 +440,7 @@ describe('the log on a full disk', () => {
     expect((await open(disk, SMALL)).firstIndex()).toBe(1);
   });
 
-  it('uses the space of its spare segment for term and vote, and fails only if that is not enough', async () => {
+  it('deletes its spare segment to make space for saving a vote, and fails only if that is not enough', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     await persist(log, [entry(1)]);
@@ -511,7 +511,7 @@ describe('a snapshot that a newer one has replaced', () => {
 });
 
 describe('the latency of writes', () => {
-  it('covers the durable writes of the last seconds, and the one in flight', async () => {
+  it('is measured over recently completed writes and the write in flight', async () => {
     let now = 0;
     const pending: { at: number; callback: () => void }[] = [];
     const after = (ms: number, callback: () => void): void => void pending.push({ at: now + ms, callback });

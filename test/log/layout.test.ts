@@ -100,7 +100,7 @@ describe('the documented layout', () => {
     });
   }
 
-  it('of a snapshot holds byte for byte', () => {
+  it('of a snapshot matches the encoded bytes', () => {
     const meta = new Uint8Array(600).fill(9);
     const info = { index: 2 ** 40, term: 7, logTime: 2 ** 41, stateHash: '0123456789abcdef', meta };
     const bytes = encodeSnapshotHeader({ info, generation: 3, begins: true }, identity, crc32c);
@@ -160,7 +160,7 @@ describe('the documented layout', () => {
     expect(decodeTrailer(end, seed ^ 1, crc32c)).toBeUndefined();
   });
 
-  it('of a copy of the vote holds byte for byte', () => {
+  it('of a vote file matches the encoded bytes', () => {
     const copy = { generation: 2 ** 33 + 1, term: 2 ** 40, vote: 3, starts: 4, bootstrapped: true, nonce: 2 ** 32 - 1 };
     const bytes = encodeVote(copy, identity, crc32c);
     const view = new DataView(bytes.buffer);
@@ -174,7 +174,7 @@ describe('the documented layout', () => {
     expect(decodeVote(bytes, identity, crc32c)).toEqual(copy);
   });
 
-  it('of the bootstrap record holds byte for byte', () => {
+  it('of the bootstrap record matches the encoded bytes', () => {
     const clusterId = new Uint8Array(16).fill(7);
     const members = [{ id: 258, address: 'ab:1', identity: new Uint8Array(16).fill(8) }];
     const bytes = encodeBootstrap({ clusterId, members }, identity, crc32c);
@@ -186,7 +186,7 @@ describe('the documented layout', () => {
     expect(() => encodeBootstrap({ clusterId: new Uint8Array(3), members }, identity, crc32c)).toThrow('16 bytes');
   });
 
-  it('of the identity of the directory holds byte for byte', async () => {
+  it("of the data directory's identity file matches the encoded bytes", async () => {
     const disk = simDisk();
     const log = await open(disk, { nodeId: 513 });
     const bytes = disk.content(`${FOLDER}/${META_FILE}`);
@@ -200,7 +200,7 @@ describe('the documented layout', () => {
     expect(bytes.subarray(16)).toEqual(log.dataDir.identity);
   });
 
-  it('of a batch holds byte for byte', () => {
+  it('of a batch matches the encoded bytes', () => {
     const bytes = new Uint8Array(batchBytes(700)).fill(255);
     writeBatchHeader(bytes, { number: 3, length: 700, count: 2, firstIndex: 11 }, place, 1024, crc32c);
     const view = new DataView(bytes.buffer);

@@ -68,7 +68,7 @@ describe('the log', () => {
     expect((await open(disk)).lastIndex()).toBe(2);
   });
 
-  it('has one write in flight, and puts everything that arrives meanwhile into the next', async () => {
+  it('keeps one write in flight, and batches entries that arrive meanwhile into the next write', async () => {
     const disk = simDisk();
     const log = await open(disk);
     await persist(log, [entry(1)]);
@@ -103,7 +103,7 @@ describe('the log', () => {
     expect(persisted).toEqual([2, 3, 4, 5]);
   });
 
-  it('reports a completed write with the term of its last entry as written', async () => {
+  it('reports a completed write with the term that its last entry had when it was written', async () => {
     const disk = simDisk();
     const log = await open(disk);
     const persisted: number[][] = [];
@@ -121,7 +121,7 @@ describe('the log', () => {
     ]);
   });
 
-  it('accepts newer entries in place of old ones while a write waits for its segment', async () => {
+  it('lets entries be replaced while their write is waiting for a new segment', async () => {
     const disk = simDisk();
     const log = await open(disk, { segmentBytes: 4096 });
     disk.capacity = 8000;
@@ -161,7 +161,7 @@ describe('the log', () => {
     expect(contents(await open(disk, { segmentBytes: 2048 }))).toEqual(third.map(told));
   });
 
-  it('continues in segments that it has prepared, and reads across them', async () => {
+  it('rolls over into preallocated segments, and reads across segment boundaries', async () => {
     const disk = simDisk();
     const log = await open(disk, { segmentBytes: 4096 });
     const entries: Entry[] = [];
@@ -293,7 +293,7 @@ describe('term, vote and bootstrap record', () => {
     ],
   };
 
-  it('are durable when their call returns', async () => {
+  it('are durable as soon as the call that saves them returns', async () => {
     const disk = simDisk();
     const log = await open(disk);
     log.saveVote({ term: 3, vote: 2, starts: 1 });
@@ -333,7 +333,7 @@ describe('term, vote and bootstrap record', () => {
     return found;
   };
 
-  it('reveal that another process has since started on the directory, and do not overwrite its values', async () => {
+  it('are used to detect that a second process has opened the data directory, whose values are not overwritten', async () => {
     const disk = sharedDisk();
     const first = await open(disk);
     first.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -350,7 +350,7 @@ describe('term, vote and bootstrap record', () => {
     expect((await open(disk)).vote).toEqual({ term: 3, vote: 0, starts: 2 });
   });
 
-  it('show that another process started at the same moment, with the same start counter', async () => {
+  it('are used to detect a second process that started at the same moment with the same start counter', async () => {
     const disk = sharedDisk();
     const random = seededRandom(5);
     const [first, second] = [await open(disk, { random }), await open(disk, { random })];
@@ -387,7 +387,7 @@ describe('term, vote and bootstrap record', () => {
     await settle();
   });
 
-  it('come from the newer copy, whichever that is', async () => {
+  it('are read from the newer of the two vote files', async () => {
     for (const stale of ['vote-1', 'vote-2']) {
       const disk = simDisk();
       const log = await open(disk);
@@ -403,7 +403,7 @@ describe('term, vote and bootstrap record', () => {
     }
   });
 
-  it('come from the good copy if the other is damaged, with a warning', async () => {
+  it('are read from the intact vote file if the other is damaged, with a warning', async () => {
     for (const bad of ['vote-1', 'vote-2']) {
       const disk = simDisk();
       const log = await open(disk);
@@ -423,7 +423,7 @@ describe('term, vote and bootstrap record', () => {
 });
 
 describe('a log whose disk fails', () => {
-  it('reports that once, and never acknowledges again', async () => {
+  it('reports the failure once, and acknowledges no further write', async () => {
     const disk = simDisk();
     const log = await open(disk);
     await persist(log, [entry(1)]);
@@ -484,7 +484,7 @@ describe('a log whose disk fails', () => {
     expect(warnings.length).toBe(1);
   });
 
-  it('fails if it cannot make the spare for another reason', async () => {
+  it('fails if creating the spare segment fails for a reason other than a full disk', async () => {
     const disk = simDisk();
     disk.fail('complete', 2, 'io', (path) => path.startsWith(SECOND_SEGMENT));
     const log = await open(disk, { segmentBytes: 1 << 20 });
@@ -496,7 +496,7 @@ describe('a log whose disk fails', () => {
     expect(failures).toEqual(['disk']);
   });
 
-  it('does not open if the disk fails meanwhile, and leaves no lock', async () => {
+  it('fails to open, and leaves no lock behind', async () => {
     for (const step of ['create', 'write', 'sync', 'rename', 'syncDir'] as const) {
       const disk = simDisk();
       disk.fail(step, 1, 'io');

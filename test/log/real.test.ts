@@ -42,7 +42,7 @@ describe('the log on real files', () => {
     await log.close();
   });
 
-  it('does not open a directory that is in use, and does no harm to its user', async () => {
+  it('refuses a data directory that is already open, without disturbing the log that has it open', async () => {
     const directory = join(root, 'locked');
     const log = await open(realDisk(), { directory });
     await expect(open(realDisk(), { directory })).rejects.toMatchObject({ code: 'locked' });

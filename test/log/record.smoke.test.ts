@@ -106,7 +106,7 @@ describe('the header of a record', () => {
     expect(verifyRecord(record, -1, plainCrc32c)).toBeUndefined();
   });
 
-  it('can be sealed once only, and only with valid fields', () => {
+  it('can be written only once per record, and only with valid fields', () => {
     const record = sealed(new Uint8Array(1));
     expect(() => writeRecordHeader(record, fields, 0, plainCrc32c)).toThrow('sealed already');
     expect(() => writeRecordHeader(new Uint8Array(63), fields, 0, plainCrc32c)).toThrow('64 bytes of space');

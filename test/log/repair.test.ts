@@ -135,7 +135,7 @@ describe('a directory that is opened for repair', () => {
     }
   });
 
-  it('keeps only the snapshot, before an empty log, if the log no longer reaches it', async () => {
+  it("keeps the snapshot and starts an empty log if the intact entries end before the snapshot's index", async () => {
     for (const from of [whole, compacted]) {
       const segment = segmentsOf(from.disk).find((path) => from === compacted || path === SECOND_SEGMENT)!;
       const disk = changed(from, (fork) => fork.flipBit(segment, 8 * 700));
@@ -165,7 +165,7 @@ describe('a directory that is opened for repair', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(0);
   });
 
-  it('does not count as damaged if the log has everything in a damaged snapshot, which is quarantined', async () => {
+  it('is not marked as damaged if only a snapshot is damaged and the log is complete; the snapshot is quarantined', async () => {
     for (const options of [SMALL, REPAIR]) {
       const disk = changed(whole, (fork) => fork.flipBit(whole.snapshot, 8 * 700));
       const log = await open(disk, options);
@@ -222,7 +222,7 @@ describe('a directory that is opened for repair', () => {
     expect(disk.exists(`${FOLDER}/${DAMAGED_FILE}`)).toBe(false);
   });
 
-  it('keeps what comes before a missing segment', async () => {
+  it('keeps the entries before a missing segment', async () => {
     const disk = changed(whole, (fork) => fork.unlink(segmentsOf(fork)[4]!));
     // The newest segments do not continue the snapshot. So the log is useless, and the snapshot is not.
     const log = await open(disk, REPAIR);

@@ -140,7 +140,7 @@ describe('damage on disk', () => {
     },
   );
 
-  it('in a whole sector of a batch that is not the last, or in its header, does not count as a torn write', async () => {
+  it('that makes a sector of any batch but the last look unwritten is reported as corruption, not as a torn write', async () => {
     const [first, second] = made.offsets;
     const place = { identity: made.identity, generation: 1, segment: 1 };
     const unwritten = (from: number, to: number) => (disk: SimDisk) => {
@@ -190,7 +190,7 @@ describe('damage on disk', () => {
     expect(await opened(made, all)).toBe('corrupt');
   });
 
-  it('that cuts a file at any byte stops the node', SWEEP, async () => {
+  it('that truncates a file at any offset stops the node', SWEEP, async () => {
     for (const path of [FIRST_SEGMENT, SECOND_SEGMENT, `${FOLDER}/${META_FILE}`, `${FOLDER}/${BOOTSTRAP_FILE}`]) {
       const whole = made.disk.content(path);
       for (let length = 0; length < whole.length; length++) {
@@ -228,7 +228,7 @@ describe('damage on disk', () => {
   });
 });
 
-describe('a log whose last three batches were written up to any byte', () => {
+describe('a log whose last three batches are cut off at any byte', () => {
   it('is cut to whole batches, or is corrupt if a sector is half written', SWEEP, async () => {
     const made = await sample();
     const place = { identity: made.identity, generation: 1, segment: 1 };
@@ -245,7 +245,7 @@ describe('a log whose last three batches were written up to any byte', () => {
     }
   });
 
-  it('is corrupt if zeros follow', async () => {
+  it('is reported as corrupt if the rest of the segment is zeros', async () => {
     const made = await sample();
     const whole = made.disk.content(FIRST_SEGMENT);
     for (let cut = made.offsets[0]!; cut <= made.offsets.at(-1)!; cut += 7) {
@@ -286,7 +286,7 @@ describe('foreign bytes in the data directory', () => {
     expect(await opened(made, (disk) => disk.plant(`${FOLDER}/${BOOTSTRAP_FILE}`, bootstrap))).toBe('corrupt');
   });
 
-  it('are overwritten after the end of the log before an append', async () => {
+  it('are overwritten before an append if they lie beyond the end of the log', async () => {
     const made = await sample();
     const disk = made.disk.fork(simOptions());
     const file = disk.content(FIRST_SEGMENT);

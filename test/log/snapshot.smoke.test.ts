@@ -106,7 +106,7 @@ describe('a snapshot', () => {
     reader.close();
   });
 
-  it('replaces an older one, which a reader can still finish', async () => {
+  it('replaces the previous snapshot, which an open reader can still read to the end', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const older = randomBytes(3000);
@@ -150,7 +150,7 @@ describe('a snapshot', () => {
     expect([named, log.snapshot?.index]).toEqual([true, 3]);
   });
 
-  it('is written in the background, while the log continues between its blocks', async () => {
+  it('is written in the background, with log writes between its blocks', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const writer = log.beginSnapshot(snapshotOf(log, 2));
@@ -275,7 +275,7 @@ describe('compaction', () => {
     expect(log.firstIndex()).toBeLessThanOrEqual(25);
   });
 
-  it('lets old entries after the snapshot be read from disk, whatever file was open', async () => {
+  it('leaves the remaining entries readable from disk, whichever segment file was open', async () => {
     const disk = simDisk();
     const log = await filled(disk, 20, { cacheBytes: 0 });
     const all = contents(log);
@@ -335,7 +335,7 @@ describe('compaction', () => {
     expect([again.lastIndex(), again.snapshot?.index]).toEqual([2, 2]);
   });
 
-  it('beyond the snapshot would leave a directory that does not open', async () => {
+  it("past the snapshot's index is detected as corruption at the next open", async () => {
     const disk = simDisk();
     const log = await filled(disk, 30);
     await take(log, snapshotOf(log, 3), randomBytes(100));
@@ -417,7 +417,7 @@ describe('a received snapshot', () => {
     expect([again.firstIndex(), again.lastIndex(), again.term(6)]).toEqual([7, 6, 3]);
   });
 
-  it('resumes from its durable part on a new link and after a crash', async () => {
+  it('resumes from the bytes already on disk after a reconnect or a crash', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const content = randomBytes(3 * BLOCK_CONTENT + 100);
@@ -637,7 +637,7 @@ describe('a damaged snapshot', () => {
     await expect(open(disk, NO_TAIL)).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('makes the directory corrupt if it was installed, although an older one and its log are there', async () => {
+  it('makes the data directory corrupt if it came from a leader, even if an older snapshot and its log remain', async () => {
     const { disk } = await sample(false);
     const log = await open(disk, NO_TAIL);
     const older = disk.fork({ schedule: queueMicrotask, random: Math.random });
@@ -662,7 +662,7 @@ describe('a damaged snapshot', () => {
     expect(() => reader.read(0, new Uint8Array(10))).toThrow(expect.objectContaining({ code: 'corrupt' }));
   });
 
-  it('reveals, as an intact one does, that the log has lost its whole last batch', async () => {
+  it('still lets the log detect that its whole last batch is lost', async () => {
     const disk = simDisk();
     const log = await open(disk, { tailBytes: 0 });
     log.saveVote({ term: 1, vote: 1, starts: 1 });

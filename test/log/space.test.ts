@@ -5,7 +5,7 @@ const MIB = 1024 ** 2;
 const segmentBytes = 16 * MIB;
 
 describe('the disk space budget of a log', () => {
-  it('has the configured size if there is much space, or if the disk does not report it', () => {
+  it('uses the configured segment size if free space is plentiful or unknown', () => {
     for (const free of [1e12, Number.POSITIVE_INFINITY]) {
       const space = spaceOf({ free, held: 64 * MIB, reserve: 1e9, segmentBytes });
       expect(space.segmentBytes).toBe(segmentBytes);
@@ -51,7 +51,7 @@ describe('the disk space budget of a log', () => {
     expect(spaceOf({ free: 0, held: 0, reserve: 30 * MIB, segmentBytes }).logBytes).toBe(MIB / 8);
   });
 
-  it('admits no entry that would fill it', () => {
+  it('limits the entry size so that one entry cannot fill the disk', () => {
     expect(spaceOf({ free: 20 * MIB, held: 4 * MIB, reserve: 0, segmentBytes }).entryBytes).toBe(12 * MIB);
     expect(spaceOf({ free: 20 * MIB, held: 4 * MIB, reserve: 20 * MIB, segmentBytes }).entryBytes).toBe(1.5 * MIB);
   });

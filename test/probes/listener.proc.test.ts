@@ -80,7 +80,7 @@ describe('the HTTP listener', () => {
     for (const path of ['/readyz', '/leaderz']) expect(await get(port, path)).toEqual([503, 'some reason\n']);
   });
 
-  it('says that a ready follower does not lead', async () => {
+  it('reports a follower as ready but not as the leader', async () => {
     const { probes, port } = await open();
     await probes.watch(async () => ({ obstacle: undefined, leads: false, metrics: () => ({}) }));
     await until('it is ready', hangMs, async () => (await get(port, '/readyz'))[0] === 200);

@@ -38,7 +38,7 @@ function trio(...logs: number[][]): [Host, Host, Host] {
 }
 
 describe('disk write completions', () => {
-  test('a write that completes after its entries were replaced confirms nothing', () => {
+  test('a disk write that completes after its entries were replaced marks nothing as persisted', () => {
     const host = new Host();
     host.step(append(host, 2, 2, { entries: entriesOf([1, 2, 2]) }));
     host.write();
@@ -335,7 +335,7 @@ describe('flow control', () => {
     expect(only('append', host.step(refusal(host, 2, 4, 3, 1)))).toMatchObject([{ to: 2, prevIndex: 3 }]);
   });
 
-  test('a follower that answers heartbeats but no append gets the append again, with growing pauses', () => {
+  test('a follower that answers heartbeats but no append gets the append again, with backoff', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
     host.iterate();
@@ -352,7 +352,7 @@ describe('flow control', () => {
     expect(only('append', host.tick(1).concat(host.step(heartbeatResponse(host, 2)))).map(({ to }) => to)).toEqual([2]);
   });
 
-  test('the leader does not send again what is still arriving at a follower, or has just arrived', () => {
+  test('the leader does not resend entries that a follower is still receiving or has just received', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
     host.iterate();

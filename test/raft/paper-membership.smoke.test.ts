@@ -185,7 +185,7 @@ describe('joint consensus', () => {
     expect(host.leaveJoint).toEqual(members([1, 4, 5]));
   });
 
-  test('the core keeps asking to leave a joint membership until that is proposed', () => {
+  test('the core keeps asking its host to leave a joint membership until the host proposes that change', () => {
     const host = joint();
     host.step(ack(host, 2, 2), ack(host, 4, 2));
     host.leaveJoint = undefined;

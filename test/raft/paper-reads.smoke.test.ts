@@ -120,7 +120,7 @@ describe('ReadIndex', () => {
 });
 
 describe('leases', () => {
-  test('are off by default: every read takes a round', () => {
+  test('are off by default, so every read needs a heartbeat round', () => {
     const host = settledLeader(new Host());
     host.tick();
     host.step(heartbeatResponse(host, 2), heartbeatResponse(host, 3));
@@ -207,7 +207,7 @@ describe('leases', () => {
     expect(other.step(request(other, 3, 2, { transfer: true }))).toMatchObject([{ granted: true }]);
   });
 
-  test('dissertation §6.4.1 bind a follower to its leader, although it has learned of a higher term meanwhile', () => {
+  test("dissertation §6.4.1 keep a follower from voting during its leader's lease, even after it has seen a higher term", () => {
     const host = new Host({ lease: new Clock().lease });
     host.step(heartbeat(host, 2, 1));
     // The late refusal of a pre-vote of its own.
@@ -242,7 +242,7 @@ describe('leases', () => {
     ]);
   });
 
-  test('keep a node that is becoming the only voter from electing itself while its leader may hold one', () => {
+  test('keep a node that is becoming the only voter from electing itself while its leader may hold a lease', () => {
     const host = new Host({ lease: new Clock().lease });
     const entries = [
       { ...entry(1, 1), membership: members([1], [1, 2]) },

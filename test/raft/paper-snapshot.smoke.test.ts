@@ -135,7 +135,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(only('heartbeat', host.tick(3)).filter(({ to, commit }) => to === 3 && commit === 0).length).toBe(3);
   });
 
-  test('gets the entries after the snapshot when that has arrived', () => {
+  test('gets the following entries once the snapshot has been delivered', () => {
     const host = ordered();
     host.raft.snapshotSent(3, true, 17);
     expect(only('append', host.iterate()).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 17, prevTerm: 1 }]);
@@ -171,7 +171,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(other.raft.peers()[1]).toMatchObject({ match: 14, state: 'snapshot' });
   });
 
-  test('gets another attempt after a failure, with growing pauses', () => {
+  test('is sent the snapshot again after a failure, with backoff', () => {
     const host = ordered();
     const again: number[] = [];
     for (let tick = 1; tick <= 16; tick++) {
@@ -185,7 +185,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(only('append', host.iterate())).toMatchObject([{ to: 3, prevIndex: 15 }]);
   });
 
-  test('gets a newer snapshot when the log has been shortened beyond the first one', () => {
+  test('gets a newer snapshot if the log has been compacted past the first snapshot', () => {
     const host = ordered();
     host.compact(18);
     host.raft.snapshotSent(3, true, 15);
@@ -256,7 +256,7 @@ describe('a snapshot that is installed', () => {
     expect([host.raft.commit, host.raft.membership.membership]).toEqual([3, trioMembers]);
   });
 
-  test('leaves memberships in force that later entries of the log set', () => {
+  test('keeps the memberships that later log entries have set', () => {
     const host = new Host();
     const membership = members([1, 2, 3, 4], [1, 2, 3]);
     host.step(append(host, 2, 1, { entries: [entry(1, 1), entry(2, 1), { ...entry(3, 1), membership }] }));

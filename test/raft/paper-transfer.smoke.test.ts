@@ -112,7 +112,7 @@ describe('transfer of leadership', () => {
     expect([host.raft.transfer(2), host.raft.transfer(3)]).toEqual([undefined, 'transferring']);
   });
 
-  test('the best successor is the voter with most of the log among those that answer', () => {
+  test('the preferred transfer target is the responsive voter with the longest log', () => {
     const host = settledLeader(new Host({ membership: members([1, 2, 3], [], [4]) }));
     host.propose(record(), record(), record());
     host.sync();

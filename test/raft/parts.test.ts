@@ -238,7 +238,7 @@ describe('memberships', () => {
     expect(() => noMembers().add(3, members([]))).toThrow('there are no voters');
   });
 
-  test('follow their log: the newest counts, and a truncation restores the one before', () => {
+  test('follow the log: the newest membership is active, and a truncation restores the previous one', () => {
     const all = new Memberships(members([1]), [{ index: 3, membership: members([1, 2], [1]) }], 0);
     expect([all.newest.index, all.joint, all.committed]).toEqual([3, true, false]);
     all.add(5, members([1, 2]));
@@ -249,7 +249,7 @@ describe('memberships', () => {
     expect([all.has(2), all.has(3), all.quorum.ids]).toEqual([true, false, [1, 2]]);
   });
 
-  test('let a voter that is about to lose its vote stand for election until that is committed', () => {
+  test('let a voter that is being removed stand for election until its removal is committed', () => {
     const all = new Memberships(members([1, 2], [1, 2, 3]), [{ index: 7, membership: members([1, 2]) }], 6);
     expect([all.has(3), all.mayLead(3)]).toEqual([false, true]);
     all.dropSuperseded(7);
@@ -258,7 +258,7 @@ describe('memberships', () => {
 });
 
 describe('the progress of a follower', () => {
-  test('fails an assertion if match has passed next', () => {
+  test('fails an assertion if the match index has passed the next index', () => {
     const peer = new Progress(2, 40);
     peer.match = 40;
     expect(() => peer.recordSent(45, 6, 0)).toThrow(expect.objectContaining({ code: 'invariant' }));

@@ -55,7 +55,7 @@ describe('a member that repairs its log', () => {
     expect(host.raft.commit).toBe(3);
   });
 
-  test('rejoins the quorum only when its disk has everything up to the index that the leader cleared', () => {
+  test("rejoins the quorum only once it has persisted everything up to the index in the leader's `cleared` message", () => {
     const host = repairing();
     host.step(heartbeat(host, 1, 2));
     const repair = only('heartbeatResponse', host.sent)[0]!.abstains;
@@ -81,7 +81,7 @@ describe('a member that repairs its log', () => {
     expect(host.raft.abstaining).toBe(false);
   });
 
-  test('needs a new cleared index from each leader', () => {
+  test('needs a new `cleared` message from each new leader', () => {
     const host = repairing();
     host.step(heartbeat(host, 1, 2));
     const repair = only('heartbeatResponse', host.sent)[0]!.abstains;
@@ -168,7 +168,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.commit).toBe(5);
   });
 
-  test('clears no index from before the repair began, because the member may have been counted for it', () => {
+  test("sends no `cleared` index from before the repair, because the member's lost acknowledgement may have committed it", () => {
     const host = settledLeader(new Host());
     host.propose(record(), record());
     host.sync();

@@ -73,7 +73,7 @@ describe('a request with very many arguments', () => {
     ]);
   });
 
-  it('waits for its turn while long scripts keep the threads, and is not refused', async () => {
+  it('is queued, not refused, while long scripts occupy all threads', async () => {
     const cluster = await Queues.start('behind scripts', { scriptTimeoutMs: 6_000 });
     const scripts = [];
     for (let i = 0; i < 3; i++) {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { run } from './diff.js';
 import { largeFamilies } from './generators/large.js';
 
-it('random commands of large sizes get the replies of a redis-server', async () => {
+it('random commands with large data get the same replies as from redis-server', async () => {
   // This seed reaches every size with a single collection of the largest. Changed generators may need another.
   const { differences, sizes } = await run({ names: Object.keys(largeFamilies), commands: 150, seed: 13_854 });
   expect(differences).toBe(0);
@@ -12,6 +12,10 @@ it('random commands of large sizes get the replies of a redis-server', async () 
     expect(Math.min(sizes[kind]!.multi, sizes[kind]!.script), `${kind}, in MULTI and in scripts`).toBeGreaterThan(0);
 });
 
-it.each(['geo', 'dumps', 'pipelines'])('random commands of %s get the replies of a redis-server', async (name) => {
+it.each([
+  'geo',
+  'dumps',
+  'pipelines',
+])('random commands of %s get the same replies as from redis-server', async (name) => {
   expect((await run({ names: [name], commands: 3_000, seed: 1 })).differences).toBe(0);
 });

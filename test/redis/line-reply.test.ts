@@ -34,7 +34,7 @@ it.each<[Reply, string, string]>([
   expect(parseReply(Buffer.from(line, 'latin1')).kind).toBe(kind);
 });
 
-it('escapes only what a line needs in the raw mode', () => {
+it('in raw reply mode, escapes only the bytes that would break the line format', () => {
   expect(lineReply([['\xff\x00\t"\\\r\n']], true)).toBe('[["\xff\x00\t\\"\\\\\\r\\n"]]');
 });
 

@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(async () => cluster?.stop());
 
 // The test asks the nodes for their leader as the user `default`.
-it.each(faults)('the documented connections with TLS continue after the leader is %s', async (fault) => {
+it.each(faults)('the documented TLS client configurations keep working after the leader is %s', async (fault) => {
   const env = { CA: ca, PASSWORD: token };
   const { titles } = await expectFailover(cluster, fault, (nodes) => javaScript(fault, nodes, env));
   expect(titles).toEqual(

@@ -32,7 +32,7 @@ describe('three nodes', () => {
 
   it.each(
     faults,
-  )('the documented connections continue after the leader is %s, and make no write twice', async (fault) => {
+  )('the documented client configurations keep working after the leader is %s, and apply no write twice', async (fault) => {
     const { titles } = await expectFailover(cluster, fault, (nodes) => [...javaScript(fault, nodes), redisPy(nodes)]);
     const pages = ['reference/client', 'reference/coordination', 'guides/job-queue', 'reference/redis'].map(
       (name) => `docs/${name}.md`,
@@ -72,7 +72,7 @@ describe('one node', () => {
     });
   });
 
-  it('the same settings suit the longest script, an idle subscriber, and the usual work of redis-py', async () => {
+  it('the documented client settings work for a maximum-length script, an idle subscriber and typical redis-py use', async () => {
     const args = ['test/redis/failover/patient.mjs', String(cluster.node(1).port)];
     const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
     expect(JSON.parse(stdout)).toEqual({ error: expect.stringContaining('took more than 5000 ms'), closes: 0 });

@@ -59,6 +59,6 @@ it("connect-redis' own tests", async () => {
   expect(await printedBy('connect-redis-suite.mjs')).toEqual(['defaults', 'redis']);
 });
 
-it('100 clients share one key of a limiter, with plain writes beside them', async () => {
+it('100 clients share one rate-limiter key while plain writes run concurrently', async () => {
   expect(await printedBy('limiter.mjs')).toMatchObject({ measured: 4_000 });
 });

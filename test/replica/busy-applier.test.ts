@@ -49,7 +49,7 @@ it('answers a read whose index is applied while the applier still has work', asy
   expect(waitedSlices).toBeLessThan(5);
 });
 
-it('frees the versions of a released revision without another write', async () => {
+it('frees old record versions when a transaction ends, without waiting for another write', async () => {
   const { cluster, client, store } = await started('idle');
   const fill = async (value: string) => {
     const end = store.stats().counters.applied + 20_000;

@@ -57,7 +57,7 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
 }
 
 describe('under load', () => {
-  it('a leader appends what arrived during a round together and in order, when that round is committed', () => {
+  it('a leader holds entries that arrive during a round, and appends them together, in order, once the round commits', () => {
     const { raft, group, sent, write, forward } = setUp();
     forward(7);
     write(5);
@@ -86,7 +86,7 @@ describe('under load', () => {
     expect(sent).toEqual([1]);
   });
 
-  it('an entry that waited is not appended in a later term', () => {
+  it('a held entry is dropped if the term changes', () => {
     const { raft, group, sent, forward } = setUp();
     forward(7);
     Object.assign(raft, { term: 2, commit: 2 });
@@ -106,7 +106,7 @@ describe('group commit does not delay an entry', () => {
     expect(sent).toEqual(['own']);
   });
 
-  it('if it has many bytes', () => {
+  it('if the entry is large', () => {
     const { sent, forward } = setUp();
     forward(1);
     forward(2, { bytes: 300_000 });

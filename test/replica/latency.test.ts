@@ -113,7 +113,9 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
   });
 });
 
-it.each([1, 2])('a lone client on node %i never waits for others, even after many have left', async (id) => {
+it.each([
+  1, 2,
+])('a single client on node %i is never delayed for batching, even after many other clients have left', async (id) => {
   const cluster = await start();
   await waiting(cluster, [id], 'both', 50);
   await cluster.sleep(5);
@@ -162,7 +164,9 @@ describe('executor runs on the leader', () => {
     expect(results.at(-1)!.atMs).toBeLessThan(2.2 * cycleMs);
   });
 
-  it.each([2, 4])('%i connections that wait for their pipelines share each cycle', async (connections) => {
+  it.each([
+    2, 4,
+  ])("%i connections that each wait for their pipeline's replies share every commit cycle", async (connections) => {
     const cluster = await start();
     const [pipelines, depth] = [30, 12];
     const latencies: number[] = [];
@@ -186,7 +190,7 @@ describe('executor runs on the leader', () => {
     expect(mean(latencies)).toBeLessThan(1.2 * cycleMs);
   });
 
-  it('a run outlasts a disk stall of more than half the request timeout', async () => {
+  it('a run still succeeds after a disk stall of more than half the request timeout', async () => {
     const cluster = await start();
     for (const node of cluster.nodes) cluster.world.schedule(50, undefined, 'recovery', node.slowDisk(3_500, 3_500));
     const [, run] = await timeline(cluster, [

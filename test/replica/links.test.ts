@@ -6,7 +6,7 @@ import { initialMembers, kinds, three } from '../support/sim-clusters.js';
 const told = (node: SimNode): string[] => node.lines.map((line) => line.replace(/^\S+ /, ''));
 const warnings = (node: SimNode): string[] => told(node).filter((line) => line.startsWith('warn'));
 
-describe('the log of a node', () => {
+describe("a node's log output", () => {
   it('has no warnings or link flapping messages when a cluster starts', async () => {
     for (const seed of ['a', 'b', 'c', 'd', 'e', 'f']) {
       const cluster = await three(`begins ${seed}`);
@@ -20,7 +20,7 @@ describe('the log of a node', () => {
     }
   });
 
-  it('says why a link was lost, and once why it does not come back', async () => {
+  it('reports why a link was lost, and reports only once why reconnecting fails', async () => {
     const cluster = await three('lost');
     const leader = await cluster.leader();
     const lost = cluster.nodes.find((node) => node !== leader)!;
@@ -37,7 +37,7 @@ describe('the log of a node', () => {
     expect(warnings(leader)[2]).toBe(`warn lost the link to node ${lost.id}: timed out: nothing was heard for 2 s`);
   });
 
-  it('says that the name of a peer has no address, even before there is a cluster', async () => {
+  it("reports a peer's host name that does not resolve, even before the cluster is bootstrapped", async () => {
     const cluster = new SimCluster('typo', kinds);
     const [first, second] = initialMembers(cluster).peers;
     const peers = [first!, second!, { id: 3, address: 'nodd3:8080' }];

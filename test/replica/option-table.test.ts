@@ -97,7 +97,7 @@ describe('a row of the option table', () => {
       if (row.default !== undefined) expect(checkOf(row)[1](row.default), key).toBe(true);
   });
 
-  it("translates its flag in a node's message to the option of startNode", () => {
+  it('replaces its flag with the startNode option name in error messages', () => {
     expect(flagsToOptionNames('pass --data-dir (--memory-limit), --tls-peer-ca, --log-level or --ports')).toBe(
       "pass 'dataDir' ('memoryLimitBytes'), 'tls.peerCa', --log-level or --ports",
     );
@@ -109,7 +109,7 @@ it.each(['constructor', 'toString', '__proto__', 'logLevel', 'tlsCert'])('startN
   expect(() => checkEachOption(options)).toThrow(`startNode has no option '${name}'; it has id, host, `);
 });
 
-it('accepts a choice in any letter case, from a variable or a flag', () => {
+it('accepts an enum value in any letter case, from an environment variable or a flag', () => {
   vi.stubEnv('DISTRIBUTED_LOG_FORMAT', 'JSON');
   onTestFinished(() => void vi.unstubAllEnvs());
   const { logFormat, logLevel } = launchOptionTable;

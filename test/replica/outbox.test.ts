@@ -192,7 +192,7 @@ describe('the outbox', () => {
     expect(refusedAt(3_600)).toBe('1100 timeout');
   });
 
-  it('sends entries without progress again, with growing pauses', () => {
+  it('resends entries that make no progress, with exponential backoff', () => {
     const { outbox, write, sequences } = setUp();
     write(0);
     sequences();
@@ -204,7 +204,7 @@ describe('the outbox', () => {
     expect(resentAt).toEqual([1_000, 3_000, 7_000]);
   });
 
-  it('does not send entries again that are in this node’s own log while it leads', () => {
+  it('does not resend entries that are already in the local log while this node is the leader', () => {
     const { outbox, state, write, sequences } = setUp();
     state.way = 'proposed';
     write(0);
@@ -215,7 +215,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([1]);
   });
 
-  it('throws if the store skips a number, after which all entries would stay no-ops', () => {
+  it('throws if the store skips a sequence number, which would make all later entries no-ops', () => {
     const { store, write } = setUp();
     write(0);
     store.sequence++;

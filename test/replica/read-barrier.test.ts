@@ -48,7 +48,7 @@ function setUp() {
 }
 
 describe('the read barrier', () => {
-  it('asks for an index after it has sealed the batch, and gathers the next batch meanwhile (dissertation §6.4)', () => {
+  it('requests a read index after it has sealed the batch, and gathers the next batch meanwhile (dissertation §6.4)', () => {
     const { store, barrier, asked } = setUp();
     store.gatheredReads = 3;
     barrier.start(0);
@@ -146,7 +146,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('failed timeout');
   });
 
-  it('delays a batch that reports log time until the applied state is recent, and requests one entry for that', () => {
+  it('delays a read batch that depends on log time until log time is recent, and requests one entry to advance it', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gatheredReads: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
@@ -161,7 +161,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('evaluated');
   });
 
-  it('does not wait for the time of a leader that no longer leads', () => {
+  it('stops waiting for the log time that a former leader reported', () => {
     const { store, barrier, asked } = setUp();
     Object.assign(store, { gatheredReads: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
@@ -174,7 +174,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('evaluated');
   });
 
-  it('waits for any later entry if the leader sends no time, and shares that wait among nearby batches', () => {
+  it('waits for the next entry if the leader reports no log time, and batches that follow soon share that wait', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gatheredReads: 1, applied: 7, slices: 9, readsShowTime: true });
     const ask = (id: number, now: number) => {
@@ -218,7 +218,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('time wanted');
   });
 
-  it('does not fail a read just because no recent entry arrives', () => {
+  it('still answers a read if no entry arrives to advance log time', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gatheredReads: 1, readsShowTime: true });
     barrier.start(0);

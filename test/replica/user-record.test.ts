@@ -13,8 +13,8 @@ import { applyRules, describeUser } from '../../src/replica/users/rules.js';
 
 const changed = (rules: string): User | string => applyRules(newUser('app'), rules.split(' '));
 
-describe('the record of the users', () => {
-  it('is read as it was written, and has space for 1,000 tokens', () => {
+describe('the user record', () => {
+  it('round-trips through its encoding, and has space for 1,000 tokens', () => {
     const secrets = Array.from({ length: 1_000 }, (_, i) => i.toString(16).padStart(64, '0'));
     const users = [
       unrestrictedDefault,

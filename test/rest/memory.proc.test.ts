@@ -60,7 +60,7 @@ it('reads bodies of unknown length that together exceed the pool, and releases t
 it.each([
   ['http_bodies', 500_000],
   ['large_http_bodies', maxCommandBytes],
-] as const)('releases the lease in %s when a client disconnects during its upload', async (pool, bytes) => {
+] as const)('releases the memory reserved in the pool %s when a client disconnects during its upload', async (pool, bytes) => {
   const { restPort, pools } = await smallNode();
   const upload = connect(restPort, '127.0.0.1').on('error', () => {});
   upload.write(

@@ -38,7 +38,7 @@ it('counts each answered INCR of 200 clients once, through a killed leader', asy
   expect((await run(process.execPath, ['programs/upstash.mjs', '200', '4'], { cwd })).stdout).toBe('800\n');
 });
 
-it('lets no web page read or write', async () => {
+it('a cross-origin web page can neither read nor write through the REST port', async () => {
   const { restUrl } = await started();
   const site = createServer((_, response) => response.end('a page')).listen(0, '127.0.0.1');
   onTestFinished(() => void site.close());
@@ -77,7 +77,7 @@ it("obeys the node's TLS and its limit of connections, and ends with the node", 
   expect(events).toContain('data: subscribe,a,1\n\n');
 });
 
-it('opens the port with `up`, and says when it is taken', async () => {
+it('`up` opens the REST port, and reports when that port is in use', async () => {
   const [port, ...ports] = [await freePort(), await freePort(), await freePort(), await freePort()];
   const env = { DISTRIBUTED_REST_PORT: `${port}` };
   const up = new Program(['up', '--ports', `${ports}`, '--data-dir', temporaryDirectory()], { env });

@@ -51,7 +51,7 @@ function piecesOf(replies: string, size: number, format?: Format, depth: 0 | 1 =
   return found.slice(0, -1);
 }
 
-it('splits and encodes replies wherever their bytes are cut', () => {
+it('splits and encodes replies correctly wherever the chunk boundaries fall', () => {
   const mixed = '$11\r\n\xf0\x9f\x98\x80\xe2\x82"\xc3\xa9\x80\xf0\r\n';
   const replies = ['+OK\r\n', '*3\r\n$4\r\n\r\n*1\r\n*0\r\n*1\r\n$-1\r\n', '$0\r\n\r\n', mixed, '*-1\r\n', ':7\r\n'];
   const all = replies.join('');
@@ -103,7 +103,7 @@ it('a bad command fails alone in a pipeline, but discards a whole transaction', 
   expect((await call(`${url}/multi-exec`, batch('LPOP p', 'INCR p'))).body).toEqual([error, { result: 3 }]);
 });
 
-it('fails only the command with a null in a pipeline, and all commands of a transaction', async () => {
+it('a null argument fails only its own command in a pipeline, but the whole of a transaction', async () => {
   const commands = [['INCR', 'nulls'], ['HSET', 'u', 'x', null], [null], ['INCR', 'nulls']];
   const refused = failure(400, /^ERR .* null/);
   expect(await call(`${url}/multi-exec`, commands)).toEqual(refused);
@@ -159,7 +159,7 @@ it('answers a client that has closed its sending side, and then closes', async (
   expect(await ask('')).toBe('');
 });
 
-it('refuses what is malformed or too large', async () => {
+it('refuses malformed and oversized requests', async () => {
   for (const body of ['', '[]', '{}', '["GET",]', '["GET", null]', '["GET", "a', '["GET", "\\x"]', '["PING"]]'])
     expect(await call(url, body)).toEqual(failure(400, /^ERR expected .* at byte/));
   expect(await call(`${url}/get/%z`)).toEqual(failure(400, /%25/));
@@ -174,7 +174,7 @@ it('names the remedy for a URL that is not percent-encoded', async () => {
   expect(await text(raw(`GET /scan/0?MATCH=é* ${headers}\r\n`))).toMatch(/^HTTP.1.1 400.*percent-encode/s);
 });
 
-it('answers HEAD of a subscription, and the next request', async () => {
+it('answers a HEAD request for a subscription URL, and then the next request on the connection', async () => {
   const requests = `HEAD /subscribe/head ${headers}\r\nGET /ping ${headers}Connection: close\r\n\r\n`;
   expect(await text(raw(requests))).toMatch(/^HTTP.1.1 200.*event-stream.*"PONG"/s);
 });

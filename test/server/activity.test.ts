@@ -75,7 +75,7 @@ describe('INFO', () => {
     expect(await info('default')).not.toHaveProperty('cmdstat_set');
   });
 
-  it('counts each key of a read once, even if the read is deferred or passed on', async () => {
+  it('counts one keyspace hit or miss per key read, even if the read is deferred or passed to the executor', async () => {
     await ask(`SET a ${'x'.repeat(50_000)}`, 'GET a', 'MGET a b', ['SET', 'large', large]);
     await ask(...times(20, 'GET a'), 'MGET b a a', 'GET large', 'MGET a large b', 'EXISTS a b', 'TTL b');
     await ask('HSET h f v', 'HGET h f', 'GET b', ['EVAL', "redis.call('get', 'a') for i = 1, 1e6 do end", '0']);
@@ -92,7 +92,7 @@ describe('INFO', () => {
     expect([1, 2, 3].map((id) => metric('expired_keys_total', id))).toEqual([2, 2, 2]);
   });
 
-  it('keeps the peak of the memory, as MEMORY STATS does', async () => {
+  it('reports the same peak memory as MEMORY STATS', async () => {
     await ask(['SET', 'large', large]);
     await cluster.sleep(1_500);
     await ask('DEL large');
@@ -133,7 +133,7 @@ describe('SLOWLOG', () => {
     expect(await connect(1).ask('SLOWLOG LEN')).toBe(0);
   });
 
-  it.each([40, 70_000])('shortens a request of %i arguments', async (count) => {
+  it.each([40, 70_000])('truncates the logged arguments of a request that has %i of them', async (count) => {
     await ask('CONFIG SET slowlog-log-slower-than 0', ['SADD', 's', 'x'.repeat(2_000), ...times(count - 3, 'y')]);
     expect(await slow()).toEqual([
       ['SADD', 's', `${'x'.repeat(128)}... (1872 more bytes)`, ...times(28, 'y'), `... (${count - 31} more arguments)`],
@@ -159,7 +159,7 @@ describe('SLOWLOG', () => {
   it.each([
     'commits',
     'is killed',
-  ])('shows the holder of a reservation on any node, and logs it when it %s', async (end) => {
+  ])('any node shows the request that holds a key reservation, and the request is logged when it %s', async (end) => {
     const script = "for i = 1, 3000 do redis.call('set', ARGV[1] .. i, 1) end for i = 1, 1e7 do end return 1";
     const client = connect();
     client.send(['EVAL', script, '0', 'private']);
@@ -230,7 +230,7 @@ describe('MONITOR', () => {
     expect(shown.join()).not.toContain('secret');
   });
 
-  it('needs @admin like the other reports, and ends when its user loses that', async () => {
+  it('requires @admin like the other diagnostic commands, and ends when its user loses @admin', async () => {
     await ask('ACL SETUSER eve on nopass ~* +@all');
     await monitor('AUTH eve x');
     expect(await isAttached()).toBe(true);
@@ -267,7 +267,7 @@ describe('MONITOR', () => {
     expect((await take(1))[0]).toMatch(/ \[0 [\d.]+:\d+\] "\(dropped\)" "7"$/);
   });
 
-  it("counts the commands that overflow the store's buffer", () => {
+  it("counts the commands that are dropped when the store's monitor buffer overflows", () => {
     const { store } = withSteps();
     store.setMonitoring!(true);
     for (let i = 0; i < 10; i++) store.feed(store.open('resp'), Buffer.from(respRequest(['PING']).repeat(5_000)));

@@ -53,7 +53,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('does not flood a leader that returns as a follower before the others have noticed', async () => {
+  it('does not flood a former leader with messages if it restarts as a follower before the other nodes notice', async () => {
     const { cluster } = three('storm');
     const old = await leader(cluster);
     const follower = cluster.nodes.find((node) => node !== old)!;
@@ -81,7 +81,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.world.play(() => one.failure !== undefined, 5_000)).toBe(true);
   });
 
-  it('gives a previous process some time to release the directory', async () => {
+  it('waits a few seconds for a previous process to release the data directory', async () => {
     const { cluster, nodes } = three('started again at once');
     const [one] = nodes;
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
@@ -153,7 +153,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.ask(nodes[1], 'GET a')).toMatch(/^ERR no-leader/);
   });
 
-  it('slows down a client that sends STATUS and does not read', async () => {
+  it('applies backpressure to a client that keeps sending STATUS without reading the replies', async () => {
     const { cluster, nodes } = three('status');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     const client = cluster.client(nodes[0]);
@@ -188,7 +188,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await reads()).toBe(32);
   });
 
-  it('answers ERR busy to clients beyond its bound, closes those that send nothing, and accepts its peers', async () => {
+  it('at the connection limit, replies ERR busy to new clients, closes those that send nothing, and still accepts peers', async () => {
     const { cluster, nodes } = three('full', { maxConnections: 2 });
     await leader(cluster);
     const node = nodes[0];
@@ -268,7 +268,7 @@ describe('a single node in a simulated world', () => {
   const number = (status: string | undefined, name: string): number =>
     Number(new RegExp(`"${name}":(\\d+)`).exec(status!)![1]);
 
-  it('rolls back a transaction that is idle for 30 s, and none that is in use', async () => {
+  it('rolls back a transaction that is idle for 30 s, but not an active transaction', async () => {
     const { cluster, node } = one();
     const [idle, used] = [cluster.client(node), cluster.client(node)];
     for (const client of [idle, used])

@@ -49,7 +49,7 @@ it('a line-protocol SET above 1 MiB applies exactly once, but is refused in a tr
   cluster.assertHealthy();
 });
 
-it('a listing, a watch and a mirror report a large string instead of skipping it', async () => {
+it('list(), watch() and a mirror report a large string instead of skipping it', async () => {
   const cluster = await start('watch');
   const db = cluster.db({ nodes: [cluster.node(2)] });
   const resp = cluster.client(cluster.node(3), 'resp');

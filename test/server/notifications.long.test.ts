@@ -69,7 +69,7 @@ async function connected(cluster: SimCluster, id: number, ...lines: string[]): P
 const addUser = 'ACL SETUSER app on nopass ~a* &* +@all';
 const slowRead = "local\tv=redis.call('get',KEYS[1])for\ti=1,3e6\tdo\tend\treturn\tv";
 
-describe('tracking', () => {
+describe('client tracking', () => {
   it.each([1, 2])('leaves no outdated reply in a cache, through partitions and snapshots: seed %i', async (seed) => {
     const cluster = await Queues.start(`tracking ${seed}`, { snapshotLogBytes: 65_536, segmentBytes: 65_536 });
     const { random } = cluster;
@@ -168,7 +168,7 @@ describe('tracking', () => {
       );
   });
 
-  it('invalidates the replies of the EXEC that enables it', async () => {
+  it('invalidates keys read inside the EXEC that turns tracking on', async () => {
     const client = await connected(
       await Queues.start('exec'),
       1,
@@ -257,7 +257,7 @@ describe('keyspace events', () => {
     expect(clients.map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
   });
 
-  it('include a key that is written again before its expiry was swept', async () => {
+  it('report the expiry of a key that is overwritten after its deadline but before its removal', async () => {
     const cluster = await Queues.start('overwritten');
     const client = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE __key*');
     await cluster.run("EVAL for\ti=1,9000\tdo\tredis.call('set',i,1,'px',500)end 0");
@@ -287,7 +287,9 @@ describe('keyspace events', () => {
 describe('FLUSHDB', () => {
   const fill = (count: number, options = '') => `EVAL for\ti=1,${count}\tdo\tredis.call('set',i,1${options})end 0`;
 
-  it.each([100, 20_000])('of %i keys invalidates only where a client may have read them', async (count) => {
+  it.each([
+    100, 20_000,
+  ])('of %i keys sends invalidations only to clients that may have read those keys', async (count) => {
     const cluster = await Queues.start('flush', { changeRingBytes: 65_536 });
     const writer = await connected(cluster, 2, 'SELECT 1', fill(count));
     const clients: Caching[] = [];
@@ -366,7 +368,7 @@ describe('keyspace events for writes', () => {
       expect(await eventsOf(`CONFIG SET notify-keyspace-events ${classes}`, ...writes)).toBe(events);
   });
 
-  it('are sent once for a request on a thread, even with a chain or no effects, and never for undone writes', async () => {
+  it('are sent once for a long request, even if it commits as a chain or has no net effect, and never for undone writes', async () => {
     const { eventsOf } = await start('EA');
     expect(await eventsOf(lua(`redis.call('incr', 'a') ${slowly}`))).toBe('incrby a');
     expect(await eventsOf(lua(`${slowly} for i = 1, 5 do redis.call('incr', i) end`))).toBe(
@@ -389,7 +391,7 @@ describe('keyspace events for writes', () => {
     expect([late.pushes, late.isClosed]).toEqual([[], false]);
   });
 
-  it('close their subscribers when a request has too many, but not for a large FLUSHDB', async () => {
+  it('disconnect their subscribers if one request causes too many events, except for a large FLUSHDB', async () => {
     const { writer, subscriber, eventsOf } = await start('Eg', { changeRingBytes: 4_096 });
     await writer.ask('SET other 1', 'SELECT 1');
     for (let n = 0; n < 40; n++) await writer.ask(`SET ${String(n).padEnd(100, 'k')} 1`);
@@ -398,7 +400,7 @@ describe('keyspace events for writes', () => {
     expect([subscriber.isClosed, await writer.ask('GET k')]).toEqual([true, '100001']);
   });
 
-  it('close their subscribers when the classes change under a long request', async () => {
+  it('disconnect their subscribers if the configured event classes change during a long request', async () => {
     const { cluster, writer, subscriber } = await start('El');
     writer.send(lua("redis.call('incr', 'a') for i = 1, 3e6 do end"));
     await cluster.sleep(50);

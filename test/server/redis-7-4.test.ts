@@ -54,7 +54,7 @@ it('MODULE LIST is empty', async () => {
   expect(await client.ask('MODULE LOAD x')).toContain('unknown subcommand');
 });
 
-it('CONFIG SET accepts the current value of every setting, and no other for a fixed one', async () => {
+it('CONFIG SET accepts the current value of every setting, and refuses to change a read-only setting', async () => {
   const flat = (JSON.parse((await client.ask('CONFIG GET *'))!) as string[]).map((quoted) => quoted.slice(1, -1));
   const pairs = flat.flatMap((name, at) => (at % 2 === 0 && flat[at + 1] ? `${name} ${flat[at + 1]}` : []));
   expect(pairs).toContain('maxmemory-policy noeviction');

@@ -47,7 +47,7 @@ it('scripts on several nodes at once take effect one after the other', async () 
   expect(numbers).toEqual(Array.from({ length: 60 }, (_, i) => i + 1));
 });
 
-it('scripts that keep arriving at one node lose no write of another one', async () => {
+it('a stream of scripts on one node loses no write made through another node', async () => {
   const clients = Array.from({ length: 90 }, (_, i) => cluster.client(i % 3 === 0 ? two : one, 'resp'));
   const lines = [
     'INCR busy',
@@ -114,7 +114,7 @@ describe('SCAN', () => {
     return found;
   }
 
-  it('finds each key once on one node, and each at least once on several', async () => {
+  it('returns each key exactly once on one node, and at least once when calls alternate between nodes', async () => {
     for (const key of keys) await cluster.ask(one, `SET ${key} 1`);
     const all = clients();
     expect((await scanned([all[0]!])).toSorted()).toEqual(keys.toSorted());

@@ -108,7 +108,7 @@ describe('without a majority', () => {
   });
 });
 
-it('scripts count each acknowledged write once, and none twice, while nodes die', async () => {
+it('while nodes die, every acknowledged script increment is applied, and none is applied twice', async () => {
   const { cluster } = await start('scripts');
   const dice = new Dice(3);
   const lines = [

@@ -59,7 +59,7 @@ describe('a node whose port is in use', () => {
     return { cluster, one, previous };
   }
 
-  it('waits for its previous process, which pm2 ends up to 4.6 s later', async () => {
+  it('waits for its previous process to exit, which can take 4.6 s under pm2', async () => {
     const { cluster, one, previous } = await beside();
     await cluster.sleep(4_600);
     expect(one.failure).toBeUndefined();
@@ -68,14 +68,14 @@ describe('a node whose port is in use', () => {
     expect(await cluster.ask(one, 'GET begun')).toBe('"1"');
   });
 
-  it('gives up if that process stays', async () => {
+  it('fails to start if the previous process keeps running', async () => {
     const { cluster, one } = await beside();
     await cluster.until(() => one.failure !== undefined, 7_000);
     expect(one.failure).toContain('port 8080 on node1 is in use by another process');
     expect(await cluster.ask(one, 'GET begun')).toBe('"1"');
   });
 
-  it('fails at once, and makes no directory, if the other process does not have its data directory', async () => {
+  it("fails at once, without creating a data directory, if the port's owner uses a different data directory", async () => {
     const { cluster, one } = await beside({ dataDir: '/other' });
     await cluster.until(() => one.failure !== undefined, 100);
     expect(one.failure).toContain('port 8080 on node1 is in use by another process');

@@ -74,7 +74,7 @@ describe('the announcement of a new leader', () => {
       expect(listener.received, name).toEqual(heads.map((head) => [...head, texts[head.at(-1)!]]));
   });
 
-  it("uses each connection's master name, and follows the replies to clients that wait for a leader", async () => {
+  it('uses the master name that each connection asked for, and is sent after the replies to clients waiting for a leader', async () => {
     const { cluster, leader, followers, ask } = await started('names');
     const [node] = followers;
     const jedis = await listen(cluster, node, 'SENTINEL GET-MASTER-ADDR-BY-NAME any', 'SUBSCRIBE +switch-master');
@@ -89,7 +89,7 @@ describe('the announcement of a new leader', () => {
     expect([jedis.texts(), other.texts()]).toEqual([[`any ${change}`], [`mymaster ${change}`]]);
   });
 
-  it('is published by a leader that was cut off when it is back, and not by a node that has only restarted', async () => {
+  it('is published by a partitioned former leader when it reconnects, but not by a node that merely restarted', async () => {
     const { cluster, leader, followers } = await started('back');
     cluster.kill(followers[0]);
     cluster.restart(followers[0]);
@@ -157,7 +157,7 @@ describe('a cluster with a steady leader', () => {
     expect(await ask(followers[0], 'SENTINEL MASTER shop')).toEqual(listed);
   });
 
-  it('answers ROLE to a user that is no administrator', async () => {
+  it('answers ROLE for a non-admin user', async () => {
     const { cluster, leader, followers } = steady;
     const role = async (node: SimNode) => (await listen(cluster, node, login, 'ROLE')).received[1];
     const replicas = followers.map(({ host }) => [host.name, '8080', '0']);
@@ -181,7 +181,7 @@ it('PSUBSCRIBE * receives, and is counted for, only the channels that its user m
   expect([listener.closed, listener.texts()]).toEqual([false, ['n']]);
 });
 
-it('a subscriber of all channels is disconnected when its user loses them', async () => {
+it('a subscriber to all channels is disconnected when its user loses the allchannels permission', async () => {
   const { cluster, leader, ask } = await started('loses');
   await ask(leader, 'ACL SETUSER app allchannels');
   const listener = await listen(cluster, leader, login, 'PSUBSCRIBE *');
@@ -189,7 +189,7 @@ it('a subscriber of all channels is disconnected when its user loses them', asyn
   await cluster.until(() => listener.closed);
 });
 
-it('a node that is cut off lists no master, so that redis-py asks the next one', async () => {
+it('a partitioned node lists no master, so that redis-py tries the next sentinel', async () => {
   const { cluster, followers, ask } = await started('alone');
   cluster.partition(followers[0]);
   await cluster.sleep(3_000);

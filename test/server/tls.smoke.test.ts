@@ -101,7 +101,7 @@ describe('a cluster with TLS', () => {
     expect(linesOf(one)).not.toContain('linked to node 2');
   });
 
-  it('refuses a node without TLS, and says so to both', async () => {
+  it('refuses a node without TLS, and both nodes log the reason', async () => {
     const cluster = three('plain');
     cluster.node(2).tls = undefined;
     cluster.startAll();
@@ -237,7 +237,7 @@ describe('a running cluster', () => {
   });
 });
 
-it("a certificate's user resumes its session at a node that did not know the user when the client connected", async () => {
+it('a user logged in by certificate can resume its session on a node that learned of the user only after the connect', async () => {
   const cluster = new SimCluster('late user', ['wasm']);
   const node = cluster.node(1);
   node.tls = { ...require, asksClients: false, certificate: ofNode(1) };
@@ -273,7 +273,7 @@ describe('the certificate of a client', () => {
   it.each([
     [365, 28],
     [8, 2],
-  ])('of %i days, on a connection that stays open, causes daily warnings in the last %i', (days, warnings) => {
+  ])('that is valid for %i days causes daily warnings in its last %i days while the connection stays open', (days, warnings) => {
     let now = 0;
     const lines: string[] = [];
     const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };

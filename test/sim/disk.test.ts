@@ -48,7 +48,7 @@ describe('after a power failure the simulated disk', () => {
     expect(firsts).toEqual([1, 2, 3, 1, 1]);
   });
 
-  it('has a renamed file without bytes if only the name was synced', () => {
+  it('has an empty file after a rename if only the directory was synced', () => {
     const disk = make();
     disk.open('d/tmp', { create: true }).writeSync(new Uint8Array(512).fill(9), 0);
     disk.rename('d/tmp', 'd/f');
@@ -123,7 +123,7 @@ describe('the simulated disk', () => {
     expect([...lengths].sort((a, b) => a - b)).toEqual([0, 512, 1024, 1536, 2048]);
   });
 
-  it('shows the bytes of a failed write until they leave the page cache, although the platter does not have them', async () => {
+  it('returns the bytes of a failed write until they leave the page cache, although they were never persisted', async () => {
     const disk = make();
     const file = durableFile(disk, 1, 64, true);
     disk.fail('write', 1, 'io');

@@ -47,7 +47,7 @@ async function race(cluster: SimCluster): Promise<void> {
   }
 }
 
-it('a run is the same for the same seed, and another one for another seed', async () => {
+it('a simulation is identical for the same seed, and differs for another seed', async () => {
   const [one, two, other] = [
     await simulate({ seed: 3 }, race),
     await simulate({ seed: 3 }, race),
@@ -66,7 +66,7 @@ it('simulated nodes support the production commands, such as SET NX PX for a loc
   });
 });
 
-it('the simulation passes on a failed assertion of the application', async () => {
+it('the simulation propagates a failed assertion of the application', async () => {
   const wrong = simulate({ seed: 1 }, async (cluster) => {
     await cluster.ask(cluster.node(1), 'SET a 1');
     expect(await cluster.ask(cluster.node(2), 'GET a')).toBe('"2"');

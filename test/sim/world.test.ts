@@ -148,7 +148,7 @@ describe('the simulated world', () => {
     expect(() => world.run(1)).toThrow('time stands still');
   });
 
-  it('gives the same trace for the same seed, and another one for another', () => {
+  it('gives the same trace for the same seed, and a different trace for a different seed', () => {
     expect(trace(42)).toBe(trace(42));
     expect(trace(42)).not.toBe(trace(43));
   });
@@ -202,12 +202,12 @@ describe('a simulated disk that is slow for a while', () => {
 });
 
 describe('seeded randomness', () => {
-  it('repeats itself for the same seed only', () => {
+  it('gives the same sequence only for the same seed', () => {
     expect(new SeededRandom('x').bytes(64)).toEqual(new SeededRandom('x').bytes(64));
     expect(new SeededRandom('x').bytes(64)).not.toEqual(new SeededRandom('y').bytes(64));
   });
 
-  it('is evenly spread', () => {
+  it('is uniformly distributed', () => {
     const random = new SeededRandom('spread');
     const buckets = Array<number>(16).fill(0);
     for (let n = 0; n < 160_000; n++) buckets[Math.floor(random.float() * 16)]!++;

@@ -39,7 +39,7 @@ test.each([JsStore, WasmStore])('reads see nothing of an entry that is partly ap
   for (const reader of readers) expect(h.send(reader, 'GET key1\nGET key2\nGET added\n')).toBe('"old"\n"old"\n(nil)\n');
 });
 
-describe('old versions', () => {
+describe('old record versions', () => {
   /** A store whose snapshot has just released a version of each key, and the bytes that it used before. */
   function afterSnapshot(): { h: Harness; usedBytes: number } {
     const h = new Harness(new WasmStore(testOptions(), 'debug'));

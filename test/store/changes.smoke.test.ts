@@ -58,7 +58,7 @@ describe('CHANGES', () => {
     expect(write('CHANGES NOVALUES AFTER 0')).toMatch(/^ERR syntax/);
   });
 
-  it('gives the writes of a transaction one revision, and has none of one that is rolled back', () => {
+  it("lists a transaction's writes at one revision, and nothing for a rolled-back transaction", () => {
     const { write, poll, now } = started();
     write('BEGIN', 'SET a 1', 'ROLLBACK', 'BEGIN', 'SET a 2', 'SET b 3', 'COMMIT');
     expect(poll('0 ""').changes).toEqual([
@@ -145,7 +145,7 @@ describe('CHANGES', () => {
     expect(listed('expire').sort()).toEqual(own.sort());
   });
 
-  it('scans past many changes of other keys before it says that there is nothing', () => {
+  it('scans past many changes to other keys before it returns an empty list', () => {
     const { write, poll, now } = started();
     write(...times(40_000, (i) => `SET o${i % 10} v`), 'SET k v');
     expect(brief(poll('0 k'))).toEqual(['set k v']);
@@ -154,7 +154,7 @@ describe('CHANGES', () => {
 });
 
 describe('a waiting CHANGES request', () => {
-  it('ends with a change, and the reply needs no read barrier', () => {
+  it('returns as soon as a matching key changes, without a read barrier', () => {
     const { h, store, slot, ask, write, now } = started();
     expect(ask(`${now()} WAIT 5000 k`)).toBe('');
     write('SET other 1');
@@ -192,7 +192,7 @@ describe('a waiting CHANGES request', () => {
     expect(brief(JSON.parse(h.take(slot)))).toEqual(['touch k null']);
   });
 
-  it('ends when another command arrives, which is answered second, or when the input ends', () => {
+  it('returns early when the connection sends another command or ends its input', () => {
     const { h, store, slot, ask, now } = started();
     const empty = `{"revision":${now()},"changes":[]}\n`;
     ask('NOW WAIT 5000 k');
@@ -205,7 +205,11 @@ describe('a waiting CHANGES request', () => {
     expect(h.takeEvents()).toContainEqual({ kind: StoreEvent.close, slot, arg: 0 });
   });
 
-  it.each(['scanning', 'parked', 'confirming'])('frees slot and prefixes of a client that leaves while %s', (when) => {
+  it.each([
+    'scanning',
+    'parked',
+    'confirming',
+  ])('has its slot and prefixes freed if its client disconnects while %s', (when) => {
     const { h, store, slot, write } = started();
     h.feed(slot, `CHANGES AFTER 0 WAIT ${when === 'parked' ? 5000 : 0} k\n`);
     h.ingest();
@@ -231,7 +235,7 @@ describe('a waiting CHANGES request', () => {
     expect(brief(JSON.parse(h.take(slot)))).toEqual(['set k 1', 'set k 2']);
   });
 
-  it('wakes exactly the clients of a key, while others with the same prefixes come and go', () => {
+  it('is woken only by a matching key, while other clients with the same prefixes connect and disconnect', () => {
     const { h, store, ask, write } = started();
     const names = ['', 'a', 'ab', 'abc', 'b', 'a'.repeat(65), 'a'.repeat(129)];
     const clients = times(20, () => ({ slot: h.open(), prefixes: [] as string[] }));
@@ -261,7 +265,7 @@ describe('a waiting CHANGES request', () => {
 });
 
 describe('WasmStore, debug: the change ring', () => {
-  it('etcd 15220: the covered revision never overtakes an event, and advances on a quiet prefix', () => {
+  it('etcd 15220: the returned revision never skips an undelivered event, and advances even if the prefix has no changes', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask(`${now()} WAIT 5000 k`);
     for (let i = 0; i < 200; i++) write(`SET other ${i}`);
@@ -297,7 +301,9 @@ describe('WasmStore, debug: the change ring', () => {
     expect(edges).toBeGreaterThan(0);
   });
 
-  it.each([1_024, 4_096])('of %i bytes omits a mass deletion at any place, and keeps other databases', (bytes) => {
+  it.each([
+    1_024, 4_096,
+  ])('of %i bytes omits a mass deletion at any ring position, and keeps the changes of other databases', (bytes) => {
     const { h, store, ask, write, poll, now } = started(bytes);
     store.setDatabaseMode('on');
     const other = h.open();
@@ -323,7 +329,7 @@ describe('WasmStore, debug: the change ring', () => {
     }
   });
 
-  it('is reset if a revision continues after omitted deletions', () => {
+  it('is reset if an omitted mass deletion is followed by more changes at the same revision', () => {
     const { h, store, ask, poll, write, now } = started(1_024);
     store.setDatabaseMode('on');
     const other = h.open('resp');
@@ -352,7 +358,7 @@ describe('the work for watchers', () => {
   const prefixes = (from: number, n: number) => times(n, (i) => `watched/${from + i}/`).join(' ');
   const writes = times(1_000, (i) => `SET watched/${i}x/key v`);
 
-  it('is the same for a write with 10,000 prefixes elsewhere as with none', () => {
+  it('is the same for a write whether 10,000 unrelated prefixes are watched or none', () => {
     const { h, store, ask, write } = started();
     const workOfWrites = () => {
       const before = [store.watchWork, store.stats().counters.reads];
@@ -384,7 +390,7 @@ describe('the work for watchers', () => {
     expect(clients.map((client) => JSON.parse(h.take(client)).changes.length)).toEqual(times(100, () => 200));
   });
 
-  it('is the same for an event and the next poll with 10,000 prefixes on the connection as with one', () => {
+  it('per event and poll is the same whether the connection watches 10,000 prefixes or one', () => {
     const [few, many] = [1, 10_000].map((n) => {
       const { h, store, slot, ask, write, now } = started();
       ask(`${now()} WAIT 60000 ${prefixes(0, n)}`);

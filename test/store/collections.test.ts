@@ -178,7 +178,7 @@ describe('the kernel', () => {
         h.commitPayload(new Uint8Array(0), EntryType.noop);
       },
     ],
-  ])('creates the trash for %s, whether or not it fits beside the heads', (_, drop) => {
+  ])('creates the trash records for %s, whether or not they fit in memory alongside the heads', (_, drop) => {
     const [tight, roomy] = [withHeads(720), withHeads(1_600)];
     for (const h of [tight, roomy]) {
       drop(h);
@@ -188,7 +188,7 @@ describe('the kernel', () => {
     expect([tight, roomy].map(({ store }) => (store as WasmStore).exclusiveEntries)).toEqual([1, 0]);
   });
 
-  it('reserves a quarter more than the trash takes, for heads of the size that commands write', () => {
+  it('can delete 10,000 collections of typical head size in a small heap, because it reserves only 25% extra for trash', () => {
     // The heads fill 220 pages of memory, and so does their trash.
     const h = kernel(HEAP_BEGINS + 870);
     const many = Array.from({ length: 10_000 }, (_, i) => head(`k${i}`, idOf(i).padEnd(1_230)));
@@ -209,7 +209,7 @@ describe('the kernel', () => {
     expect([outcomeOf(h), h.store.stats().keys]).toEqual(['done', 2 * keys.length]);
   });
 
-  it('grows its table for the trash of heads that expire', () => {
+  it('grows its hash table to hold the trash records of expiring collections', () => {
     const h = kernel();
     play(
       h,
@@ -250,7 +250,7 @@ describe('the kernel', () => {
     ]);
   });
 
-  it('has collections that survive backup verification and restore', async () => {
+  it('keeps collections intact through backup verification and restore', async () => {
     const h = kernel();
     play(h, [], [head('h', idOf(1)), head('g', idOf(2)), page(pageKey(idOf(1), 0), 'page')], [remove('g')]);
     const changes = { revision: 99, logTimeMs: 99, limitBytes: 0, drops: () => true, adds: [] };
@@ -278,7 +278,7 @@ describe('RoundWriter', () => {
     expect([accepted(true, true), accepted(false, true), accepted(undefined)]).toEqual([true, false, false]);
   });
 
-  it('logs the changed byte wherever it is, and stays within `effectBytes`', () => {
+  it('logs only the changed byte of a value, at any offset, and stays within `effectBytes`', () => {
     const old = 'v'.repeat(300);
     for (let at = 0; at < old.length; at++) {
       const effects = [{ ...put('key', `${old.slice(0, at)}x${old.slice(at + 1)}`), old }];

@@ -72,7 +72,7 @@ function originTests(make: MakeHarness): void {
     expect(entry(h, peer, 3, 'c')).toBe(true);
   });
 
-  test('a higher start counter opens a new incarnation with sequence 1, and voids the lower ones', () => {
+  test('a higher start counter begins a new incarnation at sequence 1, and entries of older incarnations become no-ops', () => {
     const h = make();
     const next = { ...peer, starts: 2, nonce: 77 };
     expect(entry(h, peer, 1, 'a')).toBe(true);
@@ -242,7 +242,7 @@ function malformedTests(make: MakeHarness): void {
     expect(contents(h)).toEqual({ before: '1', after: '1' });
   });
 
-  test('a payload without space for its origin, or with its reserved field in use, is malformed', () => {
+  test('a payload is malformed if it is too short for its origin, or if its reserved field is not zero', () => {
     const h = make();
     const payload = dataPayload(peer, 1, 1, good);
     for (let length = 0; length < 40; length++) h.commitPayload(payload.subarray(0, length));
@@ -253,7 +253,7 @@ function malformedTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: 0, applied: 41, keys: 0 });
   });
 
-  test('every payload cut short is malformed, and so is one of random bytes', () => {
+  test('truncated payloads and random bytes are malformed', () => {
     const h = make();
     const payload = dataPayload(
       peer,
@@ -396,7 +396,7 @@ function stateTests(make: MakeHarness): void {
     expect(h.store.stats().stateHash).toBe(referenceState([...records, limit]));
   });
 
-  test('an empty store hashes to zero, and so does one whose records are all gone but the origin', () => {
+  test('an empty store hashes to zero, and after all keys are deleted only the origin record contributes to the hash', () => {
     const h = make();
     expect(h.store.stats().stateHash).toBe('0000000000000000');
     applyFrom(h, peer, 1, set('a', '1'), set('b', '2'));
@@ -549,7 +549,7 @@ function testOrigin(): TestOrigin {
 }
 
 function statsTests(make: MakeHarness): void {
-  test('checkpoints are at the indexes that divide by 1,024, also in the middle of a batch', () => {
+  test('checkpoints are taken at indexes divisible by 1,024, even in the middle of a batch', () => {
     const h = make();
     const hashes = new Map<number, string>();
     const single = make();
@@ -645,7 +645,7 @@ function runTests(make: MakeHarness): void {
     expect(h.send(h.open(), 'GET k\n')).toBe('"w"\n');
   });
 
-  test('run takes batches of any size at any place in a buffer', () => {
+  test('run accepts batches of any size at any buffer offset', () => {
     const h = make();
     const batch = join(...Array.from({ length: 1_000 }, (_, i) => set(`k${i}`, 'v'.repeat(i % 30))));
     const shifted = join(new Uint8Array(3), batch).subarray(3);

@@ -40,8 +40,8 @@ const present = (key: string): Clause => [key, { if: 'present' }];
 const guard = step('lock', { if: { equal: 'me' } });
 
 export function atomicContract(make: MakeHarness): void {
-  describe('the outcomes of version 6', () => outcomeTests(make));
-  describe('entries of version 6', () => entryTests(make));
+  describe('the command results added in data version 6', () => outcomeTests(make));
+  describe('entries of data version 6', () => entryTests(make));
 }
 
 function outcomeTests(make: MakeHarness): void {
@@ -66,7 +66,7 @@ function outcomeTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ keys: 8_000, revision: 3 });
   });
 
-  test('stamps and replies have all digits of the largest revision', () => {
+  test('stamped values and replies contain the maximum revision without losing digits', () => {
     const h = make();
     const { state, chunks } = take(make().store);
     expect(load(h.store, { state: { ...state, revision: 2 ** 53 - 3 }, chunks })).toBe('ok');
@@ -88,7 +88,7 @@ function outcomeTests(make: MakeHarness): void {
     ]);
   });
 
-  test('a snapshot keeps the answers to ATOMICs, and the order of sequences', () => {
+  test("a snapshot keeps a session's stored ATOMIC replies and its ORDERED sequence position", () => {
     const [h, other] = [make(), make()];
     const first = [seq(1, 1, 0, true), atomic(remove('a')), seq(1, 2, 0, true), atomic(put('b'), present('a'))];
     const replies = ['{"revision":3,"deleted":1}', '{"failed":1}'];
@@ -101,7 +101,7 @@ function outcomeTests(make: MakeHarness): void {
     ]);
   });
 
-  test('closing a session takes a revision once, and leaves no record', () => {
+  test('closing a session deletes its record, and closing it again uses no revision', () => {
     const h = make();
     expect(run(h, session(), closeSession(1), closeSession(1), session(1)).slice(1)).toEqual([
       'OK',
@@ -111,7 +111,7 @@ function outcomeTests(make: MakeHarness): void {
     expect([h.store.stats().revision, h.store.stats().logicalBytes, dump(h.store)]).toEqual([2, 0, []]);
   });
 
-  test('after a SEQ, a full memory refuses an ATOMIC only if it may write', () => {
+  test('at the memory limit, a sequenced ATOMIC is refused only if it may store data', () => {
     const h = make();
     run(h, session(), set('a', '1'), set('more than the reserve', 'v'.repeat(300_000)));
     configure(h, 'limit', 1);
@@ -142,7 +142,7 @@ function entryTests(make: MakeHarness): void {
     ['a guard before checks', guarded(guard, commit([{ key: 'a', revision: 0 }], del('a')))],
     ['an ordered SEQ', join(seq(1, 1, 0, true), del('a'))],
     ['the closing of a session', closeSession(1)],
-  ])('%s needs version 6', (_, command) => {
+  ])('%s needs data version 6', (_, command) => {
     expect([takesEffect(5, command), takesEffect(6, command)]).toEqual([false, true]);
   });
 

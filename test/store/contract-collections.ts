@@ -37,7 +37,7 @@ export function collectionContract(makePlain: MakeHarness): void {
 }
 
 function records(make: MakeHarness, makePlain: MakeHarness): void {
-  it('keeps pages apart from keys, and counts them only for memory and the state hash', () => {
+  it('stores pages separately from keys, and includes them only in memory use and the state hash', () => {
     const h = make();
     play(h, [], [head('h', one), page(first, 'page'), page(second, ''), put(first, 'string')]);
     const { store } = h;
@@ -68,7 +68,7 @@ function records(make: MakeHarness, makePlain: MakeHarness): void {
     }
   });
 
-  it("snapshots types and pages as of the snapshot's start, and trash numbering continues after a load", () => {
+  it('a snapshot holds the value types and pages from when it began, and trash numbering continues after a load', () => {
     const h = make();
     play(h, [], [head('h', one), head('g', two), page(first, 'old'), page(second, 'old')], [remove('g')]);
     const later: Effect[][] = [[page(first, 'new'), page(second, null), put('h', '')], [{ kind: 'wipe' }]];
@@ -88,7 +88,7 @@ function records(make: MakeHarness, makePlain: MakeHarness): void {
     ['a page with a type', 9 << 25, first, 0],
     ['a page with a short key', 8 << 25, one, 0],
     ['a page with a deadline', 8 << 25, first, 5],
-  ])('loads no snapshot with %s', (_, flags, key, deadline) => {
+  ])('refuses a snapshot with %s', (_, flags, key, deadline) => {
     const { store } = make();
     const chunk = entry(key, '', 1, false, deadline);
     chunk.set(u32(flags + key.length));
@@ -123,7 +123,7 @@ function splices(make: MakeHarness): void {
     expect(h.store.stats().stateHash).toBe(referenceState(recordsIn(take(h.store).chunks)));
   });
 
-  it('ignores a splice whose record is absent, expired or of another length', () => {
+  it('ignores a splice if the target record is absent, expired or not of the expected length', () => {
     const h = make();
     play(h, [], [put('short', old.slice(1))]);
     const spliced = ['absent', 'expired', 'short'].map((key) => ({ ...put(key, `${old}!`), old }));
@@ -174,7 +174,7 @@ function trash(make: MakeHarness): void {
     ['has freed its pages', (h) => play(h, [], [{ ...head('h', noPages), ...kept }], [remove('h')])],
   ])('creates no trash for a head that %s', (_, change) => expect(after(change)).toEqual([]));
 
-  it('appends a record to the trash by an effect, from data version 8 on', () => {
+  it('a trash effect appends a trash record, from data version 8 on', () => {
     const effects: Effect[] = [{ kind: 'trash', value: `${one}cut` }, remove('h'), { kind: 'trash', value: two }];
     const after = (h: Harness) => {
       play(h, [], [head('h', one)]);
@@ -185,7 +185,7 @@ function trash(make: MakeHarness): void {
     expect(after(withRounds(make(), LARGE_VERSION))).toEqual([`${one}cut`, one, two]);
   });
 
-  it('numbers trash in the order of the steps that drop heads', () => {
+  it('numbers trash records in the order in which their collections were deleted', () => {
     const h = make();
     play(h, [], [head('a', one), head('b', two)]);
     const drop = (key: string) => step(key, { does: 'delete' });

@@ -18,7 +18,7 @@ export function commandContract(make: MakeHarness): void {
   describe('commands that read and write', () => valueTests(make));
   describe('INCR and CAS', () => arithmeticTests(make));
   describe('KEYS and COUNT', () => listTests(make));
-  describe('HELP, PING and the commands of the node', () => constantTests(make));
+  describe('HELP, PING and control commands', () => constantTests(make));
 }
 
 function valueTests(make: MakeHarness): void {
@@ -54,7 +54,7 @@ function valueTests(make: MakeHarness): void {
     ]);
   });
 
-  test('DEL counts each key once, EXISTS as often as it is named', () => {
+  test('DEL counts a repeated key once, while EXISTS counts every occurrence', () => {
     const send = session(make);
     send('SET a 1', 'SET b 2', 'SET c 3');
     expect(send('EXISTS a b x', 'EXISTS a a x a', 'DEL a x a b', 'EXISTS a b c', 'DEL a', 'DEL c', 'COUNT')).toEqual([
@@ -68,7 +68,7 @@ function valueTests(make: MakeHarness): void {
     ]);
   });
 
-  test('MGET gives null for no such key, in order, without blanks', () => {
+  test('MGET returns a compact JSON array in argument order, with null for a missing key', () => {
     const send = session(make);
     send('SET a "x y"', 'SET b "null"');
     expect(send('MGET a', 'MGET x', 'MGET a x b a')).toEqual(['["x y"]', '[null]', '["x y",null,"null","x y"]']);
@@ -99,7 +99,7 @@ function arithmeticTests(make: MakeHarness): void {
     ]);
   });
 
-  test('INCR reaches both ends of 64 bits, and does not go beyond', () => {
+  test('INCR reaches the minimum and maximum 64-bit integers, and refuses to overflow', () => {
     const send = session(make);
     const [min, max] = ['-9223372036854775808', '9223372036854775807'];
     expect(send(`INCR n ${max}`, 'INCR n', 'INCR n 0', 'GET n', `INCR n ${min}`, `INCR n ${min}`, 'GET n')).toEqual([
@@ -219,7 +219,7 @@ function listTests(make: MakeHarness): void {
     );
   });
 
-  test('a prefix that is longer than any key is refused like a key', () => {
+  test('KEYS refuses a prefix that exceeds the key length limit', () => {
     const h = make({ limits: { maxKey: 4 } });
     expect(h.send(h.open(), 'SET abcd 1\nKEYS abcde\nKEYS abcd\n')).toBe(
       'OK\nERR too-large key of 5 bytes; the limit is 4\n["abcd"]\n',

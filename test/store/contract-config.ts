@@ -12,7 +12,7 @@ export function configContract(make: MakeHarness): void {
 }
 
 function configTests(make: MakeHarness): void {
-  test('set the limit, the members or both, and system() returns the published values', () => {
+  test('set the memory limit, the members or both, and system() returns the values once published', () => {
     const h = make();
     expect(h.store.system('members')).toBeUndefined();
     h.commit(h.store.configRecord({ limitBytes: 5_000, members: bytes(3, 7) }), EntryType.config);
@@ -40,7 +40,7 @@ function configTests(make: MakeHarness): void {
     expect(h.store.system('other')).toBeUndefined();
   });
 
-  test('set the version, which system() gives and a snapshot holds', () => {
+  test('set the data version, which is returned by system() and included in snapshots', () => {
     const h = make();
     h.commit(h.store.configRecord({ members: bytes(3, 7), version: 300 }), EntryType.config);
     h.applyAll();
@@ -53,7 +53,7 @@ function configTests(make: MakeHarness): void {
     expect(h.store.versions).toEqual({ oldest: 1, newest: 13 });
   });
 
-  test('set users and scripts, which leaves the limit as it is', () => {
+  test('set users and scripts without changing the memory limit', () => {
     const h = make();
     h.commit(h.store.configRecord({ limitBytes: 5_000 }), EntryType.config);
     for (const value of [bytes(65_536, 9), bytes(0, 0), bytes(1, 3)]) {

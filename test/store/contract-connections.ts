@@ -37,7 +37,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('(nil)\nPONG\n(integer) 0\nERR syntax unknown command "foo"; HELP lists the commands\n');
   });
 
-  test('a write waits for the reads before it', () => {
+  test('a write waits for the earlier reads of its connection', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'GET a\nSET a 1\n');
@@ -118,7 +118,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('PONG\n"1"\n');
   });
 
-  test('a connection that is held until idle stays held when others open an entry or more input arrives', () => {
+  test('a connection that waits for its pending replies stays held when another client writes or more input arrives', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\n');
@@ -289,7 +289,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n');
   });
 
-  test('a connection with more than its window of unanswered commands is held', () => {
+  test('a connection is held when it has more unanswered commands than its window allows', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n'.repeat(300));
@@ -346,7 +346,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.take(b)).toBe('OK\n');
   });
 
-  test('reads continue while writes of others wait for a full entry', () => {
+  test("reads are still answered while other clients' writes wait because the open entry is full", () => {
     const h = make({ limits: { maxEntry: 100 } });
     const [a, b] = [h.open(), h.open()];
     h.feed(a, `SET a ${'x'.repeat(100)}\nSET a 1\n`);
@@ -372,7 +372,7 @@ function holdTests(make: MakeHarness): void {
 function endTests(make: MakeHarness): void {
   const closes = (h: Harness) => h.takeEvents().filter((event) => event.kind === StoreEvent.close);
 
-  test('after FIN everything is answered, then close is emitted, once', () => {
+  test('after a FIN, all commands are answered and then one close event is emitted', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nGET a\nSTATUS\nSET a 2\n');
@@ -414,7 +414,7 @@ function endTests(make: MakeHarness): void {
     expect(closes(h)).toHaveLength(1);
   });
 
-  test('a last line without a newline is refused, in its place, and not run', () => {
+  test('a last line without a newline is not run, and gets an error after the earlier replies', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nSET a 2');
@@ -529,7 +529,7 @@ function slotTests(make: MakeHarness): void {
     for (const slot of others) expect(h.take(slot)).toBe('');
   });
 
-  test('65,535 connections fit, one more does not, and a closed one frees space', () => {
+  test('at most 65,535 connections can be open, and closing one frees its slot', () => {
     const h = make();
     const slots = Array.from({ length: 65_535 }, () => h.store.open());
     expect(new Set(slots).size).toBe(65_535);

@@ -59,7 +59,7 @@ function slowReaderTests(make: MakeHarness): void {
     ['GET behind a write', `SET a 1\n${'GET big\n'.repeat(many)}`],
     ['GET of what was just written', `SET own ${'o'.repeat(length)}\n${'GET own\n'.repeat(many)}`],
   ];
-  test.each(inputs)('cost a few replies each, and others wait for a few replies only: %s', (_, input) => {
+  test.each(inputs)('have only a few replies generated each, so they barely delay other clients: %s', (_, input) => {
     const h = make();
     const other = h.open();
     h.send(other, `SET big ${'v'.repeat(length)}\nSET x 1\n`);
@@ -104,7 +104,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.deferredConnections).toBe(0);
   });
 
-  test('later reads of a connection stay behind those deferred, even when they fail', () => {
+  test("a connection's later reads are answered after its deferred reads, even if they fail", () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);
@@ -123,7 +123,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^"v{1048576}"\n\(nil\)\nPONG\nERR timeout .*\n$/);
   });
 
-  test('short replies to others go before long ones of the same batch', () => {
+  test("within a read batch, one client's short replies are sent before another client's long replies", () => {
     const h = make();
     const [c, o] = [h.open(), h.open()];
     h.send(o, `SET big ${value}\n`);
@@ -139,7 +139,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.take(c)).toBe(`[null,"${value}"]\n`.repeat(8));
   });
 
-  test('a BEGIN or a KEYS of a paused connection waits, and others are executed', () => {
+  test('BEGIN and KEYS are deferred on a paused connection, but still run on other connections', () => {
     const h = make();
     const [b, k, o] = [h.open(), h.open(), h.open()];
     h.send(o, Array.from({ length: 9_000 }, (_, i) => `SET key${i} 1\n`).join(''));
@@ -202,7 +202,7 @@ function pausedTests(make: MakeHarness): void {
 }
 
 function sideTests(make: MakeHarness): void {
-  test('reads behind a write join its entry up to 4 MiB of replies; then they wait until the write is answered', () => {
+  test('reads pipelined after a write join its entry until their replies total 4 MiB; further reads wait for the write', () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);

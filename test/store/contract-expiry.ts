@@ -74,7 +74,7 @@ function commandTests(make: MakeHarness): void {
     expect(send('PTTL a')).toEqual(['(integer) 10000000000000']);
   });
 
-  test('input with options may be cut anywhere', () => {
+  test('commands with TTL options give the same replies wherever the input is split', () => {
     const input = 'SET "a b" 1 PX "70\\u0030" nx\r\nTTL "a b"\nPTTL "a b"\nPERSIST "a b"\nTTL "a b"\nSET a 1 XX PX x\n';
     const whole = start(make).h;
     const expected = whole.send(whole.open(), input);
@@ -172,7 +172,7 @@ function commandTests(make: MakeHarness): void {
     ]);
   });
 
-  test('reads between the writes of an entry see deadlines', () => {
+  test('reads pipelined between writes see the TTLs that those writes set', () => {
     const { h } = start(make);
     const c = h.open();
     const lines = 'SET a 1 PX 900\nTTL a\nPTTL a\nPERSIST a\nTTL a\nTTL b\nCOUNT\n';
@@ -231,7 +231,7 @@ function absenceTests(make: MakeHarness): void {
     expect(h.send(c, 'KEYS\n')).toBe(`["${b}","${a}","seen"]\n`);
   });
 
-  test('that is written again is not removed with its old deadline', () => {
+  test('is not removed at its old deadline if it has been overwritten', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 100');
     pass(h, 100);
@@ -242,7 +242,7 @@ function absenceTests(make: MakeHarness): void {
     expect(send('GET a', 'COUNT')).toEqual(['(nil)', '(integer) 0']);
   });
 
-  test('does not come back when log time would go back', () => {
+  test('stays expired when a later entry has an earlier timestamp', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 100');
     pass(h, 200);
@@ -297,7 +297,7 @@ function removalTests(make: MakeHarness): void {
     expect(h.store.logTime).toBe(11);
   });
 
-  test('an entry removes 1,024 records, in the order of deadline, revision and key', () => {
+  test('an entry removes at most 1,024 expired records, ordered by deadline, revision and key', () => {
     const h = make();
     // One COMMIT: all at one revision, so the keys' order decides; the last ones expire earlier.
     const keys = Array.from({ length: 2_100 }, (_, i) => `k${String((i * 11) % 2_100).padStart(4, '0')}`);
@@ -351,7 +351,7 @@ function removalTests(make: MakeHarness): void {
     expect(send('KEYS')).toEqual(['["b","c","d"]']);
   });
 
-  test('memory that expired keys take counts until they are removed', () => {
+  test('expired keys count against the memory limit until they are removed', () => {
     const h = make();
     const c = h.open();
     h.commitLimit(1_000);
@@ -431,7 +431,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('GET a')).toEqual(['(nil)']);
   });
 
-  test('INCR and CAS keep the deadline that a key has, or that the transaction gave it', () => {
+  test("INCR and CAS keep a key's deadline, whether it was set before or inside the transaction", () => {
     const { h, send } = start(make);
     send('SET a 1 PX 9000', 'SET b 1 PX 9000', 'SET c 1', 'BEGIN');
     expect(send('INCR a', 'CAS b 1 2', 'INCR c', 'SET d 1 PX 700', 'INCR d', 'TTL a', 'PTTL d', 'TTL c')).toEqual([
@@ -493,7 +493,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('COMMIT')).toEqual(['ERR conflict key "a" has changed since BEGIN; nothing was written']);
   });
 
-  test('times to live count against the limit of a transaction', () => {
+  test('TTLs count against the transaction size limit', () => {
     const h = make({ limits: { maxTransaction: 64 } });
     const c = h.open();
     const tooLarge = 'ERR too-large transaction of more than 64 bytes; this command was not added to it';

@@ -116,7 +116,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(b, 'PING\n')).toBe('PONG\n');
   });
 
-  test.each(reasons)('items of a sealed entry that was never sent get a definite error: %s', (why) => {
+  test.each(reasons)('commands of a sealed entry that was never sent get ERR rather than UNKNOWN: %s', (why) => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nGET a\nPING\nDEL a\n');
@@ -318,7 +318,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.openSince).toBe(since);
   });
 
-  test('restarts when an earlier command is executed', () => {
+  test('restarts when an earlier command of the connection is executed', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nSET a 2\n');
     h.commit(h.store.giveUp(sequence, 'timeout', true));
     h.applyAll();
@@ -345,7 +345,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(0);
   });
 
-  test('starts now, not in the previous loop iteration, for input that is parsed early because of its size', () => {
+  test('starts at the current time, not at the previous loop iteration, when large input is parsed early', () => {
     let now = 1_000;
     const h = make({ now: () => now });
     h.send(h.open(), 'PING\n');
@@ -356,7 +356,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.openSince).toBe(60_000);
   });
 
-  test('does not count the time for which its client did not read', () => {
+  test('excludes the time during which the client was not reading its replies', () => {
     const h = make();
     const c = h.open();
     h.store.pause(c, true);
@@ -372,7 +372,7 @@ function heldTests(make: MakeHarness): void {
 }
 
 function gapTests(make: MakeHarness): void {
-  test('local entries that arrive after a gap are no-ops, and take effect when resent in order', () => {
+  test('local entries applied after a sequence gap are no-ops, and take effect when resent in order', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'INCR n\n');

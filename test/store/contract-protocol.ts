@@ -33,7 +33,7 @@ function wordTests(make: MakeHarness): void {
     expect(echo(make, ' \t SET \t\t a   b\t \nGET\ta\n')).toBe('OK\n"b"\n');
   });
 
-  test('one carriage return before the newline is not part of the line, a second one is', () => {
+  test('only one carriage return before the newline is stripped', () => {
     expect(echo(make, 'SET a b\r\nGET a\r\r\nGET a\r\n')).toBe('OK\n(nil)\n"b"\n');
   });
 
@@ -67,13 +67,24 @@ function wordTests(make: MakeHarness): void {
     expect(wordOf(make, 'a\rb')).toBe('a\rb');
   });
 
-  test.each(['SET a "b', 'SET "a b', 'SET a "b\\', 'SET a "b\\"', '"'])('%s is an unterminated quote', (line) => {
+  test.each([
+    'SET a "b',
+    'SET "a b',
+    'SET a "b\\',
+    'SET a "b\\"',
+    '"',
+  ])('%s is refused for its unterminated quote', (line) => {
     expect(echo(make, `${line}\nPING\n`)).toBe(
       'ERR syntax a word that begins with a double quote must end with one\nPONG\n',
     );
   });
 
-  test.each(['SET a "b"c', 'SET "a"b c', '"PING"x', 'SET a "b""c"'])('%s has text after a quote', (line) => {
+  test.each([
+    'SET a "b"c',
+    'SET "a"b c',
+    '"PING"x',
+    'SET a "b""c"',
+  ])('%s is refused for the text after its closing quote', (line) => {
     expect(echo(make, `${line}\nPING\n`)).toBe(
       'ERR syntax a closing quote must be followed by a blank or the end of the line\nPONG\n',
     );
@@ -190,7 +201,7 @@ function asciiWord(char: string): string {
 }
 
 function lineTests(make: MakeHarness): void {
-  test('an empty line and one of blanks are errors', () => {
+  test('empty and whitespace-only lines are syntax errors', () => {
     const error = 'ERR syntax empty line; a line is one command, HELP lists them\n';
     expect(echo(make, '\n\r\n \t \nPING\n')).toBe(`${error.repeat(3)}PONG\n`);
   });

@@ -32,7 +32,7 @@ function check(h: Harness, one: Range): string {
 
 export function rangeContract(make: MakeHarness): void {
   describe('a COMMIT that depends on a range', () => {
-    test('takes effect if the same keys are in it', () => {
+    test('succeeds if the range still contains the same keys', () => {
       const h = make();
       run(h, set('a', '1'), set('b', '2'), set('c', '3'), set('', '0'));
       const keys = (...names: string[]) => names.map((key) => ({ key }));
@@ -71,7 +71,7 @@ export function rangeContract(make: MakeHarness): void {
       );
     });
 
-    test('does not count what has expired by its log time', () => {
+    test('ignores keys that have expired by the log time of its entry', () => {
       const h = make();
       h.commitPayload(configPayload({ key: 'version', value: u64(3n) }), EntryType.config);
       h.commitPayload(dataPayload(peer, 1, 2, set('a', ''), setFor('b', '', 5)));
@@ -94,7 +94,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, { from: 'k', to: 'l', keys })).toBe(conflict('k'));
     });
 
-    test('is malformed in an older version, outside of a COMMIT, and with too many keys', () => {
+    test('is malformed below data version 3, with the RANGE outside of the COMMIT, or with too many keys', () => {
       const one = range({ from: 'a', to: 'b', keys: [] });
       const takesEffect = (version: number, ...operations: readonly Uint8Array[]) => {
         const h = make();

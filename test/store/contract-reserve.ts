@@ -73,7 +73,7 @@ function residentTests(make: MakeHarness): void {
     [4, 2 ** 20 + 1, 17 * 65_536 + 16],
     [17, 900, 112],
     [22_000, 50_000, 22_544],
-  ])('counts a key of %i bytes with a value of %i as %i', (keyLength, valueLength, size) => {
+  ])('counts a key of %i bytes with a value of %i bytes as %i resident bytes', (keyLength, valueLength, size) => {
     const h = make();
     apply(h);
     const before = h.store.stats().residentBytes;
@@ -97,14 +97,14 @@ function residentTests(make: MakeHarness): void {
       (n: number) =>
         list([], step('large', { does: 'delete' }), ...many((i) => step(`k${i}`, { does: { put: '' } }), n)),
     ],
-  ])("credits only the key's size for a deleted large value in %s", (_, swap) => {
+  ])("counts only the key's size as freed when a large value is deleted in %s", (_, swap) => {
     const { h } = crowded();
     const used = apply(h);
     expect(apply(h, swap(2))).toBe(used);
     expect(apply(h, swap(1))).toBeLessThan(used);
   });
 
-  test('has a fixed reserve, and survives a snapshot together with its error stored in a session', () => {
+  test('has a fixed reserve, and a snapshot restores both the limit and a limit error stored in a session', () => {
     const { h, resident, send } = crowded();
     configure(h, 'excess', 1e9);
     send('SESSION\n');
@@ -131,7 +131,7 @@ function reserveTests(make: MakeHarness): void {
     expect(h.send(c, 'BEGIN\nDEL h\nSEQ 2 COMMIT\nCOUNT\n')).toBe('OK\n(integer) 1\nOK\n(integer) 0\n');
   });
 
-  test('lets locks use three quarters of it, and sessions all of it', () => {
+  test('can be filled to three quarters by locks, and completely by sessions', () => {
     const { h, used } = full(make, 7);
     expect(3 * QUARTER - (apply(h, ...many(lock)) - used)).toSatisfy((left: number) => left >= 0 && left < 400);
     expect(4 * QUARTER - (fillWithSessions(h) - used)).toSatisfy((left: number) => left >= 0 && left < 80);
@@ -146,12 +146,12 @@ function reserveTests(make: MakeHarness): void {
     expect(apply(h, command)).toBe(used);
   });
 
-  test('does not exist in version 6', () => {
+  test('does not exist in data version 6', () => {
     const { h, used } = full(make, 6);
     expect(apply(h, session(), lock(1))).toBe(used);
   });
 
-  test('starts above any existing excess over the limit, even after a snapshot', () => {
+  test('is added on top of any memory already used beyond the limit, even after a snapshot load', () => {
     const { h } = full(make, 7);
     configure(h, 'limit', 1);
     configure(h, 'excess', 50_000);
@@ -181,7 +181,7 @@ function trashTests(make: MakeHarness): void {
     ['COMMIT', (key: string, value: string) => commit([], set(key, value))],
     ['STEP', (key: string, put: string) => step(key, { does: { put } })],
     ['EXEC', (key: string, put: string) => list([], step(key, { does: { put } }))],
-  ])('%s replaces a large value by a smaller one from version 9 on, within half of the reserve', (_, write) => {
+  ])('%s replaces a large value by a smaller one from data version 9 on, within half of the reserve', (_, write) => {
     const replaced = (h: Harness, bytes: number): number => {
       apply(h, ...many((n) => write(`large${n}`, 'v'.repeat(bytes)), 5));
       return [0, 1, 2, 3, 4].filter((n) => h.store.read(`large${n}`, 0)!.value.length === bytes).length;
@@ -191,7 +191,7 @@ function trashTests(make: MakeHarness): void {
     expect(replaced(withLargeValues(9), 30_000)).toBe(4);
   });
 
-  test.each([8, 9])('an eviction needs version 9: %i', (version) => {
+  test.each([8, 9])('an eviction takes effect only from data version 9 on: version %i', (version) => {
     const { h } = full(make, version);
     play(h, [], [{ kind: 'evict', key: 'h' }]);
     expect(h.store.count(0)).toBe(version === 9 ? 0 : 1);

@@ -39,7 +39,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
     }
   };
 
-  it('publishes a chain at its last entry, with one revision and one time, and then completes its batch', () => {
+  it('publishes a chain only at its last entry, with a single revision and log time, and then reports its batch as applied', () => {
     const h = make();
     play(h, [], [put('brief', 'x'.repeat(50), h.logTime + 3)]);
     const [before, first] = [h.store.stats(), h.records.length + 1];
@@ -61,7 +61,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
   it.each([
     ['after another base', make, 1],
     ['below data version 8', makeOlder, 0],
-  ])('skips all of a chain %s', (_, makeIt, behind) => {
+  ])('skips every entry of a chain %s', (_, makeIt, behind) => {
     const h = makeIt();
     apply(h, chainOf(h.records.length - behind, [foreign(1)], [put('a', '1')], [put('b', '2')]));
     expect([h.store.stats().keys, h.store.applied]).toEqual([0, h.records.length]);
@@ -118,7 +118,7 @@ function effects(make: MakeHarness): void {
     expect(stored(h, 'a')).toBe('1');
   });
 
-  it('publishes a long round at once, and only then tells the host', () => {
+  it('publishes a long round atomically, and notifies the host only afterwards', () => {
     const h = make();
     play(h, [], [put('k0', 'old')]);
     const requests = Array.from({ length: 10_000 }, (_, i) => [put(`k${i}`, 'new')]);
@@ -223,7 +223,7 @@ function malformed(make: MakeHarness): void {
 }
 
 function batches(make: MakeHarness, makePlain: MakeHarness): void {
-  it('batches and entries share one sequence, and gaps are reported for both', () => {
+  it('batches and entries share one sequence counter, and sequence gaps are reported for both', () => {
     const h = make();
     const slot = h.open();
     const first = h.store.sealBatch();
@@ -242,7 +242,7 @@ function batches(make: MakeHarness, makePlain: MakeHarness): void {
     expect(h.take(slot)).toBe('OK\n');
   });
 
-  it('an abandoned batch is decided only once, by its replacement or by a round', () => {
+  it('an abandoned batch is reported as applied only once, whether its empty replacement or its round comes first', () => {
     const h = make();
     const [first, second] = [h.store.sealBatch(), h.store.sealBatch()];
     h.commit(h.store.giveUp(1, 'timeout', true));
@@ -254,7 +254,7 @@ function batches(make: MakeHarness, makePlain: MakeHarness): void {
     expect([events(h), h.store.keys('', '', 9, 5)]).toEqual([['applied 1', 'round 4', 'applied 2'], ['b']]);
   });
 
-  it('decides the batches that a snapshot includes, and reads nothing during the load', () => {
+  it('reports the batches included in a loaded snapshot as applied, and serves no reads during the load', () => {
     const [h, other] = [makePlain(), make({ identity: new Uint8Array(16) })];
     const [first] = [h.store.sealBatch(), h.store.sealBatch()];
     play(other, [first], [put('a', '1')]);
@@ -334,7 +334,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(after(line(63))).toBe(line(63));
   });
 
-  it('logs a session record once per round, and has memory for many more SEQs on the largest record', () => {
+  it('logs a session record once per round, and applies many more SEQ commands to a maximum-size record', () => {
     const h = make();
     const { slot } = sessionWith(h, [
       ...Array<string>(16).fill('1'.repeat(1_024)),

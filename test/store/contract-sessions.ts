@@ -143,14 +143,14 @@ function sessionTests(make: MakeHarness): void {
     }
   });
 
-  test('that fails leaves the connection without a session', () => {
+  test('leaves the connection without a session if it fails', () => {
     const { send, n } = start(make);
     expect(send('SESSION x', 'SEQ 1 SET a 1', 'SESSION 999', 'SEQ 2 SET a 1', `SESSION ${n}`, 'SEQ 2 SET a 1')).toEqual(
       ['ERR syntax SESSION takes the number of a session, not "x"', 'OK', unknown(999), noSession, 'OK', 'OK'],
     );
   });
 
-  test('that timed out leaves the connection without a session, even if it takes effect', () => {
+  test('leaves the connection without a session if it times out, even if it is applied later', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SESSION\nSEQ 1 SET a 1\n');
@@ -363,7 +363,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('GET a')).toEqual(['"1"']);
   });
 
-  test('closes an entry after 1,024 sequenced commands', () => {
+  test('allows at most 1,024 sequenced commands in one entry', () => {
     const { h, c } = start(make);
     const before = h.records.length;
     h.send(c, 'PING\n');
@@ -384,7 +384,7 @@ function sequenceTests(make: MakeHarness): void {
 }
 
 function commitTests(make: MakeHarness): void {
-  test('commits once, and answers the same each time', () => {
+  test('commits once, and gives every retry the same reply', () => {
     const { h, send, n } = start(make);
     expect(send('BEGIN', 'INCR a', 'SEQ 1 COMMIT', 'SEQ 1 COMMIT', 'GET a')).toEqual([
       'OK',
@@ -409,7 +409,7 @@ function commitTests(make: MakeHarness): void {
     ['a key of 64 bytes', `"${'k"\\'.repeat(16).replace(/["\\]/g, (char) => `\\${char}`)}${'\xff'.repeat(16)}"`],
     ['a longer one', `${'\xc3\xa9'.repeat(32)}x`],
     ['one that is cut in a character', `a${'\xc3\xa9'.repeat(40)}`],
-  ])('repeats a conflict on %s byte for byte', (_, key) => {
+  ])('gives a retry the identical error after a conflict on %s', (_, key) => {
     const { h, send } = start(make);
     const o = h.open();
     send('BEGIN', `GET ${key}`, 'SET b 1');
@@ -442,14 +442,14 @@ function commitTests(make: MakeHarness): void {
     expect(send('SEQ 2 COMMIT', 'GET b', 'SEQ 1 COMMIT')).toEqual(['OK', '"1"', fenced]);
   });
 
-  test('fences the sequence number and ends the transaction if that was idle for too long', () => {
+  test('fences the sequence number and ends the transaction after an idle timeout', () => {
     const { h, send } = start(make);
     send('BEGIN', 'SET a 1');
     h.store.rollBackIdle(Number.POSITIVE_INFINITY);
     expect(send('GET a', 'SEQ 1 COMMIT', 'SEQ 1 COMMIT', 'EXISTS a')).toEqual([idle, fenced, fenced, '(integer) 0']);
   });
 
-  test('without a session leaves the transaction as it is', () => {
+  test('is refused without a session, and the transaction stays open', () => {
     const h = make();
     const c = h.open();
     expect(h.send(c, 'BEGIN\nSET a 1\nSEQ 1 COMMIT\nCOMMIT\nGET a\n')).toBe(`OK\nOK\n${noSession}\nOK\n"1"\n`);
@@ -562,7 +562,7 @@ function recordTests(make: MakeHarness): void {
     expect(send('SEQ 4 FROM 2 SET k 4', 'GET k')).toEqual(['OK', '"4"']);
   });
 
-  test('reserves its space before the command is checked, and stores a refusal like any other reply', () => {
+  test("has its growth reserved before the command's memory check, and stores an out-of-memory error like any reply", () => {
     const { h, send } = start(make);
     send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     h.commitLimit(1 << 20);
@@ -631,7 +631,9 @@ function recordTests(make: MakeHarness): void {
     }
   });
 
-  test.each([5, 6])('has an owner from version 6 on, and keeps it beside its answers: version %i', (version) => {
+  test.each([
+    5, 6,
+  ])("stores the session's owner along with its replies, from data version 6 on: version %i", (version) => {
     const h = make();
     const versionRecord = { key: 'version', value: u64(BigInt(version)) };
     h.commitPayload(configPayload(versionRecord), EntryType.config);

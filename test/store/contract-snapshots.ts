@@ -103,13 +103,13 @@ function writeTests(make: MakeHarness): void {
     });
   });
 
-  test('of an empty store holds nothing', () => {
+  test('writes no records for an empty store', () => {
     const { state, chunks } = take(make().store);
     expect(joinAll(chunks)).toHaveLength(0);
     expect(state).toMatchObject({ applied: 0, revision: 0, keys: 0, logTimeMs: 0 });
   });
 
-  test('holds each record of its revision once, whatever is written, deleted, grown and freed meanwhile', () => {
+  test('includes each record of the pinned revision exactly once, despite concurrent writes and deletions', () => {
     const h = make();
     const c = h.open();
     h.commitLimit(1 << 30);
@@ -158,7 +158,7 @@ function writeTests(make: MakeHarness): void {
     expect(h.store.stats().applied).toBe(2);
   });
 
-  test('comes in chunks of whole entries within the size asked for, unless one alone is larger', () => {
+  test('produces chunks of whole records within the requested size, unless a single record is larger', () => {
     const h = make();
     const c = h.open();
     const sizes = [0, 1, 900, 3_000, 70_000, 229_351, 229_352, 229_353, 300_000, 1_000_000, 17];
@@ -176,7 +176,7 @@ function writeTests(make: MakeHarness): void {
     }
   });
 
-  test('records the log time, limit and checkpoint as of its start', () => {
+  test('records the log time, memory limit and checkpoint from when the snapshot began', () => {
     const h = make();
     h.commitLimit(5_000_000);
     for (let i = 0; i < 1_100; i++) h.commitPayload(dataPayload(peer, i + 1, 1, set(`k${i % 50}`, `${i}`)));
@@ -207,7 +207,7 @@ function orderTests(make: MakeHarness): void {
     expectWhole(take(h.store));
   });
 
-  test('a load waits until nothing is staged, and nothing is applied during it', () => {
+  test('a load cannot begin while entries are staged, and no entry can be staged during a load', () => {
     const h = make();
     expect(() => h.store.loadChunk(new Uint8Array(0))).toThrow(/without loadBegin/);
     expect(() => h.store.loadEnd(take(h.store).state)).toThrow(/without loadBegin/);
@@ -230,7 +230,7 @@ function orderTests(make: MakeHarness): void {
 }
 
 function loadTests(make: MakeHarness): void {
-  test('gives the same state, which stays the same under later entries', () => {
+  test("reproduces the source's state, and stays equal to the source as both apply later entries", () => {
     const source = make();
     const c = source.open();
     source.commitLimit(900_000);
@@ -392,7 +392,9 @@ function deadlineTests(make: MakeHarness): void {
     expect(source.store.earliestDeadline).toBeUndefined();
   });
 
-  test.each([0, 1_000])('are indexed in up to %i slices, and completely by the end of the load', (calls) => {
+  test.each([
+    0, 1_000,
+  ])('are fully indexed by the end of a load, after up to %i incremental indexing calls', (calls) => {
     const source = make();
     // More than the kernel has piles (assembly/table/expiry-piles.ts).
     const count = 10_000;
@@ -448,7 +450,7 @@ function deadlineTests(make: MakeHarness): void {
     goOn(source, others, [100, 1, 1, 1, 1]);
   });
 
-  test("from before a load are discarded, and only the snapshot's remain", () => {
+  test("that existed before a load are replaced by the snapshot's deadlines", () => {
     const source = make();
     const c = source.open();
     source.send(c, 'SET a 1\n');
@@ -484,7 +486,7 @@ function wrongTests(make: MakeHarness): void {
     return h;
   };
 
-  test('a chunk cut anywhere but between entries is refused', () => {
+  test('a chunk that ends in the middle of a record is refused', () => {
     const from = source();
     const { state, chunks } = take(from.store);
     const bytes = joinAll(chunks);
@@ -508,7 +510,7 @@ function wrongTests(make: MakeHarness): void {
     ['the key has the most bytes there can be', (view: DataView) => view.setUint32(0, 0x7fff_ffff, true)],
     ['key and value together overflow', (view: DataView) => [0, 4].map((at) => view.setUint32(at, 0xffff_fffc, true))],
     ['the revision is 0', (view: DataView) => view.setUint32(8, 0, true)],
-  ])('an entry is refused when %s', (_, damage) => {
+  ])('a snapshot record is refused when %s', (_, damage) => {
     const from = source();
     const chunk = joinAll([entry('x', 'y', 1), entry('keykey', 'value', 2)]);
     const h = follow(make, from);
@@ -646,7 +648,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^"(old|new)"\n$/);
   });
 
-  test('local entries included in the snapshot get UNKNOWN and are reported, and later ones stay undecided', () => {
+  test('pending local writes that the snapshot includes are answered with UNKNOWN, and later writes stay pending', () => {
     const h = make();
     const [c, d] = [h.open(), h.open()];
     h.send(c, 'SET a 0\n');
@@ -678,7 +680,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.send(c, 'GET a\nGET open\n')).toBe('"3"\n"1"\n');
   });
 
-  test('entries abandoned before the load keep their own error, in order', () => {
+  test('entries abandoned before the load are answered in order with their original error', () => {
     const h = make();
     const c = h.open();
     const entries = ['SET a 1\n', 'SET a 2\nGET a\n', 'SET a 3\n'].map((input) => {

@@ -4,7 +4,7 @@ import type { MakeHarness } from './contract.js';
 
 export function staleContract(make: MakeHarness): void {
   describe('GET key STALE', () => {
-    test('states the revision, and gives the value as JSON', () => {
+    test('returns the revision and the value as JSON', () => {
       const h = make();
       const c = h.open();
       expect(h.send(c, 'GET a STALE\n')).toBe('{"revision":0,"value":null}\n');
@@ -42,7 +42,7 @@ export function staleContract(make: MakeHarness): void {
       expect(h.take(c)).toBe('OK\n{"revision":2,"value":"1"}\n');
     });
 
-    test('keeps its place behind reads that wait', () => {
+    test("is answered after the connection's earlier pending reads", () => {
       const h = make();
       const c = h.open();
       h.feed(c, 'GET a\nGET a STALE\nPING\n');
@@ -52,7 +52,7 @@ export function staleContract(make: MakeHarness): void {
       expect(h.take(c)).toBe('(nil)\n{"revision":0,"value":null}\nPONG\n');
     });
 
-    test('does not show what has expired', () => {
+    test('returns null for an expired key', () => {
       const h = make();
       const c = h.open();
       h.send(c, 'SET a 1 PX 50\n');

@@ -168,7 +168,7 @@ function effectTests(make: MakeHarness): void {
     expect(state(h, 'absent')).toEqual(['(nil)', '(integer) -2']);
   });
 
-  test('a deadline that is not after log time deletes the key', () => {
+  test('a deadline at or before the current log time deletes the key', () => {
     const h = make();
     setVersion(h, 2);
     for (const deadline of [{ ttl: 0 }, { ttl: -1 }, { ttl: 1 - 2 ** 53 }, { logTime: 1 }, { moment: -5 }]) {
@@ -180,7 +180,7 @@ function effectTests(make: MakeHarness): void {
     }
   });
 
-  test("an absolute time becomes a deadline by the clocks in the entry's header, however often it is resent", () => {
+  test("a wall-clock expiry time is converted using the timestamps in the entry's header, even if the entry is resent", () => {
     const h = make();
     setVersion(h, 2);
     const at = Date.UTC(2030, 0, 1);
@@ -399,7 +399,7 @@ function entryTests(make: MakeHarness): void {
     }
   });
 
-  test('a snapshot restores the data version that validates the next entry', () => {
+  test('loading a snapshot restores the data version, so the next entry may contain steps', () => {
     const h = make();
     setVersion(h, 2);
     const other = make();
@@ -461,7 +461,7 @@ function entryTests(make: MakeHarness): void {
     expect(takesEffect(5, set('first', '1'), operation)).toBe(false);
   });
 
-  test('a DEL does not continue a step at the end of a COMMIT', () => {
+  test('a multi-part step left unfinished at the end of a COMMIT is malformed, even if a DEL follows', () => {
     expect(takesEffect(2, list([], more({})), del('a'))).toBe(false);
     expect(takesEffect(2, list([], step('a', {})), del('a'))).toBe(true);
   });

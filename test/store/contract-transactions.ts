@@ -95,7 +95,7 @@ function snapshotTests(make: MakeHarness): void {
     expect(h.store.stats().revision).toBe(revisions[0]);
   });
 
-  test('a COMMIT is one command of its entry, behind the writes before it', () => {
+  test('a COMMIT counts as one command in its entry, and is applied after earlier writes', () => {
     const { h, t, o } = pair(make);
     h.feed(o, 'SET a 1\n');
     h.feed(t, 'SET a 2\nCOMMIT\nGET a\n');
@@ -226,7 +226,7 @@ function commandTests(make: MakeHarness): void {
     expect(h.send(t, 'COMMIT\nMGET a b\n')).toBe('OK\n["1",null]\n');
   });
 
-  test('errors of values leave the transaction open and the key unchanged', () => {
+  test('a command that fails on a bad value leaves the transaction open and the key unchanged', () => {
     const { h, t } = pair(make, 'SET a x\nSET n 9223372036854775807\n');
     expect(h.send(t, 'INCR a\nINCR n\nINCR n x\nSET n 1 FOO\nGET n\n')).toBe(
       'ERR not-an-integer the value of the key is not a 64-bit integer\n' +
@@ -238,7 +238,7 @@ function commandTests(make: MakeHarness): void {
     expect(h.send(t, 'INCR n -7\nCOMMIT\nGET n\n')).toBe('(integer) 9223372036854775800\nOK\n"9223372036854775800"\n');
   });
 
-  test('a command that is not allowed in a transaction is refused by name', () => {
+  test('a command that is not allowed in a transaction gets an error that names it', () => {
     const { h, t } = pair(make);
     expect(h.send(t, 'begin\nsession\nSession 1\ncount x y\n')).toBe(
       'ERR in-transaction a transaction is open already; COMMIT or ROLLBACK it first\n' +
@@ -248,7 +248,7 @@ function commandTests(make: MakeHarness): void {
     expect(h.send(t, 'SET a 1\nCOMMIT\nGET a\n')).toBe('OK\nOK\n"1"\n');
   });
 
-  test('STATUS, MEMBERS and HELP may be used, and keep the transaction', () => {
+  test('STATUS, MEMBERS and HELP work inside a transaction and leave it open', () => {
     const { h, t } = pair(make);
     expect(h.send(t, 'SET a 1\nSTATUS\nMEMBERS\nHELP PING\nGET a\nCOMMIT\n')).toBe(
       'OK\nCONTROL 14\nCONTROL 15\n["PING","Replies PONG, from this node alone.","Replies: PONG"]\n"1"\nOK\n',
@@ -302,7 +302,7 @@ function sizeTests(make: MakeHarness): void {
     expect(h.send(t, 'COMMIT\n')).toBe('OK\n');
   });
 
-  test('a COMMIT of as many operations as fit is executed', () => {
+  test('a COMMIT with 20,000 operations is executed', () => {
     const h = make();
     const c = h.open();
     h.send(c, 'BEGIN\n');
@@ -315,7 +315,7 @@ function sizeTests(make: MakeHarness): void {
 }
 
 function endTests(make: MakeHarness): void {
-  test('a transaction that only reads writes nothing, whatever has changed', () => {
+  test('a read-only transaction commits without a log entry, even if its keys have changed', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     h.send(t, 'GET a\n');
     h.send(o, 'SET a 2\n');
@@ -355,7 +355,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(o, 'GET a\n')).toBe('"1"\n');
   });
 
-  test('a transaction that was idle for too long is rolled back and told so', () => {
+  test('an idle transaction is rolled back after the timeout, and its next commands get an error', () => {
     const { h, t, o } = pair(make, 'SET a 1\n');
     h.send(t, 'SET a 2\n');
     h.nowMs = 2_000;
@@ -380,7 +380,7 @@ function endTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(1);
   });
 
-  test('every command of a transaction, also a refused one, keeps it from expiring', () => {
+  test("every command, even a refused one, resets the transaction's idle timeout", () => {
     const { h, t } = pair(make);
     for (const line of ['GET a\n', 'SESSION\n', 'SET a 1 FOO\n', 'PING\n', 'STATUS\n']) {
       h.nowMs += 1_000;
@@ -391,7 +391,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(t, 'SET a 1\nCOMMIT\n')).toBe('OK\nOK\n');
   });
 
-  test('old versions are freed when no transaction can see them', () => {
+  test('old record versions are freed when no transaction can see them', () => {
     const h = make();
     const c = h.open();
     const input = Array.from({ length: 2_000 }, (_, i) => `SET k${i} ${'x'.repeat(100)}\n`).join('');

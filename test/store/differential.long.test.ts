@@ -297,13 +297,13 @@ describe('both stores give the same bytes', () => {
     replay.compare();
   });
 
-  test('and the random calls include snapshots', () => {
+  test('the random calls include snapshot writes and loads', () => {
     const min = Math.floor(seeds.length / 2);
     expect(done.checked).toBeGreaterThanOrEqual(min);
     expect(done.jumps).toBeGreaterThanOrEqual(min);
   });
 
-  test('and the comparison detects a planted difference', () => {
+  test('the comparison detects a deliberately broken store', () => {
     const broken = (options: StoreOptions) => {
       const store = new JsStore(options);
       const stats = store.stats.bind(store);

@@ -28,7 +28,7 @@ function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two:
 }
 
 describe('a client whose last three transactions conflicted', () => {
-  test('waits with its next BEGIN until the one before it has committed, and then wins', () => {
+  test('waits at its next BEGIN until the client ahead in the queue has committed, and then commits successfully', () => {
     const { h, one, two } = contested();
     expect(h.send(one, 'BEGIN\nGET hot\nSET hot one\n')).toBe('OK\n"2"\nOK\n');
     expect(h.send(two, 'BEGIN\nGET hot\n')).toBe('');
@@ -62,7 +62,7 @@ describe('a client whose last three transactions conflicted', () => {
         h.nowMs += 101;
       },
     ],
-  ])('is admitted when the client before it %s', (_, leave) => {
+  ])('may begin its transaction when the client ahead in the queue %s', (_, leave) => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\n');
     expect(h.send(two, 'BEGIN\n')).toBe('');

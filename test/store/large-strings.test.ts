@@ -80,8 +80,8 @@ describe.each([
   });
 });
 
-describe('the kernel', () => {
-  it('lists a large string, with a null value if it does not fit the page', () => {
+describe('large strings in the kernel', () => {
+  it('RANGE lists a large string, with a null value if it does not fit in the reply', () => {
     const { ask, execute } = start(kernel({ maxReply: 2_000 }));
     execute('SET', 'escaped', '\0'.repeat(400));
     execute('SET', 'long', 'x'.repeat(3_000));
@@ -143,7 +143,7 @@ describe('the kernel', () => {
     ['GETEX k EX 100,GETSET k y,GET k', `${bulk} ${bulk} $1 y`],
     ['SET k y IFEQ x,SET k y IFNE x GET,GETDEL k', `$-1 ${bulk} $1 y`],
     ['MULTI,STRLEN k,EXPIRE k 9,GETDEL k,EXEC', `+OK +QUEUED +QUEUED +QUEUED *3 :5000 :1 ${bulk}`],
-  ])('answers %s itself if the key has become large since, beyond the limit of a reply', (commands, expected) => {
+  ])('answers %s itself, ignoring the reply size limit, if the value became a large string after parsing', (commands, expected) => {
     const { harness, execute, feed, replies } = start(kernel({ maxValue: 100, maxReply: 2_000 }));
     feed(...commands.split(','));
     harness.ingest();

@@ -32,7 +32,7 @@ it('a pinned state keeps its values, revisions, deadlines and keys, even after a
   expect([pin.release(), pin.release()]).toEqual([true, false]);
 });
 
-it('a pin is lost when a snapshot is loaded', () => {
+it('loading a snapshot invalidates a pinned state', () => {
   const store = newStore();
   const pin = store.pin(0);
   store.loadBegin();

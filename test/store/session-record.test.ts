@@ -30,7 +30,7 @@ const steps = fc.record({
   endsRound: fc.constantFrom(false, false, false, true),
 });
 
-it('a session record has the bytes and the replies of release 0.7 after any commands', () => {
+it('a session record gives the same bytes and replies as release 0.7, for random commands', () => {
   const firsts = fc.constantFrom(1, 2 ** 32 - 20, 2 ** 52);
   let lostForSpace = 0;
   const histories = fc.array(steps, { maxLength: 150, size: 'max' });

@@ -172,7 +172,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
     expect(node.send(b, 'GET k0\nGET k1\nCOUNT\n')).toBe('"24"\n"24"\n(integer) 5\n');
   });
 
-  test('have transactions that conflict as those of one front do', () => {
+  test('detect conflicts between their transactions, as a single front does', () => {
     const { node, a, b } = pair();
     node.send(a, 'SET x 1\nSET y 1\n');
     expect([node.send(a, 'BEGIN\nGET x\n'), node.send(b, 'BEGIN\nGET x\nGET y\n')]).toEqual([
@@ -191,7 +191,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
     expect(node.send(a, 'GET y\nSET z 1\nCOMMIT\nGET y\n')).toMatch(/^"1"\nOK\nERR conflict .*\n"2"\n$/);
   });
 
-  test('get the same outcome when their entry is given up', () => {
+  test('give their clients the same errors when a shared entry is abandoned', () => {
     const { node, a, b } = pair();
     for (const client of [a, b]) client.feed('SET k 1\nGET k\n');
     node.ingest();

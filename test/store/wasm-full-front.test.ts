@@ -64,7 +64,10 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
     expect(h.send(c, `${after}EXEC\nEXISTS a\n`)).toMatch(/QUEUED\r\n-EXECABORT .*\r\n:0\r\n$/);
   });
 
-  test.each(['SET a', 'HSET h f'])('frees a queue of %s when it has passed it to the host', (command) => {
+  test.each([
+    'SET a',
+    'HSET h f',
+  ])('frees a MULTI queue of %s commands once it has passed the queue to the host', (command) => {
     const h = withRounds(new Harness(new WasmStore(testOptions(), build, 608 + 900)), LARGE_VERSION);
     for (const c of Array.from({ length: 16 }, () => h.open('resp'))) {
       h.send(c, 'MULTI\n');

@@ -21,7 +21,7 @@ function usedBytes(h: Harness): number {
 }
 
 describe.each(builds)('memory of the %s kernel', (build) => {
-  test('is given back when all clients are gone, whatever they were doing', () => {
+  test('is freed once all clients have disconnected, whatever they were doing', () => {
     const h = harness(build);
     const first = h.open();
     h.send(
@@ -118,7 +118,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
 });
 
 describe.each(builds)('calls into the %s kernel', (build) => {
-  test('may be made from inside drain, by the sink', () => {
+  test('may be made re-entrantly by the output sink during drain', () => {
     const store = new WasmStore(testOptions(), build);
     const slots = [store.open(), store.open()];
     const [a, b] = slots as [number, number];
@@ -301,7 +301,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     ).toBeLessThan(8);
   });
 
-  test('expire many idle transactions without looking at the others', () => {
+  test('expire many idle transactions without scanning the active ones', () => {
     const h = harness(build);
     const clients = Array.from({ length: 2_000 }, () => h.open());
     for (const c of clients) h.feed(c, 'BEGIN\n');
@@ -328,7 +328,7 @@ describe('limits of the Wasm store', () => {
     expect(() => new WasmStore({ ...testOptions(), limits })).toThrow(message);
   });
 
-  test('an identity of another length is refused', () => {
+  test('an identity that is not 16 bytes long is refused', () => {
     expect(() => new WasmStore({ ...testOptions(), identity: new Uint8Array(15) })).toThrow(/16 bytes, not 15/);
   });
 });

@@ -94,7 +94,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(pair.stores[0]!.stats().revision).toBeGreaterThan(4_000);
   });
 
-  test('reserves a block, not a page, for each of 1,024 writes of the largest session', () => {
+  test('reserves one block, not a whole page, for each of 1,024 writes to a maximum-size session record', () => {
     const h = withRounds(new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 950)));
     const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
     let record = h.store.session(number, 0)!;
@@ -147,7 +147,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(read + refused).toBe(80);
   });
 
-  test('refuses a read of an entry whose outcome alone is larger than the free memory', () => {
+  test('refuses a read inside an entry if its result alone exceeds the free memory', () => {
     const h = new Harness(small(build));
     const read = `ENTRY${' a'.repeat(400_000)}\n`;
     const replies = h.send(h.open(), `SET a 1\n${read}GET a\n`);

@@ -42,7 +42,9 @@ class Replicas {
   }
 }
 
-test.each([4, 32, 250])('with %i writes in flight, a write searches at most two answers on average', (inFlight) => {
+test.each([
+  4, 32, 250,
+])("with %i writes in flight, each write searches at most two of its session's stored replies on average", (inFlight) => {
   const replicas = new Replicas(3);
   for (let sequence = 1; sequence <= 500; sequence++) {
     const lowest = Math.max(1, sequence - inFlight + 1);
@@ -53,7 +55,7 @@ test.each([4, 32, 250])('with %i writes in flight, a write searches at most two 
   expect(replicas.kernel.searchedAnswers).toBeLessThanOrEqual(2 * replicas.counter);
 });
 
-test('a retry is recognised after a snapshot replaces the record with another of the same revision', () => {
+test('a retry is recognised after a snapshot replaces the session record with another of the same revision', () => {
   const [replicas, source] = [new Replicas(), new Replicas()];
   replicas.increment(1);
   source.increment(5);
@@ -63,7 +65,7 @@ test('a retry is recognised after a snapshot replaces the record with another of
   expect(replicas.counter).toBe(1);
 });
 
-test('a retry is recognised after a round rewrites the record', () => {
+test('a retry is recognised after a round rewrites the session record', () => {
   const [replicas, source] = [new Replicas(), new Replicas()];
   replicas.increment(1);
   for (const sequence of [1, 2]) source.increment(sequence);

@@ -40,7 +40,7 @@ function start(heapMiB = 2_048) {
 
 const tooLarge = /^OK\nERR too-large [^\n]*\n$/;
 
-describe('a read behind a write', () => {
+describe('a read pipelined after a write', () => {
   test.each(['MGET', 'ENTRY'])('%s of 66 MiB is refused, and copies no value', (name) => {
     const { h, store, zeros } = start();
     zeros(2 * MIB);
@@ -48,11 +48,11 @@ describe('a read behind a write', () => {
     expect(store.stats().reservedBytes).toBeLessThan(60 * MIB);
   });
 
-  test.each([33, 200])('MGET of %i values that have become large since is refused', (count) => {
+  test.each([33, 200])('MGET of %i values is refused if they became large after it was parsed', (count) => {
     expect(start().raced('line', ['SET x 1', `MGET${' k'.repeat(count)}`], 2 * MIB)).toMatch(tooLarge);
   });
 
-  test('gets the largest value, and its length', () => {
+  test('can return a value of the maximum size, and its length', () => {
     const replies = start().raced('resp', ['INCR n', 'STRLEN k', 'GET k'], 64 * MIB);
     const head = `:1\r\n:${64 * MIB}\r\n$${64 * MIB}\r\n`;
     expect([replies.slice(0, head.length), replies.length]).toEqual([head, head.length + 64 * MIB + 2]);
@@ -97,7 +97,9 @@ describe('on a heap that clients have filled to its hard limit', () => {
   });
 });
 
-test.each([24, 28, 32, 36, 48])('long outcomes leave an entry its memory in a heap of %i MiB', (heapMiB) => {
+test.each([
+  24, 28, 32, 36, 48,
+])('large command results do not use the memory that their entry needs, in a heap of %i MiB', (heapMiB) => {
   for (const bytes of [MIB, 3 * MIB]) {
     const { store, raced } = start(heapMiB);
     const reads = ['MGET k k k', 'GET k', 'MGET k k k k k k k', 'GETEX k PERSIST'];

@@ -27,7 +27,7 @@ test('clients cannot use the extra memory when entries raise the soft limit', ()
   expect(h.send(client, 'PING\n')).toBe('PONG\n');
 });
 
-test('a long reply is made although clients have filled the heap', () => {
+test('a long reply is still produced after clients have filled the heap', () => {
   const { h, client, crowd } = started();
   h.feed(client, `MGET${' large'.repeat(8)}\n`);
   h.ingest();
@@ -39,7 +39,7 @@ test('a long reply is made although clients have filled the heap', () => {
   expect(h.take(client)).toHaveLength(JSON.stringify(Array(8).fill(value)).length + 1);
 });
 
-test('gaps are compacted before the heap takes its last quarter, and data may take that too', () => {
+test('fragmentation is compacted before the heap grows into its last quarter, which live data may still use', () => {
   const h = new Harness(new WasmStore({ ...testOptions(), heapBytes: 128 * MIB }));
   const client = h.open();
   const send = (count: number, line: (i: number) => string): void => {
@@ -55,7 +55,10 @@ test('gaps are compacted before the heap takes its last quarter, and data may ta
   expect(h.store.stats().reservedBytes).toBeGreaterThan(100 * MIB);
 });
 
-test.each([undefined, 2_048 * MIB])('drifting value sizes keep the heap near its data, soft limit %s', (heapBytes) => {
+test.each([
+  undefined,
+  2_048 * MIB,
+])('the heap stays close to the data size while value sizes drift, soft limit %s', (heapBytes) => {
   const h = new Harness(new WasmStore({ ...testOptions(), ...(heapBytes && { heapBytes }) }));
   const client = h.open();
   const emptyBytes = h.store.stats().reservedBytes;

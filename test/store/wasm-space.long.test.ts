@@ -102,7 +102,9 @@ const requests: [string, (h: Harness) => void][] = [
 ];
 
 describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (build) => {
-  test.each(requests)('applies %s whose trash does not fit, and shows all of it at once', (_, request) => {
+  test.each(
+    requests,
+  )('applies %s whose trash records do not fit in memory, and publishes it atomically', (_, request) => {
     const store = small(build);
     const h = fill(new Harness(store), build);
     request(h);
@@ -119,7 +121,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('applies a chain whose trash does not fit, and says so while a part of it is published', () => {
+  test('applies a chain whose trash records do not fit in memory, and reports hasPartialChain while it is partly published', () => {
     const store = small(build);
     const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
     const before = stateOf(store);
@@ -135,7 +137,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('leaves exclusive mode when a snapshot replaces half a chain', () => {
+  test('leaves exclusive mode when a snapshot is loaded in the middle of a chain', () => {
     const store = small(build);
     const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
     const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
@@ -150,7 +152,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expect([store.hasPartialChain, stateOf(store)]).toEqual([false, stateOf(ahead.store)]);
   });
 
-  test('gives the replies of an EXEC whose records have moved meanwhile', () => {
+  test('returns the correct replies for an EXEC whose records were moved by compaction', () => {
     const reads = times(20, (n) => respRequest(['GETSET', `s${String(2 * n).padStart(4, '0')}`, `${n}`]));
     const writes = [respRequest(['MSET', ...keys.flatMap((key) => [key, key])]), respRequest(['GET', keys[7]!])];
     const input = [respRequest(['MULTI']), ...reads, ...writes, respRequest(['EXEC'])].join('');
@@ -190,7 +192,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('does not give a later BEGIN the old revision that a listing has requested meanwhile', () => {
+  test('gives a later BEGIN the new revision, even if a listing has requested the old revision meanwhile', () => {
     const store = small(build);
     const h = fill(new Harness(store), build);
     h.send(h.open(), 'BEGIN\n');
@@ -230,7 +232,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   }
 
-  test('applies a DEL of 400,000 absent keys, which reserves a table and an index for them', () => {
+  test('applies a DEL of 400,000 absent keys incrementally, since it would reserve table and index space for all of them', () => {
     const operations = joinAll(times(400_000, (n) => del(`${n}`, n < 399_999)));
     expectIncremental(fill(new Harness(small(build)), build), 1, operations);
   });
@@ -241,7 +243,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectIncremental(h, operations.length, joinAll(operations));
   });
 
-  test('applies 1,024 writes of a large session, whose versions do not fit together', () => {
+  test('applies 1,024 writes to a large session record, although all its versions do not fit in memory together', () => {
     const store = small(build);
     const h = withRounds(new Harness(store));
     const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
@@ -255,7 +257,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('stops reading when the state itself does not fit', () => {
+  test('serves no more reads once the data itself does not fit in memory', () => {
     const store = small(build);
     const h = fill(new Harness(store), build);
     command(h, 8_000, joinAll(times(8_000, (n) => set(`more${n}`, 'v'.repeat(1_000)))));

@@ -66,7 +66,7 @@ describe('the text blob', () => {
     expect(text).not.toMatch(/\{\w+\}|\n/);
   });
 
-  test('the limits of the store are filled in', () => {
+  test("the store's limits are substituted into the messages", () => {
     expect(insertLimits(messages.keyTooLong, { ...defaultLimits, maxKey: 77 })).toContain('the limit is 77');
     expect(() => insertLimits('more than {maxNothing}', defaultLimits)).toThrow(/maxNothing/);
   });
@@ -79,11 +79,11 @@ describe('constants of the kernel', () => {
     expect(expected).toEqual(expect.arrayContaining(generated('errors', 'Err')));
   });
 
-  test('the codes of commands are those of the table', () => {
+  test('command codes match the command table', () => {
     expect(generated('line', 'Cmd')).toEqual(commands.map(({ name, code }) => [name, code]));
   });
 
-  test('the numbers and codes of RESP are those of its tables', () => {
+  test('RESP message numbers and command codes match the RESP tables', () => {
     const numbers = respMessageNames.map((name, i) => [constantCase(name), FIRST_RESP_MESSAGE + i]);
     expect(generated('resp', 'RespMsg')).toEqual(numbers);
     const ofKernel = redisCommands.filter(({ code }) => code !== 0);
@@ -92,7 +92,7 @@ describe('constants of the kernel', () => {
     expect(ofKernel.map(({ code }) => code).sort((a, b) => a - b)).toEqual(ofKernel.map((_, i) => i + 1));
   });
 
-  test('the codes and flags of operations are those of the format', () => {
+  test('operation codes and flags match the entry format', () => {
     const tables = { Op, OpFlag, Condition, DeadlineCondition, Effect, DeadlineEffect, Outcome };
     for (const [namespace, table] of Object.entries(tables)) {
       const expected = Object.entries(table).map(([name, code]) => [constantCase(name), code]);
@@ -100,7 +100,7 @@ describe('constants of the kernel', () => {
     }
   });
 
-  test('the numbers of events that concern a connection are those of the store', async () => {
+  test('connection event numbers match StoreEvent', async () => {
     const { StoreEvent } = await import('../../src/store/store.js');
     const ofEntries: number[] = [StoreEvent.applied, StoreEvent.gap, StoreEvent.round];
     const expected = Object.entries(StoreEvent)

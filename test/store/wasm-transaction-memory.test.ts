@@ -22,7 +22,7 @@ function overwrite(h: Harness): void {
   for (let i = 0; i < 280; i++) expect(h.send(slot, line(i))).toBe('OK\n');
 }
 
-describe('a transaction whose snapshot was released for an entry', () => {
+describe('a transaction whose snapshot was released to free memory for an entry', () => {
   /** Begins a transaction for each of `before`, and then changes keys. */
   function released(...before: string[]): { h: Harness; other: number; slots: number[] } {
     const h = started();
@@ -35,7 +35,7 @@ describe('a transaction whose snapshot was released for an entry', () => {
     return { h, other, slots };
   }
 
-  test('writes, reads unchanged keys and its own writes, and commits', () => {
+  test('can still write, read unchanged keys and its own writes, and commit', () => {
     const { h, other, slots } = released('SET own 1\n');
     expect(h.send(slots[0]!, 'SET changed 3\nINCR same\nMGET own changed\nCOMMIT\n')).toBe(
       'OK\n(integer) 2\n["1","3"]\nOK\n',
@@ -43,7 +43,7 @@ describe('a transaction whose snapshot was released for an entry', () => {
     expect(h.send(other, 'MGET own changed same\n')).toBe('["1","3","2"]\n');
   });
 
-  test('conflicts on what it has read, before and after the release', () => {
+  test('still detects conflicts on keys that it read before or after the release', () => {
     const { h, other, slots } = released('', 'GET changed\n', 'GET deleted\n', 'GET created\n', 'KEYS cr\n');
     expect(h.send(slots[0]!, 'GET same\n')).toBe('"1"\n');
     h.send(other, 'SET same 2\n');
@@ -72,7 +72,7 @@ test('waiting transactions do not fill the heap with old versions', () => {
   }
 });
 
-test('only a large transaction loses its snapshot while entries have space', () => {
+test('while there is enough memory for entries, only large transactions have their snapshots released', () => {
   const h = withSteps({}, 128 * MIB);
   const writer = h.open();
   const fill = (count: number): void => {
@@ -88,7 +88,7 @@ test('only a large transaction loses its snapshot while entries have space', () 
   expect(h.send(small, 'GET changed\n')).toBe('"1"\n');
 });
 
-test('large requests are accepted although gaps fill the heap', () => {
+test('large requests are accepted even if the heap is full of fragmented free space', () => {
   const h = withSteps({}, 128 * MIB);
   const writer = h.open();
   for (let i = 0; i < 3_900; i++) h.send(writer, `SET k${i} ${value.slice(0, 32_000)}\n`);
@@ -122,7 +122,7 @@ describe('a large transaction that waits for its turn', () => {
     return { h, admitted, waiter };
   }
 
-  test('delays no small one, and continues when the admitted one stalls', () => {
+  test('delays no small transaction, and proceeds when the large transaction ahead of it stalls', () => {
     const { h, admitted, waiter } = waiting();
     expect(h.send(begin(h), 'SET small 1\nCOMMIT\n')).toBe('OK\nOK\n');
     h.nowMs += 501;
@@ -139,7 +139,7 @@ describe('a large transaction that waits for its turn', () => {
   });
 });
 
-test('a transaction is not idle while the node withholds its input', () => {
+test('a transaction does not count as idle while the node is holding back its input', () => {
   const h = started();
   const [withheld, idle] = [begin(h), begin(h)];
   h.nowMs += 60_000;

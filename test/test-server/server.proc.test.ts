@@ -57,7 +57,7 @@ it('reset() deletes all keys regardless of permissions, and keeps scripts, users
   expect([await redis(ada, 'DBSIZE'), await redis(ada, 'EVALSHA', sha, '0')]).toEqual(['0', '7']);
 });
 
-it('runs long scripts, and takes more data than its log holds', async () => {
+it('runs long scripts, and accepts more data than fits in its log', async () => {
   const server = await started();
   const script = "for i = 1, 20000 do redis.call('SET', i, string.rep('x', 500)) end return redis.call('DBSIZE')";
   expect(await redis(server, 'EVAL', script, '0')).toBe('20000');
@@ -73,7 +73,7 @@ it('finishes earlier calls in stop(), closes connections, and refuses later call
   await expect(server.reset()).rejects.toThrow('the test server has stopped; start another');
 });
 
-it('evicts and refuses at its memoryLimit, even after a restart', async () => {
+it('evicts cache keys and refuses writes at its memoryLimit, even after a restart', async () => {
   const server = await started({ memoryLimit: '2MiB', caches: ['c/'] });
   await server.killLeader();
   await server.restart();

@@ -29,7 +29,7 @@ it('bench:compare measures the installed servers, and says how to install the mi
   expect(readFileSync(join(directory, 'report.json'), 'utf8')).toBe(json);
 });
 
-it.each(['--quick', '--rounds=4', '--seconds=1.5'])('puts no figures into the documentation with %s', async (flag) => {
+it.each(['--quick', '--rounds=4', '--seconds=1.5'])('bench:compare refuses --docs together with %s', async (flag) => {
   await expect(compare('--docs', flag)).rejects.toMatchObject({ stderr: expect.stringContaining('--docs needs') });
 });
 

@@ -62,7 +62,7 @@ describe('the benchmark results of a server', () => {
     expect([...ratiosOf(row)]).toEqual([['etcd', 18_450 / 5_400]]);
   });
 
-  it('have the CPU time of processes whose names have spaces and parentheses', () => {
+  it('include the CPU time of processes whose names contain spaces and parentheses', () => {
     const fields = 'S 1 2 3 0 -1 4194560 1 0 0 0 250 31 0 0 20 0 11';
     expect(microsOfStat(`77 (node (x) y) ${fields}`)).toBe(2_810_000);
   });
@@ -85,7 +85,7 @@ describe('the tables', () => {
     ]);
   });
 
-  it('replace what is between the marks of a page, and nothing else', () => {
+  it("replace only the text between a documentation page's markers", () => {
     const page = 'above\n<!-- bench:compare -->\nold\n<!-- /bench:compare -->\nbelow\n';
     const odd: Cell = { server: 'etcd', runs: [], missing: 'a | b\nc' };
     const next = replaceMarkedSection(page, markdown(report([three, odd])));
@@ -99,7 +99,7 @@ describe('the tables', () => {
 });
 
 describe('a scenario', () => {
-  it('has its tables in each form of the report, or a note that says why not', () => {
+  it('has its tables in every report format, or a note that explains why they are missing', () => {
     const table = [
       ['client', 'SET'],
       ['<connect>', '70,100/s'],
@@ -143,7 +143,7 @@ describe('the headline table', () => {
   });
 });
 
-it('the documentation gets no figures of the baseline', () => {
+it('baseline results are left out of the documentation', () => {
   const scenarios = (...rows: string[][]) => [{ title: 'Costs', tables: [rows] }];
   const both = report([three, { ...three, server: 'baseline' }, etcd]);
   expect(withoutBaseline({ ...both, scenarios: scenarios(['ours', 'the baseline'], ['1', '2']) })).toEqual({

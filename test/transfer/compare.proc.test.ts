@@ -53,7 +53,7 @@ const planted: Record<string, readonly [readonly string[], string, string | RegE
   deliveries: [stream, 'XCLAIM K g c 0 1-1', 'different: the delivery count of the pending entry 1-1 of the group "g"'],
 };
 
-it('finds no difference after an import, and then each planted one', async () => {
+it('compare finds no difference after an import, and then finds each difference that the test introduces', async () => {
   const cases = Object.entries(planted);
   await redis(...cases.flatMap(([key, [lines]]) => lines.map((line) => line.replace(' K', ` ${key}`))));
   await redis('SELECT 3', 'SET other 1', 'SET \xff 1');
@@ -90,7 +90,7 @@ it('ignores order, the form of scores and counters, idle times, and a small diff
   expect(await found()).toEqual({});
 });
 
-it('allows for shifted dates only while an import is unfinished', async () => {
+it("compare tolerates the importer's shifted expiry times only while an import is unfinished", async () => {
   const date = Date.now() + 1_000_000;
   await redis(`SET a 1 PXAT ${date}`, `SET b 1 PXAT ${date}`);
   await own(`SET a 1 PXAT ${date + SHIFT_MS}`, `SET b 1 PXAT ${date + SHIFT_MS + 500_000}`);

@@ -48,7 +48,7 @@ describe('--delete-extra', () => {
     expect([await keysIn(0), await keysIn(1)]).toEqual([['a'], ['other']]);
   });
 
-  it('spares skipped keys, also among more names than it keeps in memory', async () => {
+  it('does not delete skipped keys, even if there are more key names than it keeps in memory', async () => {
     await own('MSET 7 0 699999 0 skipped 0 extra 0');
     const extra = new ExtraKeys();
     for (let i = 0; i < 700_000; i++) extra.spare(0, `${i}`, undefined);
@@ -166,7 +166,7 @@ describe('--if-absent', () => {
     for (const key of ['b', 's']) expect(await own(`TTL ${key}`)).toBeGreaterThan(500);
   });
 
-  it('leaves no half collection when it is killed, and the next run removes its remains', async () => {
+  it('leaves no partial collection visible when it is killed, and the next run cleans up the leftovers', async () => {
     const [first, last] = [
       '{"key":"l","type":"list","value":["1"],"more":true}\n',
       '{"key":"l","type":"list","value":["2"]}\n',
@@ -205,7 +205,7 @@ describe('--dry-run', () => {
     expect(serverFindings(info).at(-1)).toMatch(/lacks: own$/);
   });
 
-  it('names modules, and leaves out replication and refused calls', () => {
+  it('lists Redis modules, and ignores replication commands and commands that never ran', () => {
     const stats = ['get:calls=5', 'config|get:calls=1', 'psync:calls=1', 'debug:calls=0'].map(
       (one) => `cmdstat_${one},`,
     );

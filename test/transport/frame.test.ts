@@ -142,7 +142,7 @@ describe('messages on a link', () => {
     );
   });
 
-  it('carry hello and refusal', () => {
+  it('include hellos and refusals, which are decoded correctly', () => {
     const bootstrap = {
       clusterId: identity(9),
       members: [
@@ -161,7 +161,7 @@ describe('messages on a link', () => {
     );
   });
 
-  it('deliver entries as views of one piece of memory, which does not change', () => {
+  it('deliver their entries as aligned views of one buffer that is never overwritten', () => {
     const sent = [append(0, [100, 201]), append(2, [7000, 9]), forward(1, 77), forward(2, 30), append(4, [1])];
     const source = encode(sent);
     const receiver = new Receiver(greeting()).push(source);
@@ -181,7 +181,7 @@ describe('messages on a link', () => {
     expect(texts(received.slice(0, 5))).toEqual(texts(sent));
   });
 
-  it('are never delivered changed when a byte changes on the way', () => {
+  it('are never delivered corrupted, whichever byte is altered in transit', () => {
     for (let at = 0; at < bytes.length; at++) {
       for (const flip of [1, 0x80, 0xff]) {
         const mutated = Uint8Array.from(bytes);
@@ -270,7 +270,7 @@ describe('a hostile peer', () => {
     ],
   ];
 
-  it.each(bad)('that sends %s is recognised', (_, frames, message) => {
+  it.each(bad)('that sends %s causes a protocol error', (_, frames, message) => {
     expect(() => receive(...frames)).toThrow(message);
     expect(() => {
       const receiver = new Receiver(greeting());
@@ -293,7 +293,7 @@ describe('a hostile peer', () => {
     expect(() => receive(bytes)).toThrow(/frame of 700\d\d bytes/);
   });
 
-  it('cannot send records that do not follow each other, or are damaged', () => {
+  it('cannot send non-consecutive or damaged log records', () => {
     const raw = (prevIndex: number, payloads: number[]) => {
       const message = append(prevIndex, payloads);
       return Buffer.concat(message.type === 'append' ? message.entries.map((entry) => entry.bytes) : []);
@@ -314,7 +314,7 @@ describe('a hostile peer', () => {
     }
   });
 
-  it('is known by its first bytes', () => {
+  it('is detected by an invalid greeting', () => {
     const open = (bytes: Uint8Array): string => {
       try {
         new Receiver(bytes);
@@ -356,7 +356,7 @@ describe('a hostile peer', () => {
     );
   });
 
-  it('cannot do harm with well-formed fields of the wrong kind or number', () => {
+  it('can cause only a protocol error by sending fields of the wrong type or count', () => {
     const scalar = fc.oneof(
       fc.integer(),
       fc.double(),
@@ -378,7 +378,7 @@ describe('a hostile peer', () => {
     );
   });
 
-  it('cannot make a reader hold more than it has sent, except for the message that it announced', () => {
+  it("cannot announce a message above the receiver's size limit", () => {
     const receiver = new Receiver(greeting(), 1000);
     const fields = control([7, 0, 0, 0, 1]);
     expect(() => receiver.push(frame(18, FrameFlag.first, fields, 1001, new Uint8Array(1)))).toThrow(/more than 1000/);

@@ -113,7 +113,7 @@ describe('a link', () => {
     expect(one.messages).toEqual([forward(1, 100)]);
   });
 
-  it('sends with flush (or with a ping), and drops messages while it is down or for an unknown node', () => {
+  it('buffers messages until a flush or ping, and drops them if the link is down or the node is unknown', () => {
     one.send(heartbeat(1, 2, 1));
     connected();
     one.transport.send(heartbeat(1, 2, 2));
@@ -170,14 +170,14 @@ describe('a link', () => {
     until(() => one.transport.isUp(2), 3000);
   });
 
-  it('is not up on the side that the other one has not accepted', () => {
+  it('is not reported as up while the peer has not accepted it', () => {
     two.check = () => refuse('no');
     one.connect(two);
     world.run(5000);
     expect([one.links, two.links]).toEqual([[], []]);
   });
 
-  it('carries large messages over a network that splits and joins, with heartbeats between their parts', () => {
+  it('delivers large messages, interleaved with heartbeats, over a network that splits and merges chunks', () => {
     world.network.conditions = { ...calm, splitChance: 0.5, joinChance: 0.5 };
     connected();
     const large = [append(0, [3_000_000, 5]), append(2, [900_000])];
@@ -264,7 +264,7 @@ describe('a lost link', () => {
     }
   });
 
-  it('is found dead within three seconds after the peer lost its power', () => {
+  it('is detected within three seconds after the peer loses power', () => {
     connected();
     two.host.powerOff();
     const from = world.now;
@@ -273,7 +273,7 @@ describe('a lost link', () => {
     expect(world.now - from).toBeLessThan(3000);
   });
 
-  it('is found dead if one direction is cut, even on the side that only listens', () => {
+  it('is detected if one direction is cut, even by the node that did not dial', () => {
     one.connect(two);
     until(() => one.transport.isUp(2));
     world.network.cut(two.host, one.host);
@@ -323,7 +323,7 @@ describe('a lost link', () => {
 });
 
 describe('a refused peer', () => {
-  it('learns why, and the accepting side logs one line, however often the peer comes', () => {
+  it('is told the reason, and the refusing node logs one warning however often the peer redials', () => {
     two.check = () => refuse('node 1 belongs to another cluster');
     one.connect(two);
     world.run(5000);
@@ -359,7 +359,7 @@ describe('a refused peer', () => {
     expect(two.debug).toContain('refused node 1 at node1:8080: node 2 is busy');
   });
 
-  it('learns the reason also from the side that dialled', () => {
+  it('is also told the reason when the dialling node refuses it', () => {
     one.check = () => refuse('your folder is not the one I know');
     one.connect(two);
     world.run(2000);
@@ -461,7 +461,7 @@ describe('invalid input on a link', () => {
     expect(two.messages).toEqual([]);
   });
 
-  it('closes that link with one line when a message is too large', () => {
+  it('closes that link with one warning if a message is too large', () => {
     connected();
     const hand = new Hand().hello();
     until(() => hand.received.length > 20);
@@ -490,7 +490,7 @@ describe('invalid input on a link', () => {
     expect(two.debug.some((text) => text.includes('no hello in time'))).toBe(true);
   });
 
-  it('of another version gets an answer in that version, and the connection closes', () => {
+  it('from another protocol version is answered with the version that this node speaks, and the connection closes', () => {
     const hand = new Hand();
     hand.socket.write(greeting().with(4, 9));
     until(() => hand.closed, 3000);
@@ -507,7 +507,7 @@ describe('invalid input on a link', () => {
     until(() => two.debug.some((text) => text.includes('is down: refused')), 2500);
   });
 
-  it('tells the dialling side that it has reached another kind of server', () => {
+  it('makes the dialling node warn that the server does not speak the peer protocol', () => {
     const stranger = world.addHost('stranger');
     void stranger.env({} as Disk).network.listen('', 1, (socket) => {
       socket.on({ data: () => socket.writeLatin1('ERR what?\n'), end: () => {}, drain: () => {}, close: () => {} });
@@ -518,8 +518,8 @@ describe('invalid input on a link', () => {
   });
 });
 
-describe('a failing handler', () => {
-  it('closes the link for which it was called, and has no further effect', () => {
+describe('a transport handler', () => {
+  it('that throws closes only the link for which it was called', () => {
     connected();
     two.onMessage = () => {
       throw new Error('as planned');
@@ -532,7 +532,7 @@ describe('a failing handler', () => {
     until(() => one.transport.isUp(2));
   });
 
-  it('keeps the link down if it was creating or validating a hello', () => {
+  it('that throws while creating or validating a hello keeps the link down', () => {
     two.check = () => {
       throw new Error('cannot judge');
     };
@@ -549,7 +549,7 @@ describe('a failing handler', () => {
     expect(one.links).toEqual([]);
   });
 
-  it('may close the transport', () => {
+  it('can safely close the transport', () => {
     connected();
     two.onMessage = () => two.transport.close();
     one.send(heartbeat(1, 2, 1), heartbeat(1, 2, 2));

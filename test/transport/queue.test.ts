@@ -41,7 +41,7 @@ class LargeSocket extends MemorySocket {
   }
 }
 
-describe('the queue of a link', () => {
+describe("a link's send queue", () => {
   it('lets heartbeats overtake a partly sent message of 32 MiB', () => {
     const { socket, queue, receiver } = link();
     const payload = new Uint8Array(33_000_000);
@@ -68,7 +68,7 @@ describe('the queue of a link', () => {
     expect(bytesBefore).toBeLessThan(20 * (windowBytes + frameBytes));
   });
 
-  it('gives the socket no more than the window, and continues when it has drained', () => {
+  it('writes at most one send window to the socket, and continues once the socket has drained', () => {
     const { socket, queue, receiver } = link();
     const messages = [append(0, [900_000]), append(1, [300_000, 5])];
     for (const message of messages) queue.push(message);
@@ -161,7 +161,7 @@ describe('the queue of a link', () => {
     expect(texts(receiver.delivered)).toEqual(texts(messages));
   });
 
-  it('makes one write of all messages of a loop iteration', () => {
+  it('combines all messages of a loop iteration into one socket write', () => {
     const { socket, queue, receiver } = link();
     for (let round = 0; round < 500; round++) queue.push(heartbeat(round));
     queue.push(append(0, [100]));
@@ -186,7 +186,7 @@ describe('the queue of a link', () => {
     expect(Buffer.concat(socket.written).equals(Buffer.concat(copies))).toBe(true);
   });
 
-  it('drops messages when 32 MiB are waiting, but no heartbeat', () => {
+  it('drops new messages, except heartbeats, once 32 MiB are queued', () => {
     const { socket, queue } = link();
     socket.queued = windowBytes;
     let taken = 0;

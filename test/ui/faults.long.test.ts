@@ -88,7 +88,7 @@ describe('up --ui', () => {
     expect(demo.lost).toBe(1);
   });
 
-  it('is the administrator of its nodes', async () => {
+  it('keeps administrator access to its nodes after the default user is disabled', async () => {
     const { served, events, folder } = await up();
     for (const words of [
       ['add', 'app', '--admin', '--data-dir', folder],

@@ -68,7 +68,7 @@ describe('the server', () => {
     expect(await Promise.all(refused)).toEqual([403, 403, 403, 403, 403]);
   });
 
-  it('listens on loopback, and lets the page reach nothing else', async () => {
+  it('listens on loopback, and sets a strict Content-Security-Policy', async () => {
     expect(served.url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/[\w-]{32}\/$/);
     const { headers } = await fetch(served.url);
     expect(headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/);
@@ -171,7 +171,7 @@ describe('keys', () => {
     expect(await client.exists(key)).toBe(0);
   });
 
-  it('cut huge elements, and refuse an edit that they cannot check', async () => {
+  it('truncate huge elements, and refuse an edit that cannot be checked for conflicts', async () => {
     await client.command('SADD', 'old', 'a');
     const { revision } = await read('old');
     const huge = 'x'.repeat(1 << 20);
@@ -206,7 +206,7 @@ describe('keys', () => {
     expect(events.of('changes')).toHaveLength(3);
   });
 
-  it('leave the changes of locks out', async () => {
+  it('omit lock keys from the reported changes', async () => {
     await served.post('watch', { tab: events.tab, prefix: 'quiet/' });
     const [from, key] = [events.all.length, `quiet/job\0lock:${'0'.repeat(24)}`];
     await client.set(key, '1');
@@ -247,7 +247,7 @@ describe('locks', () => {
     await db.close();
   });
 
-  it('report the progress of a search that takes several requests, and a cut list', async () => {
+  it('report the progress of a search that takes several requests, and say when the list is truncated', async () => {
     const names = numbered(500).map((n) => `${n}\0lock:${'0'.repeat(24)}`);
     const pages = [...numbered(29).map(() => ['a', 'b']), names];
     const read = async (command: string, from: string, _to: string, option: string) => {

@@ -55,7 +55,7 @@ describe('values', () => {
       }
     }));
 
-  it('that JSON changes cause one warning, and MessagePack keeps them', () =>
+  it('that do not survive JSON encoding cause one warning, but are preserved by MessagePack', () =>
     inCluster(async (cluster) => {
       const packed = app(cluster, { encoding: 'msgpack' });
       const lossy = [
@@ -138,7 +138,7 @@ describe('values', () => {
   );
 
   it(
-    'and options are checked at the call',
+    'and options are validated when the method is called',
     withTwo(async (_, { db, cache }) => {
       expect(() => db.cache('', { ttlMs: 1 })).toThrow(/prefix must not be empty/);
       expect(() => db.cache('p', undefined as never)).toThrow(/ttlMs must be/);
@@ -153,7 +153,7 @@ describe('values', () => {
   );
 });
 
-describe('a miss', () => {
+describe('the value for a cache miss', () => {
   it(
     'is computed once across all processes, even if that outlasts a lease',
     withTwo(async (cluster, a, b) => {
@@ -167,7 +167,7 @@ describe('a miss', () => {
   );
 
   it(
-    'stores nothing after a delete, and gives no later caller the old value',
+    'is neither stored nor given to later callers if the key is deleted during its computation',
     withTwo(async (cluster, a, b) => {
       const { cache } = app(cluster, { maxStaleMs: 100 });
       const first = cache.getOrSet('k', slow(cluster, 800, 'old'));
@@ -198,7 +198,7 @@ describe('a miss', () => {
     () => Promise.reject('broken'),
     () => 1n,
     () => 'x'.repeat(9e6),
-  ])('whose result is not stored lets its waiters compute in parallel (%#)', (result) =>
+  ])('is computed by all waiters in parallel if the first result is not stored (%#)', (result) =>
     inCluster(async (cluster) => {
       const caches = Array.from({ length: 5 }, () => app(cluster).cache);
       const began = cluster.now;
@@ -206,7 +206,10 @@ describe('a miss', () => {
       expect(cluster.now - began).toBeLessThan(1_400);
     }));
 
-  it.each([false, true])('is stored in place of a marker, unless that was deleted: %s', (isDeleted) =>
+  it.each([
+    false,
+    true,
+  ])('replaces the marker left by an undefined result, unless the key was deleted meanwhile: %s', (isDeleted) =>
     withTwo(async (cluster, a, b) => {
       await a.cache.getOrSet('k', () => undefined);
       const call = b.cache.getOrSet('k', slow(cluster, 7_000, 'v'));
@@ -218,7 +221,7 @@ describe('a miss', () => {
   it.each([
     [undefined, [undefined, 1, 1]],
     [8_000, ['v', 0, 0]],
-  ])('whose function blocks the thread for 6 s is stored or causes a warning (leaseMs: %s)', (leaseMs, expected) =>
+  ])('is either stored or causes a warning if computing it blocks the thread for 6 s (leaseMs: %s)', (leaseMs, expected) =>
     inCluster(async (cluster) => {
       const { cache, host, warnings } = app(cluster, { leaseMs });
       await cache.getOrSet('k', async () => {
@@ -240,7 +243,7 @@ describe('a miss', () => {
       expect([waiter.value, await apps[1].cache.get('k')]).toEqual(['v', 'v']);
     })());
 
-  it('is stored if every computation outlasts the wait', () =>
+  it('is stored even if every computation takes longer than maxWaitMs', () =>
     inCluster(async (cluster) => {
       const { cache } = app(cluster, { maxWaitMs: 400 });
       const compute = slow(cluster, 1_000, 'v');
@@ -283,7 +286,7 @@ describe('a local copy', () => {
     ));
 
   it(
-    'is not kept if its invalidation has overtaken the read',
+    "is not kept if its invalidation arrives before the read's reply",
     withTwo(async (cluster, a, b) => {
       await Promise.all([a.cache.get('other'), b.cache.set('k', 'old')]);
       const { find } = Remote.prototype;
@@ -430,7 +433,7 @@ describe('a write that fails in an outage', () => {
   it.each([
     ['denied', 0],
     ['disk-full', 1],
-  ] as const)('is dropped with a warning, or stays pending until a later write: %s', (code, kept) =>
+  ] as const)('is dropped with a warning or stays pending, depending on the error that its retry gets: %s', (code, kept) =>
     withTwo(async (cluster, a) => {
       await fail(cluster, a, () => a.cache.delete('k'));
       const refusing = vi.spyOn(Engine.prototype, 'write').mockRejectedValue(new DistributedError(code, 'refused'));
@@ -560,7 +563,7 @@ describe('under failures', () => {
   );
 
   it(
-    'work that close waits for can use the cache',
+    'the cache stays usable for work that close() is waiting for',
     withTwo(async (cluster, { db, cache }) => {
       const use = async () => [await cache.getOrSet('k', () => 1), await cache.get('k')];
       const work = track(db.withLock('lock', () => cluster.sleep(500).then(use)));

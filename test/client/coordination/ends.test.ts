@@ -21,7 +21,7 @@ it('a client that has never reached a node fails its waits, and names the addres
     expect(patient.isSettled).toBe(false);
   }, one));
 
-it('close keeps the lock of running work, which can still write', () =>
+it('close() does not release a lock while its work is running, and that work can still write', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     const working = track(
@@ -88,7 +88,7 @@ it('a lock and a lease can be disposed of', () =>
     expect(await keysOf(cluster)).toEqual([]);
   }, one));
 
-it('mistakes get an error that names the remedy or the key', () =>
+it('API misuse gets an error that names the remedy or the key', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     expect(() => db.json.set('j', Promise.resolve(1))).toThrow('await it');

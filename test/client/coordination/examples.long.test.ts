@@ -45,7 +45,7 @@ it('the five examples other than the shop fit one screen each, and all compile i
   expect(stdout).toBe('');
 });
 
-it('leader election: the next one leads after the leader has ended or crashed', async () => {
+it('leader election: the next candidate takes over after the leader exits or crashes', async () => {
   const ann = start('leader-election', 'ann');
   await prints(ann, 'ann leads');
   const bob = start('leader-election', 'bob');
@@ -70,7 +70,7 @@ it('feature flags: a running program sees a new flag', async () => {
   await prints(reader, '{"dark-mode":{"percent":100}}; dark-mode for ann: true');
 });
 
-it('seat booking: of two buyers of one seat, one gets all seats and the other none', async () => {
+it('seat booking: if two buyers want the same seat, one gets all requested seats and the other gets none', async () => {
   const buyers = [start('seat-booking', 'ann', 'A1', 'A2'), start('seat-booking', 'bob', 'A2', 'A3')];
   expect([
     ['ann has A1, A2\n', 'already sold: A2\n'],
@@ -78,7 +78,7 @@ it('seat booking: of two buyers of one seat, one gets all seats and the other no
   ]).toContainEqual(await Promise.all(buyers.map(output)));
 });
 
-it('rate limit: two servers allow five requests together', async () => {
+it('rate limit: two servers share one limit of five requests', async () => {
   const ports = [await freePort(), await freePort()];
   await Promise.all(ports.map((port) => prints(start('rate-limit', `${port}`), 'listening')));
   const requests = Array.from({ length: 8 }, (_, i) => fetch(`http://127.0.0.1:${ports[i % 2]}/`));

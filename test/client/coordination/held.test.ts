@@ -100,7 +100,7 @@ it('the import engine waits past its timeout for a reservation, but not for a de
   });
 });
 
-it('the engine of import does not time out while replies arrive', async () => {
+it('the import engine does not time out while replies keep arriving', async () => {
   await inCluster(async (cluster) => {
     const { host, disk } = cluster.node(2);
     const env = cluster.clients.env(disk);

@@ -10,7 +10,7 @@ const revisionOf = async (db: Db, key: string): Promise<number> => (await db.ent
 const overflowRing = (db: Db) => Promise.all(Array.from({ length: 50 }, () => db.set('noise', 'x'.repeat(200))));
 
 describe('a watch', () => {
-  it('yields the state, then every change, and resumes', () =>
+  it('yields the current state and then every change, and can resume from a revision', () =>
     inCluster(async (cluster) => {
       const db = cluster.db();
       await db.set('p/b', '1');
@@ -203,7 +203,7 @@ describe('a mirror', () => {
       expect(loading.value?.size).toBe(2_100);
     }, one));
 
-  it('keeps its state while it is cut off, and converges when the history is gone', () =>
+  it('keeps its state while disconnected, and catches up even if the change history has been compacted', () =>
     inCluster(
       async (cluster) => {
         const writer = cluster.db();

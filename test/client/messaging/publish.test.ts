@@ -22,7 +22,7 @@ const cutOffFirstNode = ({ world, nodes }: SimCluster) =>
     nodes.slice(1).map(({ host }) => host),
   );
 
-it('puts at least 50 calls into a log entry when 5 % of the calls of 200 callers are messages', () =>
+it('batches at least 50 calls per log entry with 200 callers, when 5 % of the calls are publishes', () =>
   inCluster(async (cluster) => {
     const [callers, callsEach] = [200, 20];
     const { db } = await publisher(cluster);
@@ -45,7 +45,7 @@ it.each<[string, (db: Db, bytes: Buffer) => Promise<unknown>]>([
   ['publish', (db, bytes) => db.bytes.publish('c', bytes)],
   ["command('publish')", (db, bytes) => db.command('publish', 'c', bytes)],
   ["command('SPUBLISH')", (db, bytes) => db.command('SPUBLISH', 'c', bytes)],
-])('%s copies its bytes, waits for a retried write, and lets a later write pass', (_, publish) =>
+])('%s copies the message buffer, waits for an earlier retried write, and does not hold up a later write', (_, publish) =>
   withDb(async (db, loseReply, packets) => {
     await Promise.all([db.set('key', 'old'), db.publish('c', 'first')]);
     const bytes = Buffer.from('message');

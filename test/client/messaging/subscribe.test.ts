@@ -83,7 +83,7 @@ it.each([
     expect([items[0], items.at(-1)]).toEqual([message('c', 'before'), message('c', 'after')]);
   }));
 
-it('yields a reset when another node dies with messages that it could not pass on', () =>
+it('yields a reset when another node dies with messages that it had not yet relayed', () =>
   inCluster(async (cluster) => {
     const leader = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== leader)!;

@@ -50,7 +50,7 @@ describe('a blocked client', () => {
     expect((await cluster.entries()) - waited).toBeLessThan(5);
   });
 
-  it('keeps its place when another node was quicker, and each element goes to one client', async () => {
+  it('keeps its queue position if a client of another node wins an element, and each element goes to one client', async () => {
     const cluster = await Queues.start('race');
     const all: Blocked[] = [];
     for (let i = 0; i < 12; i++) all.push(await cluster.block(1 + (i % 3), 'BLPOP jobs 0'));

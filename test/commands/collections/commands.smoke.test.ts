@@ -104,7 +104,7 @@ it.each([
   ['hscan h', 'hset h NEW 1', 'hdel h'],
   ['sscan s', 'sadd s NEW', 'srem s'],
   ['zscan z', 'zadd z -1 NEW', 'zrem z'],
-])('%s terminates and returns every lasting element, despite concurrent changes and a lost cursor', (scan, add, remove) => {
+])('%s terminates and returns every element that was present throughout, despite concurrent changes and a lost cursor', (scan, add, remove) => {
   const members = numbers(600).map((n) => `m${n}`);
   const database = new Database().fill(members);
   const seen = new Set<string>();
@@ -155,14 +155,14 @@ it.each([3, -3])('picks each member equally often with the count %i', (count) =>
     expect(Math.abs(picks.flat().filter((pick) => pick === member).length - 500)).toBeLessThan(70);
 });
 
-it('lists a hash in the order of insertion up to 128 fields, and by field once it has had more', () => {
+it('lists a hash in insertion order up to 128 fields, and sorted by field once it has exceeded 128', () => {
   const database = new Database().fill(numbers(128));
   expect(database.call('hkeys h')).toEqual(numbers(128).reverse());
   for (const command of ['hset h x 1', 'hdel h x 127', 'hset h 127 1']) database.call(command);
   expect(database.call('hkeys h')).toEqual(numbers(128).sort());
 });
 
-it('a geo search reads the pages around its centre, and with ANY only those up to its count', () => {
+it('a geo search reads only the pages near its centre, and with ANY stops at COUNT results', () => {
   const database = new Database();
   database.call(
     'geoadd g',

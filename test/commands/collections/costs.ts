@@ -109,7 +109,9 @@ function filled({ fill, loaded }: Kind, size: number): RoundsOnStore {
 
 /** `levels`: of pages in a tree of that size. */
 export function countCosts(size: number, levels: number): void {
-  it.each(kinds)(`a $type of ${size} elements reads a page of each level, and logs only its changes`, (kind) => {
+  it.each(
+    kinds,
+  )(`a command on a $type of ${size} elements reads about one page per tree level, and logs only its changes`, (kind) => {
     const rounds = filled(kind, size);
     expect(rounds.bytes / size).toBeLessThan(kind.maxBytes);
     let [logged, allowed] = [0, 0];

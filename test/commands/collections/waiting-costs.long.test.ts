@@ -144,7 +144,7 @@ describe('a client that waits for very many keys', () => {
     }
   });
 
-  it('finds its element in a round that touches all of its keys', async () => {
+  it('gets its element even if one round writes to all the keys that it waits for', async () => {
     const cluster = await Queues.start('flood');
     const [blocked] = await blockAll(cluster, [`BLPOP ${keys(wide)} 0`]);
     await cluster.run(forEach(wide, `i==${wide - 1}\tand\t'rpush'\tor\t'sadd',k,1`));

@@ -63,7 +63,7 @@ describe('a file', () => {
     expect(await rowsIn(fileOf(recordOf(body.replace('\xff\x01', '\xff\x03'))))).toBe(rows);
   });
 
-  it('is read past values that are too long or empty', async () => {
+  it('is still read to the end if some values are too long or empty', async () => {
     const long = compressed(300_000);
     const records = [`\0${long}`, `\x12\x01\x02${long}`, '\x02\0'].map(recordOf).join('');
     expect(await rowsIn(fileOf(records + record), 9_999)).toBe(
@@ -82,7 +82,7 @@ describe('a file', () => {
     ['append-only file', `${fileOf(record)}*1\r\n`],
   ])('that is invalid fails with "%s"', (message, file) => expect(readFile(file)).rejects.toThrow(message));
 
-  it('goes to a target database only if it has one database', async () => {
+  it('can be imported into a chosen database only if it contains a single database', async () => {
     expect(await rowsIn(fileOf(`\xfe\x10${record}`), 9, true)).toBe('v');
     await expect(readFile(fileOf(`${record}\xfe\x01${record}`), 9, true)).rejects.toThrow('databases 0 and 1');
   });

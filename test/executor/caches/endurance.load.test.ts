@@ -12,7 +12,7 @@ import { root } from '../../support/sources.js';
 const MIB = 1024 ** 2;
 const bytes = Number(process.env.CACHE_MIB ?? 205) * MIB;
 
-it('a cache absorbs many times the memory limit alongside jobs, sessions and a lock, through two failovers', async () => {
+it('a cache accepts writes totalling many times the memory limit, while jobs, sessions and a lock survive two failovers', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const cluster = await Cluster.start({ args: ['--memory-limit', '64MiB', '--election', '1500-3000'] });
   onTestFinished(() => cluster.stop());

@@ -93,7 +93,7 @@ describe('a full cache', () => {
       await cluster.sleep(5_000);
     }));
 
-  it('reports disk-full when that prevents eviction', () =>
+  it('returns a disk-full error when a full disk prevents eviction', () =>
     withCache(
       2,
       async ({ cluster, client }) => {
@@ -112,7 +112,7 @@ describe('a full cache', () => {
       1,
     ));
 
-  it('evicts for a write that arrives before a restarted node has replayed the declaration', () =>
+  it('evicts keys for a write that arrives before a restarted node has replayed the cache declaration', () =>
     inCluster(
       async (cluster) => {
         const node = cluster.node(1);
@@ -170,7 +170,7 @@ describe('a full cache', () => {
   it.each([
     ['SET', sets('d/')],
     ['HSET', (n: number) => `HSET d/${n} f ${value}`],
-  ])('is evicted for other data, whose %s fails only when the cache is empty', (_, line) =>
+  ])('is evicted to make space for non-cache data, so %s fails only once the cache is empty', (_, line) =>
     withCache(2, async ({ client, count }) => {
       await send(client, 3_000, sets('c/'));
       let written = 0;
@@ -201,7 +201,7 @@ describe('a full cache', () => {
       await db.close();
     }));
 
-  it('shrinks to a lower limit by itself, which watchers see as deletions', () =>
+  it('shrinks automatically when the memory limit is lowered, and watchers see the evictions as deletions', () =>
     withCache(4, async ({ cluster, client, count, stores }) => {
       await send(client, 3_000, sets('c/'));
       await cluster.sleep(100);
@@ -212,7 +212,10 @@ describe('a full cache', () => {
       expect(await cluster.ask(cluster.node(1), `CHANGES AFTER ${revision} c/`)).toContain('[["delete","c/');
     }));
 
-  it.each(['SET c/n', 'RPUSH c/n'])('evicts for a %s that directly follows a lower limit in the log', (command) =>
+  it.each([
+    'SET c/n',
+    'RPUSH c/n',
+  ])('evicts keys for a %s that is logged directly after the memory limit is lowered', (command) =>
     withCache(4, async ({ cluster, client }) => {
       await send(client, 3_000, sets('c/'));
       const leader = await cluster.leader();
@@ -255,7 +258,7 @@ describe('a lowered memory limit', () => {
       1,
     ));
 
-  it('is reached by the next leader while writes continue', () =>
+  it('still takes effect after a leader change, while writes continue', () =>
     withCache(4, async ({ cluster, client, stores }) => {
       await send(client, 12, (n) => `MSET${pairs(n)}`, 1);
       const leader = await cluster.leader();
@@ -269,7 +272,7 @@ describe('a lowered memory limit', () => {
       await cluster.sleep(10_000);
     }));
 
-  it('takes effect although other data exceeds it', () =>
+  it('takes effect even if non-cache data alone exceeds it', () =>
     withCache(4, async ({ cluster, client, count }) => {
       await send(client, 3_000, (n) => sets(n % 2 ? 'c/' : 'd/')(n));
       expect(await request(cluster, { request: 'limit', bytes: MIB })).toBe('{"done":true}');
@@ -278,7 +281,7 @@ describe('a lowered memory limit', () => {
 });
 
 describe('the evicted keys', () => {
-  it('are the oldest writes of all caches', () =>
+  it('are the least recently written keys across all caches', () =>
     withCache(4, async ({ cluster, client, count }) => {
       await declare(cluster, 'old/');
       await send(client, 1_000, sets('old/'));
@@ -362,14 +365,14 @@ it('every node reports the statistics of each cache', () =>
       });
   }));
 
-it('the twin evicts too', async () => {
+it('the JavaScript store also evicts cache keys', async () => {
   await simulate({ store: 'js', options: { memoryLimitBytes: MIB } }, async (cluster) => {
     while ((await declare(cluster, 'c/')) !== '{"done":true}') await cluster.sleep(100);
     expect(await send(cluster.client(cluster.node(1)), 3_000, sets('c/'))).toEqual([]);
   });
 });
 
-it('a cluster with an older member refuses a cache, and says why', () => {
+it('declaring a cache fails with an explanation while a member runs an older version', () => {
   const makeStore = (options: StoreOptions) =>
     Object.assign(new WasmStore(options), { versions: { oldest: 1, newest: 8 } });
   const program = async (cluster: SimCluster) =>

@@ -28,7 +28,7 @@ async function started(size: number, ...args: string[]): Promise<Cluster> {
   return cluster;
 }
 
-it("the guide's program fills a cache, which is no cause for a warning until other data fills the memory", async () => {
+it("the guide's example fills a cache, and no memory warning appears until non-cache data fills the memory", async () => {
   await run(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const node = (await started(1, '--memory-limit', '8MiB')).node(1);
   expect(await cli(node, 'cache', 'add', 'pages/')).toMatchObject({
@@ -56,7 +56,7 @@ it("the guide's program fills a cache, which is no cause for a warning until oth
   expect((await runProgram(['status', node.address])).stderr).toContain('the memory limit is near');
 });
 
-it('asks before existing keys become a cache, and explains wrong commands', async () => {
+it('`cache add` asks for confirmation if the prefix has existing keys, and usage errors are explained', async () => {
   const node = (await started(1)).node(1);
   await cli(node, 'set', 'a', '1');
   const failure = (code: number, text: RegExp) => ({ code, stderr: expect.stringMatching(text) });
@@ -87,7 +87,7 @@ it('--cache applies only at the first start, and a backup includes the cache dec
   expect([await prefixesAt(node), await prefixesAt(restored)]).toEqual([['é/'], ['é/']]);
 });
 
-it('a test server starts with its caches', async () => {
+it('startTestServer declares the caches given in its options', async () => {
   const server = await startTestServer({ caches: ['*', 'pages/'] });
   onTestFinished(server.stop);
   expect(await prefixesAt(server)).toEqual(['', 'pages/']);

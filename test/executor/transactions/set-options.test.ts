@@ -37,7 +37,7 @@ it('a repeated SEQ … SET … GET returns the first reply, and writes once', as
   expect(await b('SEQ 1 SET k new GET', 'GET k')).toEqual(['"old"', '"other"']);
 });
 
-it('in a transaction, SET … GET sees own writes, and conflicts like a read', async () => {
+it("in a transaction, SET … GET sees the transaction's writes, and conflicts like a read", async () => {
   const { a, b } = await start('set transaction');
   await a('BEGIN');
   expect(await a('SET k 1', `SET k 2 GET EXAT ${date}`, 'GET k')).toEqual(['OK', '"1"', '"2"']);

@@ -30,7 +30,7 @@ async function open(cluster: SimCluster, node: SimNode, options?: FeedClientOpti
 const replicaOf = (node: SimNode) => (node.running as NodeRuntime).node.replica;
 
 describe('the log feed', () => {
-  it('can be resumed on any member, and replaying it gives the state hash of each mark', async () => {
+  it('can be resumed on any member, and replaying it reproduces the state hash in each progress mark', async () => {
     const cluster = await start('resume');
     const id = (await open(cluster, cluster.node(1))).answer!.cluster!;
     const store = new JsStore({ identity: new Uint8Array(16), starts: 1, nonce: 0, seed: new Uint8Array(16) });
@@ -50,7 +50,7 @@ describe('the log feed', () => {
     }
   });
 
-  it('sends marks while the cluster is idle, but not while the node is partitioned', async () => {
+  it('sends progress marks while the cluster is idle, but not while the node is partitioned', async () => {
     const cluster = await start('cut off', { read: 'stale' });
     const node = await cluster.leader();
     const client = await open(cluster, node);
@@ -63,7 +63,7 @@ describe('the log feed', () => {
     expect(client.marks.at(-1)!.dateMs).toBeLessThanOrEqual(cutMs);
   });
 
-  it('is refused for another cluster, and to a user that is no administrator', async () => {
+  it('is refused for a different cluster id, and for a non-admin user', async () => {
     const cluster = await start('refused');
     const node = cluster.node(1);
     const other = await open(cluster, node, { from: { cluster: 'a'.repeat(32), after: 0 } });
@@ -79,7 +79,7 @@ describe('the log feed', () => {
     expect((await as('root')).marks).toHaveLength(1);
   });
 
-  it('shows what the client has stored in the metrics', async () => {
+  it('reports in the metrics up to what time the client has archived', async () => {
     const cluster = await start('stored');
     const client = await open(cluster, cluster.node(2));
     const archived = () => readMetrics(replicaOf(cluster.node(2))).distributed_archived_timestamp_seconds;
@@ -109,14 +109,14 @@ describe('a client of the feed that stalls', () => {
     return { droppable: compact.mock.lastCall![0], snapshot: log.snapshot!.index };
   }
 
-  it('keeps its entries in the log up to a limit, and delays no write', async () => {
+  it('makes the node retain unsent log entries up to a limit, and delays no write', async () => {
     const within = await stalledFor((maxLagRatio - 1) * snapshotLogBytes);
     expect(within.droppable).toBeLessThan(within.snapshot);
     const beyond = await stalledFor((maxLagRatio + 1) * snapshotLogBytes);
     expect(beyond.droppable).toBe(beyond.snapshot);
   });
 
-  it('is told when the entries are gone', async () => {
+  it('gets an error once the entries that it needs have been compacted', async () => {
     const cluster = new SimCluster('gone', ['wasm'], { segmentBytes: 65_536, snapshotLogBytes: 65_536 });
     cluster.startAll();
     const node = await cluster.leader();

@@ -55,7 +55,7 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
 describe('a small disk', () => {
   it.each([
     100_000, 1_000_000,
-  ])('on a single node is reported as full only once, while values of %i bytes are set and deleted', async (bytes) => {
+  ])('on a single node is logged as full only once, while values of %i bytes are set and deleted', async (bytes) => {
     const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
     cluster.node(1).disk.capacity = 12 * 1024 ** 2;
     cluster.startAll();
@@ -110,7 +110,7 @@ describe('a small disk', () => {
 });
 
 describe('a small disk that hangs', () => {
-  it('does not keep its node from serving what the others have stored', async () => {
+  it('does not stop its node from serving writes that the other members have persisted', async () => {
     const { cluster, nodes } = three('hangs', { segmentBytes: 16 * 1024 ** 2 });
     const leader = await cluster.leader();
     const small = nodes.find((node) => node !== leader)!;
@@ -232,7 +232,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('that another program filled for a moment: writes continue afterwards', async () => {
+  it('blocks writes only temporarily if another program fills it briefly', async () => {
     const cluster = new SimCluster('a moment', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     cluster.startAll();
@@ -345,7 +345,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on a follower that keeps up causes no refusals, even after other members have delayed it', async () => {
+  it('on a follower causes no refused writes while it keeps up, even after slow members have delayed it', async () => {
     const { cluster, nodes } = three('held up');
     const leader = await cluster.leader();
     const [full, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -381,7 +381,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on two members, with the third down, is reported as such, and nothing acknowledged is lost', async () => {
+  it('on two members, with the third down, gives disk-full errors and loses no acknowledged write', async () => {
     const { cluster, nodes } = three('two full');
     const leader = await cluster.leader();
     const [follower, down] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -397,7 +397,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('that had no space for a snapshot takes one as soon as there is free space, before the log uses what was freed', async () => {
+  it('postpones a snapshot, which is taken as soon as space is freed and before the log can use that space', async () => {
     const cluster = new SimCluster('room for a snapshot', ['wasm'], { segmentBytes: 65_536, snapshotLogBytes: 65_536 });
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];

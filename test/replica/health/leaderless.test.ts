@@ -18,7 +18,7 @@ function says(voters: readonly number[], links: readonly number[], abstaining = 
 }
 
 describe('a node without a leader', () => {
-  it('says that the other voters may follow the leader if it has lost only its own link to that one', async () => {
+  it('logs that the other voters may still have a leader, if only its own link to the leader is down', async () => {
     const cluster = await three('one link');
     const leader = await cluster.leader();
     const [cutOff, other] = cluster.nodes.slice(0, 3).filter((node) => node !== leader) as [SimNode, SimNode];

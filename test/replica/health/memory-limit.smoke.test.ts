@@ -67,7 +67,7 @@ describe('the memory limit of a running cluster', () => {
     for (const id of [1, 2, 3, 4]) expect(await limitAt(cluster, cluster.node(id))).toBe(5 * MiB);
   });
 
-  it('is refused if no node could hold so much', async () => {
+  it('is refused if it exceeds what any node could hold', async () => {
     const cluster = await three('refused');
     for (const bytes of [0, 0.5, 32 * 1024 ** 3 + 1, '1GiB'])
       expect(await change(cluster, { request: 'limit', bytes })).toEqual({

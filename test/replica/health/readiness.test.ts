@@ -19,7 +19,7 @@ async function ready(seed: string, options: Partial<NodeOptions> = {}) {
 }
 
 describe('readiness', () => {
-  it('holds in an idle cluster without any log writes', async () => {
+  it('is maintained in an idle cluster without any log writes', async () => {
     const { cluster, nodes, leader } = await ready('idle');
     await cluster.sleep(5_000);
     const { commit } = await cluster.status(leader);
@@ -46,7 +46,7 @@ describe('readiness', () => {
     await cluster.until(() => isReady(cut), 10_000);
   });
 
-  it('ends within 5 s on a leader that steps down much later', async () => {
+  it('is lost within 5 s on a leader without a majority, even before it steps down', async () => {
     const { cluster, leader } = await ready('patient', { electionMs: [9_000, 10_000] });
     cluster.partition(leader);
     await cluster.sleep(5_000);

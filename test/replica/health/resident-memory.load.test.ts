@@ -49,7 +49,7 @@ it('stays within its memory during an EXEC of 14,000 HINCRBYs', async () => {
   expect(peakMiB()).toBeLessThan(256);
 });
 
-it('ends scripts that would take the memory of the process', async () => {
+it("aborts scripts that would exhaust the process's memory", async () => {
   const hoard = ['EVAL', "local t = {} for i = 1, 1e9 do t[i] = {i, ('x'):rep(200) .. i} end", '0'];
   const ended = new Failure(
     'ERR the script took too much memory; work on less data at a time, or give the node more memory; nothing was done',

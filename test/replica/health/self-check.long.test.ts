@@ -90,7 +90,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('keeps no evidence that would take the space of the snapshot which repairs it', async () => {
+  it('skips saving its state as evidence if the disk space is needed for the repair snapshot', async () => {
     const { cluster, stores } = await three('no room for both');
     const leader = await cluster.leader();
     const bad = cluster.nodes.find((node) => node !== leader)!;
@@ -108,7 +108,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('as the leader hands over, because only another leader can send it a correct state', async () => {
+  it('transfers leadership if it is the leader, because only another leader can send it a correct state', async () => {
     const { cluster, stores } = await three('leader');
     const bad = await cluster.leader();
     const other = cluster.nodes.find((node) => node !== bad)!;
@@ -174,7 +174,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('as the leader hands over to another correct node if one of them is down', async () => {
+  it('transfers leadership to a second correct member if the first is down', async () => {
     const { cluster, stores } = await five('dead successor');
     const bad = await cluster.leader();
     stores.get(bad)!.run(set('a', 'wrong'));
@@ -188,7 +188,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('asks again which members are correct if none of those it knew is the leader', async () => {
+  it('asks again which members have the correct state if the leader is not among the known correct members', async () => {
     const { cluster, stores } = await five('new leader');
     const leader = await cluster.leader();
     const [bad, far] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -233,7 +233,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('is not emptied for a snapshot that arrives while the node saves the evidence', async () => {
+  it('finishes saving its state as evidence before it loads an incoming snapshot', async () => {
     const { cluster, stores } = await three('evidence', short);
     const leader = await cluster.leader();
     const bad = cluster.nodes.find((node) => node !== leader)!;
@@ -266,7 +266,7 @@ describe('a replica whose state has diverged', () => {
   });
 });
 
-describe('loading a new state', () => {
+describe('rebuilding a diverged state', () => {
   it('is given up after too many attempts within an hour, and resumes at the next start', () => {
     const disk = new SimDisk({ schedule: () => {}, random: () => 0 });
     disk.mkdir('/data');

@@ -54,7 +54,7 @@ function deliver(...members: Member[]): number {
 const entry = new Uint8Array(100_000);
 
 describe('reports of free space', () => {
-  it('that are lost are repeated every second, even when there is space for small entries', () => {
+  it('are resent every second in case they were lost, even when there is space for small entries', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     for (const member of [one, two]) member.follow(1, 1);
     sent = [];

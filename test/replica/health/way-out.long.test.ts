@@ -68,7 +68,7 @@ async function expectWayOut(cluster: Simulated, client: SimClient): Promise<void
 }
 
 describe('at the memory limit', () => {
-  it('a new client deletes, locks and leads, and workers take jobs', () =>
+  it('a new client can still delete keys, take locks and win elections, and workers can take jobs', () =>
     inCluster(async (cluster) => expectWayOut(cluster, await fill(cluster, MiB))));
 
   it('deletions, locks and workers still work after the limit is set far below the data size', () =>
@@ -80,7 +80,7 @@ describe('at the memory limit', () => {
       await cluster.until(() => leader.lines.some((line) => line.includes('the data is within the memory limit')));
     }));
 
-  it('workers that never acknowledge use up only their share of the reserve, not that of claims, locks and sessions', () =>
+  it('workers that never acknowledge jobs cannot use up the reserve needed for claims, locks and sessions', () =>
     inCluster(async (cluster) => {
       const client = await fill(cluster, MiB);
       const taken = await untilFull(client, () => 'XREADGROUP GROUP workers ada COUNT 1 STREAMS jobs >');

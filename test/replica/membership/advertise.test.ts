@@ -10,7 +10,7 @@ function sameFlags(seed: string): SimCluster {
 }
 
 describe('--advertise', () => {
-  it('lets nodes that --peers does not list join with the same flags, and restart without a warning of them', async () => {
+  it('lets nodes that are not in --peers join with the same flags, and restart without a warning', async () => {
     const cluster = sameFlags('same flags');
     cluster.startAll();
     await voters(cluster, [1, 2, 3, 4, 5]);

@@ -113,7 +113,7 @@ describe('the first start', () => {
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
-  it('adopts the bootstrap record even while asking to join, unless it lists another directory or this one lost its record', () => {
+  it('adopts the bootstrap record while asking to join, unless the record lists another data directory or the node lost its copy', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -139,7 +139,7 @@ describe('the first start', () => {
     expect(one.log.bootstrap?.members[1]?.identity).toEqual(identityOf(2, 1));
   });
 
-  it('stops the node when it cannot make the record durable', () => {
+  it('stops the node if it cannot persist the bootstrap record', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.log.found = () => {
       throw new Error('disk');
@@ -183,7 +183,7 @@ describe("validating a peer's hello", () => {
     expect(one.membership.validateHello(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
   });
 
-  it('accepts a listed member that has not adopted the record yet', () => {
+  it('accepts a listed member that has not adopted the bootstrap record yet', () => {
     const [one] = bootstrapped();
     expect(one.membership.validateHello(member(3).hello())).toBeUndefined();
   });
@@ -216,7 +216,7 @@ describe("validating a peer's hello", () => {
     expect(check({ starts: 6, nonce: 2 })?.reason ?? '').not.toContain('old copy');
   });
 
-  it('remembers accepted incarnations over a restart and a power failure, and starts again without a damaged file', () => {
+  it('remembers accepted incarnations across a restart and a power failure, and starts afresh if their file is damaged', () => {
     const disk = new SimDisk({ schedule: () => {}, random: () => 0 });
     disk.mkdir('/data');
     disk.syncDir('/');

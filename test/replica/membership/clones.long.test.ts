@@ -131,7 +131,7 @@ class Trial {
   }
 }
 
-it('a clone and its original never both vote, and lose no write', { timeout: 600_000 }, async () => {
+it('a cloned node and its original never both vote, and no write is lost', { timeout: 600_000 }, async () => {
   let [beside, acknowledged] = [0, 0];
   for (let seed = 1; seed <= seeds; seed++) {
     const trial = new Trial(seed);

@@ -68,7 +68,7 @@ function goOnAlone(cluster: SimCluster, one: SimNode): void {
   startAgain(cluster, one);
 }
 
-describe('an empty node that members of a cluster dial', () => {
+describe('an empty node that is dialled by members of an existing cluster', () => {
   it('does not bootstrap while asking them whether it is a member, however slow the network is', async () => {
     const { cluster, one } = await joined('slow claim');
     cluster.kill(one);
@@ -83,7 +83,7 @@ describe('an empty node that members of a cluster dial', () => {
     cluster.assertHealthy();
   });
 
-  it('bootstraps no cluster if it cannot ask them; it says so once, and joins when it can', async () => {
+  it('does not bootstrap while it cannot query those members, logs that once, and joins when it can', async () => {
     const { cluster, one } = await joined('cannot ask');
     cluster.kill(one);
     wipe(one);
@@ -104,7 +104,7 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it('does not bootstrap after a restart once a cluster has claimed it, and joins when that cluster has a majority', async () => {
+  it('does not bootstrap after a restart once a cluster has claimed it as a member, and joins when that cluster has a majority', async () => {
     const { cluster, one } = await joined('claimed before');
     const others = [2, 3, 4].map((id) => cluster.node(id));
     cluster.kill(one);
@@ -121,7 +121,10 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it.each([false, true])('retries saving a claim after a disk-full error, unless it has joined: %s', async (joins) => {
+  it.each([
+    false,
+    true,
+  ])("retries saving the cluster's claim on it after a disk-full error, unless it has joined: %s", async (joins) => {
     const { cluster, one } = await joined('claimed on a full disk');
     for (const id of joins ? [1] : [1, 3, 4]) cluster.kill(cluster.node(id));
     wipe(one);
@@ -135,7 +138,7 @@ describe('an empty node that members of a cluster dial', () => {
     expect(one.disk.exists('/data/claim')).toBe(!joins);
   });
 
-  it('still joins if it and the leader die after the old directory has left the cluster', async () => {
+  it('still joins if both it and the leader die after its old data directory was removed from the membership', async () => {
     const { cluster, one } = await joined('invited');
     cluster.kill(one);
     wipe(one);
@@ -172,7 +175,7 @@ describe('an empty node that members of a cluster dial', () => {
     }
   });
 
-  it('joins again if its bootstrap record is damaged, and the record of the others does not list it', async () => {
+  it('rejoins if its bootstrap record is damaged and it was not an initial member', async () => {
     const { cluster, one } = await joined('rotten founding');
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
     cluster.kill(one);
@@ -205,7 +208,7 @@ describe('an empty node that members of a cluster dial', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it('joins no other cluster that has begun at the address of a former member', async () => {
+  it("does not join an unrelated cluster that now runs at a former member's address", async () => {
     for (let seed = 0; seed < 4; seed++) {
       const cluster = await three(`former member ${seed}`);
       const [one, two] = [cluster.node(1), cluster.node(2)];
@@ -247,7 +250,7 @@ describe('an empty node that members of a cluster dial', () => {
     cluster.assertHealthy();
   });
 
-  it('bootstraps a cluster at the address of a former member, although the cluster there knows its id elsewhere', async () => {
+  it("bootstraps a new cluster at a former member's address, even if the old cluster lists its id at another address", async () => {
     const cluster = await three('an address used again');
     const node = cluster.node(3);
     cluster.kill(node);
@@ -279,7 +282,7 @@ describe('an empty node that members of a cluster dial', () => {
     expect(await cluster.ask(one, 'GET of')).toBe('"123"');
   });
 
-  it('asks each member that dials it once a second, however often they dial', async () => {
+  it('queries each dialling member at most once a second, however often that member dials', async () => {
     const { cluster, node } = await elsewhere('asks at its pace');
     let dialled = 0;
     const { network } = cluster.world;
@@ -359,7 +362,7 @@ describe('a node that lost its directory and started long before the others', ()
     return { cluster, one };
   }
 
-  it('gives up its own cluster if nothing was written there, and returns to the old one', async () => {
+  it('abandons the cluster that it bootstrapped if nothing was written to it, and rejoins the old cluster', async () => {
     for (const crashMs of [undefined, 0.1, 0.5, 2, 10]) {
       const { cluster, one } = await strayed(`stray ${crashMs}`, async () => {});
       const back = () => one.lines.some((line) => line.includes('nothing was written to this one'));
@@ -395,7 +398,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('returns to the old cluster with --peers for all members too, or stops if it has accepted writes', async () => {
+  it('rejoins the old cluster when --peers lists all members, or stops if it has accepted writes', async () => {
     for (const written of [false, true]) {
       const { cluster, one } = await strayed(`stray with --peers ${written}`, async (its, node) => {
         if (written) expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -408,7 +411,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('keeps the writes of a since-removed member, and stops until an operator decides', async () => {
+  it('stops until an operator decides if its new cluster has writes, even if they came through a since-removed member', async () => {
     const { cluster, one } = await strayed('stray with a guest', async (its, node) => {
       const guest = await joinedByFour(its);
       expect(await its.ask(guest, 'SET precious 1')).toBe('OK');
@@ -469,7 +472,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(await cluster.ask(one, 'GET a')).toBe('"old"');
   });
 
-  it('also stops if another node leads its own cluster, and only the old cluster serves', async () => {
+  it('stops even if it is a follower in its new cluster, so that only the old cluster serves', async () => {
     const { cluster, one } = await strayed('stray that follows', async (its, node) => {
       await joinedByFour(its);
       expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -491,7 +494,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.failure).not.toContain('rename');
   });
 
-  it('counts its own cluster as new although its disk was full at the bootstrap', async () => {
+  it('marks the cluster that it bootstrapped as new, even if the disk was full at that time', async () => {
     const cluster = new SimCluster('new on a full disk', kinds);
     const one = cluster.node(1);
     const freeSpace = refuseNotes([one], 'began');
@@ -504,7 +507,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.disk.exists('/data/began')).toBe(false);
   });
 
-  it('counts its own cluster as new until it has served for ten minutes', async () => {
+  it('marks the cluster that it bootstrapped as new until it has served for ten minutes', async () => {
     const cluster = await alone('newness');
     const one = cluster.node(1);
     await cluster.sleep(500_000);
@@ -516,7 +519,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.disk.exists('/data/began')).toBe(false);
   });
 
-  it('keeps its own cluster if that has data and has served for long, whenever the old members dial', async () => {
+  it('stays in its new cluster if that cluster has data and has served for a long time, whenever the old members dial', async () => {
     for (let seed = 0; seed < 12; seed++) {
       const { cluster, one } = await strayed(`stray at a start ${seed}`, async (its, node) => {
         expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -534,7 +537,7 @@ describe('a node that lost its directory and started long before the others', ()
 });
 
 describe('a member that was removed while it was away', () => {
-  it('stops even if it returns together with all others, which do not know yet what is committed', async () => {
+  it('stops even if all members restart together and do not yet know the commit index', async () => {
     const cluster = await three('removed, all back');
     const leader = await cluster.leader();
     const gone = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;
@@ -615,7 +618,7 @@ describe('a copy of a directory from before other nodes joined', () => {
     }
   });
 
-  it('also stops the node if the only other member was away, and cannot know what is committed', async () => {
+  it('stops the node even if the only other member was down and does not know the commit index', async () => {
     const cluster = await alone('old copy of two');
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const backup = one.disk.fork(one.diskOptions);
@@ -647,7 +650,7 @@ describe('the only voter of a cluster', () => {
   });
 });
 
-it('an old copy of the directory of one of two voters ignores how many voters another cluster has', async () => {
+it('a voter started from an old copy of its data directory ignores the voter count of an unrelated cluster', async () => {
   const cluster = await alone('voters of another cluster');
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   cluster.start(two, joining(1));

@@ -53,7 +53,7 @@ it('a full member record admits new ids by dropping as few of the oldest removed
 it.each([
   [false, 'is an old copy'],
   [true, undefined],
-])('an unknown voter in an uncommitted record proves an old copy only if no member was ever dropped (full: %s)', async (isFull, text) => {
+])('an unknown voter in an uncommitted member record marks the data directory as an old copy, unless the record is full (full: %s)', async (isFull, text) => {
   const cluster = await alone('forgotten voter');
   if (isFull) await fill(cluster);
   const node = cluster.node(1);

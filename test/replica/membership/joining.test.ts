@@ -54,7 +54,7 @@ describe('joining', () => {
     expect(lines.filter((line) => line.includes(' warn '))).toEqual([]);
   });
 
-  it('nodes join a cluster of one that has moved to another address than its bootstrap record has', async () => {
+  it('nodes can join a single-node cluster whose address has changed since the bootstrap', async () => {
     const cluster = await alone('moved before others join');
     const [old, moved] = [cluster.node(1), cluster.node(4)];
     cluster.kill(old);
@@ -86,7 +86,7 @@ describe('joining', () => {
     expect(told.filter((line) => line.includes(' warn '))).toEqual([]);
   });
 
-  it('a node that waits with --peers for a cluster that has already begun is told to use --join', async () => {
+  it('a node started with --peers after the cluster was bootstrapped is told to use --join', async () => {
     const cluster = await alone('late for the beginning');
     const two = cluster.node(2);
     cluster.start(two, initialMembers(cluster));
@@ -131,7 +131,7 @@ describe('joining', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it("later members repair the bootstrap node's damaged log, even if what remains of it lists no other member", async () => {
+  it("members that joined later repair the first node's damaged log, even if its intact part lists no other member", async () => {
     const cluster = await alone('rot of the founder');
     cluster.start(cluster.node(2), joining(1));
     cluster.start(cluster.node(3), joining(1));
@@ -187,7 +187,7 @@ describe('joining', () => {
     }
   });
 
-  it('the leader refuses the id of a member at another address, the address of another member, and a removed id', async () => {
+  it("the leader refuses a joining node that has another member's id or address, or a removed id", async () => {
     const cluster = await three('refusals');
     const identity = '00112233445566778899aabbccddeeff';
     const ask = (id: number, address: string) => change(cluster, { request: 'join', id, address, identity });
@@ -223,7 +223,7 @@ describe('joining', () => {
     expect(cut.failure).toBeUndefined();
   });
 
-  it('the leader dials at most 16 joining nodes at once, each one once, and tells the others to ask again', async () => {
+  it('the leader dials at most 16 joining nodes at a time, once each, and tells further nodes to retry', async () => {
     const cluster = await three('many ask');
     cluster.partition(cluster.node(5));
     const identity = '00112233445566778899aabbccddeeff';
@@ -238,7 +238,7 @@ describe('joining', () => {
     expect(await ask(30)).toMatchObject({ error: expect.stringContaining('is not found at its address') });
   });
 
-  it('a follower names the leader, and a node that is refused stops with the reason', async () => {
+  it('a follower redirects requests to the leader, and a node whose join is refused stops with the reason', async () => {
     const cluster = await three('follower');
     const leader = await cluster.leader();
     const follower = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;

@@ -40,7 +40,7 @@ describe('a voter', () => {
   it.each([
     ['is cut off', { id: 2, active: false, abstains: false }],
     ['repairs its log, for which commits without it are needed', { id: 2, active: true, abstains: true }],
-  ])('cannot be removed when the other one of the two that remain %s', (_why, other) => {
+  ])('cannot be removed if one of the two remaining voters %s', (_why, other) => {
     const verdict = (peers: readonly Partial<PeerStatus>[]) => removeGoal(leading(peers), 1, 3)(three);
     const third = { id: 3, active: true, abstains: false };
     expect(verdict([other, third])).toMatchObject({ kind: 'refused', again: true });
@@ -48,7 +48,7 @@ describe('a voter', () => {
   });
 });
 
-describe('the record of the members', () => {
+describe('the member record', () => {
   it('has the layout documented in the source', () => {
     const rows = drawing(readFileSync('src/replica/membership/members.ts', 'utf8'), 'directory identity; zeros');
     const at = (text: string) => rows.filter((row) => row.text.startsWith(text)).map(({ offset }) => offset);
@@ -107,7 +107,7 @@ describe('a membership change', () => {
     return settle(to, afterJointChange(to));
   }
 
-  it('leads from initial members through learners and voters to removed members, and Raft accepts each one', () => {
+  it('takes a node from learner to voter to removed, and Raft accepts each configuration', () => {
     const learners = settle(three, withLearner(three, 4, 'host4:80', identityOf(4)));
     expect(membershipOf(learners)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [4] });
     const joint = withPromoted(learners, [4]);
@@ -152,7 +152,7 @@ describe('a membership change', () => {
 });
 
 describe('the membership that a node uses', () => {
-  it('is the recorded one, excluding its own id if that is listed with another data directory', () => {
+  it('follows the member record, but excludes the node itself if its id is listed with another data directory', () => {
     const of = (id: number, identity: number) => membershipFor(three, id, identityOf(identity));
     expect(of(2, 2)).toEqual({ voters: [1, 2, 3], outgoing: [], learners: [] });
     expect(of(2, 9)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });

@@ -113,7 +113,7 @@ describe('a new data directory that replaces a lost one', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it('is not admitted while the others have no majority, and is admitted once they have', async () => {
+  it('is not admitted while the other members have no majority, and is admitted once they have', async () => {
     const cluster = await three('lost two');
     const leader = await cluster.leader();
     const [other, lost] = cluster.nodes.filter(({ id }) => id !== leader.id && id < 4) as [SimNode, SimNode];
@@ -145,7 +145,7 @@ describe('a new data directory that replaces a lost one', () => {
     expect(told()).toContain(`the node at node${leader.id}:8080 knows node ${lost.id}`);
   });
 
-  it('is admitted even if the node dies after the old directory has left and before the new one has joined', async () => {
+  it('is admitted even if the node dies between the removal of the old directory and the addition of the new one', async () => {
     const cluster = await three('dies between');
     const leader = await cluster.leader();
     const lost = cluster.nodes.slice(0, 3).find((node) => node !== leader)!;
@@ -168,7 +168,7 @@ describe('a new data directory that replaces a lost one', () => {
     expect(await cluster.ask(lost, 'GET begun')).toBe('"1"');
   });
 
-  it('is admitted for a node that had joined later, too', async () => {
+  it('is also admitted for a node that was not an initial member', async () => {
     const cluster = await alone('lost joiner');
     for (const id of [2, 3]) cluster.start(cluster.node(id), joining(1));
     await voters(cluster, [1, 2, 3]);
@@ -220,7 +220,7 @@ describe('a member that was away', () => {
     expect(await cluster.ask(away, 'GET while')).toBe('"away"');
   });
 
-  it('gets the log from a leader that it does not know, although its own log has a later change', async () => {
+  it('catches up from an unknown leader, even if its own log has a later membership change', async () => {
     const cluster = await three('later change');
     const away = await cluster.leader();
     const others = [1, 2, 3].filter((id) => id !== away.id);

@@ -46,7 +46,7 @@ async function failureOf(cluster: SimCluster, node: SimNode): Promise<string> {
 const allAway = { 1: 'new1', 2: 'new2', 3: 'new3' };
 
 describe('--moved', () => {
-  it('retries writing its notes after a disk-full error, and completes only then', async () => {
+  it('retries writing its marker files after a disk-full error, and completes the move only afterwards', async () => {
     const cluster = await begun('full disk');
     const node = relocate(cluster, { 2: 'new2' })[0]!;
     node.disk.unlink('/data/others');
@@ -96,7 +96,7 @@ describe('--moved', () => {
     await expectServing(cluster);
   });
 
-  it('links all members given one hint address each, so that any member may then fail', async () => {
+  it("connects all members when each is given only one peer's new address, so that any member may then fail", async () => {
     const cluster = await begun('one hint');
     const [one, ...others] = relocate(cluster, allAway);
     startAgain(cluster, one!, { moved: true, peers: undefined, join: ['new2:8080'] });
@@ -150,7 +150,7 @@ describe('--moved', () => {
 });
 
 describe('a moved node', () => {
-  it('dials only its hints, so copies of two directories leave the original cluster alone', async () => {
+  it('dials only the addresses that it was given, so copies of two data directories do not contact the original cluster', async () => {
     const cluster = await begun('drill');
     const copies = [1, 2].map((id) => copyOf(cluster, cluster.node(id), `drill${id}`));
     const packets = new Set<string>();
@@ -174,7 +174,7 @@ describe('a moved node', () => {
     expect(packets.filter((what) => /drill2 node/.test(what))).toEqual([]);
   });
 
-  it('does not dial a hint in another cluster, and keeps its data', async () => {
+  it('does not link to a given address that belongs to another cluster, and keeps its data', async () => {
     const cluster = await begun('foreign');
     const foreign = copyOf(cluster, cluster.node(1), 'foreign');
     foreign.disk = new SimDisk(foreign.diskOptions);
@@ -220,7 +220,7 @@ describe('a moved node', () => {
   });
 });
 
-describe('a copy of a directory', () => {
+describe('a node started from a copy of a data directory', () => {
   /** Node 3 still has its links, and its vote. */
   async function expectUndisturbed(cluster: SimCluster): Promise<void> {
     expect(hasLogged(cluster.node(3), 'refused by')).toBe(false);
@@ -229,7 +229,7 @@ describe('a copy of a directory', () => {
     await expectServing(cluster, cluster.nodes.slice(1));
   }
 
-  it('stops if any member still hears the original', async () => {
+  it('stops if any member can still reach the original node', async () => {
     const cluster = await begun('answers');
     const [one, two, three] = cluster.nodes as [SimNode, SimNode, SimNode];
     cluster.world.network.partition([two.host], [three.host]);
@@ -240,7 +240,7 @@ describe('a copy of a directory', () => {
     await expectUndisturbed(cluster);
   });
 
-  it('does not displace the original without the flag either', async () => {
+  it('does not displace the original node when started without --moved', async () => {
     const cluster = await begun('no flag');
     const copy = copyOf(cluster, cluster.node(3), 'copy');
     cluster.start(copy, { peers: undefined });

@@ -32,8 +32,8 @@ describe('an old copy of a data directory', () => {
   });
 });
 
-describe("a copy of a running node's data directory that is put back under the same leader", () => {
-  it('is repaired once the leader relies on an entry that it lacks, even if it is put back twice', async () => {
+describe('a data directory that is rolled back to a copy taken while the node ran, under the same leader', () => {
+  it('is repaired once the leader finds an acknowledged entry missing, even after a second rollback', async () => {
     const cluster = await three('a copy under the leader');
     const leader = await cluster.leader();
     const third = cluster.nodes.find((node) => node !== leader && node.id < 4)!;

@@ -129,7 +129,7 @@ class Fixture {
 const without2 = afterJointChange(withoutMember(three, 2, 'removed'));
 
 describe('the active member record', () => {
-  it('is the one in the snapshot before the log, even while the store is empty because it loads that snapshot', async () => {
+  it('comes from the snapshot, even while the store is still loading that snapshot', async () => {
     const fixture = new Fixture(4);
     fixture.first = 101;
     fixture.snapshotIndex = 100;
@@ -145,7 +145,7 @@ describe('the active member record', () => {
     expect([roster.own?.id, roster.isRemoved]).toEqual([4, false]);
   });
 
-  it('is the newest one in the log at startup, and Raft gets every record except entry 1', async () => {
+  it('is the newest record in the log at startup, and Raft gets every member record except that of entry 1', async () => {
     const four = withLearner(three, 4, addressOf(4), identityOf(4));
     const { roster } = await new Fixture(1)
       .append(three)
@@ -222,8 +222,8 @@ describe('the active member record', () => {
   });
 });
 
-describe('the node accepts', () => {
-  it('members that the record lists, by id and directory, and no other cluster', async () => {
+describe("the roster's check of a connecting peer", () => {
+  it('accepts members listed with their id and data directory, and refuses other clusters', async () => {
     const fixture = await new Fixture(1).append(three).start();
     expect(fixture.check(2)).toBeUndefined();
     expect(fixture.check(2, { bootstrap: undefined })).toBeUndefined();
@@ -232,7 +232,7 @@ describe('the node accepts', () => {
     expect(fixture.check(2, { bootstrap: { ...bootstrap, clusterId: identityOf(9) } })).toContain('another cluster');
   });
 
-  it('a removed member for a moment, so that it learns of its removal, and refuses it after that', async () => {
+  it('accepts a removed member briefly, so that it learns of its removal, and then refuses it', async () => {
     const fixture = await new Fixture(1).append(three).start();
     fixture.change(withoutMember(three, 2, 'removed'));
     expect(fixture.check(2)).toBeUndefined();
@@ -248,7 +248,7 @@ describe('the node accepts', () => {
     expect(fixture.roster.peers.map(({ id }) => id)).toEqual([3]);
   });
 
-  it('no removed member once another directory has its id', async () => {
+  it('refuses a removed member once another data directory has its id', async () => {
     const fixture = await new Fixture(1).append(three).start();
     const out = afterJointChange(withoutMember(three, 2, 'invited'));
     fixture.change(out);
@@ -259,7 +259,7 @@ describe('the node accepts', () => {
     expect(fixture.check(2, { folder: 1 })).toBeUndefined();
   });
 
-  it('only requests from members with a newer record', async () => {
+  it('admits an unlisted peer, for requests only, if that peer has a newer member record', async () => {
     const fixture = await new Fixture(3).append(three).start();
     // Node 4 joined and node 2 got another directory while this node was away.
     expect(fixture.check(4, { members: 8 })).toBeUndefined();
@@ -279,7 +279,7 @@ describe('the node accepts', () => {
     expect(fixture.check(2, { folder: 1, members: 8 })).toBeUndefined();
   });
 
-  it('requests from members with an earlier record, while the active record is still uncommitted', async () => {
+  it('admits an unlisted peer with an older member record, for requests only, while the active record is uncommitted', async () => {
     const fixture = new Fixture(1).append(three).append().append(without2).append().append().append(without2);
     await fixture.start();
     expect(fixture.check(4, { members: 4 })).toBeUndefined();
@@ -292,7 +292,7 @@ describe('the node accepts', () => {
     expect(fixture.check(5, { members: 4 })).toContain('no member 5');
   });
 
-  it('no node that is only invited', async () => {
+  it('refuses a node that is invited but has not joined', async () => {
     const fixture = await new Fixture(1).append(three).start();
     fixture.change(withInvited(three, 4, addressOf(4)));
     expect(fixture.check(4)).toContain('node 4 is invited');

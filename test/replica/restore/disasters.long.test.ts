@@ -166,5 +166,5 @@ async function play(seed: number): Promise<void> {
 }
 
 describe.each(seeds)('seed %i', (seed) => {
-  it('one new cluster serves, with all its data, and no directory is discarded', () => play(seed));
+  it('exactly one new cluster serves, with all its data, and no data directory is discarded', () => play(seed));
 });

@@ -78,7 +78,7 @@ describe('after a restore, the other nodes join', () => {
     await expectOneCluster(cluster);
   });
 
-  it('although the recovered node has --moved, and has to call an empty node 1', async () => {
+  it('even if the recovered node runs with --moved and has to contact an empty node 1 first', async () => {
     const cluster = await running('moved', 3, (made) => {
       made.optionsOf = usualFlags['--join']!;
     });
@@ -146,7 +146,9 @@ describe('two clusters never both serve', () => {
     expect(await cluster.ask(second, 'MGET begun a')).toBe('["1",null]');
   });
 
-  it.each([1, 2])('node %i answers neither a stale read nor CHANGES while it waits', async (id) => {
+  it.each([
+    1, 2,
+  ])('restored node %i answers neither a stale read nor CHANGES while it waits for a majority', async (id) => {
     const { cluster, backup } = await savedAndLost('stale');
     const node = cluster.node(id);
     await restore(cluster, node, backup);
@@ -188,7 +190,7 @@ describe('two clusters never both serve', () => {
     expect(stopped.length).toBeGreaterThanOrEqual(2);
   });
 
-  it('a restored node stops if a member of the old cluster runs, which continues', async () => {
+  it('a restored node stops if it finds a running member of the old cluster, and the old cluster keeps serving', async () => {
     for (const flags of [{}, aloneOptions]) {
       const cluster = await running('production');
       const node = cluster.node(3);
@@ -203,7 +205,7 @@ describe('two clusters never both serve', () => {
   });
 
   describe.each(['recovered', 'restored'])('with a %s cluster', (how) => {
-    it('old members that meet it stop, and delete nothing', async () => {
+    it('members of the old cluster stop when they contact it, and delete nothing', async () => {
       const cluster = await running(`return ${how}`);
       const [node, ...old] = cluster.nodes as [SimNode, SimNode, SimNode];
       const backup = await backupOf(cluster, node);

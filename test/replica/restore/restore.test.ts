@@ -99,7 +99,7 @@ describe('a restore', () => {
 });
 
 describe('a recovery', () => {
-  it('applies the whole log, lets time pass, and keeps the old files', async () => {
+  it('applies the whole log, counts the downtime against TTLs, and keeps the old files', async () => {
     const cluster = await running('whole log');
     const node = await cluster.leader();
     await cluster.ask(node, 'SET lock 1 EX 30');
@@ -221,7 +221,7 @@ describe('a crash at any step', () => {
     }
   });
 
-  it('of a restore leaves nothing that serves without the data, and the command can be repeated', async () => {
+  it('of a restore never leaves a node that serves incomplete data, and the command can be repeated', async () => {
     const { cluster, backup } = await savedAndLost('crash');
     const node = cluster.node(1);
     for (const disk of await crashes(node, () => restore(cluster, node, backup))) {

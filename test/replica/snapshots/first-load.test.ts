@@ -38,7 +38,10 @@ it('startup reads each snapshot block once, and rereads no log entry that the sn
   expect(told(node, 'loading')).toEqual([]);
 });
 
-it.each(['wasm', 'js'] as const)('forgets what it has loaded of a damaged snapshot (%s)', async (store) => {
+it.each([
+  'wasm',
+  'js',
+] as const)('discards the partly loaded state when a snapshot turns out to be damaged (%s)', async (store) => {
   const { cluster, node } = await killed([store, 'js', 'js']);
   node.disk.flipBit(`${directory}/${files(node, '.snap')[0]}`, 8 * 7.5 * BLOCK_BYTES);
   cluster.partition(node);
@@ -52,7 +55,7 @@ it.each(['wasm', 'js'] as const)('forgets what it has loaded of a damaged snapsh
   cluster.assertHealthy();
 });
 
-it('shows the progress of a long load, and keeps few connections waiting for it', async () => {
+it('logs the progress of a slow snapshot load, and limits the connections that wait for it', async () => {
   const { cluster, node } = await killed(['wasm']);
   const envOf = node.host.env.bind(node.host);
   node.host.env = (disk) => {

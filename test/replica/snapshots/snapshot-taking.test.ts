@@ -27,7 +27,7 @@ function taking(hasSpace: boolean) {
 it.each([
   ['there is free space', true],
   ['there is hardly any', false],
-])('the log keeps the entries that are not applied yet, even behind an installed snapshot, where %s', (_, hasSpace) => {
+])('compaction keeps unapplied entries, even if an installed snapshot covers them, where %s', (_, hasSpace) => {
   const { store, compacted, tick } = taking(hasSpace);
   tick();
   expect(compacted).toEqual([50]);
@@ -88,7 +88,7 @@ it.each([
   expect(taking.isInProgress).toBe(true);
 });
 
-it('a snapshot advances four times as fast as the log', () => {
+it('a snapshot is written four times as fast as the log grows', () => {
   const { taking, log, step } = started(5);
   log.logBytes++;
   taking.tick();
@@ -108,7 +108,7 @@ it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins durin
 });
 
 describe('On a disk with little free space', () => {
-  it('a snapshot is smaller than the logical size, but larger than the assumed minimum share of it', () => {
+  it("a snapshot's size lies between the assumed minimum fraction of the logical size and the logical size", () => {
     for (let data = 1; data < 300_000; data++) {
       const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
       const share = entry / logicalSize(data, 0);

@@ -156,7 +156,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     expect(told(leader, `node ${far.id} gets the snapshot`).length).toBeGreaterThan(1);
   });
 
-  it('continues with the chunks that it has after a power loss', async () => {
+  it('resumes the transfer from its stored chunks after a power loss', async () => {
     const { cluster, far } = await scene('power', { large: true });
     cluster.world.network.conditions = { ...cluster.world.network.conditions, bytesPerMs };
     cluster.heal();
@@ -168,7 +168,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     expect(told(far, 'goes on with byte').length).toBe(1);
   });
 
-  it('gets the rest from the next leader when the first one dies', async () => {
+  it('gets a snapshot from the next leader if the sending leader dies', async () => {
     const { cluster, leader, far, third } = await scene('leader', { large: true });
     cluster.world.network.conditions = { ...cluster.world.network.conditions, bytesPerMs };
     cluster.heal();
@@ -233,7 +233,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it('gets another attempt when its disk was full', async () => {
+  it('is sent the snapshot again after a disk-full error', async () => {
     const { cluster, far } = await scene('full');
     far.disk.fail('write', 1, 'full', (path) => path.endsWith('.part'));
     cluster.heal();
@@ -266,7 +266,7 @@ describe('a follower that needs entries which the log no longer has', () => {
 });
 
 describe('a node that crashes while it gets a snapshot', () => {
-  it('starts again and catches up, whatever the moment from the first chunk to the end of the load', async () => {
+  it('restarts and catches up, wherever the crash falls between the first chunk and the end of the load', async () => {
     const order = ['on its way', 'begun', 'installed', 'loaded'];
     for (const [number, phase] of order.entries()) {
       for (const later of [0, 2, 7]) {
@@ -327,14 +327,14 @@ describe('A leader that sends a snapshot from a small disk', () => {
     return { cluster, leader, far, third, replies: [...replies], isLoaded };
   }
 
-  it('hands over to a member that is up to date: clients notice nothing, and the snapshot arrives', async () => {
+  it('transfers leadership to an up-to-date member, without client errors, and the snapshot still arrives', async () => {
     const { cluster, leader, third, replies, isLoaded } = await sending('one small', (node, first) => node === first);
     expect([replies, isLoaded()]).toEqual([['OK'], true]);
     expect([await cluster.leader(), told(leader, 'is full').length]).toEqual([third, 1]);
     await allIsWell(cluster);
   });
 
-  it('gives up the old snapshot when the others have no more free space: clients notice nothing', async () => {
+  it('switches to a newer snapshot, without client errors, if the other members are also short of space', async () => {
     const { cluster, leader, far, third, replies } = await sending('all small', () => true);
     expect(replies).toEqual(['OK']);
     expect([...told(leader, 'gets a newer snapshot'), ...told(third, 'gets a newer snapshot')]).not.toEqual([]);

@@ -65,7 +65,7 @@ describe('a single node', () => {
     expect(new LogTime(clock, { ...log, snapshot: undefined }).stamp(1)).toBe(0);
   });
 
-  it('takes the snapshot later when there was no space, and refuses no write meanwhile', async () => {
+  it('retries a snapshot that failed for lack of disk space, and refuses no write meanwhile', async () => {
     const cluster = await started('no room', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     node.disk.fail('write', 1, 'full', (path) => path.includes('.snap'));

@@ -92,7 +92,7 @@ describe('keys with a deadline', () => {
     cluster.assertHealthy();
   });
 
-  it('do not expire while there is no leader, and do so under the next one', async () => {
+  it('do not expire while there is no leader, but expire once a new leader is elected', async () => {
     const cluster = await start('leader');
     expect(await cluster.ask(cluster.nodes[0]!, 'SET a 1 PX 20000')).toBe('OK');
     const old = await leaderOf(cluster);

@@ -13,7 +13,7 @@ function setUp() {
   return { pass };
 }
 
-describe('the clock of leases', () => {
+describe('the lease clock', () => {
   it('runs like the monotonic clock, however often it is read', () => {
     const { pass } = setUp();
     let passed = 0;
@@ -21,7 +21,7 @@ describe('the clock of leases', () => {
     expect(passed).toBeCloseTo(300);
   });
 
-  it('counts the time for which the monotonic clock stood still', () => {
+  it('includes time during which the monotonic clock was stopped, as in a system suspend', () => {
     const { pass } = setUp();
     expect(pass(1, 5_000)).toBeGreaterThan(4_990);
     expect(pass(10)).toBeCloseTo(10);
@@ -31,7 +31,7 @@ describe('the clock of leases', () => {
     expect(passed).toBeGreaterThan(390);
   });
 
-  it('never goes back, and notices a sleep after the wall clock was set back', () => {
+  it('never goes backwards, and still detects a suspend after the wall clock was set back', () => {
     const { pass } = setUp();
     expect(pass(10, -100_000)).toBeCloseTo(10);
     expect(pass(0, 400)).toBeGreaterThan(390);

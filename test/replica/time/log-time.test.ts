@@ -54,7 +54,7 @@ describe('the log time of a new leader', () => {
     expect([time.now(3), time.age(3)]).toEqual([79_010, 10]);
   });
 
-  it('counts from the arrival of the last entry, even if that replaced another one', () => {
+  it('is measured from the arrival of the last entry, even if that entry replaced a conflicting one', () => {
     const { state, time, hears } = setUp();
     Object.assign(state, { index: 5, term: 2, logTime: 70_000 });
     hears(9_000);

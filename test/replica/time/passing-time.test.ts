@@ -24,7 +24,7 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
 }
 
 describe('an empty entry that advances log time', () => {
-  it('is appended by the leader when its last entry is old, however many requests come', () => {
+  it("is appended only once when the leader's last entry is old, however many requests ask for it", () => {
     const { state, time } = setUp('leader');
     for (state.age of [0, 50, 100]) time.requestRecentEntry();
     expect(state.did).toEqual([]);
@@ -34,7 +34,7 @@ describe('an empty entry that advances log time', () => {
     expect(time.now).toBe(5_000);
   });
 
-  it('is not appended after one that is not committed yet', () => {
+  it('is not appended while the previous entry is uncommitted', () => {
     const { state, time } = setUp('leader');
     Object.assign(state, { age: 60_000, commit: 6 });
     time.requestRecentEntry();
@@ -55,7 +55,7 @@ describe('an empty entry that advances log time', () => {
     expect(state.did).toEqual(['appendResponse']);
   });
 
-  it('is requested from the leader by other nodes, and not without a leader', () => {
+  it('is requested from the leader by followers, and is not requested while there is no leader', () => {
     const { state, time } = setUp('follower', 2);
     time.requestRecentEntry();
     expect([time.now, state.did]).toEqual([undefined, ['asked 2']]);

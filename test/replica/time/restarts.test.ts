@@ -53,7 +53,7 @@ it.each([1, 3])('a clean rolling restart of %i nodes extends a TTL by at most 1 
   expect(added).toBeLessThan(1_000);
 });
 
-it('an idle cluster writes no time entries just for retry sessions, or on full disks', async () => {
+it('an idle cluster writes no entries to advance log time if only sessions have TTLs, or if the disks are full', async () => {
   const cluster = await started(1);
   const node = cluster.node(1);
   async function entriesWhileIdle(): Promise<number> {

@@ -22,7 +22,7 @@ async function appliedBy(cluster: SimCluster): Promise<number> {
 
 describe('the time to live that a client sees', () => {
   for (const read of ['quorum', 'lease', 'stale'] as const) {
-    it(`falls on every node while no client writes, with --read ${read}`, async () => {
+    it(`decreases on every node while no client writes, with --read ${read}`, async () => {
       const cluster = await start(`falls ${read}`, { read });
       expect(await cluster.ask(cluster.node(2), 'SET lock a PX 20000')).toBe('OK');
       const written = cluster.now;
@@ -83,7 +83,7 @@ describe('empty entries that advance log time', () => {
     expect(await appliedBy(cluster)).toBe(before + 16);
   });
 
-  it('are about ten a second when many clients ask all nodes repeatedly', async () => {
+  it('are limited to about ten per second when many clients keep reading TTLs on all nodes', async () => {
     const cluster = await start('loop');
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 3600000')).toBe('OK');
     let replies = 0;

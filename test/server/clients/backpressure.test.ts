@@ -37,7 +37,7 @@ it.each([
   ['EXEC', 'wasm', resp('MULTI', 'SET a 1', four, 'EXEC')],
   ['GETEX', 'wasm', resp(...Array(4).fill('GETEX k PERSIST'))],
   ['scripts that write', 'wasm', resp("EVAL redis.call('incr','n')return\tredis.call('mget','k','k','k','k') 0")],
-] as const)('%s wait for unread replies beyond the request timeout (%s)', async (_, store, requests) => {
+] as const)('%s do not time out while unread replies hold them back (%s)', async (_, store, requests) => {
   const { cluster, node, leasedBytes, send } = await start(store);
   const clients = [];
   for (let i = 0; i < 20; i++) {
@@ -64,7 +64,7 @@ it('queues writes with long replies beyond the request timeout without failing t
   expect(await cluster.ask(node, 'GET n')).toBe('"40"');
 });
 
-it('closes stalled clients once others wait, and keeps one that reads slowly', async () => {
+it('closes stalled clients once other clients wait for memory, but keeps a client that reads slowly', async () => {
   const { cluster, node, send } = await start();
   const seven = 'MGET k k k k k k k\n';
   const slow = send(seven);

@@ -70,7 +70,7 @@ describe('CHANGES', () => {
   it.each([
     'leader',
     'follower',
-  ] as const)('kubernetes 89488: a %s that is cut off does not say that nothing has changed', async (role) => {
+  ] as const)('kubernetes 89488: a partitioned %s returns an error instead of an empty change list', async (role) => {
     const all = await started();
     const { cluster, now, poll } = all;
     const node = all[role];
@@ -83,7 +83,7 @@ describe('CHANGES', () => {
     expect(await poll(node, '0 begun').answered()).toContain('["set","begun","1",');
   });
 
-  it('is answered when its node stops', async () => {
+  it('gets ERR stopping at once when its node stops', async () => {
     const { cluster, follower, poll } = await started();
     const sent = poll(follower, 'NOW WAIT 6000 k');
     await cluster.sleep(50);

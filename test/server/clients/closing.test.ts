@@ -76,7 +76,7 @@ describe('a connection that has to log in', () => {
 it.each([
   ['alone', ['CLIENT KILL TYPE normal']],
   ['in a transaction', ['MULTI', 'SET a 1', 'CLIENT KILL TYPE normal', 'EXEC']],
-])('a client that is killed %s no longer counts, although it keeps its end open', async (_, commands) => {
+])('a client that is killed %s no longer counts as connected, even if it keeps its socket open', async (_, commands) => {
   const cluster = new SimCluster('killed', ['wasm']);
   const admin = await started(cluster);
   let hasFin = false;

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ConnectionLimiter } from '../../../src/server/clients/connection-limiter.js';
 import { three } from '../../support/sim-clusters.js';
 
-it('one line reports thousands of clients that were turned away, and the next comes after ten minutes', () => {
+it('thousands of rejected clients are summarized in one log line, at most every ten minutes', () => {
   const lines: string[] = [];
   const log = (_: string, text: string) => void lines.push(text);
   const limiter = new ConnectionLimiter({ maxConnections: 192, maxFiles: 256, log });

@@ -148,7 +148,7 @@ describe('unread replies', () => {
     expect(slow.got).toBeGreaterThan(before + mebibyte);
   });
 
-  it('of 400 clients together stay near the pool size when each reply is short', () => {
+  it("of 400 clients stay near the memory pool's size in total, if each reply is short", () => {
     const { connect, say } = setUp();
     const clients = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
     for (const socket of clients) {

@@ -71,7 +71,7 @@ it.each(seeds)("kernel reads match the executor's replies at page format boundar
     await compare(client, [...ofKey(key), ...ofFields(key, ['f']), ['HGETALL', key], ['SMEMBERS', key]]);
 });
 
-it('lists a hash correctly as it outgrows insertion order, and then its head record', async () => {
+it('lists a hash correctly as it grows too large to keep insertion order, and then too large for its head record', async () => {
   const client = new RawClient(await Queues.start('growth'), 1);
   await client.ask(['HSET', 'h', ...times(126, (n) => [`${999 - n}`, 'v']).flat()]);
   for (const field of ['a', 'b', 'c', ...[252, 253].map((length) => `d ${'v'.repeat(length)}`), 'a vv', 'e']) {
@@ -100,14 +100,14 @@ it.each([
   ['HGET h f', 'HSET h f 1'],
   ['SET k 1', 'HGET h f'],
   ['HGET h f', 'SET k 1'],
-])('keeps a pipeline of %s and %s in few commits', async (...pair) => {
+])('executes a pipeline that mixes %s and %s in only a few log entries', async (...pair) => {
   const cluster = await Queues.start('commits');
   const before = await cluster.entries();
   await new RawClient(cluster, 2).ask(...times(500, () => pair).flat());
   expect((await cluster.entries()) - before).toBeLessThanOrEqual(8);
 });
 
-it('tracks the keys of each kind of read', async () => {
+it('client tracking registers the keys of every kind of kernel read', async () => {
   const cluster = await Queues.start('tracked');
   const client = new RawClient(cluster, 2);
   const reads = ['GET a', 'MGET b c', 'STRLEN d', 'GETRANGE e 0 1', 'EXISTS f g', 'TYPE h', 'TTL i', 'HGET j k'];
@@ -116,7 +116,7 @@ it('tracks the keys of each kind of read', async () => {
   expect((await client.ask()).join('').match(/^\w$/gm)).toEqual([...'abcdefghij']);
 });
 
-it('counts each database exactly, through expiry, flushes and a restart', async () => {
+it('keeps an exact key count per database through expiry, flushes and a restart', async () => {
   const cluster = await Queues.start('sizes', { snapshotLogBytes: 65_536, segmentBytes: 65_536 });
   const { random } = cluster;
   const databases = [0, 1, 15];

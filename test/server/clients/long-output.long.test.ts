@@ -124,7 +124,7 @@ describe('a long reply', () => {
     expect(await count('XREADGROUP GROUP g c STREAMS s 0')).toBe(31);
   });
 
-  it('waits for the memory of clients that are reading, but not of one that never reads', async () => {
+  it('waits for memory held by clients that are reading, but not by a client that never reads', async () => {
     const cluster = await Queues.start('budget', small);
     const clients = Array.from({ length: 5 }, () => connect(cluster));
     for (const client of clients) {
@@ -194,7 +194,9 @@ describe('a slow subscriber', () => {
     return subscriber;
   }
 
-  it.each([1, 2])('is closed when the waits of a publisher on node %i add up to a second', async (id) => {
+  it.each([
+    1, 2,
+  ])('is disconnected once it has delayed a publisher on node %i for a total of one second', async (id) => {
     const cluster = await Queues.start('slow', small);
     const [aside, slow, fast] = [await subscribe(cluster, 'd'), await subscribe(cluster), await subscribe(cluster)];
     const text = 'v'.repeat(2 * MIB);
@@ -216,7 +218,7 @@ describe('a slow subscriber', () => {
     await aside.gets(message(text).replace('c', 'd'));
   });
 
-  it('keeps its connection while no request waits for its bytes', async () => {
+  it('stays connected as long as no request needs the memory of its unread messages', async () => {
     const cluster = await Queues.start('harmless', small);
     const slow = await subscribe(cluster);
     const readers = [connect(cluster), connect(cluster), connect(cluster)];
@@ -230,7 +232,7 @@ describe('a slow subscriber', () => {
     await slow.gets(message('v'.repeat(3 * MIB)));
   });
 
-  it('of short messages delays deferred reads for a second', async () => {
+  it('with a backlog of short messages delays deferred reads for about a second, and is then disconnected', async () => {
     const cluster = await Queues.start('short', small);
     await cluster.run(`SET k ${element}`);
     (await subscribe(cluster)).socket.pause();
@@ -260,7 +262,7 @@ describe('a streamed read', () => {
     return { cluster, client };
   }
 
-  it('shows one state, keeps its place in the pipeline, and needs no thread', async () => {
+  it('returns a consistent snapshot, keeps its place in the pipeline, and needs no thread', async () => {
     const onThread = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
     const { cluster, client } = await stalled();
     await cluster.run('SETRANGE k 0 changed');

@@ -28,7 +28,10 @@ it.each([
   expect(invalidated(await client.ask())).toBe(tracked);
 });
 
-it.each(['', ' BCAST'])("NOLOOP%s omits exactly the client's own writes", async (mode) => {
+it.each([
+  '',
+  ' BCAST',
+])("NOLOOP%s suppresses invalidations for the client's own writes, and for no others", async (mode) => {
   const { random } = cluster;
   const remote = new RawClient(cluster, 3);
   await client.ask('HELLO 3', `CLIENT TRACKING ON NOLOOP${mode}`);
@@ -88,7 +91,7 @@ it('CLIENT REPLY SKIP skips one reply, on every execution path', async () => {
   expect(await client.ask('CLIENT REPLY SKIP', 'RESET', 'PING')).toEqual(['+PONG\r\n']);
 });
 
-it('sends only pushes while replies are off', async () => {
+it('sends only push messages after CLIENT REPLY OFF', async () => {
   await client.ask('HELLO 3');
   const silent = commands('CLIENT REPLY OFF; INCR n; CLIENT REPLY SKIP; SADD s x; NOSUCH; SUBSCRIBE c; PUBLISH c m');
   const replies = await client.ask(...silent, 'CLIENT REPLY ON', 'INCR n', 'CLIENT REPLY OFF', 'RESET');

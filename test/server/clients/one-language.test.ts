@@ -59,7 +59,7 @@ it('gives every Redis command a one-line reply, and refuses them all with --stor
 it.each([
   ['in a round', ''],
   ['on a thread', 'for i = 1, 3e6 do end'],
-])('answers ERR to a script that fails %s only if it has had no effect', async (_, delay) => {
+])('a script that fails %s gets ERR only if it has had no effect', async (_, delay) => {
   const failing = (call: string) => `EVAL "${delay} redis.call(${call}) return redis.error_reply('TRYAGAIN no')" 0`;
   const thrown = `EVAL "${delay} redis.call('DEL', 'f') error('no')" 0`;
   const calls = ["'GET', 'f'", "'PUBLISH', 'f', 1", "'SET', 'f', 1"];

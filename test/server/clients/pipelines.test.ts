@@ -64,7 +64,10 @@ async function expectAll(cluster: SimCluster, client: BlockingClient, output: st
   expect(client.text === output).toBe(true);
 }
 
-describe.each(['line', 'resp'] as const)('a pipeline that is written before it is read (%s)', (protocol) => {
+describe.each([
+  'line',
+  'resp',
+] as const)('a pipeline that the client sends in full before reading any reply (%s)', (protocol) => {
   const format = formats[protocol];
 
   it('gets all its replies in order, if its values are long', async () => {
@@ -94,10 +97,10 @@ describe.each(['line', 'resp'] as const)('a pipeline that is written before it i
   });
 });
 
-describe('a client that sends more than its share of the budget', () => {
+describe('a client that sends more than its share of the memory budget', () => {
   const flood = pairs(200, 'flood');
 
-  it('is not read further, delays no other pipeline, and is closed after 30 s with a line in the log', async () => {
+  it('is no longer read from, delays no other pipeline, and is disconnected after 30 s with a log message', async () => {
     const cluster = await started('flood');
     // The second one finds the whole budget free again.
     for (const round of [1, 2]) {
@@ -130,7 +133,7 @@ describe('a client that sends more than its share of the budget', () => {
     await expectAll(cluster, client, flood.output);
   });
 
-  it('is closed before a smaller pipeline that lacks space because of it', async () => {
+  it('is disconnected first when a smaller pipeline needs the memory that it holds', async () => {
     const cluster = await started('two');
     const flooder = new BlockingClient(cluster, flood.input, false);
     await cluster.sleep(100);
@@ -141,7 +144,7 @@ describe('a client that sends more than its share of the budget', () => {
   });
 });
 
-it('a subscriber that does not read is closed, and the log names its own limit', async () => {
+it('a subscriber that does not read is disconnected, and the log names the subscriber output limit', async () => {
   const cluster = await started('subscriber');
   const subscriber = new BlockingClient(cluster, respRequest(['SUBSCRIBE', 'news']), false);
   const publisher = cluster.client(cluster.node(1), 'resp');

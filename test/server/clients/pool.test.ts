@@ -36,7 +36,7 @@ it('the memory pool completes all growing requests in any order, and lets only t
   fc.assert(property, { seed: 89, numRuns: 300 });
 });
 
-it('lets no later reservation overtake one that waits', () => {
+it('the memory pool grants waiting reservations in arrival order', () => {
   const { pool, settle } = newPool(100);
   const leases = [new Lease(pool), new Lease(pool), new Lease(pool)];
   for (const [at, bytes] of [60, 100, 10].entries()) pool.reserve(leases[at]!, bytes, () => {});

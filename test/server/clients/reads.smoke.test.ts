@@ -37,13 +37,13 @@ async function packetsOfARead({ cluster, leader }: { cluster: SimCluster; leader
 }
 
 describe('--read', () => {
-  it('quorum makes the leader ask the others at each read; lease does not', async () => {
+  it('quorum makes the leader contact the followers for each read, while lease does not', async () => {
     const asked = await packetsOfARead(await three('packets', 'quorum'));
     const leased = await packetsOfARead(await three('packets', 'lease'));
     expect(asked).toBeGreaterThan(leased + 2);
   });
 
-  it('lease stops a partitioned leader from serving reads once others may have written', async () => {
+  it('lease stops a partitioned leader from serving reads once a new leader may have accepted writes', async () => {
     const { cluster, leader, others } = await three('cut off', 'lease');
     cluster.partition(leader);
     const client = cluster.client(leader);
@@ -85,7 +85,7 @@ describe('--read', () => {
     expect(await reply).toBe('"2"');
   });
 
-  it('stale lets any node answer alone, and a connection sees its own writes', async () => {
+  it('stale lets any node answer without contacting the leader, and a connection still sees its own writes', async () => {
     const { cluster, leader, others } = await three('stale', 'stale');
     const client = cluster.client(others[0]!);
     expect(await client.ask('SET b 5', 5_000)).toBe('OK');
@@ -130,7 +130,7 @@ describe('an event loop that stalls', () => {
   });
 });
 
-it('a follower stops asking for reads that have timed out, while its leader can commit nothing', async () => {
+it('a follower stops requesting a read index for timed-out reads while its leader cannot commit', async () => {
   const sent: Message[] = [];
   const observer: NodeObserver = { ...idleObserver, ready: (_, { messages }) => void sent.push(...messages) };
   const cluster = new SimCluster('stuck disks', ['js', 'js', 'js'], { observer, requestTimeoutMs: 1_000 });

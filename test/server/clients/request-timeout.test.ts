@@ -86,7 +86,7 @@ describe('a command that waits for earlier ones of its connection', () => {
   }
 });
 
-it('long writes get their answer within the timeout when long messages do not get through to the leader', async () => {
+it('large writes are answered within the timeout even if large messages cannot reach the leader', async () => {
   for (const kind of ['leader', 'follower'] as const) {
     const { cluster, leader, others } = await start(`long ${kind}`);
     const { network } = cluster.world;

@@ -108,7 +108,7 @@ it.each([
 it.each([
   ['read', `MGET${' k'.repeat(14)}\n`, 4],
   ['transaction', resp('MULTI', `MGET${' k'.repeat(14)}`, 'EXEC'), 6],
-])('a %s that the kernel holds back gets its own deadline, even if an earlier one was overdue', async (name, requests, count) => {
+])('a %s that the kernel defers gets a fresh timeout, even if an earlier request had exceeded its timeout', async (name, requests, count) => {
   const { cluster, send, timeOf } = await start(name);
   await cluster.run(`SET k ${element}`);
   for (const round of ['first', 'second']) {
@@ -121,7 +121,7 @@ it.each([
   }
 });
 
-it('a long read that has to wait does not build its reply first', async () => {
+it('a large read that has to wait for memory does not build its reply beforehand', async () => {
   const { cluster, send } = await start('unbuilt');
   const slow = send(resp('LRANGE l 0 -1'), slowBytesPerMs);
   await cluster.until(() => slow.bytes > 0);
@@ -178,7 +178,7 @@ it('a live client with 2 MiB pipelined behind BLPOP gets its element and the lat
   await cluster.until(() => client.bytes === `${resp('jobs job')}${'+OK\r\n'.repeat(4)}`.length);
 });
 
-it('a short pipeline behind BLPOP gets its element beside a client whose pipeline is too long', async () => {
+it("a BLPOP followed by a short pipeline gets its element, even while another client's pipeline is too long", async () => {
   const { cluster, send } = await start('neighbour');
   send(resp('BLPOP jobs 0', ...Array(40).fill(`SET k ${element}`)));
   await cluster.sleep(3_000);

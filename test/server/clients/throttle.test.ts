@@ -39,7 +39,9 @@ it.each([
   expect(held()).toEqual([true, false, false]);
 });
 
-it.each([0, 20_000])('clients that send %i bytes every 100 ms soon yield their turn to another', (bytes) => {
+it.each([
+  0, 20_000,
+])('clients that send only %i bytes every 100 ms soon lose their turn to a faster client', (bytes) => {
   let now = 0;
   const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
@@ -115,7 +117,7 @@ it('back-to-back transactions lose their turn after 10 s', () => {
   expect(Math.round(now / 1_000)).toBe(10);
 });
 
-it('short requests never wait, however many a connection has sent', () => {
+it('short requests are never throttled, however many a connection has sent', () => {
   const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   for (let n = 0; n < 2; n++) throttle.onFed(newConnection(), Buffer.alloc(2e6));

@@ -36,7 +36,7 @@ it.each([
   expect((await heard).map((message) => Number(/(\d+)\W*$/.exec(message!)![1]))).toEqual(numbers);
 });
 
-it('each command among pipelined messages gets its own reply, in its place', async () => {
+it('commands mixed into a pipeline of PUBLISHes each get their own reply, in order', async () => {
   await connect(2).ask('SUBSCRIBE heard');
   const rows = [
     ['PUBLISH heard m', '(integer) 1'],

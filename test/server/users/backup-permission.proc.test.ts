@@ -24,7 +24,7 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-it('--backup allows backups, but neither keys nor administration', async () => {
+it('a user created with --backup can take backups, but cannot access keys or administer the cluster', async () => {
   await asAdministrator('user', 'add', 'u', '--backup');
   expect(await save()).toMatchObject({ code: 0 });
   expect(await asUser('cluster', 'memory-limit', '100MiB')).toMatchObject(refused);
@@ -41,7 +41,7 @@ it.each([
   expect(await save()).toMatchObject(refused);
 });
 
-it('names the missing rule, also in ACL LOG', async () => {
+it('a denied backup names the missing ACL rule, and appears in ACL LOG', async () => {
   await asAdministrator('user', 'add', 'u', '--keys', 'app:');
   expect((await save()).stderr).toContain('+backup');
   const log = await runProgram(['cli', '--data-dir', cluster.node(1).directory], { input: 'ACL LOG 1\n' });

@@ -50,13 +50,13 @@ it('records a denied large request', async () => {
   expect(await summaries()).toEqual(['1 toplevel key b']);
 });
 
-it('records failed logins, except the names that may be misplaced passwords', async () => {
+it('records failed logins, but omits unknown user names, which may be mistyped passwords', async () => {
   await users.admin.ask('ACL SETUSER disabled off');
   await users.pipeline('resp', 'AUTH disabled wrong', 'AUTH my-password u');
   expect(await entries()).toMatchObject([{ reason: 'auth', username: 'disabled' }]);
 });
 
-it('keeps the newest entries and the beginning of each key, and does not flood the log', async () => {
+it("ACL LOG keeps only the newest entries and truncates keys, and denials do not flood the node's log", async () => {
   const lines = users.node.lines.length;
   await users.pipeline('resp', ...Array.from({ length: 300 }, (_, i) => `GET ${`${i}`.padEnd(1_000, 'k')}`));
   expect(await entries()).toHaveLength(10);
@@ -65,7 +65,7 @@ it('keeps the newest entries and the beginning of each key, and does not flood t
   expect(users.node.lines.length - lines).toBeLessThan(3);
 });
 
-it("does not log a failed local administrator login that used a killed node's file", async () => {
+it('does not log a failed local administrator login that used the outdated credentials of a killed node', async () => {
   const { cluster, node } = await clusterWithUsers();
   cluster.kill(node);
   const outdated = localLogin(node);

@@ -75,7 +75,7 @@ describe('FLUSHALL and FLUSHDB', () => {
     expect(await (await as('user')).ask('FLUSHALL')).toBe('OK');
   });
 
-  it('are refused to a read-only user as an older version has stored it', () => {
+  it('are refused for a read-only user that was stored by an older version', () => {
     const bits = EVERY_CATEGORY & ~categories.write & ~categories.admin;
     const permissions = permissionsOf({ ...newUser('old'), categories: bits, rules: [[3, '']] }) as Permissions;
     const place = redisCommands.findIndex(({ name }) => name === 'flushall');
@@ -187,7 +187,7 @@ describe('a password', () => {
     ]);
   });
 
-  it('has the older form until all members know the new one, and keeps working', async () => {
+  it('is hashed in the older format until all members support the new format, and the old hash keeps working', async () => {
     const { cluster, admin, upgrade } = await started({ app: '>secret' }, true);
     const old = await hashOf(admin, 'app');
     expect(old).toMatch(/^scrypt:[\w-]{22}:[\w-]{43}$/);
@@ -205,7 +205,7 @@ describe('a password', () => {
   });
 });
 
-describe("the local administrator's proof", () => {
+describe('the local administrator login', () => {
   it('is accepted only from the machine of the node', async () => {
     const { cluster } = await started({});
     const node = cluster.node(1);

@@ -72,7 +72,7 @@ const step = fc.oneof(
 );
 
 describe('the table', () => {
-  test('every pin sees the state it was taken on, and no old version remains after the last release', () => {
+  test('every pin sees the state from when it was taken, and no old record version remains after the last unpin', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const model = new Model();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { planOf } from '../../../tools/sim/plan.js';
 
-it('one run in ten has the twin, and `--store any` changes nothing but the stores', () => {
+it('one simulation in ten uses the twin, and `--store any` changes only the choice of stores', () => {
   const kinds = ['kill', 'pause'];
   const seeds = Array.from({ length: 1_000 }, (_, i) => i + 1);
   const usual = seeds.map((seed) => planOf(seed, { kinds }));

@@ -18,7 +18,7 @@ it('a dry run fails if Redis refuses PSYNC or the subscription, and never makes 
   expect(await migration.run(...dryRun, '--scan')).toMatchObject(refusal('--scan needs'));
 });
 
-it('a dry run fails at the data that would stop the real run', async () => {
+it('a dry run fails on data that would stop the real import', async () => {
   const { redis, migration } = await start();
   const lines = ['XADD s 1 f v', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g me STREAMS s >', 'XDEL s 1'];
   await redis.all(lines.map((line) => line.split(' ')));
@@ -28,7 +28,7 @@ it('a dry run fails at the data that would stop the real run', async () => {
   expect(await migration.run(...dryRun, '--drop-deleted-pending')).toMatchObject(refusal('1 key cannot be copied'));
 });
 
-it('logs in with a REDISCLI_AUTH that holds a whole file, whether or not Redis has its line break', async () => {
+it('logs in with a REDISCLI_AUTH that ends in a line break, whether or not the Redis password includes it', async () => {
   const { cluster, redis } = await start();
   const args = ['import', `redis://127.0.0.1:${redis.port}`, '--at', cluster.nodes[0]!.address, ...dryRun];
   const file = '\ufeffsecret\r\n';

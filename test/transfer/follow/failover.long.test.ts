@@ -42,12 +42,12 @@ it('FAILOVER promotes the real replica, and the import keeps following', async (
   expect(await differences(replica, target)).toEqual({ keys: 3, different: [] });
 });
 
-it('SHUTDOWN does not wait for its timeout', async () => {
+it("the importer does not make Redis's SHUTDOWN wait for its replica timeout", async () => {
   const { redis } = await start('--shutdown-timeout', '3600');
   await expect(redis.call('SHUTDOWN')).rejects.toThrow(/closed|ECONNRESET/);
 });
 
-it('withdraws its exact acknowledgement if SHUTDOWN fails', async () => {
+it('after a failed SHUTDOWN, the importer stops acknowledging its exact offset, so that it cannot be promoted', async () => {
   const { redis } = await start('--dbfilename', 'blocked');
   const [, directory] = await redis.call<string[]>('CONFIG', 'GET', 'dir');
   mkdirSync(join(directory!, 'blocked'));

@@ -150,7 +150,7 @@ it.each([
   expect(await redis.call('CONFIG', 'GET', '*')).toEqual(settings);
 });
 
-it('an idle importer by scan ends soon after --finish, even after Redis has stalled', async () => {
+it('an idle scan-based importer exits soon after --finish, even after Redis has stalled', async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.call('XADD', 'events', '*', 'kind', 'signup');
   const importer = await migration.follow('--scan');

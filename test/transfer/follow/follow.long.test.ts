@@ -29,7 +29,7 @@ it('follows with TLS and a password, and status warns until the import is finish
   expect(await migration.run('--finish')).toMatchObject(refusal('no unfinished import'));
 });
 
-it('copies wide commands, large values, functions, flushes and far dates, and reconnects without a fork', async () => {
+it('copies commands with many arguments, large values, functions, flushes and distant expiry times, and reconnects without a fork', async () => {
   const { redis, migration, target } = await start();
   const library = (name: string) => `#!lua name=${name}\nredis.register_function('${name}', function() return 7 end)`;
   await redis.all([
@@ -224,7 +224,7 @@ it('keeps a hash field that is renewed while the import lags, where Redis has fi
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });
 
-it('refuses in a dry run a cluster that has keys, unless they are those of an unfinished import', async () => {
+it('a dry run refuses a non-empty cluster, unless its keys come from an unfinished import', async () => {
   const { migration, target } = await start();
   await target.call('SET', 'foreign', 1);
   expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('needs an empty cluster'));
@@ -241,7 +241,7 @@ it('refuses a cluster that may evict keys', async () => {
   expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('may evict'));
 });
 
-it('finishes from a replica only when that has heard from its primary', async () => {
+it('finishes an import from a replica only once the replica has heard from its primary', async () => {
   const { cluster, redis: primary, target } = await start('--repl-ping-replica-period', '3600');
   const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
   await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');

@@ -176,7 +176,7 @@ it('distinguishes an expired backlog from a Redis restart', async () => {
   expect(await migration.run('--follow')).toMatchObject(refusal('backlog has expired; raise its repl-backlog-ttl'));
 });
 
-it('counts the keys of programs that have switched without --finish, and asks on a terminal', async () => {
+it('counts the keys written by applications that switched before --finish, and asks on a terminal before deleting them', async () => {
   const { redis, migration, target } = await start();
   await redis.all(sessions(2));
   await migration.follow();

@@ -60,7 +60,7 @@ describe('the replication stream', () => {
   });
 });
 
-describe('rewriting', () => {
+describe('rewriting replicated commands', () => {
   const date = 1_000 * Math.floor(Date.now() / 1_000);
   const rewritten = async (line: string, rewriter = new Rewriter(false)) => {
     const args = line
@@ -108,7 +108,7 @@ describe('rewriting', () => {
     await expect(rewritten(line)).rejects.toThrow(`"k": Distributed does not have its option ${option};`);
   });
 
-  it('shifts the dates within the payload of a hash, even if they have passed', async () => {
+  it("shifts the field expiry times inside a hash's RESTORE payload, even if they have passed", async () => {
     const time = Buffer.alloc(8);
     time.writeBigInt64LE(BigInt(date));
     const payload = `\x18${time.toString('latin1')}\x01\x01\x01f\x01v\x0c\0${'\0'.repeat(8)}`;
@@ -129,7 +129,7 @@ describe('rewriting', () => {
     expect(rewriter.notes).toEqual({ cutLifetimes: 1 });
   });
 
-  it('stops at a key of a module', () => {
+  it('stops at a key that belongs to a Redis module', () => {
     expect(() => new Rewriter(false).item({ key: 'cart', skipped: 'of type JSON' })).toThrow(
       /"cart".*move it.*delete it/,
     );

@@ -11,7 +11,7 @@ function found(act: () => void): string {
 }
 
 describe('a counter that one client increments', () => {
-  it('may rise for an increment with an unknown outcome once, now or later', () => {
+  it('may count an increment with an unknown outcome at most once, immediately or later', () => {
     const counters = new CounterChecker();
     counters.answered('a', 1);
     counters.unknown('a');

@@ -100,7 +100,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.appended(1, [entry(2, 2)], 2, true))).toBe('Leader Append-Only');
   });
 
-  it('finds two entries of the same index and term, and the same entry after different ones', () => {
+  it('finds different entries with the same index and term, and equal entries with different predecessors', () => {
     begin(log(1), [entry(1, 1)], []);
     expect(found(() => checker.began(3, [entry(1, 1, 'other')], 1, 0))).toBe('Log Matching');
     checker = new RaftChecker(3);
@@ -113,7 +113,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.appended(1, [entry(2, 1)], 1, false))).toBe('Log Matching');
   });
 
-  it('finds a leader without a committed entry', () => {
+  it('finds a leader that lacks a committed entry', () => {
     begin(log(1), log(1), []);
     lead(1, 1, 1);
     expect(found(() => lead(3, 2))).toBe('Leader Completeness');
@@ -239,7 +239,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(1, log(1), 2, 0))).toBe('nothing');
   });
 
-  it('finds a forgotten vote, and a term that fell', () => {
+  it('finds a forgotten vote, and a term that decreased', () => {
     begin([], [], []);
     checker.saved(1, 3, 2);
     expect(found(() => checker.began(1, [], 3, 0))).toBe('vote durability');
@@ -253,7 +253,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(1, log(1), 1, 0))).toBe('nothing');
   });
 
-  it('finds two states at one index', () => {
+  it('finds different states at the same applied index', () => {
     checker.applied(1, 7, 'aa');
     checker.applied(2, 8, 'bb');
     expect(found(() => checker.applied(2, 7, 'ab'))).toBe('state hash');

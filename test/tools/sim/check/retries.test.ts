@@ -40,7 +40,7 @@ describe('a command that a client repeats until it has an answer', () => {
     expect(found(() => retries.final('a', 3))).toBe('exactly once');
   });
 
-  it('must not take effect after the answer that its COMMIT did not happen', () => {
+  it('must not take effect after a reply said that its COMMIT did not happen', () => {
     const retries = new RetryChecker();
     retries.begun('a');
     retries.answered('one', 'ERR aborted');

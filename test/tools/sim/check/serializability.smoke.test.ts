@@ -24,7 +24,7 @@ function anomaly(history: Transaction[], final = lists()): string {
   return 'none';
 }
 
-describe('a reply that tells only the length of a list', () => {
+describe('a reply that reveals only the length of a list', () => {
   const final = lists({ x: [1, 2] });
 
   it('is accepted if it fits the order of the appends, including its own', () => {
@@ -37,7 +37,7 @@ describe('a reply that tells only the length of a list', () => {
     expect(anomaly(history, final)).toBe('G-single');
   });
 
-  it('must include the appends that had ended before', () => {
+  it('must count the appends that completed before its transaction began', () => {
     const history = [txn([append('x', 1), append('x', 2)], at(0, 1)), txn([count('x', 0)], at(2, 3))];
     expect(anomaly(history, final)).toBe('G-single-realtime');
   });
@@ -122,7 +122,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1] }))).toBe('G-single-realtime');
   });
 
-  it('with writes against real time is G0-realtime', () => {
+  it('whose write order contradicts real time is G0-realtime', () => {
     const history = [txn([append('x', 1)], at(0, 1)), txn([append('x', 2)], at(2, 3))];
     expect(anomaly(history, lists({ x: [2, 1] }))).toBe('G0-realtime');
   });
@@ -132,7 +132,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history)).toBe('G1c-realtime');
   });
 
-  it('with write skew and a third transaction that saw it in a wrong order in time is found', () => {
+  it('with write skew that a third transaction observes is G2', () => {
     const history = [
       txn([read('y'), append('x', 1)], at(0, 1)),
       txn([read('x', 1)], at(2, 3)),
@@ -141,7 +141,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1], y: [2] }))).toBe('G2');
   });
 
-  it('whose reads took their snapshot only after BEGIN had its answer is found', () => {
+  it('whose snapshot was taken after BEGIN was answered is G1c-realtime', () => {
     const history = [
       txn([read('x', 1)], { invoked: 0, began: 1, returned: 10 }),
       txn([read('x'), append('x', 1)], at(2, 3)),
@@ -149,14 +149,14 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1] }))).toBe('G1c-realtime');
   });
 
-  it('that lost or repeated an append, or read what no transaction wrote, is found', () => {
+  it('with a lost or repeated append, or a read of a value never written, is rejected', () => {
     expect(anomaly([txn([append('x', 1)])], lists({ x: [] }))).toBe('lost-append');
     expect(anomaly([txn([append('x', 1)]), txn([read('x', 1)])], lists({ x: [] }))).toBe('lost-append');
     expect(anomaly([txn([append('x', 1)])], lists({ x: [1, 1] }))).toBe('duplicate-append');
     expect(anomaly([txn([read('x', 7)])])).toBe('garbage-read');
   });
 
-  it('whose lists have no common order, or that does not see its own writes, is found', () => {
+  it('whose lists have no common order, or in which a transaction misses its own writes, is rejected', () => {
     const writers = [txn([append('x', 1)]), txn([append('x', 2)])];
     expect(anomaly([...writers, txn([read('x', 1, 2)]), txn([read('x', 2)])])).toBe('incompatible-order');
     expect(anomaly([txn([append('x', 1), read('x')])])).toBe('internal');
