@@ -9,7 +9,9 @@ import { Readers } from './table/readers';
 import { Ring } from './table/ring';
 import { Published } from './table/version';
 
-/** `counter`: a position in `kernelCounters` (src/store/wasm-store.ts). A u64 has its low half at this address. */
+/**
+ * The address of a counter (of its low half, for a u64). `counter` indexes `kernelCounters` (src/store/wasm-store.ts).
+ */
 export function counterAddress(counter: u32, slot: u32): usize {
   switch (counter) {
     case 0:

@@ -85,10 +85,7 @@ export function putOrigin(origin: u32): void {
   putValue(hash, slot, KEY, KEY_BYTES, origin + IDENTITY_BYTES, ORIGIN_VALUE_BYTES, 1, newest.revision, 0);
 }
 
-/**
- * The last sequence of this node's own origin in the state; 0 when there is no record of it, or one of another
- * incarnation.
- */
+/** This node's last applied sequence; 0 if its origin record is missing or belongs to another incarnation. */
 export function ownSequence(): u64 {
   const last = stateOfOrigin(ORIGINS_STATE);
   return last != 0 && load<u64>(last) == load<u64>(ORIGINS_STATE, IDENTITY_BYTES) ? load<u64>(last, 8) : 0;

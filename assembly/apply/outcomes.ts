@@ -113,7 +113,7 @@ function putWithLength(o: usize, to: u32, kind: u32, p: usize, length: u32): voi
   copy(<u32>inline.always(putBlank(o, to, kind, length)), <u32>p, length);
 }
 
-/** Writes BYTES or a LINE without the bytes. Returns the address for them. */
+/** Writes the header of a BYTES or LINE outcome. Returns the address at which the caller writes the content. */
 export function putBlank(o: usize, to: u32, kind: u32, length: u32): usize {
   const at = put(o, to, kind, 4 + pad4(length));
   store<u32>(at, length);
@@ -267,7 +267,7 @@ export function nextOutcome(o: usize): usize {
   return block + BLOCK_HEADER;
 }
 
-/** The end of the released outcomes that are in one block with the next one. */
+/** The end address of the released outcomes in the block that is being read. */
 export function outcomesEnd(o: usize): usize {
   const block: usize = asStream(o).block;
   const released: usize = asStream(o).released;
@@ -314,7 +314,7 @@ export function releaseOutcomes(): void {
   for (let i: u32 = 0; i < fronts.listLength; i++) if (channelAt(i)) release(addressOf(channelAt(i)));
 }
 
-/** Whether nothing waits for publication. */
+/** Whether all outcomes have been released, so that none is waiting for publication. */
 export function allReleased(): bool {
   for (let i: u32 = 0; i < fronts.listLength; i++) {
     const o = channelAt(i);
@@ -370,7 +370,7 @@ export function outcomesWaiting(): u32 {
   return bytes;
 }
 
-/** Whether the slice has produced enough outcomes. */
+/** Whether the slice has reached its limit for outcome bytes. */
 export function outcomesFull(): bool {
   return outcomesWaiting() - asStream(FOR_HOST).mark >= MAX_OUTCOME_BYTES;
 }

@@ -34,8 +34,8 @@ export const OPERATIONS: u32 = HEADROOM + PAYLOAD_HEADER;
 export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
 
 /**
- * Limit for an entry's carried bytes, as estimated from the current value lengths. Values may grow before the entry is
- * applied, so the limit at that point is twice as high.
+ * Limit for an open entry's carried bytes, as estimated from the current value lengths. Values may grow before the
+ * entry is applied, so the limit at that point is twice as high.
  */
 export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 
@@ -63,7 +63,7 @@ export function seal(): u32 {
     carried += carriedHere;
     const isFull = bytes > MAX_OPERATIONS || persists > MAX_PERSISTS || sessions > MAX_SESSIONS;
     if (parts != 0 && (isFull || (carriedHere != 0 && carried > MAX_EXPECTED))) {
-      // The rest waits for the next entry, and comes first there.
+      // The remaining fronts wait for the next entry, and go first in it.
       store<u32>(SEAL_STATE, place);
       break;
     }

@@ -32,7 +32,7 @@ export class UndecidedState {
 }
 const state = changetype<UndecidedState>(UNDECIDED_STATE);
 
-/** States of a list: nothing is known yet; given up but without outcomes yet; it has its outcomes. */
+/** Request list states: waiting for its entry; abandoned but not yet answered; answered. */
 const UNDECIDED: u32 = 0;
 const GIVEN_UP: u32 = 1;
 const SETTLED: u32 = 2;
@@ -86,8 +86,8 @@ function streamOf(list: requests.RequestList): usize {
 }
 
 /**
- * Ends a front, whose clients hold no revision any more. Its open entry is discarded. Its pages are freed when all
- * entries that it has a part in are decided.
+ * Shuts down a front and discards its open entry. Its clients must hold no revision. The front's pages are freed once
+ * all entries that contain its commands are decided.
  */
 export function dismissFront(region: u32): void {
   const channel = changetype<Channel>(<usize>region + F_CHANNEL);
@@ -183,7 +183,7 @@ export function decideUpTo(sequence: u64): void {
 
 // ---- the entry that is being applied
 
-/** Whether the own entry that takes effect now has requests of fronts. */
+/** Whether the entry being applied, which this node proposed, has client requests waiting for it. */
 export function hasRequests(sequence: u64): bool {
   check(sequence == state.decided + 1 && sequence <= lastSequence(), FAIL_REQUESTS);
   return !!state.first && state.first.sequence == sequence;
@@ -202,7 +202,7 @@ export function currentStream(): usize {
   return streamOf(state.applying);
 }
 
-/** Answers the requests before the next COMMAND in the current list. False when the slice has enough outcomes. */
+/** Answers the requests before the next COMMAND in the current list. False if the slice hits its outcome limit. */
 function answerUntilCommand(): bool {
   const list = state.applying;
   const end = requests.listEnd(addressOf(list));

@@ -18,7 +18,7 @@ export const ERROR_COUNTS: usize = COMMAND_COUNTS + 512 * 8;
 /** Placeholder ID for a command too large for the front. Only the host sees its name and counts it. */
 export const LARGE_COMMAND: u32 = 255;
 
-/** Names the command that is being parsed. It may have to wait and be parsed again, so it does not count yet. */
+/** Records which command is being parsed. It is counted later, because it may have to wait and be parsed again. */
 // @ts-ignore: decorator
 @inline
 export function setCurrentCommand(command: u32): void {

@@ -32,7 +32,7 @@ const SLOTS: u32 = 65535;
 /** A Connection has 128 bytes. The host reads `flags` as the first u32 of each (src/store/wasm-front.ts). */
 export const CONN_SHIFT: u32 = 7;
 
-/** Lists are addresses of buffers (lists.ts), and links to connections are slots + 1. For both, 0 is none. */
+/** Per-connection state. List fields hold buffer addresses (lists.ts); links hold a slot + 1. In both, 0 means none. */
 @unmanaged
 export class Connection {
   flags: u32;
@@ -56,7 +56,7 @@ export class Connection {
   heldFrom: u32;
   heldEnd: u32;
   heldCapacity: u32;
-  /** The next connection in its list, and in the queue of those with deferred reads. */
+  /** Links to the next connection in the ready, waiting or free list, and in the deferred-read queue. */
   next: u16;
   nextDeferred: u16;
   /** MULTI: list of the arguments of all queued commands (redis/hosted.ts). */
@@ -76,7 +76,7 @@ export class Connection {
   requestStorage: v128;
   /** Requests answered so far, modulo 2^32. */
   answered: u32;
-  /** RESP: list of the transforms of replies (redis/transforms.ts), and the offset of the first one that is left. */
+  /** RESP: the list of reply transforms (redis/transforms.ts), and the offset of the first unused transform. */
   transforms: u32;
   transformsAt: u32;
   /** MULTI: lists of the queued steps and of the transforms of their replies (redis/multi.ts); number of commands. */
@@ -144,7 +144,7 @@ export namespace Flag {
   export const HAS_TRANSFORMS: u32 = 1048576;
   /** Commands are queued, from MULTI on. */
   export const MULTI: u32 = 2097152;
-  /** The client has subscriptions, and RESP2: the host answers all its commands. */
+  /** The client is a RESP2 subscriber, so the host answers all its commands. */
   export const SUBSCRIBER: u32 = 8388608;
   /** A command since MULTI was refused, so EXEC will execute none. */
   export const ABORTED: u32 = 4194304;
@@ -166,7 +166,7 @@ export namespace Flag {
 
 /** Why the input of a connection waits. */
 export namespace Cause {
-  /** Also the result of a function that has finished a command: the connection need not wait for anything. */
+  /** No reason to wait. Command handlers also return this when the command is finished. */
   export const NONE: u32 = 0;
   /** Wait until the connection has no unanswered requests. */
   export const IDLE: u32 = 1;
@@ -196,7 +196,7 @@ const FIRST_WINDOW: u32 = 128;
 const WINDOW_BYTES: u32 = 8 << 20;
 const MIN_WINDOW: u32 = 16;
 const LARGEST_WINDOW: u32 = 4096;
-/** Lines are read 16 bytes at a time. */
+/** Spare bytes at the end of an input buffer, because the parser reads 16 bytes at a time. */
 const SLACK: u32 = 16;
 const MAX_HELD_BYTES: u32 = (64 << 20) - 64;
 
@@ -342,7 +342,7 @@ export function connRetire(c: Connection): void {
   connReuse();
 }
 
-/** Frees the slots of closed connections, unless the output or the staged input may still hold bytes of one. */
+/** Frees the slots of closed connections, unless pending output or staged input may still refer to them. */
 export function connReuse(): void {
   if (front.retiredSlots == 0 || front.stagedBytes != 0 || !outputIdle()) return;
   let slot = front.retiredSlots;
@@ -382,7 +382,7 @@ export function connNextReady(): Connection | null {
   return c;
 }
 
-/** Makes all connections ready that wait for free space. */
+/** Moves all connections from the waiting list to the ready list. */
 export function connWakeWaiting(): void {
   const first = front.waitingFirst;
   if (first == 0) return;

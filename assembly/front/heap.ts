@@ -18,14 +18,14 @@ const MIN_LIMIT: u64 = 48 << 20;
 const MAX_BLOCK: u32 = 64 << 20;
 const DOUBLED_BYTES: u32 = 256 << 10;
 
-/** The capacity of a buffer that has to grow. A large one gets only a quarter more: many clients may each have one. */
+/** The new capacity for a growing buffer. Large buffers grow by only a quarter, since many clients may hold them. */
 export function grownCapacity(neededBytes: u32): u32 {
   return neededBytes + max(min(neededBytes, DOUBLED_BYTES), neededBytes >> 2);
 }
 
 /**
- * An entry that finds the heap full raises its soft limit (pages.ts). Clients would fill that too, again and again. So
- * from then on they get only the half of the heap that the data leaves.
+ * The memory limit for clients. Once an entry has pushed the heap past its soft limit (pages.ts), clients get only half
+ * of the heap. Otherwise they would fill each increase and force the next.
  */
 function limitBytes(): u64 {
   const soft = pageBudget.softLimit;

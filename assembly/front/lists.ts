@@ -21,7 +21,7 @@ export function listReserve(holder: usize, n: u32): usize {
   return used + n + SLACK <= asList(list).capacity ? list + used : growList(holder, used, n);
 }
 
-/** Makes a larger list, or the first one, with space for `n` bytes after the `used` ones. */
+/** Creates or enlarges the list, so that `n` bytes fit after the first `used` bytes. */
 function growList(holder: usize, used: u32, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (n > LARGEST_LIST - used - SLACK) return 0;

@@ -19,7 +19,7 @@ import { pad4 } from '../memory/memory';
 /** Must match `monitoredSize` in src/store/excerpts.ts. */
 const MONITOR_ARGS: u32 = 64;
 const MONITOR_ARG_BYTES: u32 = 1024;
-/** The host takes some tens of milliseconds to format a full buffer. */
+/** Size of the MONITOR buffer. Kept small, because the host needs tens of milliseconds to format it. */
 const BUFFER_BYTES: u32 = 512 << 10;
 const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
 
@@ -32,7 +32,7 @@ export function setMonitoring(on: bool): u32 {
   return front.monitorBuffer;
 }
 
-/** Shows monitors the current command, which will not be parsed again. */
+/** Records the current command for MONITOR. Call it only when the command will not be parsed again. */
 // @ts-ignore: decorator
 @inline
 export function monitorCommand(c: Connection): void {
@@ -40,7 +40,7 @@ export function monitorCommand(c: Connection): void {
 }
 
 function copyCommand(c: Connection): void {
-  // An unknown command may be a mistyped AUTH.
+  // Skip unknown commands: a mistyped AUTH would reveal a password.
   if (currentCommand() == 0) return;
   unmapKeys();
   const buffer: usize = front.monitorBuffer;

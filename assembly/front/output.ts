@@ -51,8 +51,8 @@ const RECORD_HEADER: u32 = 8;
 const MIN_SPACE: u32 = 64;
 export const OVERRUN: u32 = 65_536;
 /**
- * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also ends after
- * lines of this many bytes. So even when many clients send long lines, one call takes no longer than for one of them.
+ * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also stops after
+ * parsing this many input bytes, which bounds its duration when many clients send long lines.
  */
 export const MAX_OUTPUT_BYTES: u32 = 4 << 20;
 
@@ -95,7 +95,7 @@ function addBlock(n: u32): void {
   chainAddFixed(OWN + F_OUTPUT_CHAIN, n, OWN + F_SPARE, F_SPARE_SIZE, OWN + offsetof<Output>('usesSpare'));
 }
 
-/** Adds a block with space for `n` more bytes, and moves the bytes there that must stay in one block. */
+/** Adds an output block with room for `n` more bytes, and moves the unfinished reply or draft into it. */
 function grow(n: u32): void {
   const keepFrom = output.keepFrom;
   if (keepFrom == 0) {

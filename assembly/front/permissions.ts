@@ -17,7 +17,7 @@ export const RESP_BASE: u32 = 256;
 @external("env", "authorize")
 declare function authorize(slot: u32, command: u32, args: Arg, count: u32): u32;
 
-/** Tells the host that the client gets the last refusal. A command may be checked several times before that. */
+/** Tells the host that the last denial from `authorize` was sent to the client. `authorize` may run several times. */
 // @ts-ignore: decorator
 @external("env", "denied")
 declare function denied(slot: u32, isQueued: bool): void;

@@ -39,7 +39,7 @@ export function prefixOf(database: u32): u64 {
   return DB_MARK | (<u64>database << 56);
 }
 
-/** The bytes of a stored key that come before the client's key. */
+/** The length of a stored key's database prefix; 0 if it has none. */
 export function prefixLength(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && hasDbPrefix(key, length) && hasDatabases() ? PREFIX_BYTES : 0;
 }

@@ -33,7 +33,7 @@ export class Command {
   code: u32;
   kind: u32;
   minArguments: u16;
-  /** 0xffff: any number. */
+  /** Maximum argument count; 0xffff means unlimited. */
   maxArguments: u16;
   /** 1: allowed in a transaction; 2: may follow SEQ. */
   flags: u32;

@@ -16,9 +16,9 @@ export class Digest {
 }
 
 /**
- * Adds up to `maximum` keys to the digest at `digest`: from the given one on, or after it (`start`, see walk.ts), and
- * before the key at `to` if that has a length. With `revisions`, each counts with the revision of its value. Returns
- * the record of the last key examined, from which the caller goes on; 0 at the end of the range.
+ * Adds up to `maximum` keys to `digest`, starting at or after `key` (see `start` in walk.ts) and ending before `to`,
+ * unless `to` is empty. With `revisions`, the hashes include each key's revision. Returns the last record examined, or
+ * 0 at the end of the range.
  */
 export function digestKeys(
   digest: usize,

@@ -28,7 +28,7 @@ const HIGH: u32 = 0;
 /** Number of offsets, starting at the node's base, that can be stored exactly. */
 export const EXACT: u32 = 254;
 
-/** An offset as it is stored in a node with this base. */
+/** Encodes a key offset for storage in an index node with this `base`. */
 // @ts-ignore: decorator
 @inline
 export function storedOffset(offset: u32, base: u32): u32 {
@@ -42,7 +42,7 @@ export function isExact(stored: u32): bool {
   return stored - 1 < EXACT;
 }
 
-/** Rebuilds the full word of entry `i`, whose offset is known to be `offset`. */
+/** Rebuilds the full partial-key word of entry `i`, whose offset is known to be `offset`. */
 // @ts-ignore: decorator
 @inline
 export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
@@ -51,7 +51,7 @@ export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
   return (<u64>offset << 48) | word | more;
 }
 
-/** The word of entry `i` (not the first). Reads the keys if the offset is not stored exactly. */
+/** The partial-key word of entry `i` (not the first). Reads the keys if the offset is not stored exactly. */
 export function wordAt(node: IndexNode, i: u32): u64 {
   const stored = storedWord(node, i) >> 24;
   if (isExact(stored)) return exactWord(node, i, <u32>node.base + EXACT - stored);
@@ -65,7 +65,7 @@ export function setWordAt(node: IndexNode, i: u32, word: u64): void {
   if (node.level != 0) store<u32>(addressOf(node) + (i << 2), <u32>word << 8, N_MORE);
 }
 
-/** The word of key `name` relative to key `before`. Their first `from` bytes are known to be equal. */
+/** The partial-key word of key `name` relative to key `before`. Their first `from` bytes are known to be equal. */
 function wordBetween(before: u32, name: u32, from: u32): u64 {
   const record = namedRecord(name);
   const key = record.key;
@@ -76,7 +76,7 @@ function wordBetween(before: u32, name: u32, from: u32): u64 {
   return wordOf(key, length, firstDifference(other.key, other.keyLength, key, length, from));
 }
 
-/** The word of an entry relative to the first entry of its node. */
+/** The partial-key word of entry `at`, relative to the index node's first entry. */
 export function wordFromFirst(node: IndexNode, at: u32): u64 {
   // Start at the last entry with the smallest offset: its word is the same relative to every earlier entry.
   let from: u32 = 1;
@@ -134,7 +134,7 @@ export function addEntry(node: IndexNode, at: u32, word: u64, name: u32, child: 
   setWordAt(node, at, word);
 }
 
-/** Removes an entry. The words of those behind it stay as they are. */
+/** Removes an entry from an index node, without updating the partial-key words of later entries. */
 export function dropEntry(node: IndexNode, at: u32): void {
   const n = <u32>node.count;
   removeFrom(addressOf(node) + N_WORDS, at, n);
@@ -166,7 +166,7 @@ export function copyEntries(to: IndexNode, from: IndexNode, first: u32): void {
   for (let i: u32 = 1; i < n; i++) setWordAt(to, at + i, wordAt(from, first + i));
 }
 
-/** Gives a node another base if the offsets of its words are not all stored exactly. */
+/** Recomputes an index node's `base` if some of its key offsets are outside the exactly storable range. */
 export function chooseBase(node: IndexNode): void {
   const n = <u32>node.count;
   let exact = true;

@@ -30,7 +30,7 @@ function setHeadAt(node: IndexNode, i: u32, head: i32): void {
   store<i32>(addressOf(node) + (i << 2), head, N_HEADS);
 }
 
-/** The head of a key in a node that skips `skip` bytes. The key must be at least that long. */
+/** A key's head: its four bytes after the first `skip` bytes. The key must have at least `skip` bytes. */
 // @ts-ignore: decorator
 @inline
 export function headOf(key: u32, length: u32, skip: u32): i32 {
@@ -52,7 +52,7 @@ export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skip: u32,
   return equal + <u32>clz(~(same << 16)) >= skip;
 }
 
-/** Makes the heads of a node that has none. Returns how many bytes it skips. */
+/** Computes the key heads of an inner index node. Returns the length of the common prefix that they skip. */
 export function makeHeads(node: IndexNode): u32 {
   const n = <u32>node.count;
   const first: u32 = nameAt(node, 0) == 0 ? 1 : 0;
@@ -119,7 +119,7 @@ export function clearHeads(node: IndexNode): void {
   store<u32>(addressOf(node), NO_HEADS, N_SKIP);
 }
 
-/** Sets the heads at the ends of the list after an entry was removed. */
+/** Restores the sentinel heads at both ends of an index node after an entry was removed. */
 export function trimHeads(node: IndexNode): void {
   if (node.count == 1) return clearHeads(node);
   setHeadAt(node, 0, MIN_HEAD);

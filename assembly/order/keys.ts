@@ -29,7 +29,7 @@ export class WaitingKey {
   record: RecordHeader;
   name: u32;
   node: IndexNode; // the node reached so far; finally the key's leaf
-  differs: u32; // offset of its first difference from that node's first key; for a removal, finally its position
+  differs: u32; // offset where the key differs from that node's first key; for a removal, later its leaf position
 }
 
 // @ts-ignore: decorator
@@ -106,8 +106,8 @@ function stepDown(end: u32): void {
 }
 
 /**
- * Moves keys down one level using only heads. Returns the first batch entry for which that is not enough. The loop
- * makes no calls, so its values stay in registers.
+ * Moves keys down one level using only the four-byte key heads. Returns the first batch entry for which that is not
+ * enough. The loop makes no calls, so its values stay in registers.
  */
 function stepByHeads(first: u32, end: u32): u32 {
   for (let entry = first; entry < end; entry += 16) {
@@ -142,7 +142,7 @@ function touchFourLines(at: u32): u32 {
   return load<u32>(at) + load<u32>(at, CACHE_LINE) + load<u32>(at, 2 * CACHE_LINE) + load<u32>(at, 3 * CACHE_LINE);
 }
 
-/** Prefetches the heads of the nodes above the leaves. Higher nodes are few, and mostly in the cache. */
+/** Prefetches the key heads of the leaves' parents. Higher tree nodes are few, and usually cached. */
 function touchHeads(end: u32): void {
   let sum: u32 = 0;
   for (let entry = BATCH_KEYS; entry < end; entry += 16) {
@@ -247,12 +247,13 @@ export function removeLeaving(): void {
 }
 
 /**
- * Removes a key from the leaf that `descendBatch` found. False, with nothing changed, if other nodes may be concerned.
+ * Fast path: removes a key from the leaf that `descendBatch` found. Returns false, changing nothing, if the removal may
+ * affect other tree nodes.
  */
 // @ts-ignore: decorator
 @inline
 function removeWithin(leaf: IndexNode, wasAt: u32, name: u32): bool {
-  // The leaf may have joined the one before it. Its block has no other use yet, because removing allocates nothing.
+  // The leaf may have been merged and freed. Reading it is still safe, because removals allocate nothing.
   if (leaf.kind != NODE_OF_ORDER || mayJoin(<u32>leaf.count - 1)) return false;
   const at = wasAt < <u32>leaf.count && nameAt(leaf, wasAt) == name ? wasAt : findName(leaf, name);
   return at != 0 && dropLeafEntry(leaf, at);

@@ -16,7 +16,7 @@ export class IndexNode {
   base: u16; // base of the offsets in its words (entry.ts)
   level: u16; // 0 in a leaf, 1 above it, …
   batch: u16; // leaf: number of the last batch (keys.ts) that split it
-  appended: u32; // leaf: keys added at its end in a row; unlinked node: the next one that waits to be freed, or 0
+  appended: u32; // leaf: consecutive appends; unlinked node: next in the list to be freed, or 0
   kind: u32; // NODE_OF_ORDER, or UNLINKED_NODE when the index holds it no longer
 }
 
@@ -26,9 +26,9 @@ export class Order {
   leaves: u32; // leaves, including unlinked ones
   inner: u32; // inner nodes, including unlinked ones
   unlinked: u32; // first unlinked node that readers may still use, or 0
-  differs: u32; // result of a search: offset at which the key first differs from the one before it, or EQUAL
+  differs: u32; // search result: offset where the key differs from its predecessor, or EQUAL
   keysRead: u32; // number of full keys that searches have had to read
-  next: u64; // result of a search: word of the key after it
+  next: u64; // search result: partial-key word of the key's successor
 }
 export const order = changetype<Order>(ORDER_STATE);
 
@@ -50,7 +50,10 @@ export const NODES_LOCK = ORDER_STATE + OR_WORK + <u32>offsetof<OrderWork>('lock
 /** Offsets of the arrays behind the header, with a u32 for each entry: words (entry.ts), names of keys (table.ts). */
 export const N_WORDS: u32 = 16;
 export const N_NAMES: u32 = 264;
-/** Only in an inner node: addresses of the children, more of each word, heads of the keys (i32, heads.ts). */
+/**
+ * Offsets of an inner node's extra arrays: child addresses, the rest of each partial-key word, and key heads
+ * (heads.ts).
+ */
 export const N_CHILDREN: u32 = 512;
 export const N_MORE: u32 = 760;
 export const N_HEADS: u32 = 1008;
@@ -76,10 +79,10 @@ export const OR_PATH: u32 = 32;
 export const OR_KEYS: u32 = 192;
 /** Offset of the scratch array of u64 words used while a node changes its base. */
 export const OR_WORDS: u32 = 2240;
-/** Offset of the records of up to 128 keys that wait to leave, u32 each. */
+/** Offset of the removal queue: up to 128 record addresses. */
 export const OR_LEAVERS: u32 = 2752;
 
-/** Far more levels than the keys that fit into memory can fill. */
+/** Upper bound for the tree's height, far more than any data that fits in memory needs. */
 const MAX_LEVELS: u32 = 16;
 
 // @ts-ignore: decorator
@@ -109,7 +112,7 @@ export function setChildAt(node: IndexNode, i: u32, child: IndexNode): void {
   store<u32>(addressOf(node) + (i << 2), addressOf(child), N_CHILDREN);
 }
 
-/** The node of the last search on this level, and the position in it. */
+/** The index node that the last search visited at this level. `pathAt` gives the position within it. */
 // @ts-ignore: decorator
 @inline
 export function pathNode(level: u32): IndexNode {
@@ -179,12 +182,12 @@ export function freeNode(node: IndexNode): void {
 
 function freeNow(node: IndexNode): void {
   countNode(<u32>node.level, -1);
-  // A batch may still refer to the node (keys.ts).
+  // Mark the node as unlinked, because a removal batch may still refer to it (keys.ts).
   node.kind = UNLINKED_NODE;
   free(addressOf(node));
 }
 
-/** Frees the nodes that waited for readers. No reader may be active. */
+/** Frees the unlinked index nodes that were kept for concurrent readers. No reader may be active. */
 export function freeUnlinkedNodes(): void {
   let node = changetype<IndexNode>(order.unlinked);
   order.unlinked = 0;

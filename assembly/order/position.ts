@@ -18,7 +18,7 @@ export function positionOf(key: u32, length: u32): f64 {
   return position;
 }
 
-/** The newest record, which may be a deletion, of the entry at a position; 0: the entry before all keys. */
+/** The newest record (possibly a deletion) of the key at `position`; 0 for the sentinel before the first key. */
 export function recordAt(position: f64): RecordHeader {
   let node = order.root;
   let rest = position * <f64>node.count;

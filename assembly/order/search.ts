@@ -33,7 +33,7 @@ const BETWEEN: i32 = -1;
 const BEFORE_ALL: i32 = -2;
 
 /**
- * Searches the whole index for a key, and leaves the path to the last entry that is not greater than it.
+ * Searches the whole index for a key, and records the path to the last entry that is not greater than it.
  * `order.differs` tells where the key first differs from that entry, and `order.next` is the following entry's word
  * relative to the key.
  */
@@ -43,8 +43,8 @@ export function findKey(key: u32, length: u32): void {
 }
 
 /**
- * The leaf where a key belongs. Leaves the path above it, and in `order.differs` how the key differs from its first
- * one.
+ * Finds the leaf for a key and records the search path. Sets `order.differs` to the offset where the key differs from
+ * the leaf's first key.
  */
 export function findLeaf(key: u32, length: u32): nodes.IndexNode {
   let node = nodes.order.root;
@@ -57,7 +57,7 @@ export function findLeaf(key: u32, length: u32): nodes.IndexNode {
   return node;
 }
 
-/** The position of a key that must be in this leaf. No two keys have the same name, so this looks at no key. */
+/** The position of a key in a leaf that must contain it. Compares only the unique 32-bit key names, not the keys. */
 export function findName(leaf: nodes.IndexNode, name: u32): u32 {
   const own = i32x4.splat(name);
   const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
@@ -95,8 +95,8 @@ export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs:
 }
 
 /**
- * The position of the child for a key that has the bytes which the node skips, or UNDECIDED. With a position, it writes
- * the offset at which the key first differs from that entry to the address `result`.
+ * Finds the child position for a key that has the node's common prefix, or returns UNDECIDED. On success, stores at
+ * `result` the offset where the key first differs from that child's entry.
  */
 // @ts-ignore: decorator
 @inline
@@ -106,7 +106,7 @@ export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip:
   const diff = <u32>(headAt(node, at) ^ own);
   const equal = <u32>clz(diff) >> 3;
   if (diff == 0) return UNDECIDED;
-  // Where the heads are equal, a byte 0 may stand for the end of a key. Then the last of the equal bytes is 0 too.
+  // If the last equal byte is 0, it may be padding after the end of a key, so the heads cannot decide.
   const bytes = 0x1_0000_0000 | <u64>(<u32>own ^ 0x80000000);
   if (((bytes >> <u64>(32 - (equal << 3))) & 0xff) == 0) return UNDECIDED;
   store<u32>(result, select<u32>(differs, skip + equal, at == 0));
@@ -125,8 +125,8 @@ function comparePrefix(name: u32, key: u32, length: u32, skip: u32): i32 {
 }
 
 /**
- * The position of the last entry in a node that is not greater than the key. The first entry never is, and `differs` is
- * the offset at which the key first differs from it.
+ * The position of the last entry in an index node that is at most the key. The key must not be below the first entry,
+ * and `differs` is the offset where it differs from that entry.
  */
 export function findIn(node: nodes.IndexNode, key: u32, length: u32, differs: u32): u32 {
   const n = <u32>node.count;
@@ -165,7 +165,9 @@ function searchResult(at: u32, differs: u32, next: u64): u32 {
   return at;
 }
 
-/** The first half of the word that the key would have after an entry from which it differs at `at`. */
+/**
+ * Builds the upper half of a stored partial-key word (offset and byte) for a search key that differs at offset `at`.
+ */
 // @ts-ignore: decorator
 @inline
 function searchWord(key: u32, at: u32, base: u32): u32 {
@@ -179,7 +181,7 @@ function searchWord(key: u32, at: u32, base: u32): u32 {
 function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, own: u32): u32 {
   const minimum = i32x4.splat(own);
   for (let i = from; i < n; i += 16) {
-    // The last words may extend into the names, where contents do not matter.
+    // The last load may run past the words into the names array. Those results are ignored.
     const at = addressOf(node) + (i << 2);
     const hits = laneBits(
       v128.ge<u32>(v128.load(at, nodes.N_WORDS), minimum),
@@ -193,8 +195,8 @@ function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, own: u32): u32 {
 }
 
 /**
- * Compares the bytes of the key after offset `at` with the symbols of an entry that differs there too, in the same
- * byte. Returns the number of the first symbol that differs, negative if the key is less, or 0 if they do not tell it.
+ * Compares the key's bytes after offset `at` with the symbols stored for entry `i`, which matches the key through `at`.
+ * Returns the position of the first differing symbol (negated if the key is less), or 0 if inconclusive.
  */
 // @ts-ignore: decorator
 @inline

@@ -40,9 +40,9 @@ import { joinWords, offsetOf, splitWords, wordOf } from './word';
 
 /** After this many consecutive appends, a leaf splits at its end instead of its middle: more will probably follow. */
 const APPEND_STREAK: u32 = 16;
-/** Neighbours with at most this many entries together become one node. */
+/** Neighbouring tree nodes are merged if they have at most this many entries together. */
 const MERGE_LIMIT: u32 = 48;
-/** Minimum number of nodes per page, in both the debug and release builds. */
+/** Minimum number of index nodes per memory page, in both the debug and release builds. */
 const LEAVES_IN_PAGE: u32 = 113;
 const INNER_IN_PAGE: u32 = 46;
 
@@ -101,7 +101,7 @@ function insertChild(level: u32, word: u64, child: IndexNode): void {
 
 // ---- removing a key
 
-/** Removes the entry on the path at this level, with its child if it has one, which must be freed already. */
+/** Removes the search path's entry at this level. Its child, if any, must already be freed. */
 export function removeEntry(level: u32): void {
   const node = pathNode(level);
   const at = pathAt(level);
@@ -134,7 +134,7 @@ export function mayJoin(n: u32): bool {
   return (n & 7) == 0 && n <= MERGE_LIMIT / 2;
 }
 
-/** Joins the node on the path at this level with a neighbour if both have few entries. */
+/** Merges the search path's tree node at this level with a neighbour, if both have few entries. */
 function join(level: u32): void {
   const node = pathNode(level);
   const n = <u32>node.count;
@@ -170,12 +170,11 @@ function joinNext(level: u32, at: u32): void {
 
 // ---- memory
 
-/** Upper bound for the pages of new nodes while `more` keys are added, and those that wait in the batch (keys.ts). */
+/** Upper bound for the pages that new index nodes need, for `more` keys plus the queued insertions (keys.ts). */
 export function nodePages(more: u32): u32 {
   const keys = more + orderWork.queuedInserts;
   if (keys == 0) return 0;
-  // A leaf that is full now may split at once, and once again if it stays full the first time. Each further split takes
-  // several more keys.
+  // Each existing leaf may split twice almost immediately. Every further split needs several more keys.
   const leaves = min(keys, 2 * order.leaves + (keys >> 3) + 1);
   const inner = min(leaves, order.inner + (leaves >> 4) + 1) + 2;
   return leaves / LEAVES_IN_PAGE + inner / INNER_IN_PAGE + 2;

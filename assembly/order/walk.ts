@@ -54,8 +54,8 @@ export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revisi
 }
 
 /**
- * The newest record, which may be a deletion, of the last key that `listKeys` examined, if there may be more keys after
- * it; 0: there are none.
+ * The newest record (possibly a deletion) of the last key that `listKeys` examined; 0 if it reached the end of the
+ * index.
  */
 export function lastExamined(): RecordHeader {
   return orderWork.last;

@@ -38,7 +38,7 @@ export function offsetOf(word: u64): u32 {
   return <u32>(word >> 48);
 }
 
-/** The word of a key that differs first at offset `at` from the key before it. */
+/** The partial-key word of a key that differs first at offset `at` from the key before it. */
 export function wordOf(key: u32, length: u32, at: u32): u64 {
   if (at >= FAR_OFFSET) return FAR_WORD;
   let word = ((<u64>at) << 8) | <u64>load<u8>(key + at);
@@ -46,7 +46,9 @@ export function wordOf(key: u32, length: u32, at: u32): u64 {
   return word;
 }
 
-/** The word of c relative to a, given the word of b relative to a and the word of c relative to b. */
+/**
+ * For keys a < b < c, computes c's partial-key word relative to a, from b's word relative to a and c's relative to b.
+ */
 export function joinWords(b: u64, c: u64): u64 {
   if (offsetOf(c) <= offsetOf(b)) return c;
   const shared = offsetOf(c) - offsetOf(b);
@@ -59,8 +61,8 @@ export function joinWords(b: u64, c: u64): u64 {
 }
 
 /**
- * The word of c relative to b, given both words relative to a. If these are not enough, reads the keys `nameB` and
- * `nameC`.
+ * For keys a < b < c, computes c's partial-key word relative to b, given both words relative to a. If these are not
+ * enough, reads the keys `nameB` and `nameC`.
  */
 export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
   // b shares at least as many bytes with a as c does, because it lies between them.
@@ -86,7 +88,7 @@ function firstSymbol(a: u64, b: u64): u32 {
   return 0;
 }
 
-/** The word of c relative to a key that matches c's word up to, but excluding, symbol number `differs`. */
+/** Recomputes the partial-key word `c` for a new predecessor that matches it up to, but excluding, symbol `differs`. */
 export function laterWord(c: u64, differs: u32): u64 {
   const at = offsetOf(c) + differs;
   if (at >= FAR_OFFSET) return FAR_WORD;
@@ -97,8 +99,8 @@ export function laterWord(c: u64, differs: u32): u64 {
 }
 
 /**
- * The offset of the first byte in which two keys differ, or the length of the shorter one if the other begins with it;
- * EQUAL. The first `from` bytes are known to be equal.
+ * The offset where two keys first differ (the shorter length if one is a prefix), or EQUAL. The first `from` bytes are
+ * known to be equal.
  */
 export function firstDifference(a: u32, lengthA: u32, b: u32, lengthB: u32, from: u32): u32 {
   const n = min(lengthA, lengthB);

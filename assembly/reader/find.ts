@@ -18,12 +18,12 @@ import { ReaderSlot } from './slot';
 
 /** After this many steps a loop checks the epoch, because it may follow memory that was reused. */
 const STEPS_PER_CHECK: u32 = 256;
-/** No read begins in an odd epoch, so `unchanged` fails with this one. */
+/** An invalid (odd) epoch, used to make `unchanged` fail and so restart the read. */
 const NO_EPOCH: u32 = 0xffffffff;
 
 /**
- * Notes the epoch, the published revision and its log time, and then where the tables are. False while no thread may
- * read, and while the writer changes some of these words.
+ * Starts a read by copying the epoch, published revision, log time and table addresses into the reader slot. Returns
+ * false if reads are suspended or the writer is updating these fields.
  */
 export function begin(reader: ReaderSlot): bool {
   const epoch = atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch'));
@@ -62,7 +62,7 @@ export function isInMemory(at: u32, bytes: u32): bool {
   return <u64>at + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
 }
 
-/** The live record of a key at the noted revision; 0: absent. `keyWord` is its length, and FLAG_PAGE for a page. */
+/** The live record of a key at the reader's revision; 0: absent. `keyWord` is its length, and FLAG_PAGE for a page. */
 export function find(reader: ReaderSlot, key: u32, keyWord: u32): RecordHeader {
   const hash = hashKey(key, keyWord & LENGTH_MASK);
   const record = probe(reader, reader.slots, reader.log, 0, hash, key, keyWord);
@@ -125,7 +125,7 @@ function isKey(record: RecordHeader, key: u32, keyWord: u32): bool {
   );
 }
 
-/** The live version at the noted revision in the chain that begins with `record`. */
+/** The live version at the reader's revision in the chain that begins with `record`. */
 export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   if (reader.isPinned == 0 || !record) return walk(reader, record);
   while (unchanged(reader)) {
@@ -153,7 +153,7 @@ function walk(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   return none<RecordHeader>();
 }
 
-/** Whether a record that the noted revision sees is neither deleted, nor expired, nor wiped. */
+/** Whether a record version is live for this reader: not deleted, expired or wiped. */
 // @ts-ignore: decorator
 @inline
 function isLive(reader: ReaderSlot, r: RecordHeader): bool {

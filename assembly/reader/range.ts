@@ -27,7 +27,7 @@ export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isInclude
     const lock = atomic.load<u32>(NODES_LOCK);
     if ((lock & 1) != 0 || !loadTables(reader)) continue;
     const n = collectRecords(reader, key, keyLen, isIncluded);
-    // `unchanged` orders all loads before it.
+    // `unchanged` is also a memory barrier, so the earlier loads complete before the lock is checked again.
     if (n != TORN && unchanged(reader) && atomic.load<u32>(NODES_LOCK) == lock) return n;
   }
   return INTERRUPTED;
@@ -57,7 +57,7 @@ function collectRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: b
   return isInMemory(addressOf(next), NODE_BYTES) ? collectLeaf(reader, next, 0) : TORN;
 }
 
-/** Notes the records of a leaf from the entry `first` on. The name 0 stands for no key. */
+/** Copies a leaf's record addresses, from entry `first` on, into the reader slot. Skips the sentinel (name 0). */
 function collectLeaf(reader: ReaderSlot, leaf: IndexNode, first: u32): u32 {
   const end = min(<u32>leaf.count, MAX_ENTRIES);
   let n: u32 = 0;
@@ -76,7 +76,7 @@ function isEqual(reader: ReaderSlot, name: u32, key: u32, keyLen: u32): bool {
   return !!record && isInMemory(addressOf(record), REC_KEY) && compare(record, key, keyLen) == 0;
 }
 
-/** The position of the last entry in a node that is not after the key. The first entry never is. */
+/** Binary-searches an index node for the last entry that is at most the key. The first entry always qualifies. */
 function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32): u32 {
   let low: u32 = 0;
   let high = min(<u32>node.count, MAX_ENTRIES);

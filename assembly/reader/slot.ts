@@ -14,20 +14,20 @@ import { allocateRegion } from '../memory/pages';
 @unmanaged
 export class ReaderSlot {
   epoch: u32; // epoch in which the read began
-  thread: u32; // thread that uses the reader slot, plus 1; 0: none yet; 0xffffffff: none any more
+  thread: u32; // owning thread's id + 1; 0: not yet claimed; 0xffffffff: released
   revision: u64; // revision of the read
   time: u64; // log time of that revision, ms
   slots: u32; // address of the table's slots
   log: u32; // log2 of the number of its slots
   old: u32; // address of the old table, or 0
-  oldLog: u32; // its size, log2
-  watermark: u32; // its watermark
+  oldLog: u32; // log2 of the old table's slot count
+  watermark: u32; // old-table slots below this index have moved
   entries: u32; // entries in the last page of a range
   more: u32; // 1: there may be more entries after the page
   mark: u64; // mark of the last wipe up to that revision (assembly/table/wipe.ts)
   foundRevision: f64; // revision of the last record that was found
-  foundDeadline: f64; // its deadline
-  foundType: f64; // its type; 0 if the last key was absent
+  foundDeadline: f64; // deadline of the last record found
+  foundType: f64; // type of the last record found; 0 if the key was absent
   isPinned: u32; // 1: revision, time and mark are those of a pin (pin.ts), and ranges have no values
 }
 

@@ -7,7 +7,7 @@ import { stateHash } from './statehash';
 import { TRASH_STATE } from '../layout';
 import { check, copy, FAIL_MEMORY } from '../memory/memory';
 
-/** The newest heads that have pages, expired or not. They bound the trash that an entry can make (validate.ts). */
+/** Totals for the current heads that have pages, including expired ones. They bound an entry's trash (validate.ts). */
 @unmanaged
 export class PagedHeads {
   bytes: u64; // total size of their values
@@ -23,7 +23,7 @@ const KEY = TRASH_STATE + <u32>offsetof<PagedHeads>();
 const COUNTER = KEY + PAGE_KEY_BYTES;
 export const COUNTER_BYTES: u32 = 4;
 const TRASH_ID = u64.MAX_VALUE;
-/** The number of the page that holds the counter. Its id is 0. */
+/** The page number of the trash counter, under collection id 0. */
 const END_NUMBER: u32 = 1;
 
 /** The id of a collection with pages, if the record is its head; otherwise 0. */
@@ -31,10 +31,10 @@ export function pagesId(record: RecordHeader): u64 {
   return record.type == 0 || record.valueLength < ID_BYTES ? 0 : load<u64>(record.value);
 }
 
-/** The result of `pageBytes` after a trim has cut subtrees off. */
+/** What `pageBytes` returns when the size is unknown, because a trim removed whole subtrees. */
 export const UNKNOWN_PAGE_BYTES: u64 = 0xffff_ffff_ffff;
 
-/** The logical bytes of the pages of a head that has some: a u48 after the id and a u32. */
+/** The total logical size of a collection's pages. The head stores it as a u48, after the id and a u32. */
 export function pageBytes(head: RecordHeader): u64 {
   return head.valueLength < ID_BYTES + 10 ? 0 : load<u64>(head.value + ID_BYTES + 2) >> 16;
 }
@@ -67,7 +67,7 @@ export function counterKey(): u32 {
   return pageKey(0, END_NUMBER);
 }
 
-/** The number of the next trash record. `counter` may be 0. */
+/** The number of the next trash record, read from the `counter` page (which may be null). */
 export function counterValue(counter: RecordHeader): u32 {
   return counter && counter.valueLength == COUNTER_BYTES ? load<u32>(counter.value) : 0;
 }

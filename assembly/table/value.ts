@@ -64,7 +64,10 @@ export function copyData(to: u32, record: RecordHeader, offset: u32, n: u32): vo
   if (n > keyBytes) copyValue(to + keyBytes, record, offset + keyBytes - record.keyLength, n - keyBytes);
 }
 
-/** The address of the whole value. That of a spilled one is valid until the next call with this `buffer`, 0 to 2. */
+/**
+ * The address of a record's full value. A spilled value is copied to scratch buffer `buffer` (0 to 2), and is valid
+ * until that buffer is reused.
+ */
 // @ts-ignore: decorator
 @inline
 export function wholeValue(record: RecordHeader, buffer: u32 = 0): u32 {
@@ -83,8 +86,8 @@ export function valueEquals(record: RecordHeader, p: u32, n: u32): bool {
 }
 
 /**
- * Hashes the value of a stub again, in the debug build. Replicas compare the hashes from the time of the write, so they
- * would not notice a damaged item. A superseded version has no hash any more.
+ * Checks a spilled value against its state hash, in debug builds. Replicas compare only hashes computed at write time,
+ * so they would miss later corruption. Skips superseded versions, which have no hash.
  */
 export function verifyStub(r: RecordHeader): void {
   if (!CHECKS || !r.isSpilled || r.next || r.isLoose) return;

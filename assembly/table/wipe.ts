@@ -13,7 +13,7 @@ import { WIPE_STATE } from '../layout';
 @unmanaged
 export class Wipes {
   mark: u64; // the revision of the last wipe; 0: there was none
-  published: u64; // published mark
+  published: u64; // `mark` as of the last publication
   logical: u64; // logical bytes of the system records
   hash: u64; // state hash of the system records
   cursor: u64; // where the sweep goes on (sweep.ts), as a tag (scan.ts)
@@ -59,7 +59,7 @@ export function isWipedAt(record: RecordHeader, revision: u64): bool {
   return isWiped(record) && record.revision < markAt(revision);
 }
 
-/** The newest mark that is not above a revision. */
+/** The revision of the last wipe at or before `revision`. */
 function markAt(revision: u64): u64 {
   if (revision >= wipes.mark) return wipes.mark;
   return revision >= wipes.published ? wipes.published : pinBelow(revision + 1).mark;

@@ -6,7 +6,7 @@ import { type Crc32c, LogError } from './types.js';
 export interface DataDir {
   readonly disk: Disk;
   readonly directory: string;
-  /** The identity of the directory, which its files name. */
+  /** The directory's random id. It is stored in the files, so that files from another directory are detected. */
   readonly identity: Uint8Array;
   readonly crc32c: Crc32c;
 }

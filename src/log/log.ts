@@ -105,10 +105,7 @@ function settings(options: LogOptions): Settings {
   };
 }
 
-/**
- * Checks the free space for a new directory. An existing directory opens in any case; its log then reports how much
- * space it has.
- */
+/** Throws if the disk has too little free space for a new data directory. Existing directories are not checked. */
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
   const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
   if (free >= needed) return;
@@ -150,7 +147,9 @@ function identify(options: Settings): DataDirIdentity {
   return dataDir;
 }
 
-/** Offers the host the newest snapshot. Returns its path if the host has read, and so verified, all of it. */
+/**
+ * Passes the newest snapshot to `preload`. Returns its path if the host read the whole file, which also verifies it.
+ */
 async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Promise<string | undefined> {
   const { disk, directory, identity } = dataDir;
   const votes = preload && unlessCorrupt(() => readVotes(dataDir));
@@ -215,7 +214,7 @@ function mayRepair(options: OpenSettings): boolean {
   }
 }
 
-/** Reads the segments. A corrupt snapshot does no harm if the log starts before it and ends after it. */
+/** Scans the log segments. A corrupt snapshot is tolerated if the log still holds the entries that it covers. */
 function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<RecoveredState, 'table' | 'scan'> {
   const generation = newest?.generation ?? FIRST_GENERATION;
   const lost = bad.find((each) => each.generation > generation);

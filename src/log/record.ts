@@ -54,7 +54,7 @@ interface RecordFields {
   readonly term: number;
   readonly logTime: number;
   readonly wall: number;
-  /** Default: 0. */
+  /** How far `wall` is ahead of the leader's real clock, in ms. Default 0. */
   readonly wallLead?: number;
   /** The entry type: 0 no-op, 1 data, 2 config, 3 round. */
   readonly type: number;

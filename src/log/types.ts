@@ -64,8 +64,8 @@ export interface NewSnapshot {
   /** 16 hexadecimal digits. */
   readonly stateHash: string;
   /**
-   * Bytes that the host adds and gets back unchanged. They differ between any two snapshots, even of the same state.
-   * Two writings of one state may order the records differently, and a transfer must not mix them.
+   * Opaque host metadata, unique to each snapshot file. Two snapshots of the same state may order their records
+   * differently, so a transfer must not mix them.
    */
   readonly meta: Uint8Array;
 }
@@ -84,7 +84,7 @@ export interface SnapshotTrailer {
   readonly stateHash: string;
 }
 
-/** Called once, and never before the call that registers it returns. */
+/** A completion callback. It is called exactly once, and always asynchronously. */
 export type Done = (error?: LogError) => void;
 
 /**
@@ -139,7 +139,7 @@ export interface SnapshotReceiver {
 
 /**
  * Lets the host load the newest snapshot before recovery, which then need not read it again. `snapshot` is undefined if
- * there is none that opens. Recovery may still settle on another one. The host passes on the errors of the reader.
+ * no snapshot can be opened. Recovery may still choose a different snapshot. The host must rethrow read errors.
  */
 export type Preload = (
   snapshot: SnapshotReader | undefined,
@@ -161,12 +161,12 @@ export interface LogOptions {
   readonly cacheBytes?: number;
   /** Maximum bytes of one write. A single record that is larger is written alone. Default 4 MiB. */
   readonly batchBytes?: number;
-  /** Bytes of log before the newest snapshot that stay for slow followers. Default 16 MiB. */
+  /** Bytes of log to retain before the newest snapshot, for slow followers. Default 16 MiB. */
   readonly tailBytes?: number;
   /**
    * Whether to open a corrupt directory as `damaged`, with its valid part, for a host that restores the rest from the
-   * other members. A function receives the bootstrap record, if that is valid. A directory with a corrupt `meta` never
-   * opens. Default: false.
+   * other members. May be a predicate, which receives the bootstrap record if a valid one exists. A directory with a
+   * corrupt `meta` never opens. Default: false.
    */
   readonly repair?: boolean | ((bootstrap: BootstrapRecord | undefined) => boolean);
   /** Called before recovery reads the snapshots and segments of a directory whose vote is valid. */

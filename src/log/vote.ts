@@ -59,7 +59,7 @@ const FLAG_BOOTSTRAPPED = 1;
 /** The content of one vote file. */
 export interface VoteCopy extends VoteState {
   readonly generation: number;
-  /** The directory has a bootstrap record. If its file is missing, it was lost. */
+  /** Whether a bootstrap record was ever written, so that recovery can detect the loss of its file. */
   readonly bootstrapped: boolean;
   /** Distinguishes two processes that have the same start counter. */
   readonly nonce: number;
@@ -186,7 +186,8 @@ export class VoteFiles {
   }
 
   /**
-   * Like `checkAlone`, but asynchronous: calls `found` with the error. Does nothing while the last call still reads.
+   * Checks asynchronously whether another process uses the directory, and if so calls `found` with the error. Does
+   * nothing while a previous check is still running.
    */
   watch(found: (error: LogError) => void): void {
     if (this.#pendingReads > 0) return;

@@ -30,8 +30,8 @@ export class CatchUp {
   }
 
   /**
-   * Whether the learner keeps up: it lacks nothing, or its last round was short enough and the present one has not yet
-   * taken too long.
+   * Whether the learner has all entries, or both its previous and current catch-up rounds took under an election
+   * timeout.
    */
   isCaughtUp(match: number, lastIndex: number, now: number, electionTimeout: number): boolean {
     if (this.#target === 0) this.#begin(match, lastIndex, now);

@@ -110,7 +110,7 @@ export class Election {
     return (this.leader !== 0 && this.#timer.heardRecently) || this.#timer.boundByLease;
   }
 
-  /** Whether to ignore a request for votes, because there is a leader. That leader itself may ask for an election. */
+  /** Whether to ignore a vote request because a leader is still active. Leadership transfers are never ignored. */
   ignores({ term, transfer }: VoteRequest): boolean {
     if (transfer || term < this.term) return false;
     return this.#timer.boundByLease || (term > this.term && this.#hasLeader());
@@ -159,7 +159,7 @@ export class Election {
     this.#host.elected();
   }
 
-  /** Every node answers, voter or not: the entry that makes it a voter may not have arrived yet. */
+  /** Handles a vote request. Non-voters answer too, because the entry that promotes them may not have arrived yet. */
   onVoteRequest(request: VoteRequest): void {
     const { from, term, pre } = request;
     const free = pre ? term > this.term : this.vote === from || (this.vote === 0 && this.leader === 0);
@@ -173,7 +173,9 @@ export class Election {
     this.answerVote(request, granted);
   }
 
-  /** A granted pre-vote carries the term that it asks for, which no node has entered; a refusal carries this node's. */
+  /**
+   * Sends a vote response. A grant carries the requested term, even for a pre-vote; a refusal carries this node's term.
+   */
   answerVote({ from: to, term: asked, pre }: VoteRequest, granted: boolean): void {
     const term = granted ? asked : this.term;
     this.#host.send({ type: 'voteResponse', from: this.#config.id, to, term, pre, granted });
@@ -194,8 +196,8 @@ export class Election {
   }
 
   /**
-   * This node may have forgotten its vote in this term. If so, it elected no other leader than the present one. A
-   * recorded vote for this leader makes sure that the node gives no second vote.
+   * Records a vote for the current leader after a repair. The node may have lost its vote for this term and must not
+   * vote twice. The lost vote cannot have elected any other leader.
    */
   voteForLeader(): void {
     assert(this.leader !== 0, 'raft: a repair ends without a leader');
@@ -223,28 +225,28 @@ class ElectionTimer {
     this.restart();
   }
 
-  /** Starts a new wait of a new random length. */
+  /** Restarts the timer with a new random timeout. */
   restart(): void {
     const [min, max] = this.#config.electionTicks;
     this.#elapsed = 0;
     this.#timeout = min + Math.floor(this.#config.random() * (max - min + 1));
   }
 
-  /** Starts the wait again, with the same length. */
+  /** Restarts the timer with the same timeout. */
   renew(): void {
     this.#elapsed = 0;
   }
 
   /**
    * Resets the timer after a message from the leader. With leases, the leader may answer reads for an election timeout
-   * because of this node's answer, so the promise holds even if the node learns of a higher term.
+   * because of this node's answer, so the node refuses votes for that long, even if it learns of a higher term.
    */
   recordLeaderContact(): void {
     this.renew();
     if (this.#config.lease !== undefined) this.#leaseTicks = this.#config.electionTicks[0];
   }
 
-  /** Returns true when the wait is over. Ignores a late tick, unless it also ignored the one before. */
+  /** Advances the timer and returns true if it has expired. Skips a late tick, but never two in a row. */
   tick(late: boolean): boolean {
     this.#skippedLateTick = late && !this.#skippedLateTick;
     if (this.#skippedLateTick) return false;

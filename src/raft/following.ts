@@ -48,8 +48,8 @@ export class Following {
   }
 
   /**
-   * Called when a snapshot up to `index` is durable. It holds committed entries only, so the leader has them too; the
-   * answer tells the leader that they are here.
+   * Called when a snapshot up to `index` is durable. Marks its entries as verified, since they are committed, and
+   * schedules an acknowledgement.
    */
   installed(index: number): void {
     this.verifiedIndex = Math.max(index, Math.min(this.verifiedIndex, this.#log.lastIndex));

@@ -83,7 +83,7 @@ export class LogView {
     return lastTerm > own || (lastTerm === own && lastIndex >= this.lastIndex);
   }
 
-  /** The last index in [low, high] with a term of at most `term`; `low`: none. Terms never fall, so it bisects. */
+  /** Binary-searches [low, high] for the last index whose term is at most `term`. Returns `low` if there is none. */
   lastWithTerm(low: number, high: number, term: number): number {
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
@@ -126,10 +126,9 @@ export class LogView {
   }
 
   /**
-   * Takes a leader's entries; the entry before the first one matches. Entries that are already here stay. From the
-   * first one with another term on, the leader's entries replace the rest of the log (§5.3). An append of entries that
-   * are all here changes nothing, for it may only be late. `fixed`: entries up to this index cannot differ, because
-   * they are committed or this same leader sent them before.
+   * Merges a leader's entries into the log, after the consistency check has passed. Matching entries are kept, so a
+   * delayed append changes nothing. The first conflict replaces the rest of the log (§5.3). Entries up to `fixed` must
+   * not conflict, because they are committed or came from this same leader.
    */
   merge(entries: readonly Entry[], fixed: number): void {
     let at = 0;
@@ -171,8 +170,8 @@ export class LogView {
   }
 
   /**
-   * Called when a snapshot up to the entry (index, term) is durable, and the host's log now begins after it. The log
-   * keeps the entries that followed that one, if it had it; otherwise it is empty (§7). No entry may be pending.
+   * Called when a snapshot up to the entry (index, term) is durable, and the host's log now begins after it. If the log
+   * contained that entry, later entries are kept; otherwise the log is empty (§7). No entry may be pending.
    */
   restart(index: number, term: number): void {
     const last = this.#log.lastIndex();

@@ -19,7 +19,7 @@ function isJoint({ outgoing }: Membership): boolean {
   return outgoing.length > 0;
 }
 
-/** The membership that ends a joint one. */
+/** The final membership that follows a joint membership. */
 export function afterLeavingJoint({ voters, learners }: Membership): Membership {
   return { voters, outgoing: [], learners };
 }
@@ -43,8 +43,8 @@ export function memberIds(membership: Membership | undefined): readonly NodeId[]
 }
 
 /**
- * Whether `next` may follow `current`. A joint membership can only be followed by its end; any other by a joint one
- * that starts from its voters, or by one with the same voters.
+ * Whether `next` may follow `current`. A joint membership must be followed by its final membership. Otherwise, `next`
+ * must keep the current voters, either as its voters or, if joint, as its outgoing voters.
  */
 export function isSingleStep(current: Membership, next: Membership): boolean {
   if (membershipProblem(next) !== undefined || next.voters.length === 0) return false;
@@ -74,7 +74,7 @@ export class Memberships {
   /** In log order; the first is the newest one that is known to be committed. */
   #list: MembershipAt[];
   newest: MembershipAt;
-  /** The voters of the newest membership, and what they decide. */
+  /** Computes majorities for the newest membership. */
   quorum: Quorum;
   /** The newest membership, and whether it is committed. The same object as long as neither changes. */
   current: MembershipAt & { readonly committed: boolean };

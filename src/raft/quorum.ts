@@ -12,7 +12,7 @@ import type { Membership, NodeId } from './types.js';
 export type VoteResult = 'won' | 'lost' | 'open';
 
 export class Voters {
-  /** In the order of the configuration, so that every loop over the voters is deterministic. */
+  /** The voter ids, in configuration order so that iteration is deterministic. */
   readonly ids: readonly NodeId[];
   readonly #majority: number;
   readonly #scratch: number[] = [];
@@ -47,7 +47,9 @@ export class Voters {
   }
 }
 
-/** The voters that decide under one membership: its own, and while it is joint also the outgoing ones. */
+/**
+ * Computes majorities for a membership. A joint membership needs a majority of both its new and its outgoing voters.
+ */
 export class Quorum {
   /** Every voter once, in the order of the membership. */
   readonly ids: readonly NodeId[];

@@ -26,7 +26,7 @@ export class Transfer {
     return shouldSendTimeoutNow;
   }
 
-  /** Messages can be lost, so the leader repeats this one with the next heartbeat. */
+  /** Allows TimeoutNow to be sent again with the next heartbeat, in case it was lost. */
   repeat(): void {
     this.#sent = false;
   }

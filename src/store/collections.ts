@@ -31,7 +31,7 @@ export const noPages = '\0'.repeat(ID_BYTES);
 export const pageKey = (id: string, number: number): string =>
   id + String.fromCharCode(number & 255, (number >>> 8) & 255, (number >>> 16) & 255, number >>> 24);
 
-/** Page n of this id holds the head of the nth collection that was dropped. No collection has the id. */
+/** The reserved collection id of the trash queue. Its page n holds the head of the nth deleted collection. */
 export const trashId = '\xff'.repeat(ID_BYTES);
 /** Keys that hold the trash queue's start and exclusive end. Each value is a u32; an absent one means 0. */
 export const trashStartKey = pageKey(noPages, 0);

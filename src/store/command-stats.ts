@@ -20,7 +20,7 @@ export interface CommandStats {
   readonly expired: number;
 }
 
-/** The kinds of the errors of RESP, by their first word. A script may choose any word, so the rest is `other`. */
+/** Maps RESP error codes to error kinds. Scripts can invent codes, so unlisted codes count as `other`. */
 const respKinds = new Map([
   ['UNKNOWN', 'unknown-outcome'],
   ['CLUSTERDOWN', 'no-leader'],
@@ -33,7 +33,7 @@ const respKinds = new Map([
   ['WRONGPASS', 'denied'],
 ]);
 
-/** The kind of a reply of either protocol; undefined if it is no error. */
+/** The error kind of a RESP or line-protocol reply; undefined if the reply is not an error. */
 export function errorKind(reply: string): string | undefined {
   if (reply.startsWith('-')) return respKinds.get(/\w*/.exec(reply.slice(1, 16))![0]) ?? 'other';
   return reply.startsWith('UNKNOWN ') ? 'unknown-outcome' : /^ERR (\S+)/.exec(reply)?.[1];
@@ -43,7 +43,7 @@ const codesByKind = new Map([...respKinds].map(([code, kind]) => [kind, code]))
   .set('denied', 'NOPERM')
   .set('wrong-type', 'WRONGTYPE');
 
-/** The first word that an error of either protocol has in RESP. Free text, as from a script, counts as ERR. */
+/** The RESP error code for an error reply in either protocol. Free-form errors, such as a script's, count as ERR. */
 export function errorCode(error: string): string {
   return (error.startsWith('-') ? /^-([A-Z]{1,32})\s/.exec(error)?.[1] : codesByKind.get(errorKind(error)!)) ?? 'ERR';
 }

@@ -12,7 +12,9 @@ export interface ExcerptSize {
 const withMoreBytes = (start: string, length: number): string =>
   length > start.length ? `${start}... (${length - start.length} more bytes)` : start;
 
-/** `next` returns the arguments in turn. */
+/**
+ * Collects up to `size.args` arguments by calling `next`. If there are more, the last slot says how many are omitted.
+ */
 function firstOf(count: number, size: ExcerptSize, next: (at: number) => string): string[] {
   const args: string[] = [];
   while (args.length < Math.min(count, size.args)) args.push(next(args.length));
@@ -20,7 +22,7 @@ function firstOf(count: number, size: ExcerptSize, next: (at: number) => string)
   return args;
 }
 
-/** Copies the texts, because a slice would keep all of a long argument alive. */
+/** Truncates a command's arguments. Copies each string, because a slice would keep the whole argument in memory. */
 export function excerptOf(args: readonly string[], size: ExcerptSize, count = args.length): string[] {
   const copy = (arg: string): string => Buffer.from(arg.slice(0, size.bytes), 'latin1').toString('latin1');
   return firstOf(count, size, (at) => withMoreBytes(copy(args[at]!), args[at]!.length));
@@ -31,7 +33,7 @@ export function excerptOfPacked({ blocks, count }: Packed, size: ExcerptSize): s
   return firstOf(count, size, () => withMoreBytes(args.take(1, size.bytes)[0]!, args.lastLength));
 }
 
-/** Must match assembly/front/monitor.ts. */
+/** Truncation limits for MONITOR. Must match assembly/front/monitor.ts. */
 export const monitoredSize: ExcerptSize = { args: 64, bytes: 1_024 };
 
 export type MonitorVisitor = (slot: number, args: readonly string[]) => void;

@@ -1,14 +1,17 @@
 /**
  * The arguments of a request as the kernel hands them over (assembly/front/output.ts): for each a u32 length, its
- * bytes, and padding to a multiple of 4. A request may have four million, whose strings would take the node's thread a
- * second. So one with more than `maxArgs`, or with very many bytes, stays packed, and is read in slices or on another
- * thread.
+ * bytes, and padding to a multiple of 4. A request may have four million arguments, and decoding them would block the
+ * main thread for a second. So a request with more than `maxArgs`, or with very many bytes, stays packed, and is read
+ * in slices or on another thread.
  */
 
 import { pad4 } from '../base/format.js';
 import { allocateMapped, isLarge, largeBuffer } from '../base/large-buffer.js';
 
-/** A round's step budget covers a script with 2^17 arguments. Such a short script must not wait for a thread. */
+/**
+ * Requests with more arguments stay packed. Just above 2^17, because a script with that many arguments still fits a
+ * round's step budget and must not wait for a worker thread.
+ */
 export const maxArgs = 132_000;
 /** Arguments decoded per slice, which takes a few milliseconds. */
 const argsPerSlice = 16_384;
@@ -83,9 +86,9 @@ export class PackedArgs implements ArgStream {
 }
 
 /**
- * V8 does not count shared memory when it decides to collect garbage. So each block keeps an ordinary buffer of its
- * size alive, which counts, and takes no memory because nothing writes to it. That buffer is mapped apart:
- * `malloc` would give it resident memory, which other buffers then lack.
+ * Pairs each shared block with an untouched ArrayBuffer of the same size, because V8 ignores shared memory when it
+ * schedules garbage collection. The extra buffer has its own mapping, so it uses no physical memory; `malloc` would
+ * give it resident pages.
  */
 const ballast = new WeakMap<SharedArrayBuffer, ArrayBuffer>();
 

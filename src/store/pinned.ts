@@ -1,6 +1,6 @@
 /**
- * One state of the kernel, which another thread reads in shared memory while the node applies further entries
- * (assembly/reader/pin.ts). Keys and values are Latin-1 text.
+ * A pinned revision of the kernel's state. Another thread reads it in shared memory while the node applies further
+ * entries (assembly/reader/pin.ts). Keys and values are Latin-1 text.
  *
  * Invariant: the store releases a pin by itself when it loads a snapshot or runs out of memory, and reads return
  * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
@@ -11,7 +11,7 @@ import { attachKernel, type KernelExports, type SharedKernel } from '../kernel/k
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
 import type { ValueType } from './collections.js';
 
-/** Plain data and shared memory, to send to the thread. */
+/** Describes a pinned revision, in a form that can be posted to a worker thread. */
 export interface PinnedState {
   readonly kernel: SharedKernel;
   readonly revision: number;
@@ -46,7 +46,9 @@ const pageFlag = 1 << 28;
 const noValue = 0xffff_ffff;
 /** The result of a read that has succeeded (assembly/reader/read.ts). */
 const succeeded = 0;
-/** The writer interrupts a read only for moments. After this many tries, 1 ms apart, the pin must be gone. */
+/**
+ * Limit for read retries, 1 ms apart. The writer blocks reads only briefly, so reaching it means the pin was released.
+ */
 const maxTries = 2_000;
 
 export class PinnedReader {

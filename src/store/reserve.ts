@@ -5,7 +5,9 @@
  */
 import { EXCESS_KEY, numberOf } from './config.js';
 
-/** How many quarters of the reserve each kind of write may use. Lower kinds thus cannot starve higher ones. */
+/**
+ * How many quarters of the memory reserve each kind of write may use, so that less important writes cannot use it all.
+ */
 export const Quarters = { none: 0, fieldTtls: 1, consumers: 2, claims: 3, locks: 3, sessions: 4 } as const;
 export type Quarters = (typeof Quarters)[keyof typeof Quarters];
 
@@ -20,7 +22,9 @@ export function ceilingOf(limitBytes: number, excessBytes: number, quarters: Qua
   return limitBytes + excessBytes + quarters * quarterBytes;
 }
 
-/** By how much the data exceeded the limit when that was set. The reserve begins above it. */
+/**
+ * By how many bytes the data exceeded the memory limit when the limit was set. The reserve starts above this excess.
+ */
 export function excessIn(store: { system(key: string): Uint8Array | undefined }): number {
   const value = store.system(EXCESS_KEY);
   return value === undefined ? 0 : numberOf(value);

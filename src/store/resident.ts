@@ -16,7 +16,7 @@ const STUB_VALUE_BYTES = 24;
 const MAX_STUB_KEY_BYTES = 96 * 1024;
 const MAX_SPILLED_BYTES = 1024 ** 2;
 
-/** The resident size of a user's record or a page. System records count whole. */
+/** The resident size of a user's record or a page. System records count with their full logical size instead. */
 export function residentSize(keyLength: number, valueLength: number): number {
   const size = logicalSize(keyLength, valueLength);
   if (valueLength > MAX_SPILLED_BYTES || keyLength > MAX_STUB_KEY_BYTES) return size;
@@ -32,7 +32,10 @@ export function nearerLimit({ logicalBytes, limitBytes, residentBytes, residentL
   return { isResident, bytes: logicalBytes, limitBytes };
 }
 
-/** Whether the values of a snapshot are loaded into the arenas. Its limit may have been lowered below its data. */
+/**
+ * Whether to load a snapshot's values into the arenas. This depends on the data size too, because the memory limit may
+ * have been lowered below it.
+ */
 export function mayExceedHeap({ logicalBytes, limitBytes }: Pick<Sizes, 'logicalBytes' | 'limitBytes'>): boolean {
   return (
     logicalBytes >

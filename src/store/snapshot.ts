@@ -93,7 +93,10 @@ export interface Snapshots {
 
 /** Offsets in an entry of a chunk: docs/internals/formats.md, "Snapshot". */
 export const SnapshotEntry = { keyLength: 0, valueLength: 4, revision: 8, deadline: 16, data: 24 } as const;
-/** The word at `keyLength` also has the record's kind (collections.ts): its bit 0 in bit 31, the others from bit 25. */
+/**
+ * Packs a key length and a record kind (collections.ts) into a u32. Kind bit 0 goes to bit 31, the rest start at bit
+ * 25.
+ */
 export const keyWord = (keyLength: number, kind: number): number =>
   (keyLength | (kind << 31) | ((kind >>> 1) << 25)) >>> 0;
 export const kindIn = (word: number): number => (word >>> 31) | ((word >>> 24) & 30);
@@ -101,10 +104,7 @@ export const kindIn = (word: number): number => (word >>> 31) | ((word >>> 24) &
 export const keyLengthIn = (word: number): number => word & 0x61ff_ffff;
 export const LARGEST_CHUNK = 1_048_576;
 
-/**
- * Returns how many of the first `length` bytes form whole entries. A receiver of arbitrary pieces cuts them into chunks
- * there.
- */
+/** Returns how many of the first `length` bytes form complete entries, so that a byte stream can be cut into chunks. */
 export function wholeEntries(bytes: Uint8Array, length: number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);
   let at = 0;

@@ -11,7 +11,7 @@ import type { AppendRequest, Entry } from '../raft/types.js';
 import { type Body, FrameError } from './frame.js';
 import type { Forward } from './types.js';
 
-/** Messages of up to this size share a slab: an array for each would cost more than all other work on them. */
+/** Messages up to this size share a slab, because a separate allocation would dominate the cost of handling them. */
 const SMALL_BYTES = 2048;
 const SLAB_BYTES = 16_384;
 const NONE: Entry[] = [];
@@ -115,7 +115,7 @@ export class RecordsBody implements Body {
   }
 }
 
-/** The payload of a forward, stored after free space for the record header. */
+/** Receives the payload of a forwarded entry, leaving space for the record header in front of it. */
 export class PayloadBody implements Body {
   readonly #crc32c: Crc32c;
   readonly #forward: Unfinished<Forward>;
@@ -147,7 +147,7 @@ export class PayloadBody implements Body {
   }
 }
 
-/** Bytes of a snapshot or of a request: at least one, and they must match the announced CRC. */
+/** Receives the raw bytes of a snapshot or peer message. They must be non-empty and match the announced CRC. */
 export class BytesBody implements Body {
   readonly #crc32c: Crc32c;
   readonly #expected: number;

@@ -36,7 +36,7 @@ const packr = new Packr({
   useFloat32: FLOAT32_OPTIONS.NEVER,
 });
 
-/** Decoding always from the same buffer saves msgpackr a new DataView for each message. */
+/** A reusable decode buffer, so that msgpackr need not create a DataView for each message. */
 const scratch = Buffer.alloc(MAX_CONTROL_BYTES);
 
 /** msgpackr encodes into this buffer every time. If a control part does not fit, it allocates a larger one itself. */

@@ -39,7 +39,7 @@ export { PEER_MAGIC };
 export const PROTOCOL_VERSION = 1;
 export const GREETING_BYTES = 5;
 export const FRAME_HEADER_BYTES = 16;
-/** Maximum bytes after a frame's header. Together they are 64 KiB. */
+/** Maximum size of a frame's body, so that a whole frame is at most 64 KiB. */
 export const MAX_BODY_BYTES = 65_520;
 /** Maximum raw bytes of a message. */
 export const MAX_MESSAGE_BYTES = 67_108_864;
@@ -201,7 +201,7 @@ export class FrameReader {
   readonly #receiver: FrameReceiver;
   readonly #maxMessageBytes: number;
   #greetingBytesRead = 0;
-  /** A header and control part of which only a part has arrived. */
+  /** Buffers a partly received frame header and its control part. */
   #head = new Uint8Array(FRAME_HEADER_BYTES);
   #headBytes = 0;
   /** The split message, if any, and the message whose frame is being read. */
@@ -250,7 +250,7 @@ export class FrameReader {
     return at;
   }
 
-  /** Collects a header that may have arrived in part, and then its control part, in separate memory. */
+  /** Buffers a frame header and control part that span several chunks. Returns the new offset in `chunk`. */
   #takeHead(chunk: Uint8Array, at: number): number {
     const head = this.#head;
     const missing = head.length - this.#headBytes;
@@ -304,7 +304,9 @@ export class FrameReader {
     return message;
   }
 
-  /** `after`: the message's raw bytes up to the end of this frame. */
+  /**
+   * Checks a frame against the message's announced length. `after` counts the raw bytes up to the end of this frame.
+   */
   #checkLength(after: number, total: number): void {
     if (after > total || this.#isLastFrame !== (after === total))
       throw malformed('a message does not have the announced length');

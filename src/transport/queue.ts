@@ -28,7 +28,7 @@ const BULK: ReadonlySet<PeerMessage['type']> = new Set([
   'peerRequest',
   'peerResponse',
 ]);
-/** A class that holds this many bytes accepts no more messages. The last message accepted may exceed the limit. */
+/** Size limits of the bulk and urgent queues. The last message accepted may exceed the limit. */
 const MAX_BULK_BYTES = 33_554_432;
 const MAX_URGENT_BYTES = 1_048_576;
 /** Overhead charged per message, in addition to its raw bytes. */
@@ -83,7 +83,7 @@ export class SendQueue {
     this.#writer = new FrameWriter(crc32c);
   }
 
-  /** Bytes that the socket has not drained yet; `drained`: all bytes that it has. */
+  /** Bytes still queued in the socket. `drained` is the total that the socket has already sent. */
   get undrained(): number {
     return this.#socket.queued;
   }

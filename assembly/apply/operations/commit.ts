@@ -52,8 +52,8 @@ const RANGE_UNITS: i32 = 256;
 const CHECK_REVISION: u32 = 4;
 
 /**
- * Begins or continues the COMMIT at `at`. Returns the remaining budget. The COMMIT is finished when the next
- * operation is another one.
+ * Begins or continues the COMMIT at `at`. Returns the remaining budget. The COMMIT is finished once
+ * `commandState.place` has moved past it.
  */
 export function commitSome(at: u32, budget: i32): i32 {
   if (state.pass == NONE && !commitBegin(at)) return budget - 1;
@@ -182,7 +182,10 @@ function limitError(): u32 {
   return growthError(state.growth, state.residentGrowth, 0);
 }
 
-/** Does one window of checks. Returns their number, or -1 when one has failed, to which `state.place` then points. */
+/**
+ * Evaluates one window of checks and returns their count. On failure, returns -1 with `state.place` at the failed
+ * check.
+ */
 function checkWindow(at: u32): i32 {
   const n = min(state.checks, WINDOW);
   let p = at;

@@ -33,7 +33,7 @@ export function isRange(at: u32): bool {
   return <u32>asOperation(at).code == Op.RANGE;
 }
 
-/** Compares some keys of the RANGE at `at` with the current state. */
+/** Compares the next batch of keys of the RANGE at `at` with the current state. */
 export function compareRange(at: u32): u32 {
   const data = at + HEAD + asOperation(at).keyLength;
   const wanted = <u64>load<u32>(data, RANGE_NUMBER);
@@ -47,7 +47,7 @@ export function compareRange(at: u32): u32 {
     start = AFTER;
   }
   state.inProgress = 0;
-  // The keys that earlier commands of the entry have added belong to the state too.
+  // Index the keys that earlier commands of this entry added, so that the comparison sees them.
   addWaiting();
   while (true) {
     const last = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);

@@ -64,7 +64,7 @@ export function operandOf(at: u32): u32 {
   return at + STEP_DATA + asOperation(at).keyLength;
 }
 
-/** The address of the effect's data, which end with the value. */
+/** The address of the effect's data, the last part of the step's value. */
 export function dataOf(at: u32): u32 {
   const operand = operandOf(at);
   const condition = valueCondition(at);
@@ -76,7 +76,7 @@ export function valueEnd(at: u32): u32 {
   return operandOf(at) + asOperation(at).valueLength;
 }
 
-/** Whether the step leaves the value of its key as it is. A splice of no bytes at an offset does, too. */
+/** Whether the step leaves its key's value unchanged: a KEEP effect, or an empty splice at a fixed offset. */
 export function keepsValue(at: u32): bool {
   const effect = valueEffect(at);
   if (effect == Effect.KEEP) return true;

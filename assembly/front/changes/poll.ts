@@ -72,7 +72,7 @@ function confirm(c: Connection, w: Watcher): bool {
   clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);
   if (at == 0) return refuse(c, Err.REQUESTS_FULL);
-  // The poll is counted already.
+  // Undo the increment in `joinRequest`: the poll already counts as an unanswered request.
   c.unanswered--;
   changetype<PollRequest>(at).bytes = POLL_BYTES - 8;
   changetype<PollRequest>(at).isConfirmed = 1;

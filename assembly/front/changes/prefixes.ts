@@ -78,7 +78,7 @@ function link(set: PrefixSet, prefix: Prefix): void {
   bucket.next = prefix;
 }
 
-/** Adds a prefix unless the set has an equal one. Returns that one, or 0. */
+/** Adds a prefix and returns 0. If the set already has an equal prefix, returns that prefix instead. */
 function add(set: PrefixSet, prefix: Prefix): Prefix {
   prefixes.work++;
   const duplicate = find(set, prefix.hash, prefix.start, prefix.length);

@@ -54,8 +54,8 @@ function changeAt(w: Watcher): Change {
 }
 
 /**
- * Scans from the watcher's position, which must not be below the ring's floor. A scan that meets a limit ends before
- * the revision that it is in, unless it would have found nothing then.
+ * Scans from the watcher's position, which must not be below the ring's floor. A scan that hits a limit backs up to the
+ * last complete revision, unless that would leave it with no changes.
  */
 export function scanRing(w: Watcher): void {
   const last = published();

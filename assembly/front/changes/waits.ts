@@ -125,9 +125,9 @@ function notifyAll(revision: u64): void {
 }
 
 /**
- * Notifies the listeners whose prefixes match a change. This work is not sliced, so in one pass the duplicates of a
- * prefix are notified only of its first change, and of the first one that ends a wait. That includes listeners that are
- * ahead of this node: they are notified of no later change.
+ * Notifies the listeners whose prefixes match a change. This work is not sliced, so each pass notifies a prefix's
+ * listeners at most twice: for its first change, and for the first change that ends a wait. The same holds for
+ * listeners whose position is ahead of this node.
  */
 function notifyMatching(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
@@ -175,7 +175,7 @@ export function waitsDue(): f64 {
   return polls.nextDeadline;
 }
 
-/** Ends the wait of a connection's poll, if it has one: another command follows, or the end of the input. */
+/** Ends the wait of the connection's poll, if any. Called when another command or the end of input arrives. */
 export function endWait(c: Connection): void {
   const w = watcherOf(c);
   if (!w) return;

@@ -26,9 +26,11 @@ import { published } from '../../table/version';
 
 @unmanaged
 export class Watcher {
-  /** Its position: all changes up to the revision `after` are processed, and `skip` changes of the next one. */
+  /**
+   * The watcher's position: it has seen all changes up to revision `after`, plus `skip` changes of the next revision.
+   */
   after: u64;
-  /** When its wait ends, in ms; 0: it has ended. */
+  /** When the poll times out, in ms; 0 if the wait has already ended. */
   deadline: f64;
   skip: u32;
   slot: u32;
@@ -40,7 +42,7 @@ export class Watcher {
   distinct: u32;
   isListening: bool;
   isParked: bool;
-  /** A matching change follows its position, so the position does not advance. */
+  /** Whether a matching change is waiting to be reported. If so, the watcher's position must not advance. */
   hasChange: bool;
   /** The host has checked the prefixes against the present permissions. */
   isAuthorized: bool;
@@ -63,7 +65,7 @@ export const NOW: u64 = u64.MAX_VALUE;
 export class Polls {
   /** Listeners know of all changes up to this revision. */
   notifiedUpTo: u64;
-  /** `ring.checkedAged` when all listeners were last checked. */
+  /** The value of `ring.agedUpTo` when all listeners were last checked. */
   checkedAged: u64;
   /** Increases by two whenever the front examines new changes. */
   pass: u64;

@@ -25,8 +25,8 @@ export function blockedCause(c: Connection, before: u32): u32 {
 }
 
 /**
- * Decides about a command that could not be executed. Returns the reason why it waits, or Cause.NONE if it was
- * refused: it has waited for too long, or there is no memory for it.
+ * Handles a command that cannot run yet. Returns the reason to wait, or Cause.NONE after refusing the command because
+ * it timed out or memory is exhausted.
  */
 export function waitOrRefuse(c: Connection, cause: u32): u32 {
   if (cause == Cause.LATE) return refuse(c, front.refusalError);

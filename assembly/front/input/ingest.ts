@@ -46,7 +46,7 @@ import { ownChannel } from '../../memory/fronts';
 
 const FIN: u32 = 0xffffffff;
 /**
- * After an entry was full, each connection that waits may put this many bytes into the next one. Clients that send
+ * The bytes that each waiting connection may add to the next entry after an entry has filled up. Clients that send
  * thousands of commands at once would otherwise fill it, and a client with one command would wait for many entries.
  */
 const ENTRY_QUOTA: u32 = 8192;
@@ -77,7 +77,7 @@ export function stagedFin(slot: u32): void {
   front.stagedBytes += 8;
 }
 
-/** The largest chunk, in bytes. */
+/** The size of the largest input chunk that can be staged. */
 export function maxStaging(): u32 {
   return F_STAGING_SIZE - 32;
 }
@@ -125,7 +125,7 @@ function resumeInput(c: Connection): void {
     c.waitingSince = front.now;
     if (!mayGrow(c)) return connHold(c, cause);
   }
-  // Other connections have used the free space. Continue to wait, without parsing the line again.
+  // If other connections have already used up the freed space, keep waiting without parsing the line again.
   if (!connTimedOut(c)) {
     if (cause == Cause.ENTRY && entryFull()) return connHold(c, Cause.ENTRY);
     if (cause == Cause.READS && listBytes(front.gatheringHolder) >= MAX_REQUESTS) return connHold(c, Cause.READS);
@@ -197,9 +197,9 @@ function bufferInput(c: Connection, p: usize, end: usize): void {
   heldDrop(c);
 }
 
-/** Handles buffered input without a newline, which may be too long for a line already. */
+/** Checks a buffered partial line against the line length limit and the transaction memory budget. */
 function checkUnfinished(c: Connection): void {
-  // The limit plus one: the last byte may be the \r of the line's end.
+  // Allow one extra byte, which may be the CR of a CRLF.
   if (heldBytes(c) > front.maxLine + 1) {
     c.flags |= Flag.OVERLONG;
     heldDrop(c);

@@ -19,7 +19,7 @@ import { NO_SLOT, putByte, replyTooLong, replySlot, reserve, advanceOutput } fro
 import { loadShort } from '../../memory/memory';
 
 const QUOTE: u32 = 34;
-/** Source bytes for which space is reserved at a time. They may become six times as long. */
+/** Input bytes encoded per step. Escaping can make them up to six times as long. */
 const PIECE_BYTES: u32 = 4096;
 const LOW_ESCAPE: u32 = ascii('\\u00');
 const HIGH_ESCAPE: u32 = ascii('\\udc');
@@ -52,7 +52,10 @@ function putRest(p: usize, end: usize): void {
   putByte(QUOTE);
 }
 
-/** Copies the bytes from `p` up to the first special one or to `stop`, and up to 16 more. Returns their number. */
+/**
+ * Copies bytes from `p` up to `stop` or the first byte that needs escaping, and returns their count. May write up to 16
+ * extra bytes.
+ */
 // @ts-ignore: decorator
 @inline
 function copyPlain(at: usize, p: usize, stop: usize): u32 {
@@ -62,11 +65,11 @@ function copyPlain(at: usize, p: usize, stop: usize): u32 {
     if (special != 0) return n + ctz(special);
   }
   if (p + n == stop) return n;
-  // The zeros after the last byte count as special.
+  // `loadShort` pads with zeros, which count as special bytes and so end the plain text.
   return n + ctz(copyBlock(at + n, loadShort(p + n, stop)));
 }
 
-/** Stores 16 bytes. Returns a bit for each special one. */
+/** Stores 16 bytes. Returns a bitmask of the bytes that may need escaping. */
 function copyBlock(at: usize, bytes: v128): u32 {
   v128.store(at, bytes);
   const escaped = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));

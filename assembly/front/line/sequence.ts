@@ -15,8 +15,8 @@ export function numberAt(w: Arg): u64 {
 }
 
 /**
- * Moves SEQ and its arguments from the arguments, at least three, into `front.seq`, which the caller clears after the
- * command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
+ * Consumes the SEQ prefix of a command with at least three arguments, and stores it in `front.seq`, which the caller
+ * clears after the command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
  */
 export function parseSequence(): u32 {
   const number = numberAt(argAt(1));

@@ -41,7 +41,10 @@ const MAP_MARK: u32 = ascii('%');
 const SET_MARK: u32 = ascii('~');
 const MINUS: u32 = ascii('-');
 
-/** These commands have the highest codes (`kernelReads` in src/protocol/redis-commands.ts). */
+/**
+ * Whether a command is a collection read. These have the highest codes (`kernelReads` in
+ * src/protocol/redis-commands.ts).
+ */
 // @ts-ignore: decorator
 @inline
 export function isCollectionRead(code: u32): bool {
@@ -63,7 +66,7 @@ function typeReadBy(code: u32): u32 {
   }
 }
 
-/** Opens a head of the right type, or an absent key. Null: the executor has to answer. */
+/** Opens a collection for a read; `head` is 0 for an absent key. Returns null if the executor must answer instead. */
 function openFor(code: u32, head: RecordHeader): Tree | null {
   const tree = openTree(head);
   if (tree == null || (tree.hasSide && code != RespCmd.ZCARD)) return null;
@@ -71,7 +74,7 @@ function openFor(code: u32, head: RecordHeader): Tree | null {
   return listsAll && (tree.height != 0 || tree.size > MAX_LISTED) ? null : tree;
 }
 
-/** Makes the current command a request, or leaves it to the host. The connection must not be writing. */
+/** Queues the current collection read, or hands it to the host. The connection must have no pending writes. */
 export function collectionRead(c: Connection, code: u32): u32 {
   const n = argCount();
   if (tooLong(argAt(1), front.maxKey)) return leaveToHost(c);
@@ -130,7 +133,7 @@ function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
     return putAll(tree, code == RespCmd.HGETALL, isResp3, maxBytes);
   const first = nextArg(request + COLLECTION_KEY);
   const end = request + requestBytes(request);
-  // The other commands without a field ask for the size.
+  // A command without field arguments (HLEN, SCARD, LLEN, ZCARD) returns the collection's size.
   if (first == end) putHead(COLON, tree.size);
   if (code == RespCmd.HMGET) {
     let fields = 0;
@@ -155,7 +158,7 @@ function putLength(entry: u32): bool {
   return !isLarge || length != 0;
 }
 
-/** Writes the key or the value that has this length byte, and ends at `end` in its entry. */
+/** Writes a tree entry's key or value as a bulk string, given its length byte and end address. */
 function putElement(tree: Tree, length: u32, end: u32, maxBytes: u32): bool {
   let start = end - length;
   if (length == PageFormat.LARGE_MARK) {

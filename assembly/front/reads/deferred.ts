@@ -41,7 +41,7 @@ export const LOOKUPS: u32 = 16_384;
 /** The cost of examining a key of a listing, in lookups. */
 const LOOKUPS_PER_KEY: u32 = 4;
 /**
- * A slice of the deferred reads looks up as many keys as it takes to list 1,000 keys. The node accepts and answers
+ * The lookup budget of one slice of deferred reads, equivalent to listing 1,000 keys. The node accepts and answers
  * writes between two slices, so one slice bounds their delay, however many clients list keys.
  */
 const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_PER_KEY;
@@ -62,7 +62,7 @@ export function deferRead(request: usize): void {
   if ((c.flags & Flag.DEFERRED) != 0) packDeferred(c);
   const at = listReserve(c.deferredHolder, bytes);
   if (at == 0 && (c.flags & Flag.CONTROL) != 0) {
-    // An error would overtake the host's reply.
+    // Out of memory. An error reply would overtake the host's pending reply, so close the connection instead.
     if ((c.flags & Flag.CLOSING) == 0) emit(EVENT_CLOSE, connSlot(c), 0);
     c.flags |= Flag.CLOSING | Flag.INPUT_ENDED;
     return connAnswered(c);
@@ -140,7 +140,7 @@ function resumeSome(): u32 {
   return ALL;
 }
 
-/** Whether the next read of a connection holds a revision from now on. */
+/** Whether the connection's next deferred read needs to pin a revision. */
 function needsRevision(c: Connection): bool {
   const request = c.deferred + c.deferredAt;
   const kind = requests.requestKind(request);
@@ -178,7 +178,7 @@ function answerDeferred(c: Connection): i32 {
   return <i32>lookups;
 }
 
-/** Answers all deferred reads for a connection with an error, unless they wait behind one that the host answers. */
+/** Fails all of a connection's deferred reads, unless the host is still answering the first of them. */
 function failDeferred(c: Connection, error: u32): void {
   if ((c.flags & (Flag.DEFERRED | Flag.CONTROL)) != Flag.DEFERRED) return;
   const at = c.deferredAt;

@@ -24,7 +24,7 @@ import { copyLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
 import { asPackedArg } from '../../apply/packed-arg';
 
-/** Encoders read 16 bytes at a time. */
+/** Spare bytes at the end of the buffer, because encoders read 16 bytes at a time. */
 const SLACK: u32 = 16;
 
 /** Writes a large string as an outcome, which must be read at once. Returns 0; or an error, and then writes nothing. */
@@ -49,13 +49,13 @@ export function dropJoined(): void {
   front.joinBuffer = 0;
 }
 
-/** Whether the reply to the next read of a RESP connection shows the string. Others only ask whether it exists. */
+/** Whether a RESP connection's next reply needs the string's content or length, rather than just its existence. */
 export function showsString(c: Connection): bool {
   const transform = nextTransform(c);
   return transform == PLAIN || transform == LENGTH || transform == RANGE;
 }
 
-/** Gives the host the command that the first deferred read of a RESP connection stands for. */
+/** Converts a RESP connection's first deferred read back into a command, and hands it to the host. */
 export function handOver(c: Connection, request: usize): void {
   if (requestKind(request) == COLLECTION) emitCollectionRead(c, request);
   else emitStringRead(c, request);

@@ -93,7 +93,7 @@ function touchGroup(from: usize, end: usize): usize {
   return request;
 }
 
-/** Adds the first keys of a request that has several. Returns the address for the next lookup. */
+/** Adds prefetch lookups for up to GROUP keys of a multi-key request. Returns the address for the next lookup. */
 function addLookups(lookup: u32, request: usize): u32 {
   const end = asRequest(request).data + asRequest(request).length;
   let key = asRequest(request).data;
@@ -118,7 +118,7 @@ function answerGroup(from: usize, to: usize): u32 {
     lookups += lookupsOf(request);
     const c = conn(requests.requestSlot(request));
     const flags = c.flags;
-    // While memory is short, all reads of a connection share the allowance of one.
+    // While memory is short, divide the SHORT_REPLY limit among the connection's pending reads.
     const maxBytes = front.holdsLongReplies == 0 ? SHORT_REPLY : max(SHORT_REPLY / c.unanswered, TINY_REPLY);
     if ((flags & Flag.CLOSED) != 0) connAnswered(c);
     else if ((flags & (Flag.PAUSED | Flag.DEFERRED)) != 0 || !answerRead(request, maxBytes)) deferRead(request);

@@ -40,7 +40,7 @@ const index = changetype<AbsentKeys>(OWN);
 
 const FIRST_BUCKETS: u32 = 64;
 
-/** The entry or bucket whose `next` is the entry with this hash, or 0 if there is none. */
+/** The predecessor of the entry with this hash in its bucket, or the bucket's last link if there is no such entry. */
 function linkTo(hash: u64): AbsentKey {
   let link = changetype<AbsentKey>(index.buckets + (((<u32>hash) & (index.bucketCount - 1)) << 2));
   while (link.next && link.next.hash != hash) link = link.next;

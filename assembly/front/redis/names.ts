@@ -49,7 +49,7 @@ export function arityFits(command: RedisCommand): bool {
 
 // ---- lookup
 
-/** The first 8 bytes of a text of `length` bytes in lower case, zeros after it. */
+/** Packs up to the first 8 bytes of a text into a u64, lower-cased and zero-padded. */
 // @ts-ignore: decorator
 @inline
 function lowerCase(p: usize, length: u32): u64 {
@@ -103,7 +103,7 @@ function find(low: u64, high: u64, tail: u64): RedisCommand | null {
   }
 }
 
-/** Builds the hash table of names. The kernel's own commands come first, so no other lengthens their search. */
+/** Builds the hash table of command names. The kernel's own commands are inserted first, for the shortest probes. */
 export function redisNamesInit(): void {
   const count = load<u32>(commandTable());
   check(count <= MAX_COMMANDS, FAIL_TEXTS);

@@ -15,7 +15,7 @@ import { redisCommand } from './names';
 
 /** How many commands to look ahead. This many consecutive reads justify a separate round trip. */
 const MAX_PEEKED: u32 = 255;
-/** Bounds the time of one read: each field is a search, and each tracked key a call of the host. */
+/** Argument limit for a read in the kernel, since each field costs a search and each tracked key a host call. */
 const MAX_ARGS: u32 = 258;
 
 function isKernelRead(code: u32): bool {
@@ -35,7 +35,7 @@ function isKernelRead(code: u32): bool {
   }
 }
 
-/** Whether the kernel takes the current command, after which the input from `next` to `end` has arrived. */
+/** Whether the kernel should answer the current read. Looks ahead at the pipelined input from `next` to `end`. */
 export function readsInKernel(c: Connection, code: u32, next: usize, end: usize): bool {
   if (!isKernelRead(code) || (c.flags & (Flag.MULTI | Flag.WRITING)) != 0) return false;
   if (argCount() > MAX_ARGS) return false;

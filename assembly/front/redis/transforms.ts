@@ -41,7 +41,7 @@ class Transform {
 export class CurrentTransform {
   kind: u32;
   elements: u32;
-  /** The data of a RANGE. The data of a REFUSAL uses the same bytes. */
+  /** The bounds of a RANGE transform. A REFUSAL transform stores its error in the same bytes. */
   first: i64;
   last: i64;
 
@@ -52,13 +52,13 @@ const current = changetype<CurrentTransform>(OWN);
 const TRANSFORM_HEAD = <u32>offsetof<Transform>();
 
 export const PLAIN: u32 = 0;
-/** The reply is known: data holds an outcome. */
+/** Replies with a precomputed outcome, stored in the transform's data. */
 export const LOCAL_REPLY: u32 = 1;
 /** The reply to EXEC: the data holds one transform per queued command. */
 export const EXEC: u32 = 2;
 /** Replies with the value's length. */
 export const LENGTH: u32 = 3;
-/** A part of a value: data holds its first and last byte. */
+/** Replies with a substring of the value. The transform's data holds the first and last offset. */
 export const RANGE: u32 = 4;
 /** The name of a type, from its number; `none` for -1. */
 export const TYPE_NAME: u32 = 5;
@@ -66,18 +66,18 @@ export const TYPE_NAME: u32 = 5;
 export const SECONDS: u32 = 6;
 /** Replies with 1 for any count above 0. */
 export const AS_BOOLEAN: u32 = 7;
-/** MGET: an array of the next elements. Only a collection gives an error there, which is shown as nil. */
+/** For MGET: replies with an array of the next outcomes. Wrong-type errors become nil. */
 export const ARRAY: u32 = 8;
 /** EXISTS: counts how many of the next elements (TTLs) belong to existing keys. */
 export const COUNT_PRESENT: u32 = 9;
-/** An error, unless the key is absent: data holds the outcome of the error. */
+/** Replies with the error stored in the transform's data, or with nil if the key is absent. */
 const REFUSAL: u32 = 10;
 /** The error of DELEX for an unknown condition, or 0 if the key is absent. */
 export const BAD_CONDITION: u32 = 11;
-/** Added to a kind: the outcome is a list of one element. */
+/** Flag on a transform kind: unwrap the outcome from a one-element list first. */
 export const IN_LIST: u32 = 256;
 
-/** The time left that stands for an absent key. */
+/** The TTL reported for an absent key. */
 const ABSENT: i64 = -2;
 /** Bytes of data that the current command's transform can have. */
 const DATA_BYTES: u32 = 16;
@@ -209,7 +209,7 @@ export function nextTransform(c: Connection): u32 {
   return hasOne ? firstTransform(c).kind : PLAIN;
 }
 
-/** The first (0) or the last (1) byte of the next transform, which is a RANGE. */
+/** The start (`which` 0) or end (`which` 1) offset of the connection's next transform, which must be a RANGE. */
 export function rangeBound(c: Connection, which: u32): i64 {
   return load<i64>(firstTransform(c).data + 8 * which);
 }
@@ -304,7 +304,7 @@ function putPresent(elements: u32, at: usize): usize {
   return at;
 }
 
-/** The reply to EXEC. A conflict with WATCH gives no list, any other error is the whole reply. */
+/** Writes the reply to EXEC. A WATCH conflict gives a null array; any other error becomes the whole reply. */
 function putExec(transform: Transform, at: usize, isResp3: bool): usize {
   if (isError(at)) {
     if (outcomes.outcomeError(at) != Err.CONFLICT) return resp.respElement(at, isResp3);

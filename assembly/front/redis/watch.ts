@@ -29,7 +29,7 @@ import { asPackedArg } from '../../apply/packed-arg';
 class Check {
   keyLength: u32;
 
-  // The compiler would align a u64 field to offset 8.
+  // Accessors replace a u64 field, which the compiler would align to offset 8 instead of 4.
   get revision(): u64 { return load<u64>(changetype<usize>(this), 4); }
   set revision(revision: u64) { store<u64>(changetype<usize>(this), revision, 4); }
 }
@@ -108,7 +108,7 @@ export function addWatchedKeys(request: usize): u32 {
   return 0;
 }
 
-/** 0: EXEC may go ahead. Otherwise BARRIER_NEEDED, or the error with which the barrier has failed. */
+/** The state of EXEC's read barrier: 0 if EXEC may run, BARRIER_NEEDED, or the barrier's error. */
 export function barrierState(c: Connection): u32 {
   return c.watched == 0 ? 0 : asList(c.watched).state;
 }
@@ -120,7 +120,7 @@ export function endBarrier(c: Connection, error: u32): void {
   connAnswered(c);
 }
 
-/** Writes the checks as a COMMIT has them. Returns the address after them. */
+/** Writes the WATCH checks in COMMIT format. Returns the address after them. */
 export function copyChecks(c: Connection, to: usize): usize {
   const end = to + listBytes(c.watchedHolder);
   if (end != to) memory.copy(to, c.watched + LIST_HEADER, end - to);

@@ -1,8 +1,7 @@
 /**
- * Tells the host which command an error answers, for INFO commandstats. Requests do not name their commands. Usually
- * all unanswered ones are of the connection's last command, which command-stats.ts knows. Once they differ, the
- * connection keeps a list, `commands`, until it is idle: a u16 for each request, of which the first also stands for
- * earlier ones.
+ * Tells the host which command an error answers, for INFO commandstats. Requests do not record their command. Usually
+ * all pending requests are for the connection's last command (command-stats.ts). Otherwise the connection keeps the
+ * list `commands` until it is idle, with one u16 per request. The first element also covers any earlier requests.
  */
 import { conn, Connection, connIdle, connSlot, dropCommands } from '../conn';
 import { argCount } from '../input/arg-list';

@@ -9,7 +9,7 @@ export class PartialRequest {
   args: u32;
   /** Why the request is skipped, as the number of a message; 0: it is not. */
   skipped: u32;
-  /** The parameter of that message: the length of the value. */
+  /** The number shown in the `skipped` error: the oversized value's length. */
   shown: u32;
 }
 

@@ -56,8 +56,8 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
 }
 
 /**
- * Finds the name of the array at `p`, and leaves the current arguments alone. Returns the address after the array; 0 if
- * it is incomplete, empty or malformed.
+ * Reads the command name of the RESP array at `p` without changing the current arguments. Returns the array's end
+ * address; 0 if it is incomplete, empty or malformed.
  */
 export function peekRequest(p: usize, end: usize, name: Arg): usize {
   let cr = lineEnd(p, end);
@@ -111,7 +111,7 @@ function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32
       bytes = <u32>length;
     }
     if (r.skipped == 0) inline.always(keepArg(r, at, bytes, <u32>(at - p) + bytes));
-    // The sum of addresses may exceed 32 bits, that of offsets does not.
+    // Compare offsets, because adding to the address could overflow 32 bits.
     if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, left - 1);
     at += bytes + 2;
   }
@@ -143,16 +143,14 @@ function pause(r: PartialRequest, rest: usize, args: u32): usize {
   return MORE;
 }
 
-/**
- * Adds an argument of `bytes` bytes, or begins to skip the request. `whole` is the length of the request up to its end.
- */
+/** Adds an argument, or starts skipping the request if it is too large. `whole` is the request's size so far. */
 function keepArg(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
   if (bytes > front.maxValue) skip(r, Msg.VALUE_TOO_LONG, bytes);
   else if (whole > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);
   else if (!inline.always(addArg(at, bytes))) skip(r, Err.REQUESTS_FULL, 0);
 }
 
-/** The address of the \r that ends the line from `p` on; 0 when it and one more byte are not there. */
+/** The address of the CR that ends the line at `p`; 0 until both the CR and the byte after it have arrived. */
 function lineEnd(p: usize, end: usize): usize {
   const last = min(end, p + LONGEST_LINE + 1);
   while (p + 1 < last) {

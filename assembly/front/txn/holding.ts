@@ -5,7 +5,7 @@
 import { F_RELEASED, OWN } from '../../layout';
 import { ownChannel } from '../../memory/fronts';
 
-/** Whether there is a revision to hold. If not, asks the state half for one that may be held `n` times. */
+/** Whether a pinned revision is available. If not, asks the state half for `n` pins. */
 export function mayHold(n: u32): bool {
   if (ownChannel().pinsGranted != 0) return true;
   ownChannel().pinsWanted = n;
@@ -30,7 +30,7 @@ export function releaseRevision(revision: u64): void {
   ownChannel().releasedRevisions = n + 1;
 }
 
-/** Releases the revision that `mayHold` obtained: for later reads, it may be too old. */
+/** Returns the unused pins from `mayHold`, because their revision may be too old for later reads. */
 export function releaseUnused(): void {
   ownChannel().pinsUnused += ownChannel().pinsGranted;
   ownChannel().pinsGranted = 0;

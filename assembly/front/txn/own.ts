@@ -10,7 +10,7 @@ import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';
 import { isBefore } from '../../order/word';
 import { TxnKey, Transaction } from './structures';
 
-/** Puts up to `maxWrites` more writes in order. False when there are more. */
+/** Inserts up to `maxWrites` buffered writes into the sorted tree. Returns false if more remain. */
 export function orderWrites(txn: Transaction, maxWrites: u32): bool {
   let last = txn.lastInTree;
   for (let i: u32 = 0; i <= maxWrites; i++) {
@@ -34,7 +34,7 @@ function child(e: TxnKey, isLeft: bool): Link {
   return changetype<Link>(changetype<usize>(e) + (isLeft ? offsetof<TxnKey>('left') : offsetof<TxnKey>('right')));
 }
 
-/** Inserts write number `n` where all above it have higher hashes, and splits the subtree there by its key. */
+/** Inserts write `n` into the treap: descends while the hashes are higher, then splits that subtree by the new key. */
 function insert(txn: Transaction, n: u32): void {
   const e = entry(txn, n - 1);
   let link = changetype<Link>(changetype<usize>(txn) + offsetof<Transaction>('treeRoot'));
@@ -67,8 +67,8 @@ function isLess(txn: Transaction, a: TxnKey, b: TxnKey): bool {
 }
 
 /**
- * The entry of the write that comes next from a key on, after it or before it (`start`, see order/walk.ts); null: there
- * is none. All writes must be in order.
+ * The nearest buffered write at, after or before a key, depending on `start` (order/walk.ts); null if there is none.
+ * `orderWrites` must have finished.
  */
 export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): TxnKey | null {
   let found: TxnKey | null = null;

@@ -19,12 +19,12 @@ import { endOverdraft, releaseSnapshot } from './txn';
 import { clientBudget, fronts } from '../../memory/fronts';
 import { heapBytes, SPARE_PAGES } from '../../memory/pages';
 
-/** A transaction is large from this size on, or with an unfinished line of this size. */
+/** A transaction counts as large once it, or its partly received command, reaches this size. */
 export const LARGE_BYTES: u32 = 64 << 10;
-/** The next transaction is admitted when the last one has been idle, or admitted, for this long. */
+/** Limits on a transaction's idle time and total time over budget, after which the next transaction is admitted. */
 const MAX_IDLE_MS: f64 = 500;
 const MAX_TURN_MS: f64 = 5_000;
-/** Bytes of old versions between two searches for old snapshots. */
+/** Old snapshots are searched for again after this many more bytes of old record versions have been retained. */
 const SEARCH_BYTES: u64 = 1 << 20;
 
 /** Whether a large transaction may take more memory now. If not, hold its connection with Cause.BUDGET. */
@@ -43,7 +43,10 @@ export function makeInputSpace(): void {
   releaseOldSnapshots(heapBytes() / 8);
 }
 
-/** Unless `wantedBytes` are free, releases snapshots since whose BEGIN old versions took 1/16 of the heap. */
+/**
+ * If fewer than `wantedBytes` are free, releases old transaction snapshots. A snapshot is old once the record versions
+ * retained since its BEGIN exceed 1/16 of the heap.
+ */
 function releaseOldSnapshots(wantedBytes: u64): void {
   const freeBytes = freeHeapBytes();
   if (freeBytes > <i64>wantedBytes || fronts.keptBytes < front.nextSearch) return;
@@ -62,7 +65,7 @@ function isLarge(txn: Transaction): bool {
   return txn.bytes >= LARGE_BYTES || txn.withheldAt != 0 || conn(txn.slot).cause == Cause.BUDGET;
 }
 
-/** Enforces the time limits of the transaction that others wait for. */
+/** Ends the over-budget transaction's turn if it has been idle or admitted for too long. */
 export function checkOverdraft(): void {
   const txn = front.overdrawing;
   if (txn == null) return;

@@ -14,7 +14,7 @@ import { parseSnapshotName } from '../snapshots/snapshot-file.js';
 
 const ABANDONED_FILE = 'abandoned';
 
-/** Whether a file with this name belongs to the directory's identity. */
+/** Whether this file is tied to the directory's identity, and must be moved away when the identity changes. */
 export function belongsToIdentity(name: string): boolean {
   return (
     /^(vote-|(founding|began|alone)$)/.test(name) ||
@@ -47,7 +47,7 @@ export function quarantineAbandoned(disk: Disk, directory: string): string | und
     disk.syncDir(directory);
   };
   for (const name of disk.list(directory)) if (belongsToIdentity(name)) move(name);
-  // The mark goes last: as long as it is here, the next start continues to move the rest.
+  // Move the marker file last, so that the next start resumes the moves after a crash.
   move(ABANDONED_FILE, META_FILE);
   return quarantine;
 }

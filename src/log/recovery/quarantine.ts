@@ -37,10 +37,7 @@ function sizeOfAll(disk: Disk, path: string): number {
   return disk.list(path).reduce((sum, name) => sum + sizeOf(disk, join(path, name)), 0);
 }
 
-/**
- * A sentence to append to a message: it lists the kept files that the operator could move away. Empty if there are
- * none.
- */
+/** A sentence for disk-full messages that lists the quarantined files; empty if there are none. */
 export function describeKeptFiles(disk: Disk, directory: string): string {
   try {
     const found = disk.list(directory).filter((name) => QUARANTINED.test(name));

@@ -166,7 +166,7 @@ interface ScannedSegment extends SegmentBytes {
 
 export class Scan {
   readonly #options: ScanOptions;
-  /** The log may begin at any index, because compaction may have removed entries. */
+  /** Whether the log's first index is unknown, because compaction may have removed entries. */
   #startUnknown = false;
   /** Number of the next batch; 0 if it is not known yet. */
   #nextBatch = 1;
@@ -178,8 +178,7 @@ export class Scan {
   #rows: LedgerRow[] = [];
   readonly #configs = new Set<number>();
   /**
-   * The place that the scan is reading; undefined if it is not in the log. When `run` throws, everything before this
-   * place is valid.
+   * The current scan position, or undefined outside the log. If `run` throws, everything before this position is valid.
    */
   at: ScanPosition | undefined;
 
@@ -187,7 +186,7 @@ export class Scan {
     this.#options = options;
   }
 
-  /** Throws LogError `corrupt`. */
+  /** Scans all segments. Throws LogError `corrupt`. */
   run(): ScanResult {
     const { log, below, obsoletePaths, higher } = listSegments(this.#options);
     this.#checkStart(log[0], below);
@@ -245,7 +244,7 @@ export class Scan {
     table.rebase(term);
   }
 
-  /** Returns the path of a segment whose generation no snapshot names. Throws if something was written to it. */
+  /** Checks that a segment of a generation without a snapshot is empty, and returns its path. Throws otherwise. */
   #checkEmpty(place: SegmentId): string {
     const { disk, directory } = this.#options;
     const path = join(directory, segmentName(place.generation, place.segment));
@@ -309,7 +308,9 @@ export class Scan {
     return { place, path, size: file.length, offset, lastBatch };
   }
 
-  /** Reads the header at `offset`. Returns undefined if the sector holds the pattern. */
+  /**
+   * Reads the batch header at `offset`. Returns undefined if the sector is unwritten (still holds the fill pattern).
+   */
   #header(reading: ScannedSegment, offset: number): BatchHeader | undefined {
     const { place, path, file } = reading;
     const header = readBatchHeader(reading, offset, this.#options.crc32c);

@@ -43,13 +43,11 @@ import { type FoundSnapshots, readSnapshots, type StoredSnapshot } from '../snap
 import { encodeVote, readVotes, VOTE_FILES, type VoteCopy } from '../vote.js';
 import { Scan, type ScanPosition } from './recovery.js';
 
-/** The mark is the existence of this file. Its text is for the operator, except for the prefix `FORGOTTEN`. */
+/** The marker file of a damaged directory. Its text is for the operator; code reads only the `FORGOTTEN` prefix. */
 export const DAMAGED_FILE = 'damaged';
 const KEPT_DIRECTORIES = 3;
 const DAMAGED_DIRECTORY = /^damaged-(\d+)$/;
-/**
- * A start counter that no real node reaches. It marks a counter that was lost, and leaves space above for later losses.
- */
+/** The base for replacing a lost start counter. Higher than any real counter, with room above it for later losses. */
 export const LOST_STARTS = 0x4000_0000;
 const STARTS_PER_LOSS = 0x1_0000;
 const COPY_BYTES = 1024 * 1024;
@@ -69,12 +67,10 @@ export function markDamaged(disk: Disk, directory: string, why: string): void {
     writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${why}\n`));
 }
 
-/** Prefix of the mark's text if the votes were lost too. */
+/** Prefix of the marker file's text if the term and vote were lost too. */
 const FORGOTTEN = 'forgotten: ';
 
-/**
- * Marks a directory that is valid but older than what its node has promised since, as after a restore from a backup.
- */
+/** Marks a directory that is intact but may lack acknowledged entries and votes, as after a restore from a backup. */
 export function markForgotten(disk: Disk, directory: string, why: string): void {
   writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
 }
@@ -84,7 +80,7 @@ export function isMarkedForgotten(disk: Disk, directory: string): boolean {
   return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN);
 }
 
-/** Removes the mark, durably. Throws DiskError. */
+/** Durably removes the `damaged` marker file. Throws DiskError. */
 export function clearDamagedMark(disk: Disk, directory: string): void {
   if (!isMarkedDamaged(disk, directory)) return;
   disk.unlink(join(directory, DAMAGED_FILE));
@@ -157,7 +153,7 @@ export class Salvage {
     this.#quarantine = new QuarantineDirectory(options);
   }
 
-  /** Makes the directory valid. The caller has already marked it. Rejects with DiskError. */
+  /** Salvages the snapshots, log and votes. The directory must already be marked as damaged. Rejects with DiskError. */
   async run(verified: string | undefined): Promise<void> {
     const snapshots = readSnapshots(this.#options, verified);
     for (const { path } of snapshots.bad) this.#quarantine.move(nameOf(path));
@@ -216,7 +212,7 @@ export class Salvage {
     }
   }
 
-  /** Keeps a copy of the segment, then fills everything from `stop` on with the pattern. */
+  /** Quarantines a copy of the segment, then overwrites the original from `offset` on with the fill pattern. */
   async #truncateSegment(generation: number, { segment, offset }: ScanPosition): Promise<void> {
     const { disk, directory, identity } = this.#options;
     const name = segmentName(generation, segment);
@@ -227,10 +223,7 @@ export class Salvage {
     await refill(disk, join(directory, name), { identity, generation, segment }, offset, size);
   }
 
-  /**
-   * Moves the whole log to the damaged files and creates an empty one. With a snapshot, the empty log is a new
-   * generation.
-   */
+  /** Quarantines all segments and creates an empty log. If a snapshot exists, the new log starts a new generation. */
   async #replaceLog(newest: StoredSnapshot | undefined): Promise<void> {
     const { identity, segmentBytes } = this.#options;
     const all = this.#segments();
@@ -243,7 +236,7 @@ export class Salvage {
     if (newest) this.#beginGeneration(newest, generation);
   }
 
-  /** Writes the snapshot again under a new generation, which begins after it. */
+  /** Copies the snapshot with a new header that makes it the start of log generation `generation`. */
   #beginGeneration({ path, info }: StoredSnapshot, generation: number): void {
     const { disk, directory, identity, crc32c } = this.#options;
     const name = snapshotName(generation, info.index);

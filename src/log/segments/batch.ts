@@ -30,7 +30,7 @@ import { padToSector, placeSeed, SECTOR, type SegmentId } from './sector.js';
 export const BATCH_HEADER_BYTES = SECTOR;
 export const BATCH_MAGIC = 0x31424c44;
 
-/** Mean record length from which combining the records' CRCs is faster than recomputing them. */
+/** Average record length above which combining the records' stored CRCs is faster than recomputing them. */
 const LONG_BYTES = 8192;
 
 /** Field offsets of the layout above. */

@@ -42,7 +42,7 @@ export class EntryCache {
     assert(this.first <= pinned, 'log: the cache lacks an entry that is not durable');
   }
 
-  /** Returns false if the cache does not have the entry. */
+  /** Removes an entry. Returns false if it was not cached. */
   #remove(index: number): boolean {
     const entry = this.#entries.get(index);
     if (entry) this.#bytes -= entry.bytes.length + entryOverheadBytes;

@@ -1,6 +1,7 @@
 /**
  * Term, length and location on disk of every entry, without its bytes. The base is the entry before the first
- * one; only its term is known. A row takes 20 bytes in a page, so no call copies the millions of rows of a long log.
+ * one; only its term is known. Rows take 20 bytes and are stored in fixed-size pages, so growing or trimming the table
+ * never copies them.
  */
 import { InvariantError } from '../../base/assert.js';
 
@@ -109,10 +110,7 @@ export class EntryTable {
     this.#firstRow = (this.#firstRow + from) % PAGE_ROWS;
   }
 
-  /**
-   * The last entry in a segment up to `segment`; the base if there is none. Segment numbers never decrease along the
-   * log, so this is a binary search.
-   */
+  /** Binary-searches for the last entry stored in `segment` or an earlier segment. Returns `base` if there is none. */
   lastIn(segment: number): number {
     let low = 0;
     let high = this.#count;

@@ -28,7 +28,7 @@ function makePowers(): number[] {
   return made;
 }
 
-/** The CRC of a part with the CRC `first` followed by `length` bytes (fewer than 2^32) with the CRC `second`. */
+/** Combines the CRCs of two adjacent byte ranges. `length` is the size of the second range, below 2^32. */
 export function joinedCrc(first: number, second: number, length: number): number {
   let crc = first;
   for (let left = length, i = 0; left !== 0; left >>>= 1, i++) if (left & 1) crc = multiply(powers[i]!, crc);

@@ -24,19 +24,19 @@ export interface OpenSegment {
 interface SupplyOptions extends DataDir {
   readonly generation: number;
   readonly current: number;
-  /** Size in bytes of a segment for a batch that waits, unless the batch needs more. */
+  /** The segment size to use when a batch is waiting for a segment. A larger batch overrides it. */
   readonly segmentBytes: () => number;
   readonly minBytes: number;
   /** Size in bytes of the spare segment that the disk has space for. If it is 0, the owner must call `retry` later. */
   readonly spaceForSpare: () => number;
   /**
-   * Whether the disk has space for a segment of this size, which a batch waits for. If not, the owner must call `retry`
+   * Whether the disk has room for a segment of this size for a waiting batch. If not, the owner must call `retry`
    * later.
    */
   readonly hasSegment: (bytes: number) => boolean;
   /**
-   * Called when there is a new spare segment, or when the spare was handed out. Or, with `full`, when the disk had
-   * space for only `written` bytes of a segment; the owner must then call `retry` later.
+   * Called when a spare segment is created or handed out, or when its creation fails on a full disk. In the last case
+   * `full` is set, `written` is the number of bytes that fitted, and the owner must call `retry` later.
    */
   readonly onChange: (full: DiskError | undefined, written: number) => void;
   /** Called when a batch must wait for disk space. The owner must call `retry` later. */
@@ -62,10 +62,10 @@ export class SegmentSupply {
   /** Minimum size of the segment that the waiting callback needs. */
   #waiterBytes = 0;
   /**
-   * Maximum bytes of a segment for a batch that waits, unless the batch needs more. If the disk has no space for a
-   * segment twice in a row, this becomes half its size, because the reported free space may be wrong. It doubles with
-   * every segment that fits. After a single failure, a smaller segment could take the space that a snapshot needs: the
-   * owner does not know yet how much there is.
+   * Cap on the size of a segment created for a waiting batch, unless the batch needs more. The reported free space may
+   * be wrong, so the cap halves after two disk-full errors in a row, and doubles after each success. It does not halve
+   * after the first error: the real free space is still unknown, and a smaller segment could take the space that a
+   * snapshot needs.
    */
   #maxBytes = Number.POSITIVE_INFINITY;
   /** The disk had no space for the last segment. */
@@ -88,8 +88,8 @@ export class SegmentSupply {
   }
 
   /**
-   * Begins to create the spare segment, unless it exists, is being created, or the supply is closed. A batch that waits
-   * for space comes first: it would be handed the spare, which may be too small for it.
+   * Begins to create the spare segment, unless it exists, is being created, or the supply is closed. Also does nothing
+   * while a batch is waiting, because the spare might be too small for that batch.
    */
   prepare(): void {
     if (this.closed || this.#creation || this.#waiter || this.spareBytes > 0) return;
@@ -130,10 +130,7 @@ export class SegmentSupply {
     else onWait();
   }
 
-  /**
-   * Removes the spare segment, because something else needs its space more. Returns false if there is none. Throws
-   * DiskError.
-   */
+  /** Deletes the spare segment to free disk space. Returns false if there is no spare. Throws DiskError. */
   release(): boolean {
     if (this.spareBytes === 0) return false;
     const { disk, directory, generation } = this.#options;

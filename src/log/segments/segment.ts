@@ -46,13 +46,15 @@ export const SegmentOffset = {
 } as const;
 
 /**
- * The largest first segment of a generation in bytes. The log waits for it, so it must be created fast; all others are
+ * Size limit for a generation's first segment, kept small because the log waits for its creation. Later segments are
  * created in the background.
  */
 export const FIRST_SEGMENT_BYTES = 4 * 1024 * 1024;
-/** Bytes that one write fills: few enough not to delay a batch for long. */
+/** Bytes per write when prefilling a segment. Kept small so that log writes are not delayed for long. */
 const CHUNK = 256 * 1024;
-/** Bytes per write while a batch waits for the segment: on a slow disk even small writes take long. */
+/**
+ * Bytes per prefill write while a batch waits for the segment. Larger, because every write is costly on a slow disk.
+ */
 const URGENT_CHUNK = 4 * 1024 * 1024;
 const NAME = /^wal-(\d{10})-(\d{10})\.seg$/;
 
@@ -79,8 +81,7 @@ export function encodeSegmentHeader(place: SegmentId, size: number, crc32c: Crc3
 }
 
 /**
- * Checks the header of a segment, of which `file` is the whole content. Returns what is wrong with it, or undefined if
- * it is the header of `place`.
+ * Validates a segment's header against `place`. `file` is the whole file. Returns the problem, or undefined if valid.
  */
 export function segmentFault(file: Uint8Array, place: SegmentId, crc32c: Crc32c): string | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return 'the segment is cut short';

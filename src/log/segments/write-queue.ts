@@ -47,7 +47,7 @@ export class WriteQueue {
   #inFlightFirst = 0;
   #inFlight: Entry | undefined;
   #inFlightBytes = 0;
-  /** Bytes of the entries that are not durable. Those that were replaced count until all are durable. */
+  /** Bytes of entries that are not yet durable. Includes overwritten entries until the queue has drained. */
   pendingBytes = 0;
   /** `flush` was called for entries that the write in flight does not contain. */
   #flushRequested = false;

@@ -2,7 +2,7 @@
 import type { Clock } from '../../env/env.js';
 import type { WriteLatency } from '../types.js';
 
-/** `now` reports at most this many of the latest writes, and none that ended before the window. */
+/** The statistics cover at most MAX_SAMPLES writes, all from the last WINDOW_MS. */
 const MAX_SAMPLES = 32;
 const WINDOW_MS = 10_000;
 

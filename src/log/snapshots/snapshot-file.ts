@@ -107,7 +107,7 @@ type SnapshotKey = Pick<SnapshotInfo, 'index' | 'term' | 'stateHash' | 'meta'>;
 interface SnapshotHeader {
   readonly info: Omit<SnapshotInfo, 'size' | 'count'>;
   readonly generation: number;
-  /** The generation begins after this snapshot: it holds no earlier entry. */
+  /** Whether the log generation starts right after this snapshot, and so has no earlier entries. */
   readonly begins: boolean;
 }
 
@@ -196,7 +196,7 @@ export function sealBlock(block: Uint8Array, number: number, length: number, see
   putU32(block, BlockOffset.crc, crc32c(block.subarray(BlockOffset.number), seed));
 }
 
-/** Whether `block` is valid, and is block `blockNumber` of the snapshot with `length` bytes of content. */
+/** Whether `block` is valid, and is block `number` of the snapshot with `length` bytes of content. */
 export function verifyBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): boolean {
   if (block.length !== blockBytes(length)) return false;
   return (
@@ -211,7 +211,7 @@ function blockCount(size: number): number {
   return Math.ceil(size / BLOCK_CONTENT);
 }
 
-/** Bytes of content in block `blockNumber` of a snapshot with `size` bytes of content. */
+/** Bytes of content in block `number` of a snapshot with `size` bytes of content. */
 export function blockContentBytes(size: number, number: number): number {
   return Math.min(BLOCK_CONTENT, size - number * BLOCK_CONTENT);
 }
@@ -287,7 +287,7 @@ export class SnapshotBody {
   readonly #firstBlock: number;
   /** The write buffer, which grows to the size of the largest write. */
   #buffer = new Uint8Array(BLOCK_BYTES);
-  /** The sealed blocks at the start of the buffer, which are not written yet. None between two calls. */
+  /** Number of complete but unwritten blocks at the start of the buffer. Always 0 between calls. */
   #sealedBlocks = 0;
   /** Content bytes in the block that is being filled, which will be block `#blockNumber`. */
   #filledBytes = 0;
@@ -525,8 +525,8 @@ function tryReadAt(file: DiskFile, position: number, length: number): Uint8Array
  * Counts the bytes of content that an unfinished snapshot already holds in complete, valid blocks from the first one
  * on.
  *
- * The first `durable` bytes of content are known to be durable. The others may exist only in the page cache, where a
- * failed write has left them. So each of these blocks is written again through O_DSYNC before it counts.
+ * The first `durable` bytes of content are known to be durable. The remaining bytes may exist only in the page cache,
+ * where a failed write has left them. So each of these blocks is written again through O_DSYNC before it counts.
  *
  * After each block the function awaits `pause`, so that a large file does not block the event loop, and ends early with
  * 0 if `stopped` returns true. Rejects with DiskError.

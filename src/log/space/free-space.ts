@@ -27,15 +27,15 @@ import type { Disk, DiskError } from '../../env/env.js';
 import { readableSize } from '../recovery/quarantine.js';
 import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 
-/** Size of the largest chain of entries. Reporting a higher limit would make no difference. */
+/** Upper bound for the reported entry size limit. No chain of entries is larger. */
 const MAX_ENTRY_BYTES = 1024 ** 3;
-/** Number of calls of `check` between two attempts to create a segment beyond the limit. */
+/** Number of `check` calls between attempts to create a segment beyond the directory's inferred size limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
-/** A batch that has waited during this many calls of `check` in a row counts as having no space. */
+/** The disk counts as full once a batch has waited through this many consecutive `check` calls. */
 const MAX_WAITING_CHECKS = 3;
 /**
- * A directory may try to grow to this multiple of its limit. The excess is smaller than the minimum space of a log, so
- * the space for a snapshot stays free nevertheless.
+ * A directory may try to grow to this multiple of its inferred size limit. The excess is smaller than the minimum space
+ * of a log, so the space for a snapshot stays free nevertheless.
  */
 const GROWTH = 1.02;
 
@@ -78,18 +78,18 @@ export class DiskFreeSpace {
   #freeBytes = 0;
   /** The result of the last measurement. */
   space: Space;
-  /** Maximum bytes that the directory can hold, as far as writes have shown. */
+  /** The directory's size limit in bytes, inferred from writes that failed with a full disk. */
   #limit = Number.POSITIVE_INFINITY;
-  /** Size in bytes of an announced file that does not fit on the disk; 0 if there is none. */
+  /** Size of the file passed to `expectFile`, if it does not fit on the disk; otherwise 0. */
   #expectedBytes = 0;
   /**
-   * The result of the last write that needed new disk space. `doubtful`: it found the disk full, although the disk
-   * reported plenty of space, and the write before it had not found that.
+   * The result of the last write that needed new disk space. `doubtful` means a first disk-full error while the disk
+   * reported plenty of space.
    */
   #lastWrite: 'stored' | 'doubtful' | 'full' = 'stored';
-  /** Number of checks since the limit was set, or since the last attempt to go beyond it. */
+  /** Number of `check` calls since `#limit` was set or last probed. */
   #checksWithLimit = 0;
-  /** A spare segment is being created that goes beyond the limit. */
+  /** Whether a spare segment is being created to test if `#limit` still applies. */
   #isTrial = false;
   /** Size in bytes of the last segment that a batch asked for. */
   #segmentWanted = 0;
@@ -118,8 +118,8 @@ export class DiskFreeSpace {
   }
 
   /**
-   * Whether the data fits on the disk, but this many bytes of entries may fit only after a snapshot. They count three
-   * times: in the log, as the unused ends of its segments, and in the reserve once they are applied.
+   * Whether `bytes` of new entries might fit only after a snapshot, although the disk is not full. The bytes count
+   * three times: in the log, as unused segment ends, and in the snapshot reserve once applied.
    */
   isTightFor(bytes: number): boolean {
     const freeSpace =
@@ -150,7 +150,7 @@ export class DiskFreeSpace {
     this.update();
   }
 
-  /** Announces a file of this size. If the disk has no space for it, `pressed` asks for a shorter log. */
+  /** Announces an incoming file of this size. If it does not fit, `pressed` becomes true to request log compaction. */
   expectFile(bytes: number): void {
     this.#expectedBytes = bytes;
     this.update();
@@ -169,9 +169,9 @@ export class DiskFreeSpace {
   }
 
   /**
-   * Whether a waiting batch may get a new segment of this size now. The batch leaves the reserve alone while a new
-   * snapshot could free space, and uses it if none can. It also uses it after a long wait if the node has applied
-   * nothing since its start: that node can take no snapshot until this batch is committed.
+   * Whether a waiting batch may get a new segment of this size now. The batch may use the snapshot reserve if a new
+   * snapshot would free no space. It may also use the reserve after a long wait if the node has applied nothing since
+   * its start: that node can take no snapshot until this batch is committed.
    */
   hasSegment(bytes: number): boolean {
     this.space = this.#measure();
@@ -192,8 +192,8 @@ export class DiskFreeSpace {
   }
 
   /**
-   * Reports a write that needed new disk space: whether the disk had space for it. If not, `written` bytes of it were
-   * written and are free again.
+   * Records whether a write that needed new disk space succeeded. After a failure, `written` is the number of bytes
+   * that fitted; they have been freed again.
    */
   reportWrite(hadSpace: boolean, written = 0): void {
     this.space = this.#measure();
@@ -212,7 +212,7 @@ export class DiskFreeSpace {
     this.reportWrite(true);
   }
 
-  /** The owner calls this about once a second. */
+  /** Updates the wait counters and measures the free space. The owner calls this about once a second. */
   check(): void {
     const waits = this.#lastWrite !== 'stored' || this.#host.batchWaits();
     this.#checksWithWaitingBatch = waits ? this.#checksWithWaitingBatch + 1 : 0;

@@ -81,8 +81,8 @@ export class SegmentLedger {
     for (const [i, row] of this.rows.entries()) {
       before += row.end - SEGMENT_HEADER_BYTES;
       if (row.segment >= durable || row.highest > index || whole - before < tail) break;
-      // An empty segment goes only together with a later one that holds records. A generation that an installed
-      // snapshot began keeps its first segment until then, because recovery expects it.
+      // An empty segment is dropped only together with a later segment that holds records. A generation that an
+      // installed snapshot began keeps its first segment until then, because recovery expects it.
       if (row.highest > 0) count = i + 1;
     }
     assert(count < this.rows.length, 'log: the last segment would be dropped');
