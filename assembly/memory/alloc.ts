@@ -41,7 +41,7 @@ import {
 export class Allocator {
   bytes: u64; // bytes of blocks in use, rounded up to their class or to whole pages
   blocks: u32; // blocks in use
-  records: u32; // records among them, and nodes of the key index (assembly/order/node.ts)
+  records: u32; // blocks that hold records or key index nodes (order/node.ts)
 }
 
 // @ts-ignore: decorator
@@ -50,7 +50,7 @@ export function allocator(): Allocator {
   return changetype<Allocator>(OWN);
 }
 
-/** Offset of the lists of pages with a free block, u32 each: one for each class, then the same for records. */
+/** Offset of the list heads for pages with a free block: one per size class, then one per class for record pages. */
 export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
@@ -238,7 +238,7 @@ function freeAll(front: u32): void {
     const chosen = front == 0 ? isRecordPage(entry) : ownerOf(page) == front;
     let next = page + pages;
     if ((kind == KIND_BLOCKS || kind == KIND_RUN) && chosen) {
-      // Freeing these pages merges them with a free run after them, which then no longer begins a segment.
+      // Skip a following free run now, because freeing these pages merges it with them.
       if (next < totalPages() && pageEntry(next).kind == KIND_FREE) next += segmentPages(next);
       if (front == 0) uncountRecords(pages, entry);
       releasePages(page, pages);
@@ -302,7 +302,7 @@ function isOwn(page: u32): bool {
   return page < ownPool().end && page > pageOf(<u32>OWN);
 }
 
-/** Allocates an own page; 0 when all are in use, or when this is the state half, which has none. */
+/** Allocates a page from this front's private pool. Returns 0 if the pool is empty; the state half has no pool. */
 function allocateOwnPage(): u32 {
   const free = ownPool().free;
   if (free != 0) {
@@ -340,7 +340,7 @@ function hasSpace(entry: Page): bool {
   return (entry.length | entry.bump) != 0;
 }
 
-/** Puts the segment that begins with `page` behind the fence. `canBeEmptied` must hold for it. */
+/** Fences the segment at `page`, so that nothing more is allocated in it. Requires `canBeEmptied`. */
 export function fence(page: u32): void {
   const entry = pageEntry(page);
   const kind = entry.kind;

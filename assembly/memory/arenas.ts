@@ -53,14 +53,14 @@ export class Arenas {
   fillLimit: u32; // fill level at which a segment is closed
   head: u32; // handle of the next item; 0: no segment is open
   victim: u32; // handle of the next item to clean; 0: none
-  region: u32; // address of the table of segments, which the buffers follow
+  region: u32; // address of the segment table, followed by the scratch buffers
 }
 export const arenas = changetype<Arenas>(ARENAS_STATE);
 
 @unmanaged
 class Segment {
   live: u32;
-  used: u32; // 0: it is free
+  used: u32; // units allocated; 0 if the segment is free
 }
 
 /** The longest value in an item. Part of the replicated resident size (table/resident.ts). */
@@ -90,7 +90,7 @@ export function resetArenas(): void {
   arenas.free = arenas.committed;
 }
 
-/** One of the buffers for a value, which lie one after the other. Only the node's thread may use them. */
+/** The address of scratch buffer `n`, for reading a spilled value. The buffers are contiguous, and main-thread only. */
 export function itemBuffer(n: u32): u32 {
   return arenas.region + TABLE_BYTES + n * MAX_ITEM_BYTES;
 }
@@ -123,7 +123,7 @@ function garbageIn(segment: Segment): u32 {
   return segment.used - segment.live;
 }
 
-/** Whether `readItem` stays within the arenas. A reader on another thread may have any handle and length. */
+/** Bounds-checks an arena item, because a reader on another thread may have read a stale handle or length. */
 export function isItem(handle: u32, length: u32): bool {
   const committed = atomic.load<u32>(ARENAS_STATE, offsetof<Arenas>('committed'));
   if (length > MAX_ITEM_BYTES || handle >> SEGMENT_SHIFT >= committed) return false;
@@ -132,7 +132,7 @@ export function isItem(handle: u32, length: u32): bool {
 
 // ---- items
 
-/** Makes space for any item. False: the arenas are full, or the cleaner has to come first. */
+/** Ensures that the arenas have room for an item of any size. False if they are full or must be cleaned first. */
 export function reserveItem(): bool {
   while (arenas.free < 2) {
     if (arenas.committed == arenas.maxSegments || isCleaningDue()) return false;
@@ -199,7 +199,10 @@ export function isCleaningDue(): bool {
   return arenas.garbage - (arenas.head == 0 ? 0 : garbageIn(segmentOf(arenas.head))) > arenas.live >> 2;
 }
 
-/** The next item of the victim, live or dead. Cleaning must be due. The caller moves a live one at once. */
+/**
+ * The next item, live or dead, in the segment being cleaned. Requires `isCleaningDue`. The caller must move a live item
+ * at once.
+ */
 export function nextToClean(): u32 {
   const handle = arenas.victim != 0 ? arenas.victim : chooseVictim();
   check((handle & (SEGMENT_UNITS - 1)) <= segmentOf(handle).used, FAIL_ARENAS);
@@ -219,7 +222,7 @@ function chooseVictim(): u32 {
   return chosen;
 }
 
-/** Moves the item whose handle is at the address `at` to the head. */
+/** Moves an item to the segment being filled, and updates its handle, which is stored at address `at`. */
 export function moveItem(at: u32, length: u32): void {
   const old = load<u32>(at);
   const handle = allocateItem(unitsOf(length));

@@ -158,7 +158,7 @@ export function dropFirst(c: usize): void {
   freeBlock(first);
 }
 
-/** Empties a chain whose contents have been read. It keeps the block if that is a small one, for the next contents. */
+/** Empties a fully read chain, keeping its block for reuse if the block is small. */
 export function clearLast(c: usize): void {
   const last: usize = asChain(c).last;
   if (asBlock(last).size > FIRST_BLOCK) dropFirst(c);

@@ -54,8 +54,8 @@ export class CompactState {
   awaitsSnapshot: u32; // 1: only a running snapshot can free more memory
   moved: u64; // records moved so far
   free: u32; // free pages in the window that `choose` examines
-  runs: u32; // pages of the runs in it
-  newPages: u32; // new pages that its blocks would need elsewhere
+  runs: u32; // pages of multi-page records in that window
+  newPages: u32; // new pages needed to move that window's blocks
   cost: u32; // bytes to copy, in units of 16
 }
 export const compaction = changetype<CompactState>(COMPACT_STATE);
@@ -79,7 +79,7 @@ const EXTRA_PAGES: u32 = 64;
 /** After this many failed attempts, compaction reports that there is no free space. */
 const MAX_FAILED: u32 = 64;
 
-/** Whether a window is behind the fence. */
+/** Whether compaction is currently emptying a range of pages. */
 export function compacting(): bool {
   return compaction.first != 0;
 }
@@ -118,7 +118,9 @@ export function usedPages(): u32 {
   return firstHeapPage() + pageBudget.regions + <u32>((alloc.allocator().bytes + tableBytes()) >> 16);
 }
 
-/** Frees what no reader sees, and goes on with the current window. DONE, MORE, or NO_MEMORY when that is not enough. */
+/**
+ * Frees unreachable record versions and continues compaction. Returns DONE, MORE, or NO_MEMORY if that is not enough.
+ */
 function freeSome(need: u32): u32 {
   openGate();
   if (sweep()) return MORE;
@@ -153,7 +155,7 @@ export function compactStop(): void {
 
 // ---- choosing a window
 
-/** Chooses a window and puts it behind the fence. False when there is none, or after too many failed attempts. */
+/** Chooses a window of pages to empty, and fences it. False if there is none, or after too many failed attempts. */
 function beginWindow(need: u32): bool {
   growWhole();
   if (compaction.failures == 0) compaction.longestRun = u32.MAX_VALUE;
@@ -179,8 +181,7 @@ function chooseShorter(need: u32): bool {
 }
 
 /**
- * Chooses the cheapest window of at least `need` pages, among those that are no longer than necessary. It leaves out
- * runs of `runLimit` pages or more, free or not.
+ * Chooses the window of at least `need` pages that is cheapest to empty. Skips page runs of `runLimit` pages or more.
  */
 function choose(need: u32, runLimit: u32): bool {
   const free = countSpace(runLimit);
@@ -324,13 +325,13 @@ function moveBlock(block: u32): bool {
   return true;
 }
 
-/** Moves a node of the key index, unless it only waits until no reader can use it. */
+/** Moves a key index node, unless it is already unlinked and waiting to be freed. */
 function moveOrderNode(node: IndexNode): bool {
   return node.kind == UNLINKED_NODE || moveNode(node);
 }
 
 function moveAny(record: RecordHeader): bool {
-  // The record has a copy already and waits until no reader can use it.
+  // The record was already copied, and will be freed once no reader can reach it.
   if (record.isLoose) return true;
   if (isPending(record)) return movePending(record);
   return !record.next ? moveNewest(record) : moveKept(record);

@@ -15,7 +15,7 @@ import { CRC_BASE } from '../layout';
 const CRC_TABLE: u32 = 1024;
 const POLYNOMIAL: u32 = 0x82f63b78;
 
-/** A fold leaves this many bytes: its longest distance, in whole vectors. */
+/** The bytes left after folding: the longest fold distance (418), rounded up to whole vectors. */
 export const REST_BYTES: u32 = 432;
 /** Minimum and maximum bytes of one fold. */
 const MIN_FOLDED: u32 = 768;
@@ -68,7 +68,7 @@ function fold(p: u32, n: u32, c: u32): void {
   for (let i: u32 = 16; i < rest; i += 16) v128.store(i, withEarlier(v128.load(p + i), i), FOLDED);
   for (let i = rest; i < n; i += 16) {
     v128.store(i - rest, withEarlier(v128.load(p + i), i), FOLDED_REST);
-    // These bytes stay, so they add nothing to later ones.
+    // These bytes belong to the result and are not folded further, so store zeros in their place.
     v128.store(i, i32x4.splat(0), FOLDED);
   }
 }
@@ -80,7 +80,7 @@ function withEarlier(bytes: v128, i: u32): v128 {
   return v128.xor(v128.xor(far, middle), v128.xor(bytes, v128.load(i, FOLDED - 130)));
 }
 
-/** The remainder after `n` more bytes, if it was `c` before them. */
+/** Updates the CRC remainder `c` with `n` bytes, using the lookup tables. */
 function byTables(p: u32, n: u32, c: u32): u32 {
   for (; n >= 16; n -= 16, p += 16) {
     c = word(12, load<u32>(p) ^ c) ^ word(8, load<u32>(p, 4)) ^ word(4, load<u32>(p, 8)) ^ word(0, load<u32>(p, 12));

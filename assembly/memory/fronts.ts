@@ -21,12 +21,12 @@ export class Fronts {
 }
 export const fronts = changetype<Fronts>(FRONTS_STATE);
 
-/** The bytes of clients' blocks above which large transactions take turns (front/txn/pressure.ts). */
+/** The memory budget for clients. Above it, only one large transaction may grow at a time (front/txn/pressure.ts). */
 export function clientBudget(): u64 {
   return heapBytes() / 8;
 }
 
-/** At F_CHANNEL in the front's region. It begins with the stream of the front's outcomes. */
+/** The shared state through which a front and the state half communicate, at F_CHANNEL in the front's region. */
 @unmanaged
 export class Channel extends Stream {
   requests: u32; // open entry: list of its requests (apply/requests.ts)
@@ -46,7 +46,7 @@ export class Channel extends Stream {
   pinsWanted: u32; // number of pins that the front requests
   pinsGranted: u32; // pins on `revision` that the front may still use
   pinsUnused: u32; // granted pins that the front gives back
-  revision: u64; // the revision that the state half has pinned for it
+  revision: u64; // revision that the state half has pinned for this front
   time: u64; // log time of that revision
   clientBytes: u64; // bytes of the blocks allocated for its clients
   releasedRevisions: u32; // number of revisions at F_RELEASED that it no longer holds
@@ -62,7 +62,7 @@ export function ownChannel(): Channel {
 /** Offset of the field that the host reads (src/store/wasm-front.ts). */
 export const CH_RELEASED = offsetof<Channel>('releasedRevisions');
 
-/** Offset of the list: for each of MAX_FRONTS places, the u32 start of the front's region, 0: none. */
+/** Offset of the array of front region addresses (0: unused), with MAX_FRONTS elements. */
 const FR_REGIONS = <u32>offsetof<Fronts>();
 const MAX_FRONTS: u32 = 64;
 
@@ -88,7 +88,7 @@ export function frontBytes(): u64 {
   return bytes;
 }
 
-/** Allocates the region of a new front, and returns where that begins; 0 when memory or places are exhausted. */
+/** Allocates a new front's region and returns its address; 0 if memory is exhausted or there are too many fronts. */
 export function beginFront(): u32 {
   let i: u32 = 0;
   while (i < fronts.listLength && load<u32>(placeOf(i)) != 0) i++;

@@ -70,7 +70,7 @@ export function addressOf<T>(structure: T): u32 {
   return changetype<u32>(structure);
 }
 
-/** The structure at address 0, which is falsy. A nullable type would need checks at run time. */
+/** A null pointer of type T, which is falsy. A nullable type would add run-time checks. */
 // @ts-ignore: decorator
 @inline
 export function none<T>(): T {
@@ -122,8 +122,8 @@ export function equal(a: u32, b: u32, n: u32): bool {
 }
 
 /**
- * The 1 to 15 bytes from `p` to `end`, then zeros. It loads the 16 bytes before `end`, because memory may end
- * there, while no data is at its very beginning.
+ * Loads the 1 to 15 bytes from `p` to `end` into a zero-padded vector. Reads backwards from `end`, so that it never
+ * runs past the end of memory.
  */
 export function loadShort(p: usize, end: usize): v128 {
   const places = i8x16(16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31);

@@ -28,7 +28,7 @@ export class Page {
    * fence (alloc.ts): 6 blocks, 7 first of a run, 8 first of free pages that are held back.
    */
   kind: u8;
-  list: u8; // index of its list (alloc.ts); of a run: 80 if it holds a record, otherwise 0
+  list: u8; // index of the page's list (alloc.ts); for a run, 80 if it holds a record, else 0
   used: u16; // blocks in use
   /**
    * For a page of blocks: the first free block, or 0. For a run (first and last page) or held pages (first page): the
@@ -56,7 +56,7 @@ export class PageBudget {
   isPerUnit: u32; // 1: the reservation covers only one operation (apply/space.ts)
   softLimit: u32; // soft limit in pages, set by the host; 0: none
   hardLimit: u32; // hard limit in pages, for when the soft limit is not enough
-  regions: u32; // pages of the regions of fronts and arenas, for which the limits do not count
+  regions: u32; // pages in front and arena regions, exempt from the limits
 }
 export const pageBudget = changetype<PageBudget>(PAGES_STATE + <u32>offsetof<Heap>() + 4 * 17);
 
@@ -64,9 +64,9 @@ export const pageBudget = changetype<PageBudget>(PAGES_STATE + <u32>offsetof<Hea
 @unmanaged
 export class Owner {
   front: u32; // number of the front that this instance is, 0: the state half
-  fresh: u32; // a front's own pages: the first that was never used
-  end: u32; // the page after the last of them
-  free: u32; // list of those that are free again
+  fresh: u32; // first never-used page of the pool
+  end: u32; // page number after the end of the pool
+  free: u32; // first page of the pool's free list
 }
 
 // @ts-ignore: decorator
@@ -170,7 +170,7 @@ export function raiseLimit(n: u32): bool {
   return true;
 }
 
-/** Allocates a region of `n` pages, beyond the limits. Returns the number of the first, or 0. */
+/** Allocates a region of `n` pages that does not count towards the heap limits. Returns its first page, or 0. */
 export function allocateRegion(n: u32): u32 {
   moveLimits(n);
   const page = allocatePages(n);
@@ -264,7 +264,10 @@ export function holdFree(page: u32): void {
   pageEntry(page).kind = KIND_HELD;
 }
 
-/** Divides the free run that begins with `page` after `n` pages. The caller must hold the second part at once. */
+/**
+ * Divides the free run that begins with `page` after `n` pages. The caller must then call `holdFree` on the second
+ * part.
+ */
 export function splitFree(page: u32, n: u32): void {
   const length = pageEntry(page).length;
   unlinkFree(page);

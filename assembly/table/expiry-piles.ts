@@ -18,7 +18,7 @@ import { RecordHeader } from './record';
 @unmanaged
 class Pile {
   deadline: u64;
-  revision: u32; // the low half, which is enough to tell neighbours apart
+  revision: u32; // low 32 bits of the revision, enough to break ties
   top: RecordHeader; // top of the stack, or 0; records are linked through `left` in their treap nodes
 }
 const PILE_BYTES = <u32>offsetof<Pile>();
@@ -38,7 +38,10 @@ export function resetPiles(): void {
   piles.count = 0;
 }
 
-/** The number of piles whose ranges end before a record. Without branches, because none could be predicted. */
+/**
+ * Binary-searches for the number of piles that end before a record. Branch-free, because the comparisons are
+ * unpredictable.
+ */
 function pilesBefore(record: RecordHeader): u32 {
   const deadline = record.deadline;
   const revision = <u32>record.revision;

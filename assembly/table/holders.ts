@@ -35,7 +35,7 @@ function serve(channel: Channel): void {
   for (let i: u32 = channel.pinsUnused; i > 0; i--) unpin(channel.revision);
   channel.pinsUnused = 0;
   const wanted = channel.pinsWanted;
-  // A front asks again at each attempt. A grant for an earlier one would be too old for the reads that get it.
+  // Clear the request even if it is denied. The front asks again, and a delayed grant would be too old for its reads.
   channel.pinsWanted = 0;
   if (wanted == 0 || fronts.isMemoryShort != 0) return;
   for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
@@ -43,7 +43,9 @@ function serve(channel: Channel): void {
   channel.pinsGranted = wanted;
 }
 
-/** Asks for the next revisions that clients can do without, or else for buffers. False when none are left. */
+/**
+ * Asks a front to release pinned revisions, or else transaction buffers. Returns false if nothing is left to release.
+ */
 export function requestRelease(): bool {
   endShortage();
   let chosen: Channel = none<Channel>();
@@ -77,7 +79,7 @@ function ask(channel: Channel, what: u32): bool {
   return true;
 }
 
-/** Whether a front is about to hold a revision that it was granted. If so, it gets no more until `endShortage`. */
+/** Whether any front has granted pins that it has not used yet. If so, suspends new grants until `endShortage`. */
 export function awaitGrants(): bool {
   for (let i: u32 = 0; i < fronts.listLength; i++) {
     if (!channelAt(i) || channelAt(i).pinsGranted == 0) continue;
@@ -87,7 +89,7 @@ export function awaitGrants(): bool {
   return false;
 }
 
-/** Lets fronts hold new revisions again: the entry is applied, or none is left to release. */
+/** Resumes granting pins to fronts after a memory shortage. */
 export function endShortage(): void {
   fronts.isMemoryShort = 0;
 }

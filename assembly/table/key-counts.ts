@@ -11,7 +11,7 @@ export class KeyCounts {
 }
 export const keyCounts = changetype<KeyCounts>(KEY_COUNTS_STATE);
 
-/** Counts the keys of a read. A read may be deferred and tried again, so only its answer counts. */
+/** Adds to the lookup and hit counts. Call it only when the read is answered, because deferred reads are retried. */
 // @ts-ignore: decorator
 @inline
 export function countLookups(keys: u32, found: u32): void {

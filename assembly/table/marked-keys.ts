@@ -16,7 +16,7 @@ export function markedDatabase(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && hasDbPrefix(key, length) ? load<u8>(key, 7) : 0;
 }
 
-/** The database for which a user record counts. Every key has one, also in a cluster without databases. */
+/** The database that a user record is counted in. Always a valid number, even if databases are disabled. */
 // @ts-ignore: decorator
 @inline
 export function databaseOfRecord(record: RecordHeader): u32 {

@@ -14,10 +14,10 @@ import { RecordHeader } from './record';
 export class Pin {
   revision: u64;
   count: u32; // number of pins at this revision; 0: a dead entry, removed later
-  first: RecordHeader; // first version kept for it
-  last: RecordHeader; // last version kept for it
+  first: RecordHeader; // first old record version kept for this pin
+  last: RecordHeader; // last old record version kept for this pin
   lower: u32; // in a dead entry: 1 + index of the next lower entry to check, 0: none
-  mark: u64; // mark of the last wipe up to this revision (wipe.ts)
+  mark: u64; // revision of the last wipe at or before this pin (wipe.ts)
 }
 
 @unmanaged

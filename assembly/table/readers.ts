@@ -28,7 +28,7 @@ export class Readers {
   floor: u64; // the revision that was published when the epoch began, or the one before it
   next: u64; // bytes in use at which the next epoch begins
   pins: u32; // number of pins at which other threads read (assembly/reader/pin.ts)
-  isTemporary: u32; // 1: reading ends with the last of these pins
+  isTemporary: u32; // 1: readers are disabled when the last pin is released
   unlinking: u32; // sequence lock for readers at a pin: odd while versions leave their chains
 }
 export const readers = changetype<Readers>(READERS_STATE);
@@ -53,7 +53,7 @@ export function storeShared32(at: u32, value: u32): void {
   else store<u32>(at, value);
 }
 
-/** Called before and after versions leave their chains. */
+/** Toggles the `unlinking` sequence lock. Called before and after record versions are unlinked from their chains. */
 export function advanceUnlinking(): void {
   if (readers.pins != 0) atomic.add<u32>(READERS_STATE, 1, offsetof<Readers>('unlinking'));
 }
@@ -93,14 +93,14 @@ export function beginEpoch(published: u64): void {
 }
 
 /**
- * Holds back what was retired up to this published revision until the next epoch. It may have been unlinked in this
- * one, even if this one began at the same revision: not every entry publishes a new one.
+ * Delays freeing the versions retired up to `published` until the next epoch. They may have been unlinked in this epoch
+ * even if it began at that revision, because some entries do not advance the revision.
  */
 export function outlastEpoch(published: u64): void {
   if (readers.floor == published) readers.floor = published - 1;
 }
 
-/** Makes reads that have begun start again. What was unlinked before may be reused at once. */
+/** Forces reads in progress on other threads to restart, so that already unlinked memory can be reused at once. */
 export function interruptReaders(): void {
   const epoch = readers.epoch;
   if (epoch != 0 && (epoch & 1) == 0) setEpoch(followingEpoch(epoch));

@@ -45,7 +45,7 @@ export function spillableOf(record: RecordHeader): u32 {
   return record.isSystem ? 0 : logicalSize(keyLen + valueLen) - inline.always(residentSize(keyLen, valueLen));
 }
 
-/** The share of a page that a record's stub takes beyond its resident size. It may count the node of a deadline. */
+/** The page space that a record would use beyond its resident size once spilled, including any expiry index node. */
 function wasteOf(record: RecordHeader): u32 {
   const bytes = REC_KEY + (spillableOf(record) != 0 ? stubBytes(record.keyLength) : storedBytes(record));
   const block = roundUp(bytes + (record.deadline != 0 ? NODE_BYTES : 0));

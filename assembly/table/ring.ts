@@ -30,7 +30,10 @@ export const CHANGE_FLUSH: u32 = 4;
 export const CHANGE_EVICT: u32 = 5;
 /** Change type for a write to a collection or large string: this base plus the client-visible type. */
 export const CHANGE_HEAD_BASE: u32 = 8;
-/** Flag on a write that replaces an expired key. A separate change would shift positions between versions. */
+/**
+ * Flag on a write that replaces an expired key. A separate expiry change would make ring positions differ between
+ * software versions.
+ */
 export const AFTER_EXPIRY: u32 = 32;
 const TYPE_SHIFT: u32 = 26;
 
@@ -50,11 +53,11 @@ const CHANGE_HEAD = <u32>offsetof<Change>();
 
 @unmanaged
 class Segment {
-  before: u64; // revision of the change before its first one
+  before: u64; // revision of the last change before this segment
   start: u32;
 }
 const SEGMENT_ENTRY: u32 = 16;
-/** A segment has this many bytes, or a sixteenth of a small ring, or those of one large change. */
+/** The normal size of a ring segment. A small ring uses 1/16 of its size, and a larger change gets a larger segment. */
 const SEGMENT_BYTES: u32 = 4096;
 const CACHE_LINE: u32 = 64;
 
@@ -65,7 +68,7 @@ export class Ring {
   last: u64; // revision of the last change
   floor: u64;
   omitted: u64; // the last revision with omitted deletions
-  /** At least a quarter of the ring was written after the changes up to this revision. */
+  /** Changes up to this revision are old: at least a quarter of the ring has been written since. */
   agedUpTo: u64;
   nextAged: u64;
   quarterBytes: u32; // bytes reserved since `nextAged` was set
@@ -92,7 +95,7 @@ class Deletions {
   at: u32;
   limit: u32;
   opened: u32;
-  /** `at` and `opened` after the latest one. They show whether another change has followed. */
+  /** `ring.at` and `ring.opened` after the latest deletion, used to detect whether another change followed. */
   endAt: u32;
   endOpened: u32;
   database: u32;
@@ -190,7 +193,7 @@ function omitDeletions(revision: u64): void {
     beginDeletions(revision, deletions.database);
   } else {
     ring.count -= segments;
-    // If the deletions have begun a lap, the previous lap is the current one again.
+    // If the deletions wrapped around the end of the ring, undo the wrap.
     if (ring.count <= ring.lapSegments) ring.lapSegments = ring.lapEnd = 0;
     ring.at = ring.limit = deletions.at;
     ring.last = deletions.last;
@@ -201,8 +204,8 @@ function omitDeletions(revision: u64): void {
 }
 
 /**
- * Called when a change follows omitted deletions. In the same revision its position would be wrong, so the ring
- * restarts.
+ * Stops omitting deletions because another change follows. If that change has the same revision, its position would be
+ * wrong, so the ring restarts.
  */
 function endOmitting(revision: u64): void {
   deletions.areOmitted = false;
@@ -210,7 +213,10 @@ function endOmitting(revision: u64): void {
   else ring.limit = deletions.limit;
 }
 
-/** Reserves a segment for a change of `bytes` bytes. False: it is not recorded, and the history begins after it. */
+/**
+ * Reserves a ring segment for a change of `bytes` bytes. Returns false if the ring is stopped, or if the change is too
+ * large, which restarts the ring.
+ */
 function openSegment(bytes: u32, revision: u64): bool {
   if (ring.isStopped) return false;
   if (deletions.areOmitted) endOmitting(revision);
@@ -273,7 +279,7 @@ export function omittedIn(database: u32): u64 {
   return load<u64>(OMITTED + (database << 3));
 }
 
-/** The first change with a revision above this one, which must not be below the floor, or 0 if none. */
+/** The first change after `revision`, or 0 if there is none. `revision` must be at least `ring.floor`. */
 export function changeAfter(revision: u64): Change {
   if (revision >= ring.last) return none<Change>();
   let low: u32 = 0;

@@ -15,10 +15,10 @@ import { SLOT_ADDRESS_BITS, SLOT_ADDRESS_MASK, SLOT_TOMBSTONE, table } from './t
 import { visibleAt } from './version';
 
 export const TAG_BITS: u64 = 36;
-/** After the last tag. */
+/** The end position of a scan: one past the highest hash tag. */
 export const SCAN_END: u64 = (<u64>1) << TAG_BITS;
 
-/** Number of tags in a granule. */
+/** The number of hash tags that share one home slot in the smaller of the current and old tables. */
 export function granule(): u64 {
   const log = table.log;
   const coarse = table.old != 0 ? min(log, table.oldLog) : log;
@@ -79,8 +79,8 @@ const GRANULES_PER_LOOK: u64 = 64;
 const MAX_LOOKS: u32 = 4096;
 
 /**
- * The record of a user key that is live at `revision` and log time `time`, chosen by a number below 2^32. 0 when it
- * found none, although there may be some in a table that is nearly empty.
+ * Picks a random user record that is live at `revision` and log time `time`. May return 0 in a nearly empty table even
+ * though keys exist.
  */
 export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {
   const step = GRANULES_PER_LOOK * granule();

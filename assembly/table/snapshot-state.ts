@@ -26,7 +26,9 @@ export function snapshotRunning(): bool {
   return snapshot.running != 0;
 }
 
-/** The tag up to which the snapshot is written, if the only pin in the entry `pinned` is its own; otherwise 0. */
+/**
+ * The hash tag up to which the snapshot has been written, if the snapshot is the only holder of this pin; otherwise 0.
+ */
 export function snapshotPassed(pinned: Pin): u64 {
   if (!snapshotRunning() || pinned.revision != snapshot.revision) return 0;
   return pinned.count == 1 ? snapshot.writtenUpTo : 0;
@@ -42,7 +44,7 @@ export function tagOf(record: RecordHeader): u64 {
   return recHash(record) >> SLOT_ADDRESS_BITS;
 }
 
-/** Updates the list after a record has moved. */
+/** Updates the snapshot's list of pending records after a record has moved. */
 export function snapshotMoved(from: RecordHeader, to: RecordHeader): void {
   if (!snapshotRunning()) return;
   const old = i32x4.splat(addressOf(from));

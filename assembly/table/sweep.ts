@@ -18,7 +18,7 @@ import { cleanSome } from '../memory/spill';
 
 /** Maximum keys that one step can list: those of a range, plus those that probing has displaced past it. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
-/** Size of a range, in slots of the smaller table. */
+/** Number of hash table slots scanned as one range (of the smaller table during a resize). */
 const RANGE: u64 = 64;
 /** One call frees about this many records, or looks at this many ranges. */
 const RECORDS_PER_CALL: u32 = 2048;
@@ -48,7 +48,7 @@ export function sweep(): bool {
 
 function sweepWiped(): bool {
   if (!sweeping() || wipes.restartedAt == published()) return false;
-  // Deletions that wait must not be freed while they are in the list below.
+  // Flush the queued deletions first, so that none is freed while the scan list below refers to it.
   removeDeletions();
   const last = sweepLimit();
   const step = RANGE * granule();
@@ -68,16 +68,16 @@ function sweepWiped(): bool {
   return end <= last;
 }
 
-/** Begins another pass, for the records that this one has left behind. It waits for the next publication. */
+/** Schedules another sweep for the skipped records, to start after the next publication. */
 function restartSweep(): void {
   wipes.cursor = 0;
   wipes.restartedAt = published();
   wipes.skipped = 0;
 }
 
-/** Returns 1 if the newest record of a key is removed, otherwise 0. */
+/** Queues a wiped record for removal and returns 1. Returns 0 if the record must stay. */
 function sweepRecord(record: RecordHeader): u32 {
-  // A deletion leaves the table with its last older version.
+  // Skip deletion markers: each is removed when its last older version is freed.
   if (!isWiped(record) || record.isDeleted) return 0;
   if (record.prev) {
     wipes.skipped++;

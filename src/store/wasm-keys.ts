@@ -20,12 +20,12 @@ import {
 
 /** Up to this length, a loop copies a key faster than a native call. */
 const SHORT_KEY_BYTES = 32;
-/** Keys that one call examines at most, and at least. */
+/** Maximum and minimum number of keys that one kernel call examines. */
 const MAX_EXAMINED = 1_024;
 const MIN_EXAMINED = 16;
 /** Keys are sampled in groups of this many neighbours, which share one index search. */
 const SAMPLED_RUN = 8;
-/** More than the rounding errors of a position, and less than the width of any key. */
+/** A small offset for key index positions: larger than their rounding error, smaller than the gap between two keys. */
 const NUDGE = 1e-12;
 
 export class WasmKeys {
@@ -101,10 +101,10 @@ export class WasmKeys {
     }));
     const step = (spans.reduce((sum, { start, end }) => sum + end - start, 0) * SAMPLED_RUN) / count;
     const sample: SampledKey[] = [];
-    // Evenly spaced runs, from a random offset. Below this step, the width of the ranges is only a rounding error.
+    // Sample evenly spaced groups of keys from a random offset. A tiny step means that the ranges are empty.
     if (step < 4 * Number.EPSILON) return sample;
     let offset = random() * step;
-    /** Returns how many keys of the run lie before the end of the range. */
+    /** Samples up to `length` adjacent keys at `position`. Returns how many lie before the end of the range. */
     const addRun = (from: string, to: string, position: number, length: number): number => {
       let beforeEnd = 0;
       const found = kernel.exports.sampleKeys!(position, length, timeMs);
@@ -117,7 +117,7 @@ export class WasmKeys {
     };
     for (const { from, to, start, end } of spans) {
       for (; offset < end - start; offset += step) {
-        // A run wraps around, or the first keys of a range would be drawn less often than the others.
+        // Wrap around to the start of the range, or its first keys would be sampled less often.
         const rest = SAMPLED_RUN - addRun(from, to, start + offset, SAMPLED_RUN);
         if (rest > 0) addRun(from, to, start + NUDGE, rest);
       }
