@@ -5,7 +5,7 @@ import { allocate, type Latin1Buffer } from '../../base/latin1.js';
  */
 export class EntryView {
   bytes: Latin1Buffer = allocate(0);
-  /** The last bytes are missing if they do not fill a word. */
+  /** The buffer as 32-bit words, excluding any trailing partial word. */
   words: Int32Array = new Int32Array(0);
   private buffer: ArrayBufferLike = this.bytes.buffer;
 

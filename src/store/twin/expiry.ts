@@ -7,7 +7,7 @@
  * and a new one begins.
  */
 
-/** A record with a deadline. `system` says in which of the two key spaces its key is. */
+/** An element of the expiry index. `system` distinguishes system keys from user keys. */
 export interface KeyDeadline {
   readonly deadline: number;
   readonly revision: number;
@@ -36,7 +36,7 @@ function countBefore<T>(sorted: readonly T[], isBefore: (element: T) => boolean)
 }
 
 export class ExpiryIndex {
-  /** No chunk is empty. */
+  /** The sorted elements, split into non-empty chunks. */
   private readonly chunks: KeyDeadline[][] = [];
   /** Number of system records in the index. */
   private systemCount = 0;

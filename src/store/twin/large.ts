@@ -22,7 +22,7 @@ export function resolveLargeString<T extends Pick<LiveRecord, 'type' | 'value'> 
   };
   const first = Buffer.from(pageOf(0)?.slice(0, 4) ?? '', 'latin1');
   const length = first.length < 4 ? 0 : Math.min(first.readUInt32LE(), MAX_LENGTH);
-  // JavaScript copies the pages only if the value is read.
+  // V8 concatenates strings lazily, so the pages are copied only if the value is read.
   let value = '';
   for (let number = 1; value.length < length; number++) {
     const page = pageOf(number);

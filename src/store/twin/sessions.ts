@@ -51,7 +51,9 @@ export class Sessions {
     this.texts = texts;
   }
 
-  /** Registers a session and returns its number: the revision that the caller has taken for it. */
+  /**
+   * Registers a session. Its number, which is returned, is the current revision; the caller must have incremented that.
+   */
   register(owner: number): number {
     const number = this.users.revision;
     this.write(sessionKey(number), encodeSessionHead(1, owner));
@@ -63,7 +65,7 @@ export class Sessions {
     return this.value(number) !== undefined;
   }
 
-  /** Renews the session's TTL, at the revision that the caller has taken for it. */
+  /** Renews the session's TTL. The caller must have incremented the revision. */
   renew(number: number): void {
     this.write(sessionKey(number), this.value(number)!);
   }
@@ -81,7 +83,7 @@ export class Sessions {
     return this.system.current(sessionKey(number))?.value;
   }
 
-  /** Writes a session's record, at the revision that the caller has taken for it. */
+  /** Writes a session's record at the current revision. */
   write(key: string, value: string): void {
     const deadline = Math.min(this.users.time + SESSION_MS, Number.MAX_SAFE_INTEGER);
     this.system.write(key, value, deadline);

@@ -18,7 +18,7 @@ import { parseInteger } from './text.js';
 
 /** Limit on an entry's carried bytes: bytes of stored values that it copies but does not itself contain. */
 const MAX_CARRIED = 16_777_216;
-/** The offset of a splice at the end of the value. */
+/** Special splice offset that means "append". */
 const AT_END = 4_294_967_295;
 /** Marks a new deadline that has already passed. */
 const PAST = -1;
@@ -38,10 +38,10 @@ interface Step {
   readonly deadlineCondition: number;
   readonly effect: number;
   readonly deadlineEffect: number;
-  /** The value or the revision with which the condition compares the key's. */
+  /** The expected value and the expected revision for the step's condition. */
   readonly operand: string;
   readonly revision: number;
-  /** The value of a put, or the bytes of a splice, its offset and the greatest length of the new value. */
+  /** The data of a put or splice. For a splice, also its offset and the maximum length of the result. */
   readonly bytes: string;
   readonly offset: number;
   readonly longest: number;
@@ -74,7 +74,7 @@ export class Steps {
   wipes = false;
   /** Whether the command writes only lock keys, which are stamps with a deadline. */
   writesOnlyLocks = true;
-  /** The command would exceed the carried bytes of an entry. */
+  /** Whether the command would exceed the entry's limit on carried bytes (MAX_CARRIED). */
   tooManyBytes = false;
   /** The last step would have read a collection as a string. */
   isWrongType = false;
@@ -161,7 +161,8 @@ export class Steps {
         return last.end;
       }
       if (change === 'none') continue;
-      // States are written in this order, and heads enter the trash in the order of the steps that drop them.
+      // Re-insert the key at the end of `states`, so that heads reach the trash in the order in which steps delete
+      // them.
       if (isHead(this.current(part.key))) this.states.delete(part.key);
       this.states.set(part.key, change === 'delete' ? undefined : change);
       changed++;

@@ -18,7 +18,7 @@ export class SystemRecords {
     return system.current(key);
   }
 
-  /** Writes a record at the revision that the caller has taken for it. */
+  /** Writes a system record at the current revision. */
   write(key: string, value: string, deadline = 0): void {
     this.users.system.write(key, { type: 0, value, revision: this.users.revision, deadline });
   }

@@ -4,7 +4,7 @@
 import type { ItemList } from './items.js';
 import type { Transaction } from './transaction.js';
 
-/** The window, in unanswered commands, until the size of the replies is known; and its bounds from then on. */
+/** The initial, minimum and maximum window: the limit on a connection's unanswered commands. */
 const FIRST_WINDOW = 128;
 const SMALLEST_WINDOW = 16;
 const LARGEST_WINDOW = 4_096;
@@ -33,10 +33,7 @@ export class Connection {
   paused = false;
   /** The last event was `hold`, not `unhold`. */
   held = false;
-  /**
-   * Since when the held input waits, in ms; 0: no input waits. The wait begins when the input arrives, and again when
-   * an earlier command is executed.
-   */
+  /** When the held input started waiting, in ms; 0 if none is waiting. Reset whenever an earlier command executes. */
   waitsSinceMs = 0;
   /** The connection is in the list that the next `ingest` visits. */
   queued = false;

@@ -67,7 +67,7 @@ export class DeferredReads {
   }
 }
 
-/** The reply to an item that is given up. Constants keep their reply. */
+/** The reply to an abandoned request: `failure`, unless the request has a precomputed reply. */
 export function lineOf(items: ItemList, at: number, failure: string): string {
   return items.kinds[at] === ItemKind.constant ? (items.args[at] as string) : failure;
 }

@@ -11,7 +11,7 @@ import { type Transaction, writeFlags } from './transaction.js';
 
 const OPERATIONS_AT = HEADER_BYTES + PAYLOAD_HEADER_BYTES;
 const FIRST_BYTES = 65_536;
-/** A larger buffer is released when its entry is sealed. */
+/** An encode buffer above this size is released when its entry is sealed. */
 const KEPT_BYTES = 4_194_304;
 const TWO_32 = 4_294_967_296;
 /**
@@ -125,7 +125,7 @@ export class OpenEntry {
     this.end = this.buffer.writeUInt32LE(Math.floor(value / TWO_32), this.end + 4);
   }
 
-  /** `ttlMs` counts only with the flag `ttl`. */
+  /** Appends a SET. `ttlMs` is used only with the `ttl` flag. */
   set(key: string, value: string, flags: number, ttlMs: number): void {
     this.operation(Op.set, flags, key, value, ttlMs);
     this.commands++;
@@ -164,7 +164,7 @@ export class OpenEntry {
     this.commands++;
   }
 
-  /** Appends a COMMIT without writes. Only one with a sequence enters the log. */
+  /** Appends a COMMIT without writes, which is needed only if the COMMIT has a sequence. */
   emptyCommit(): void {
     this.reserve(HEAD_BYTES);
     this.head(Op.commit, 0, 0, 0);

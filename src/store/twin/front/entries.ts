@@ -65,7 +65,7 @@ export class Entries implements OwnEntries, CommandSink {
     return this.open.seal(this.lastSequence);
   }
 
-  /** Takes the next sequence for the node. */
+  /** Allocates the next sequence number for a batch. */
   sealBatch(): number {
     return ++this.lastSequence;
   }
@@ -114,7 +114,7 @@ export class Entries implements OwnEntries, CommandSink {
     }
   }
 
-  /** The reply to an item whose entry was given up. Constants keep their reply. */
+  /** The reply to a request whose entry was abandoned. Precomputed replies are sent unchanged. */
   private givenUpLine(
     items: ItemList,
     at: number,
@@ -164,7 +164,7 @@ export class Entries implements OwnEntries, CommandSink {
     return this;
   }
 
-  /** Answers the reads and constants before the next command. */
+  /** Answers the reads and precomputed replies queued before the entry's next command. */
   before(): void {
     const { applying } = this;
     if (applying === undefined) return;

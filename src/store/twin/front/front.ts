@@ -134,7 +134,7 @@ export class Front {
     connection.paused = on;
     this.parts.reads.paused(connection);
     if (on) return;
-    // The input waited because the client did not read its replies. That time does not count.
+    // Reset the wait time: a pause caused by the client does not count towards the timeout.
     connection.waitsSinceMs = 0;
     this.wake(connection);
   }
@@ -377,7 +377,7 @@ export class Front {
     return this.trackEncoded(connection);
   }
 
-  /** SESSION runs alone, because later commands depend on its result. */
+  /** Handles SESSION. It runs alone, because later commands depend on its result. */
   private attachSession(connection: Connection): boolean {
     if (connection.unanswered > 0) return this.waitUntilIdle(connection);
     if (!this.entryOpen(connection)) return false;
@@ -463,7 +463,7 @@ export class Front {
     return true;
   }
 
-  /** The expected length of a value, which the connection itself may just have written. */
+  /** Estimates a value's length: the larger of its published length and the connection's longest pending write. */
   private expectedBytes(connection: Connection, key: string): number {
     return Math.max(connection.longestWriteBytes, this.parts.reads.lengthOf(key));
   }
@@ -545,7 +545,7 @@ export class Front {
     return this.trackEncoded(connection);
   }
 
-  /** DEL takes as many keys as fit into a line, so it is the only command that may not fit into the entry. */
+  /** Encodes a DEL. Its key count is unbounded, so it is the only command that may be too large for the entry. */
   private del(connection: Connection): boolean {
     const { open } = this.parts.entries;
     let bytes = this.sequenceBytes;
@@ -638,7 +638,9 @@ export class Front {
     }
   }
 
-  /** Returns the first error in the arguments: options first, then lengths in order. It maps the keys. */
+  /**
+   * Validates the options, then the argument lengths, and returns the first error. Also adds database prefixes to keys.
+   */
   private argumentError(command: Command): string | undefined {
     const { args } = this;
     const { texts } = this.parts;
@@ -677,7 +679,7 @@ export class Front {
     }
   }
 
-  /** A transaction reads at a pinned revision, so a stale read has no meaning in it. */
+  /** Returns an error for GET STALE inside a transaction, which always reads at its pinned revision. */
   private staleError(command: Command): string | undefined {
     if (command.name !== 'GET' || this.args.length < 3) return undefined;
     return this.parts.texts.arg('notInTransaction', this.args[2]!);

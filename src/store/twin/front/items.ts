@@ -7,7 +7,7 @@ import type { Connection } from './connection.js';
 export const ItemKind = {
   /** A command of an entry. `apply` produces its reply. */
   command: 0,
-  /** `args` is the reply. */
+  /** A precomputed reply, stored in `args`. */
   constant: 1,
   get: 2,
   mget: 3,
@@ -42,7 +42,7 @@ export class ItemList {
     return this.kinds.length;
   }
 
-  /** `since`: when the item arrived, in ms. */
+  /** Appends a request. `since` is its arrival time in ms. */
   push(connection: Connection, kind: ItemKind, args: ItemArgs, since: number): void {
     if (since < this.since) this.since = since;
     this.connections.push(connection);

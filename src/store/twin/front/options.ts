@@ -16,7 +16,7 @@ export interface Fault {
 export interface SetOptions {
   /** `OpFlag.nx`, `OpFlag.xx`, or 0. */
   readonly condition: number;
-  /** 0: no deadline. */
+  /** The TTL in ms, or 0 for none. */
   readonly ttlMs: number;
   readonly fault: Fault | undefined;
 }
@@ -71,7 +71,7 @@ export function incrFault(args: readonly string[]): Fault | undefined {
 
 const MAX_KEYS_LIMIT = 1_000_000n;
 
-/** The syntax error in the arguments of KEYS [prefix] [AFTER key] [LIMIT n]. A prefix makes their number odd. */
+/** The syntax error in KEYS [prefix] [AFTER key] [LIMIT n], if any. An odd argument count implies a prefix. */
 export function keysFault(args: readonly string[]): Fault | undefined {
   const first = args.length % 2 === 0 ? 2 : 1;
   for (let at = first; at < args.length; at += 2) {

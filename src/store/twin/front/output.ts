@@ -14,14 +14,13 @@ const KEPT_BYTES = 1_048_576;
 /** Replies of one connection are joined up to this size, because V8 limits the length of strings. */
 const JOINED_BYTES = 1_048_576;
 /**
- * Parsing stops when this many bytes wait for the node. A call that answers reads returns when it has produced this
- * many.
+ * Output limit: parsing stops at this many queued bytes, and a call that answers reads returns after producing as many.
  */
 export const OUTPUT_LIMIT_BYTES = 4_194_304;
 
 interface QueuedOutput {
   readonly connection: Connection | undefined;
-  /** 0 for replies. */
+  /** The event kind, or 0 for a reply. */
   readonly event: StoreEvent | 0;
   text: string;
   readonly arg: number;

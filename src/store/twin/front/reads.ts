@@ -110,7 +110,7 @@ export class Reads {
     return this.deferred.connections.size;
   }
 
-  /** Answers reads of one connection until its quota is used up. Returns the number of keys that this took. */
+  /** Answers reads of one connection until its quota is used up. Returns the number of keys looked up. */
   private serve(connection: Connection): number {
     const { output } = this.replies;
     const before = output.queuedBytes;
@@ -177,7 +177,7 @@ export class Reads {
     return why === 'no-leader' ? noLeader : why === 'timeout' ? readTimeout : stopping;
   }
 
-  /** Answers the item at `at`, or defers it. Returns the number of keys that this took. */
+  /** Answers the item at `at`, or defers it. Returns the number of keys looked up. */
   private step(inFlightBatch: ItemList, at: number): number {
     this.at++;
     const connection = inFlightBatch.connections[at]!;

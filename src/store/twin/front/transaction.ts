@@ -22,8 +22,8 @@ const OK = 'OK';
 const NIL = '(nil)';
 
 /**
- * How a write gets its deadline. `keeps` false: it lives for `ms` from COMMIT on. `keeps` true: it keeps the deadline
- * `ms` of the record that it replaces.
+ * A buffered write's expiry. If `keeps`, `ms` is the existing deadline to keep; otherwise it is a TTL that starts at
+ * COMMIT.
  */
 export interface Expiry {
   readonly keeps: boolean;
@@ -31,7 +31,7 @@ export interface Expiry {
 }
 
 interface Value {
-  /** For a write, this is a string unless PERSIST rewrites the checked head of a collection. */
+  /** The value's type. A buffered write is always a string, unless PERSIST rewrites a collection's head. */
   readonly type: LiveRecord['type'];
   readonly value: string;
   readonly expiry: Expiry | undefined;
