@@ -52,7 +52,7 @@ export const timeUnits = {
 
 export const maxInteger = 2n ** 63n - 1n;
 export const minInteger = -(2n ** 63n);
-/** Redis adds the date to a TTL, and refuses a sum that overflows. */
+/** Redis adds the current Unix time to a TTL, and rejects the TTL if the sum overflows. */
 const maxTtl = maxInteger - 1_700_000_000_000n;
 
 /** Parses an expiry argument of command `name` into a deadline. `isPositive` rejects times of zero or less. */

@@ -44,7 +44,7 @@ export function blockingCommands(call: CommandCaller): Family {
       return popped instanceof Failure ? popped : [key, ...(Array.isArray(popped) ? popped : [popped])];
     };
 
-  /** Runs command `name` without the timeout argument at `at`. If it finds nothing, blocks on `sources` keys. */
+  /** Runs command `name` without the timeout argument at `at`. On a null reply, blocks on its first `sources` keys. */
   const withTimeout =
     (name: string, at: 1 | -1, sources?: number): Command =>
     (keyspace, args) => {

@@ -28,7 +28,7 @@ const badCount = new Failure('ERR count should be greater than 0');
 /** Parses the count argument of a pop command. */
 export const popCount = (arg: string): number => integer(arg, notPositive, 0);
 
-/** The ranks from ≤ r < to. */
+/** The half-open range of ranks [from, to). */
 export type Span = readonly [from: number, to: number];
 
 /** The ranks between two inclusive indexes, which count from the end if they are negative. */
@@ -98,7 +98,7 @@ export class ReplyLimit {
 
 export const smallerCount = 'use a smaller count';
 
-/** Maps the entries of a span with `show`, and passes the texts of the reply through the limit. */
+/** Maps the entries of a span to reply elements with `show`, enforcing the reply size limit. */
 export function collect<T>(
   tree: Tree,
   [from, to]: Span,
@@ -119,7 +119,7 @@ const randomBelow = ({ random }: Keyspace, bound: number): number => Math.floor(
 export const randomEntry = (keyspace: Keyspace, tree: Tree): TreeItem | undefined =>
   tree.size === 0 ? undefined : tree.at(randomBelow(keyspace, tree.size));
 
-/** The arguments of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER from the count on. `option` asks for pairs. */
+/** Parses the count and options of SRANDMEMBER, HRANDFIELD and ZRANDMEMBER. `option` is WITHVALUES or WITHSCORES. */
 export function parseSampleArgs(args: readonly string[], option?: string): { count: number; hasPairs: boolean } {
   const count = integerOf(args[2]!);
   if (count === undefined) throw notInteger;
@@ -183,9 +183,9 @@ export interface ScanSource {
 }
 
 /**
- * One page of a scan in the order of keys. Its cursor (listing/cursors.ts) stands for the keys that are left: from the
- * next one up to the last one at the scan's start. So the scan misses no entry that stays, and it ends although others
- * append entries. With a cursor that no node knows, the scan begins again.
+ * Returns one page of a collection scan, in key order. The cursor (listing/cursors.ts) identifies the remaining range,
+ * which ends at the key that was last when the scan began. So the scan misses no surviving entry, and terminates even
+ * while other clients append. An unknown cursor restarts the scan.
  */
 export function scanPage(keyspace: Keyspace, args: readonly string[], open: () => ScanSource): Reply {
   // Redis checks the cursor, then the key, then the options.

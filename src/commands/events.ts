@@ -1,6 +1,6 @@
 /**
- * The events of one request, with Redis' names and classes. A round logs one net effect for each key, so these travel
- * beside the effects (src/executor/round-events.ts).
+ * The events of one request, with Redis' names and classes. A round logs one net effect for each key, so the events are
+ * logged separately (src/executor/round-events.ts).
  *
  *     events   for each: its name, and its stored key, as texts of wire.ts; or `lostEvents`
  */
@@ -16,7 +16,7 @@ const maxBytes = 8 * 1024 ** 2;
 /** Replaces the events if they are too many or unknown. Nodes then disconnect their subscribers. */
 export const lostEvents = '\0';
 
-/** Immutable, so that going back to an earlier list undoes events. */
+/** A request's events. The list is immutable, so a rollback only has to restore the earlier list. */
 export interface EventList {
   readonly count: number;
   readonly encoded: string;

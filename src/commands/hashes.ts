@@ -137,7 +137,7 @@ function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
-  // The other options are pairs, and a pattern may be the word NOVALUES.
+  // Strip NOVALUES only where an option name is expected, because a MATCH pattern could also be "NOVALUES".
   const scanArgs = args.slice(0, 3);
   for (const arg of args.slice(3)) if (scanArgs.length % 2 === 0 || !/^novalues$/i.test(arg)) scanArgs.push(arg);
   const hasValues = scanArgs.length === args.length;

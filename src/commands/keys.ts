@@ -67,7 +67,7 @@ function expire(unit: TimeUnit): Command {
   };
 }
 
-/** TTL, PTTL, EXPIRETIME and PEXPIRETIME. */
+/** Implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. */
 function showDeadline(unit: TimeUnit): Command {
   return (keyspace, [, key]) => {
     const item = keyspace.get(key!);

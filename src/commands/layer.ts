@@ -71,7 +71,7 @@ export class Layer {
   addedKeys(existsBelow: (key: string) => boolean): number {
     if (this.wipes) return this.#itemCount;
     this.#replaced ??= { count: 0, unknown: [...this.items.keys()] };
-    // A look-up may end the request, so a key leaves the list only after it.
+    // A lookup may throw and abort the request, so pop each key only after its lookup.
     for (const { unknown } = this.#replaced; unknown.length > 0; unknown.pop()) {
       addCost(4);
       if (existsBelow(unknown.at(-1)!)) this.#replaced.count++;

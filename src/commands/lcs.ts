@@ -1,4 +1,4 @@
-/** LCS: the longest common subsequence of two strings. Of several, it finds the one that Redis does. */
+/** Implements LCS, the longest common subsequence of two strings. Ties are resolved as in Redis. */
 import { addCost, read } from '../lua/deferred-cost.js';
 import { isString } from '../store/collections.js';
 import { type Family, integerOf, notInteger, syntaxError } from './arguments.js';
@@ -6,7 +6,7 @@ import { lengthOf, stringAt } from './collections/large-strings.js';
 import type { Keyspace } from './keyspace.js';
 import { Failure, Fields, type Reply } from './replies/reply.js';
 
-/** The same limit as in Redis. It takes about a second and 16 MiB here. */
+/** The maximum product of the two lengths, as in Redis. That size takes about a second and 16 MiB. */
 const maxCells = 2 ** 27;
 const tooLarge = new Failure(`ERR too-large LCS takes values whose lengths have a product of up to ${maxCells}`);
 
@@ -38,7 +38,7 @@ function directionsOf(a: string, b: string): Uint8Array {
   return directions;
 }
 
-/** The last match comes first. */
+/** Returns the matching ranges of the longest common subsequence, last match first. */
 function matchesOf(a: string, b: string): readonly Match[] {
   const directions = directionsOf(a, b);
   const matches: Match[] = [];

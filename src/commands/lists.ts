@@ -113,7 +113,7 @@ function ltrim(keyspace: Keyspace, [, key, start, stop]: readonly string[]): Rep
   const list = openList(keyspace, key!);
   const { main } = list;
   const [from, to] = spanOf(first, last, main.size);
-  // Redis has this event even if nothing is removed.
+  // Redis emits this event even if nothing is removed.
   if (list.exists) list.notify('ltrim');
   if (from === to) list.drop();
   else {

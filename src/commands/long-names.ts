@@ -12,7 +12,7 @@ export const isLong = (name: string): boolean => name.length > maxHashedBytes;
 /** A Map or Set key for `text`, hashed if long. Use it where the number of long names is not limited. */
 export const nameOf = (text: string): string => (text.length < 1_024 ? text : sha1(text).padEnd(1_024));
 
-/** Refuses names if too many are long, together with those that are `held` already. `what` names them in the error. */
+/** Returns an error if `names` and `held` together contain more than `max` long names. `what` labels the error. */
 export function tooManyLong(
   what: string,
   max: number,

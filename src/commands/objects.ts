@@ -8,7 +8,7 @@ import { Failure, type Reply } from './replies/reply.js';
 import { helpOf } from './table/docs.js';
 import { subcommandOf } from './table/lookup.js';
 
-/** The names that Redis has for a small and for a large collection. Here a small one has no pages. */
+/** Redis' encoding names for a small and a large collection. Here, a collection is small if it has no pages. */
 const encodings = {
   [ValueType.list]: ['quicklist', 'quicklist'],
   [ValueType.set]: ['hashtable', 'hashtable'],

@@ -22,7 +22,7 @@ function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
   const star = read(pattern).indexOf('*');
   if (star < 0) return (element) => (pattern === '#' ? element : null);
   const prefix = pattern.slice(0, star);
-  // No key specification covers these keys, so the user has to read every key that the pattern can name.
+  // No key specification covers these keys, so require read permission for every key that the pattern could match.
   if (!scopeOf(keyspace.permissions).prefixes.some((one) => prefix.startsWith(one))) {
     keyspace.denial ??= listingDenial('sort', prefix);
     throw new Failure(`ERR ${option} option of SORT denied due to insufficient ACL permissions.`);
@@ -54,7 +54,7 @@ interface Options {
 
 const identityLookup: Lookup = (element) => element;
 
-/** The key specification of STORE (src/protocol/redis-keys.ts) steps through the options in the same way. */
+/** Parses SORT's options. Keep it in sync with the key specification for STORE (src/protocol/redis-keys.ts). */
 function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolean): Options {
   const options: Options = {
     isDescending: false,
@@ -96,7 +96,7 @@ function numberOf(text: string | null): number {
 function sorted(elements: Iterable<string>, { by, isAlpha, isDescending }: Options): readonly string[] {
   const rows = Array.from(elements, (element) => {
     const value = by(element);
-    // All rows stay in memory. Their cost sends a large sort to a thread, whose memory has a limit.
+    // All rows stay in memory, so charge steps that move a large sort to a memory-limited worker thread.
     addCost(2 + ((element.length + (value?.length ?? 0)) >> 5));
     // With ALPHA an absent value comes first. Equal numbers are ordered by their elements.
     return isAlpha
@@ -137,7 +137,7 @@ function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator
   }
 }
 
-/** Stores the result as a list. GET can repeat long values, so stop at a request's uncommitted size limit. */
+/** Stores the result as a list. GET can repeat long values, so this stops at the request's write size limit. */
 function store(keyspace: Keyspace, key: string, values: Iterable<string | null>): Reply {
   const { limits } = keyspace;
   const list = replace(keyspace, key, ValueType.list);

@@ -79,7 +79,7 @@ const addOptions: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', '
 /** The options of ZADD, and where its pairs begin. */
 function addOptionsOf(args: readonly string[], isIncrement: boolean) {
   const options = { NX: false, XX: false, GT: false, LT: false, CH: false, INCR: isIncrement, at: 2 };
-  // No option begins with a digit, as nearly all scores do.
+  // Fast exit: an argument that starts with a digit is a score, not an option.
   for (; options.at < args.length && args[options.at]! > '9'; options.at++) {
     const name = args[options.at]!.toUpperCase();
     if (!addOptions.has(name)) break;
@@ -137,7 +137,7 @@ function addPairs(set: Collection, args: readonly string[], scores: readonly num
   return { count, last };
 }
 
-/** ZADD and ZINCRBY. */
+/** Implements ZADD and ZINCRBY. */
 function zadd(isIncrement: boolean): Command {
   return (keyspace, args) => {
     const options = addOptionsOf(args, isIncrement);
@@ -346,7 +346,7 @@ function zrandmember(keyspace: Keyspace, args: readonly string[]): Reply {
   return sample(keyspace, main, count, remedy, showMember);
 }
 
-/** Scans by member, so a change of score hides none. Each page is sorted by score, as a small set is in Redis. */
+/** Scans in member order, so score changes cannot hide a member. Sorts each page by score, like Redis' small sets. */
 function zscan(keyspace: Keyspace, args: readonly string[]): Reply {
   const show = (entries: TreeItem[]) =>
     entries
@@ -369,7 +369,7 @@ function membersAt(keyspace: Keyspace, key: string): Tree {
   return isSet ? open(keyspace, key, ValueType.set).main : openSorted(keyspace, key).side;
 }
 
-/** The keys and options of ZUNION and its relatives. `at`: where numkeys is. `allowed`: the command's options. */
+/** Parses the keys and `allowed` options of ZUNION and related commands. `at` is the index of numkeys. */
 function operandsOf(keyspace: Keyspace, args: readonly string[], at: number, allowed: readonly string[]) {
   const count = integer(args[at]!);
   if (count < 1) throw new Failure(`ERR at least 1 input key is needed for '${args[0]!.toLowerCase()}' command`);

@@ -2,7 +2,7 @@
 import { Failure, type Reply } from './replies/reply.js';
 import { integerIn } from './table/lookup.js';
 
-/** A majority of the voters, without the one that counts as the primary. */
+/** The replica count that WAIT reports: a majority of the voters, minus one for the primary. */
 export const acknowledgingReplicas = (voters: number): number => Math.floor(voters / 2);
 
 export function wait(args: readonly string[], replicas: number): Reply {
@@ -13,7 +13,7 @@ export function wait(args: readonly string[], replicas: number): Reply {
   return replicas;
 }
 
-/** WAITAOF. One disk of the majority counts as the local one. */
+/** Implements WAITAOF. One member of the majority is reported as the local disk, and the rest as replicas. */
 export function waitForDisks(args: readonly string[], replicas: number): Reply {
   const [, local, wanted = -1] = args.map(integerIn);
   if (local === undefined) return new Failure('ERR value is not an integer or out of range');

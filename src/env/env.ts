@@ -58,7 +58,7 @@ export interface Certificate {
 
 /** What the TLS handshake established about the peer. */
 export interface Encryption {
-  /** Undefined if the other end showed no certificate, or a wrong one. */
+  /** The peer's certificate, or undefined if it was missing or invalid. */
   readonly certificate: Certificate | undefined;
   /** Why the peer's certificate is invalid. */
   readonly fault: string | undefined;
@@ -79,7 +79,7 @@ export interface Socket {
   readonly inFlight?: number | undefined;
   /** Queues bytes. The caller must not change them until `queued` is zero: then the system has copied all of them. */
   write(bytes: Uint8Array): void;
-  /** Writes the bytes from `start` to `end`, and copies those that must wait: the caller may change them at once. */
+  /** Writes `bytes[start, end)`. Bytes that cannot be sent now are copied, so the caller may reuse the buffer. */
   writeCopy(bytes: Uint8Array, start: number, end: number): void;
   /** Queues a string in which each character code is one byte. */
   writeLatin1(text: string): void;
@@ -96,7 +96,7 @@ export interface Socket {
 export interface SocketHandlers {
   /** True if `data` does not keep its bytes after it returns, so the socket may reuse the read buffer. */
   readonly borrows?: boolean;
-  /** The receiver owns the bytes, unless it `borrows` them. */
+  /** Called with received bytes. The handler may keep them unless `borrows` is set. */
   data(bytes: Uint8Array): void;
   /** Called when the other end has sent FIN. This end can still write. */
   end(): void;
@@ -133,7 +133,7 @@ export interface Network {
   dial(host: string, port: number, connected: () => void): Socket;
   /** Whether the host of a socket's `remote` is an address of this machine. */
   isOwnAddress(host: string): boolean;
-  /** Undefined if this node has no certificate. */
+  /** The node's TLS support, or undefined if it has no certificate. */
   readonly tls?: Tls | undefined;
 }
 
@@ -190,14 +190,14 @@ export interface OpenOptions {
   exclusive?: boolean;
   /** O_DSYNC: every write is durable when it completes. */
   dsync?: boolean;
-  /** Needs no permission to write the file. */
+  /** Opens the file for reading only, so no write permission is needed. */
   readOnly?: boolean;
 }
 
 /** `code`: `missing` (no such file), `exists`, `full` (ENOSPC, EDQUOT), `io` (the rest). The message has the path. */
 export class DiskError extends Error {
   readonly code: 'missing' | 'exists' | 'full' | 'io';
-  /** `options.cause`: the error of the system. */
+  /** `options.cause` is the underlying system error. */
   constructor(code: 'missing' | 'exists' | 'full' | 'io', message: string, options?: { cause?: unknown }) {
     super(message, options);
     this.code = code;
@@ -229,13 +229,13 @@ export interface Disk {
   remove(path: string, done: (error?: DiskError) => void): void;
   /** Removes an empty directory. */
   rmdir(path: string): void;
-  /** Free bytes for files in this directory; Infinity if the file system does not say. A write may still find less. */
+  /** Returns the free bytes in this directory's file system, or Infinity if unknown. A smaller write may still fail. */
   free(path: string): number;
   /** fsync of the directory: makes creations, renames and removals in it durable. */
   syncDir(path: string): void;
   /**
-   * Locks the directory exclusively, until `release` or until the process ends in any way. Undefined: another process
-   * holds the lock.
+   * Locks the directory exclusively, until `release` or until the process ends in any way. Resolves to undefined if
+   * another process holds the lock.
    */
   lock(path: string): Promise<DataDirLock | undefined>;
 }
@@ -249,8 +249,8 @@ export interface Secrets {
   /** Compares in a time that depends only on the lengths. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
   /**
-   * scrypt (RFC 7914): 32 bytes. It occupies a thread that also writes files for up to a second, so the caller bounds
-   * how many run at once.
+   * Derives a 32-byte key with scrypt (RFC 7914). This blocks a thread of the file I/O pool for up to a second, so the
+   * caller must limit concurrent calls.
    */
   stretch(password: Uint8Array, salt: Uint8Array, cost: ScryptCost, done: (key: Uint8Array) => void): void;
 }
@@ -278,8 +278,8 @@ export interface ThreadContext {
 }
 
 /**
- * A function that only computes. Its input and output are copied, as by `structuredClone`, so memory in them may be
- * shared. Two calls of one `Thread` never run at the same time, even if the first was ended.
+ * A computation without I/O. Input and output are copied as by `structuredClone`, so shared buffers stay shared. Two
+ * calls of one `Thread` never run at the same time, even if the first was ended.
  */
 export interface ThreadTask<Input, Output> {
   /** The URL of a module that exports `run` under the function's own name. */
@@ -311,7 +311,7 @@ export interface ProcessUsage {
   readonly os: string;
   readonly userSeconds: number;
   readonly systemSeconds: number;
-  /** Undefined if the system cannot report it at the moment. */
+  /** The resident set size, or undefined if the system cannot report it at the moment. */
   readonly residentBytes: number | undefined;
   readonly machineBytes: number;
 }
@@ -324,6 +324,6 @@ export interface Env {
   readonly network: Network;
   readonly disk: Disk;
   readonly threads: Threads;
-  /** Only for reports. A simulated node has no process. */
+  /** Returns process statistics, for reporting only. Undefined for a simulated node. */
   readonly usage?: () => ProcessUsage;
 }

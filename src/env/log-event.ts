@@ -7,7 +7,7 @@
 export interface LogEvent {
   /** The event name, in the form `subject.what-happened`. */
   readonly event: `${string}.${string}`;
-  /** The line says why the node cannot serve. */
+  /** Set if the log line explains why the node cannot serve requests. */
   readonly unavailable?: true;
   /** Reserved names: the logger adds these fields to every line. */
   readonly time?: never;

@@ -65,8 +65,8 @@ export function collectYoungGarbage(): void {
 /**
  * Runs a full garbage collection like those that V8 starts by itself: in small steps, and keeping compiled code.
  *
- * Only a measurement of memory starts one. That API is experimental, so its warning is suppressed, and a runtime
- * without it collects at once.
+ * Only `vm.measureMemory` can trigger such a collection. That API is experimental, so its warning is suppressed, and a
+ * runtime without it collects at once.
  */
 export async function collectGarbageInSteps(): Promise<void> {
   if (Bun) return collectGarbage();

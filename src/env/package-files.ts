@@ -1,4 +1,4 @@
-/** Finds the files that the package loads at run time. A bundler does not follow these, and leaves them behind. */
+/** Locates the files that the package loads at run time. Bundlers do not detect or copy these files. */
 import { existsSync } from 'node:fs';
 
 /** The URL of a file, by its path from the root of the package. Throws if this code was moved out of the package. */

@@ -43,7 +43,7 @@ const LINUX = process.platform === 'linux';
 const WINDOWS = process.platform === 'win32';
 const NOTHING = new Uint8Array(0);
 
-/** Freeing a larger file may take longer than a heartbeat: a second for a few GiB. */
+/** Files above this size are freed in the background. A few GiB take a second, which would delay heartbeats. */
 const LARGE_BYTES = 128 * 1024 ** 2;
 
 /** Closes a descriptor. Closing an unlinked file frees its blocks, so large files are closed on another thread. */
@@ -52,7 +52,7 @@ function closeDescriptor(fd: number): void {
   else closeSync(fd);
 }
 
-/** Always false on Windows, where an open file cannot be replaced. */
+/** Whether a file should be freed in the background. Never on Windows, where an open file cannot be replaced. */
 function isLarge(status: () => { readonly size: number } | undefined): boolean {
   try {
     return !WINDOWS && (status()?.size ?? 0) > LARGE_BYTES;
@@ -162,8 +162,8 @@ class RealFile implements DiskFile {
   }
 
   /**
-   * If a write is in flight, the descriptor is closed after it. Otherwise another file could get the same number, and
-   * the write would go there.
+   * Closes the file after any write in flight. Closing earlier would let another file reuse the descriptor and receive
+   * that write.
    */
   close(): void {
     if (this.#closed) return;
@@ -202,15 +202,12 @@ function syncDir(path: string): void {
   });
 }
 
-/**
- * The directory exists already, but its name may not be durable yet: the process that created the directory may have
- * died before it synced the parent.
- */
+/** Syncs the parent of an existing directory, in case the process that created the directory died before doing so. */
 function syncParent(path: string): void {
   try {
     syncDir(dirname(path));
   } catch (error) {
-    // A parent that this user may not read (EACCES) was set up long ago by another user.
+    // Ignore an unreadable parent: another user set it up long ago, so it needs no sync.
     const code = error instanceof DiskError ? errno(error.cause) : undefined;
     if (code !== 'EACCES' && code !== 'EPERM') throw error;
   }

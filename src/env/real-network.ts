@@ -10,8 +10,8 @@ import type { RealTls } from './tls/real-tls.js';
 const BACKLOG = 1024;
 
 /**
- * `localhost` may resolve to ::1 first, and a server that listens there is not reachable at 127.0.0.1. Clients that use
- * the name try both addresses.
+ * Returns the address to bind. `localhost` may resolve to ::1 first, and a server that listens there is not reachable
+ * at 127.0.0.1. Clients that use the name try both addresses.
  *
  * Without a host, Node.js listens on `::` for IPv4 and IPv6, or on 0.0.0.0 if the kernel has no IPv6. So `::` works on
  * every machine.
@@ -77,7 +77,7 @@ function hostPort(host: string, port: number): string {
 }
 
 function isOwnAddress(host: string): boolean {
-  // An IPv6 address has brackets, and a link-local one names its interface.
+  // Strip the brackets of an IPv6 address, and the interface suffix of a link-local address.
   const address = host.replace(/^\[|(%.*)?\]$/g, '');
   if (address.startsWith('127.') || address === '::1') return true;
   try {

@@ -4,7 +4,7 @@ import type { ScryptCost, Secrets } from './env.js';
 
 const KEY_BYTES = 32;
 
-/** Node.js refuses more than 32 MiB unless `maxmem` allows it. */
+/** Builds the scrypt options. Raises `maxmem`, because Node.js allows only 32 MiB by default. */
 const optionsOf = (cost: ScryptCost) => ({ ...cost, maxmem: 2 * 128 * cost.N * cost.r });
 
 export const realSecrets: Secrets = {

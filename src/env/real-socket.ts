@@ -8,8 +8,8 @@
  *   take at once, an empty write with a callback reports when all writes before it are complete.
  *
  * node:tls encrypts a write at once, which copies the bytes, but reports it as done only in the next round of the event
- * loop. Until then it keeps references to what is written after it. So this code copies that, and a few bytes in flight
- * do not count as queued. A longer write has a callback after all: it costs less than the empty write.
+ * loop. Until then it keeps references to what is written after it. So this code copies those later writes, and a few
+ * bytes in flight do not count as queued. A longer write has a callback after all: it costs less than the empty write.
  */
 import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
@@ -33,15 +33,15 @@ export class RealSocket implements Socket {
   /** Whether `end` or `destroy` was called: nothing more may be written. */
   #ended = false;
   #destroyed = false;
-  /** Known after the first read: by then the socket is connected, and its owner has decided about TLS. */
+  /** The file descriptor. Set after the first read, when the socket is connected and its use of TLS is decided. */
   #descriptor: number | undefined;
-  /** Whether the last read filled the buffer. Only then does `pause` stop reading; otherwise it would miss a close. */
+  /** Whether the last read filled the buffer. `pause` stops reading only then, as a stopped socket misses a close. */
   #hasMoreInput = false;
   #isStopped = false;
   readonly #onWritten = (): void => {
     if (this.#destroyed || !this.#awaitsDrain) return;
     const drained = this.queued === 0;
-    // `end` has a callback of its own for the time when all bytes are written.
+    // After `end`, do not wait again: its own callback fires once all bytes are written.
     if (!drained && this.#ended) return;
     this.#awaitsDrain = false;
     if (drained) this.#handlers?.drain();
@@ -110,7 +110,7 @@ export class RealSocket implements Socket {
   }
 
   #writeEncrypted(bytes: Uint8Array): void {
-    // An empty write would leave the stream busy with `writableLength` 0, so the next write would be queued uncopied.
+    // Skip empty writes. They leave the stream busy with `writableLength` 0, so the next write would not be copied.
     if (bytes.length === 0) return;
     const waiting = this.#socket.writableLength;
     const given = waiting > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;

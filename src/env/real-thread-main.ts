@@ -19,9 +19,9 @@ const heapLimit = bunHeap ? Number.POSITIVE_INFINITY : getHeapStatistics().heap_
 
 /** The task's heap limit, reduced in a small process or by --max-old-space-size, which applies to all threads. */
 const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), heapLimit / 8);
-/** The rest of the process's memory is for the result, which the node copies, and for growth between two checks. */
+/** The RSS limit. It leaves room for the main thread's copy of the result, and for growth between checks. */
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
-/** A task may always use this much live data and garbage: such a small task has not filled the process. */
+/** A task that uses at most this much heap, including garbage, is never blamed for a process that is out of memory. */
 const minBytes = 8 * MIB;
 /** Only one task at a time may exceed this size. A second one is aborted, so that its caller can rerun it alone. */
 const shareBytes = memoryBytes / 16;
@@ -41,8 +41,8 @@ const idleBytes = usedBytes();
 let liveBytes = idleBytes;
 
 /**
- * Whether the task has more live data than its limit, or than the process has memory for. The margins for garbage keep
- * a task that is just within either from collecting all the time.
+ * Whether the task's live data exceeds its heap limit or the process's memory. Both checks tolerate some garbage, so
+ * that a task just below a limit does not collect constantly.
  */
 function isHeapFull(): boolean {
   const bytes = usedBytes();
@@ -65,7 +65,7 @@ const isProcessFull = (): boolean => (residentBytes() ?? 0) > maxResidentBytes;
 let waitMs = 0;
 const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
-/** The process is often full only of the main thread's garbage, so the task waits for that to be collected. */
+/** Waits for the main thread to collect its garbage. Returns true if the process is still out of memory afterwards. */
 function staysFull(): boolean {
   for (; isProcessFull(); waitMs -= pollMs) {
     if (waitMs <= 0) return true;

@@ -18,14 +18,14 @@ export interface ThreadData {
 }
 
 /**
- * When a large allocation passes V8's limit for a thread's heap, the whole process aborts. So that limit is this many
- * times higher than the one which the thread checks itself.
+ * V8's heap limit for a thread is this multiple of the limit that the thread enforces itself, because a large
+ * allocation that exceeds V8's limit aborts the whole process.
  */
 const headroom = 16;
 /** A thread's young objects take this share of the process's memory, up to V8's own maximum. */
 const youngShare = 1 / 64;
 const maxYoungMb = 48;
-/** On a busy machine a thread takes seconds to load its modules. That must not count as time of the task. */
+/** Time allowed for a thread to load its modules, which can take seconds. It is separate from the task's time limit. */
 const maxStartMs = 20_000;
 
 class RealThread<Input, Output> implements Thread<Input, Output> {

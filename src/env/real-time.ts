@@ -7,7 +7,7 @@ import type { Clock, Random, Timers } from './env.js';
 let cpuMs = 0;
 let cpuReadAt = Number.NEGATIVE_INFINITY;
 
-/** The system call takes about as long as a short command, so the commands of one millisecond share it. */
+/** Returns the process's CPU time in ms. Cached for 1 ms, as the system call costs as much as a short command. */
 function cpu(): number {
   const now = performance.now();
   if (now - cpuReadAt < 1) return cpuMs;

@@ -24,7 +24,7 @@ function usage(): ProcessUsage {
 
 /**
  * The clock, timers, randomness, sockets and files of this process. It has no state, so several instances may exist.
- * `memoryBytes`: what the process may use, if that is less than its machine or container has.
+ * `memoryBytes` sets a memory limit below that of the machine or container.
  */
 export function realEnv(tls?: RealTls, memoryBytes?: number): Env {
   const network = realNetwork(systemNames, tls);

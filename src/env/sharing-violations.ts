@@ -12,7 +12,7 @@ const codes = ['EPERM', 'EBUSY', 'EACCES'];
 const shouldRetry = (error: unknown, retries: number): boolean =>
   process.platform === 'win32' && retries < maxRetries && codes.includes(errno(error) ?? '');
 
-/** Blocks the thread between attempts, as a slow disk would. */
+/** Retries `call` after sharing violations. Blocks the thread between attempts, as a slow disk would. */
 export function withRetriesSync<T>(call: () => T): T {
   for (let retries = 0; ; retries++) {
     try {

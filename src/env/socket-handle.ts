@@ -38,8 +38,8 @@ function inputOf(length: number): Buffer {
 }
 
 /**
- * From now on passes what a connected socket reads to `take`, which may use the bytes until it returns. What arrives
- * while the stream is paused or holds earlier bytes goes through the stream, and so do the end and errors.
+ * Delivers a connected socket's reads directly to `take`, which must not keep the bytes. The stream still delivers the
+ * end, errors, and data that arrives while it is paused or has buffered bytes.
  */
 export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): void {
   const handle = handleOf(socket);
@@ -64,8 +64,8 @@ export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): voi
 export const isFullRead = (bytes: Uint8Array): boolean => bytes.length === input.length;
 
 /**
- * Stops or restarts reading without the stream's knowledge. A stream that is merely paused reads one more chunk, and
- * keeps it: 64 KiB for each client that waits.
+ * Stops or restarts reading on the handle itself. Pausing the stream is not enough: it would read and buffer one more
+ * chunk, 64 KiB for each waiting client.
  */
 export function setReading(socket: Socket, on: boolean): void {
   const handle = handleOf(socket);

@@ -1,6 +1,6 @@
 /**
- * Consecutive calls of one connection, until each is decided. They are sent together. When one comes back unexecuted,
- * those after it do too, and the queue enters a state that deals with that first call:
+ * A queue of one connection's undecided calls, which are sent together. If a call is returned unexecuted, so are all
+ * later calls, and the queue enters a state that handles the first of them:
  *
  *     sending ─┬─ asks ──────▶ resolving
  *              ├─ reserved ──▶ reserved ───┐ its client has left
@@ -41,7 +41,7 @@ type State =
 
 const sending: State = { name: 'sending' };
 
-/** The node has stopped reading, so it would miss a FIN, and a disconnected client must not pop an element. */
+/** The error for a blocking command whose socket is paused. The node would miss a disconnect and lose the element. */
 const pipelineTooLong = new Failure(
   'TRYAGAIN too many requests are pipelined behind this blocking command, so it took nothing; ' +
     'give blocking commands a connection of their own',
@@ -71,7 +71,7 @@ export class CallQueue {
     this.#encoding = encoding;
   }
 
-  /** Takes one step. Resolves with undefined if it has closed the connection, whose later requests are dropped. */
+  /** Advances the state machine by one step. Resolves to undefined if it closed the connection. */
   advance(): Promise<Decided | undefined> {
     const state = this.#state;
     const call = this.#calls[0]!;
@@ -130,7 +130,7 @@ export class CallQueue {
       case 'asks':
         return { name: 'resolving', serverCalls: details };
       case 'reserved':
-        // The reservation may end while the earlier replies are written.
+        // If there are replies to write first, resend afterwards, because the reservation may have ended by then.
         return replies.length > 0 ? sending : { name: 'reserved' };
       case 'overrun':
         this.#client.isStreaming = isStreamable(call, this.#client);
@@ -169,7 +169,7 @@ export class CallQueue {
   async #runLong(call: Call): Promise<Decided> {
     const { program, database, watched, answers, bulk } = call;
     const { longRequests, replica, server } = this.#executor;
-    // Invalidations that followed the earlier replies may have ended the tracking of its keys.
+    // Track the call's keys again, because invalidations sent after the earlier replies may have untracked them.
     if (this.#client.isTracking) server.tracking.willRun(this.#client, [call]);
     const permissions = replica.users.permissionsOf(this.#client.identity);
     const request = { program, database, watched, answers, permissions, bulk };
@@ -184,7 +184,7 @@ export class CallQueue {
       return (await this.#executor.streamedReads.run(client, program as Args)) ? this.#decide('', true) : undefined;
     } catch (error) {
       if (error instanceof Failure) return this.#decide(error);
-      // Part of the reply may have left, so no error can follow.
+      // Disconnect instead of sending an error, because part of the reply may already have been sent.
       this.#executor.internalErrors.report(error);
       this.#executor.server.connections.disconnect(client);
       return undefined;
@@ -193,7 +193,7 @@ export class CallQueue {
     }
   }
 
-  /** Runs the call alone each time that it is woken. */
+  /** Waits on a blocked call, and reruns it alone each time that it is woken. */
   async #wait({ database, sequenced, sent }: Call, wait: Wait): Promise<Decided | undefined> {
     const [executor, client] = [this.#executor, this.#client];
     const { waiters, dispatcher } = executor;
@@ -215,7 +215,7 @@ export class CallQueue {
       dispatcher.closeAfter(client, client.protocol === 'line' ? encodeReply(client, last) : '');
       return undefined;
     }
-    // A refusal by this node leaves the sequence number free for another node.
+    // Do not record a CLUSTERDOWN error in the session, so that the client can retry on another node.
     const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
     return this.#decide(await replyWithoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
   }

@@ -15,10 +15,10 @@ export type Args = readonly string[];
 
 export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
-/** The node's thread sees this many bytes of a bulk request's argument, which is enough for most keys. */
+/** The main thread reads only this many bytes of each argument of a bulk request, which covers most keys. */
 const firstBytes = 1_024;
 
-/** Converts a command to its executable form, or a failure. `args` are the first of its `length` arguments. */
+/** Converts a command to its executable form, or a failure. `args` may be only a prefix of its `length` arguments. */
 export function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
   const { name, needs } = commandNamed(args[0]!)!;
   // The leader may run release 0.5, which knows this command only as RESTORE.
@@ -51,13 +51,13 @@ export function recordSource(sources: Map<string, string>, args: Args, part: Par
   if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
-/** The first of a packed command's `length` arguments. A script's source is never truncated. */
+/** Reads the leading arguments of a packed command that has `length` in all. A script's source is never truncated. */
 export function leadingArgsOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
   return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, firstBytes)];
 }
 
-/** The call for a request other than EXEC, or why there is none. */
+/** Builds the call for a request other than EXEC, or returns a Failure if it is invalid. */
 export function callOf(sent: Submitted, scripts: Scripts, database: number): Call | Failure {
   const { args, packed, sequenced } = sent;
   if (!packed) {
@@ -85,7 +85,7 @@ function isReading(part: Part): boolean {
   return head instanceof Failure || head.isReadOnly === true;
 }
 
-/** Whether a call needs a recent log time, which costs a quiet cluster an entry (src/replica/time/passing-time.ts). */
+/** Whether a call needs a recent log time. An idle cluster must append an entry for that (see passing-time.ts). */
 export const showsTime = ({ program }: Call): boolean => 'operations' in program || partsOf(program).some(usesTime);
 
 function usesTime(part: Part): boolean {
@@ -94,7 +94,7 @@ function usesTime(part: Part): boolean {
   return showsTime || (flags.includes('write') && !flags.includes('blocking'));
 }
 
-/** The keys of a blocking command on its own; undefined for any other call. */
+/** Returns the keys of a blocking command outside MULTI and scripts, or undefined for any other call. */
 export function blockingKeysOf({ program }: Call): Args | undefined {
   if ('parts' in program || 'source' in program) return undefined;
   return commandNamed(program[0]!)!.flags.includes('blocking') ? keysOf(program) : undefined;

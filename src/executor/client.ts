@@ -11,7 +11,7 @@ export interface Client {
   readonly id: number;
   /** `host:port` of the client. */
   readonly remote: string;
-  /** When it connected, ms of the monotonic clock. */
+  /** When the client connected, in monotonic ms. */
   readonly since: number;
   readonly protocol: Protocol;
   identity: Identity;
@@ -36,7 +36,7 @@ export interface Client {
   isTracking: boolean;
   /** CLIENT CACHING applies to the current command. */
   hasSentCaching: boolean;
-  /** A tracking client has named it with REDIRECT. */
+  /** True if a tracking client has redirected its invalidations to this client. */
   isRedirectTarget: boolean;
   /** A reply is being sent in pieces (long/streamed-read.ts), which no push may interrupt. */
   isStreaming: boolean;
@@ -44,9 +44,9 @@ export interface Client {
   hasOnlyRead: boolean;
   /** Set by CLIENT REPLY. */
   replies: 'on' | 'off' | 'skip';
-  /** The `OneShot` modes that its current command sets for the next one. */
+  /** The `OneShot` modes that the client's current command sets for its next command. */
   newOneShots: number;
-  /** The last subcommand that the node has answered for it, like `client|list`. */
+  /** The client's last subcommand that the node answered, such as `client|list`. */
   subcommand: string;
   /** The client has sent FIN, or its connection has closed. */
   hasLeft: boolean;
@@ -54,7 +54,7 @@ export interface Client {
   hasFilteredWildcard: boolean;
   /** The master name in the client's last SENTINEL query. */
   masterName: string | undefined;
-  /** The names of what it has subscribed to (pubsub.ts), by their kind. */
+  /** The client's subscriptions (pubsub.ts), grouped by kind. */
   readonly subscriptions: Readonly<Record<'channel' | 'pattern' | 'shard', Set<string>>>;
 }
 
@@ -63,15 +63,15 @@ export interface Client {
  * a value, and the user's permissions. EXEC is one request, with its queued commands (assembly/front/redis/hosted.ts).
  */
 export interface Submitted {
-  /** Bytes as Latin-1 text. With `packed`, only the first argument. */
+  /** The arguments, as Latin-1 strings. If `packed` is set, this holds only the command name. */
   readonly args: readonly string[];
   readonly sequenced?: Sequenced | undefined;
   readonly packed?: Packed | undefined;
-  /** The request follows BEGIN, up to and including COMMIT (transactions/). It is alone in its run. */
+  /** True for requests after BEGIN, up to and including COMMIT (transactions/). Each has a run of its own. */
   readonly inTransaction?: boolean | undefined;
 }
 
-/** The node's thread sees this many arguments of a packed command: enough for its keys. */
+/** The main thread reads only this many arguments of a packed command, which is enough to find its keys. */
 export const firstArgs = 100;
 
 const newSubscriptions = () => ({

@@ -1,4 +1,4 @@
-/** The changes of a request, as a round logs them. */
+/** Converts a request's changes to the effects that a round logs. */
 
 import type { Changes } from '../commands/keyspace.js';
 import { ValueType } from '../store/collections.js';
@@ -9,7 +9,7 @@ export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
   const keepsAllPages = pages.length === 0 && trash.length === 0;
   for (const { key, value, type, deadline, old, oldDeadline, difference, keepsPages = false } of effects) {
     if (value === null) all.push({ kind: 'delete', key, keepsPages });
-    // The change feed shows any put of a collection as `modify`, but a new TTL alone must be a `touch`.
+    // Log a TTL-only change as a deadline effect, so that the change feed reports `touch` instead of `modify`.
     else if (type !== ValueType.string && keepsAllPages && deadline !== oldDeadline && value === old)
       all.push({ kind: 'deadline', key, valueLength: value.length, deadline });
     else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });

@@ -1,6 +1,6 @@
 /**
- * Parses the queue of an EXEC. All commands on keys become one call. The node answers the others after that call, each
- * in its place (replies.ts).
+ * Parses the queue of an EXEC. All commands on keys become one call. The node answers the remaining commands after that
+ * call, keeping the reply order (replies.ts).
  */
 
 import { assert } from '../base/assert.js';
@@ -26,9 +26,9 @@ interface Dependencies {
   readonly server: Server;
 }
 
-/** The node's thread sees this many parts of a bulk request. */
+/** The main thread keeps only this many commands of a bulk EXEC. */
 const maxVisibleParts = 300;
-/** Other clients are served after this many arguments, or bytes. */
+/** Parsing yields to other clients after this many arguments or bytes. */
 const argsPerSlice = 8_192;
 const bytesPerSlice = 256 * 1024;
 
@@ -61,8 +61,8 @@ export const queueingReplies = (request: Submitted): string =>
   request.args[0] === 'MULTI' ? `+OK\r\n${'+QUEUED\r\n'.repeat(queuedCommandsOf(request).length)}` : '';
 
 /**
- * Parses a transaction that shares its run, and so is short, unwatched, and has only commands on keys and messages.
- * Returns a Failure if one of its scripts cannot run, so that it needs `execOf`.
+ * Parses a pipelined transaction, which is short, has no WATCH, and contains only key and publish commands. Returns a
+ * Failure if one of its scripts cannot run; the caller must then use `execOf`.
  */
 export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: number): Exec | Failure {
   assert(request.args[1] === '', 'exec: a transaction in a run is packed, or watches keys');
@@ -77,7 +77,7 @@ export function pipelinedExecOf(request: Submitted, scripts: Scripts, database: 
   return { call: parts.length > 0 ? { program: { parts }, database } : undefined, places, database };
 }
 
-/** Sorts the queued commands of an EXEC into the parts of its program and the places of its reply. */
+/** Splits an EXEC's queued commands into program parts, and records where each reply comes from. */
 class ExecPlan {
   readonly parts: Part[] = [];
   readonly places: ReplySlot[] = [];
@@ -93,14 +93,14 @@ class ExecPlan {
     };
   }
 
-  /** `selected` is the command's database, or the error of a SELECT. Returns the work done, counted in arguments. */
+  /** Adds a command. `selected` is its database, or a SELECT error. Returns the work done, counted in arguments. */
   add(command: Args, length: number, selected: number | Failure, scripts: Scripts): number {
     this.#hasNewLibraries ||= changesLibraries(command);
     const refusal = this.#hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
     const { part, place } = refusal instanceof Failure ? { place: refusal } : placeOf(command, length, scripts);
     if (part) this.#addPart(command, part);
     this.places.push(place);
-    // Finding the source of a script may take a compilation.
+    // Count extra work for a script, because looking up its source may compile it.
     return length + (part && 'source' in part ? 20 + (part.source.length >> 2) : 0);
   }
 
@@ -110,7 +110,7 @@ class ExecPlan {
       bulk.isPart[places.length] = 1;
       recordSource(bulk.sources, command, part);
     }
-    // SCRIPT KILL has to see that the queue has a script, however late that comes.
+    // Keep one script beyond the limit, so that SCRIPT KILL can see that the transaction contains a script.
     if (!bulk || parts.length < maxVisibleParts || ('source' in part && parts.length === maxVisibleParts))
       parts.push(part);
   }
@@ -156,7 +156,7 @@ const staleFunction = new Failure(
   'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
 );
 
-/** This node decides about a queued SELECT, so that the connection and the run agree. */
+/** Resolves a queued SELECT on this node, so that the connection and the executed commands use the same database. */
 async function resolveSelect([, index]: Args, client: Client, { server }: Dependencies): Promise<number | Failure> {
   const database = parseDatabase(index!, 'on');
   if (database === 0 || database instanceof Failure) return database;
@@ -167,10 +167,10 @@ async function resolveSelect([, index]: Args, client: Client, { server }: Depend
 
 function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: ReplySlot } {
   const row = commandNamed(command[0]!)!;
-  // The node answers SCRIPT LOAD after the others, but a later EVALSHA needs the script now.
+  // Load the script now: SCRIPT LOAD is answered after the key commands, but a later EVALSHA may need it.
   if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);
   if (row.runs === 'node') return { place: command };
-  // UNWATCH, which has nothing left to do.
+  // This is UNWATCH, which has no effect inside EXEC.
   if (!isExecutable(row) && !hasFunction(row.name)) return { place: ok };
   const part = partOf(command, scripts, length);
   return part instanceof Failure ? { place: part } : { part };

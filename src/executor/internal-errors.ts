@@ -1,6 +1,6 @@
 /**
- * Bugs that show while a request runs: failed assertions and unexpected exceptions. They end the request and not the
- * node, because the request would go on to the next leader, or its client to the next node, and stop that one too.
+ * Handles failed assertions and unexpected exceptions in requests. They fail only the request. Crashing the node would
+ * let the retried request crash every other node too.
  *
  * Invariants: each is counted and logged on the node where it happened. The reply says "nothing was done" only if the
  * request's write buffer or its whole round was dropped.
@@ -10,7 +10,7 @@ import { Failure } from '../commands/replies/reply.js';
 import type { ReplicaApi } from '../replica/api.js';
 import { Undecided } from './errors.js';
 
-/** Clients may repeat a failing request thousands of times a second. */
+/** The same error is logged at most this often, because clients may repeat a request thousands of times a second. */
 const repeatMs = 1_000;
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

@@ -10,7 +10,7 @@ import type { Args } from './calls.js';
 import type { Submitted } from './client.js';
 import type { Call } from './request.js';
 
-/** Only the line protocol's INCR takes an amount. */
+/** Converts the line protocol's `INCR key amount` to INCRBY. */
 export function asRedisCall(name: string, call: Call): Call {
   const args = call.program as Args;
   return name === 'incr' && args.length === 3 ? { ...call, program: args.with(0, 'INCRBY') } : call;
@@ -18,7 +18,7 @@ export function asRedisCall(name: string, call: Call): Call {
 
 const replyTooLong = messages.replyTooLong.replace('{maxReply}', String(shortReplyBytes));
 
-/** A read gets the error of the writes in its batch, but its own outcome is never unknown. */
+/** Maps write errors to read errors. A read shares the error of its batch, but its outcome is never unknown. */
 const readErrors: readonly (readonly [prefix: string, error: string])[] = [
   [messages.writeTimeout, messages.readTimeout],
   [messages.stoppingUnknown, messages.stopping],
@@ -32,7 +32,7 @@ export function asKernelReply({ args, sequenced }: Submitted, line: string): str
   const { name, flags, needs } = commandNamed(args[0]!)!;
   if (name === 'incr' && line.startsWith('ERR not-an-integer ')) return `${messages.notInteger}\n`;
   if ((name === 'get' || name === 'mget') && line.startsWith('ERR too-large reply ')) return `${replyTooLong}\n`;
-  // A read-only script may have published a message.
+  // Keep the write error for scripts, because even a read-only script may have published a message.
   if (sequenced || needs === 'script' || !flags.includes('readonly')) return line;
   const error = readErrors.find(([prefix]) => line.startsWith(prefix))?.[1];
   return error ? `${error}\n` : line;

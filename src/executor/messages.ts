@@ -31,7 +31,7 @@ export async function publishInOrder<T>(
   for (const message of messages) {
     if (sent.length === publishBatchSize) {
       await Promise.all(sent.splice(0));
-      // A node without peers waits for nothing else here.
+      // Yield explicitly, because on a single node publishing never waits for I/O.
       await pause(replica);
     }
     sent.push(publish(message));
@@ -48,7 +48,7 @@ export async function publishFor(
   const { replica, server } = executor;
   const replies = new Map<Args, number | Failure>();
   await publishInOrder(executor, commands, async (args) => {
-    // The front has checked the permissions, but an earlier command may have blocked for any time since.
+    // Check permissions again, because they may have changed while an earlier command was blocked.
     const isRevoked = denialOfProgram(args, replica.users.permissionsOf(client.identity));
     replies.set(
       args,

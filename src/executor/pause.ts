@@ -9,7 +9,7 @@ export const itemsPerSlice = 4_096;
 export const pause = ({ env }: { readonly env: Env }): Promise<void> =>
   new Promise((resolve) => env.timers.defer(resolve));
 
-/** The results of `work` on consecutive slices of the items. The first one begins before this returns. */
+/** Calls `work` on consecutive slices of `items` and joins the results. The first slice starts synchronously. */
 export async function inSlices<T, R>(
   node: { readonly env: Env },
   items: readonly T[],

@@ -2,8 +2,8 @@
  * A commit or an EXEC may have a million checks, which would hold the leader's thread for longer than an election
  * timeout. So the leader looks them up in slices before the round. No entry of a client is appended meanwhile.
  *
- * Invariant: a precheck only saves the round lookups whose result is certain. The round makes all others itself: after
- * any write, after `validMs`, and from the first check on that has failed or whose key expires by then.
+ * Invariant: the round skips only lookups whose result is certain. Any write, or the passing of `validMs`, invalidates
+ * the precheck. It also stops at the first check that fails or whose key expires within `validMs`.
  */
 
 import type { Verified } from '../commands/keyspace.js';
@@ -58,20 +58,20 @@ export class Precheck {
     try {
       while (!slice.isOver && !this.#isOver) {
         const [key, revision] = [reader.text(), reader.number()];
-        // An absent key stays absent, and a present one has to outlive the precheck.
+        // Look up an existing key at the end of the validity period, so that it cannot expire before the round.
         const holds = this.#store.revisionOf(key, revision === 0 ? logTime : this.#untilTime) === revision;
         if (holds) this.#verifiedLength = reader.at;
         this.#isOver = !holds || reader.isDone;
         slice.spend(20 + (key.length >> 4));
       }
     } catch {
-      // The round meets the same error, and reports it.
+      // Ignore the error here: the round will hit it again and report it.
       this.#isOver = true;
     }
     return true;
   }
 
-  /** What a round at this log time need not look up. */
+  /** Returns the checks that a round at this log time can skip. */
   verifiedAt(logTime: number): Verified | undefined {
     return this.#isUnchanged && logTime <= this.#untilTime
       ? { checks: this.#checks, length: this.#verifiedLength }

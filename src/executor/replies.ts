@@ -1,4 +1,4 @@
-/** Encodes replies on the node that was asked. */
+/** Encodes replies on the node that received the request. */
 
 import type { Limits } from '../commands/limits.js';
 import { ChunkWriter } from '../commands/replies/chunks.js';
@@ -53,8 +53,8 @@ export async function replyWithoutEffects(
 }
 
 /**
- * Whether the call of an EXEC is known to have taken effect. An UNKNOWN from the leader or a thread says that it has,
- * but that its reply is too long.
+ * Whether an EXEC is known to have taken effect. That includes an UNKNOWN error from the leader or a worker thread,
+ * which means that only the reply was too long.
  */
 export const hasTakenEffect = (reply: Reply): boolean =>
   reply instanceof Failure ? reply.code === 'UNKNOWN' && !(reply instanceof Undecided) : !(reply instanceof Ready);
@@ -90,7 +90,7 @@ async function mergeLocalReplies(
   for (let i = 0; i < places.length; i++) {
     const place = places[i];
     const isOwn = isArgs(place);
-    // Even if the reply is too long already: the EXEC has taken effect, and so must its PUBLISH.
+    // Run node commands even if the reply is already too long: the EXEC has taken effect, so its PUBLISH must too.
     if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(commandGroupAt(places, i).map(answer))));
     const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
     const ownBytes = isOwn ? sizeOf(reply) : 0;

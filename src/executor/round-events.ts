@@ -1,10 +1,10 @@
 /**
- * The events of a round. While a class of writes is on, its results have one more text after those of its batches:
+ * A round's keyspace events. If any write event class is enabled, they follow the batch results as one more text:
  *
  *     the first and the last revision of its requests
  *     for each request with events: its revision, and its events as a text (src/commands/events.ts)
  *
- * A request without effects has the revision before it. The round of a chain has the events of all its pieces.
+ * A request without effects uses the previous revision. The round of a chain has the events of all its pieces.
  */
 
 import { Reader, Writer } from '../commands/replies/wire.js';
@@ -43,13 +43,13 @@ export class EventWriter {
   }
 }
 
-/** The events of an applied entry. Undefined unless it is a round that has taken effect, with events on. */
+/** Reads an applied entry's keyspace events. Undefined unless it is a valid round that was run with events enabled. */
 export function roundEventsOf(record: Uint8Array): RoundEvents | undefined {
   const round = isRound(record) ? readRound(record) : undefined;
   if (!round || round.base !== indexOf(record) - 1) return undefined;
   const text = splitResults(round.results)[round.origins.length];
   if (text === undefined) return undefined;
-  // A copy, because a slice would keep the round's replies alive while its events wait.
+  // Copy the text, because a slice would keep the round's replies in memory while its events are queued.
   const reader = new Reader(Buffer.from(text, 'latin1').toString('latin1'));
   const [first, last] = [reader.number(), reader.number()];
   const requests = [];

@@ -19,8 +19,8 @@ export interface ReplyPool {
 export interface Server {
   readonly connections: {
     /**
-     * Sends the first bytes of a reply. A Uint8Array is only borrowed. `turnBytes`: the size by which a streamed read
-     * has chosen its pool. False: the client does not read.
+     * Sends the first part of a reply, without keeping a Uint8Array. A streamed read passes `turnBytes` to select the
+     * memory pool. Returns false if the client is not reading.
      */
     writeAhead(client: Client, bytes: string | LongReply | Uint8Array, turnBytes?: number): boolean;
     readonly memory: {

@@ -14,8 +14,8 @@ interface Dependencies {
 }
 
 /**
- * Why a call cannot go to a leader at the active data version; undefined: it can. A leader trusts the node that was
- * asked to have checked each name. A script gets its leader's own error.
+ * Returns an error if the active data version lacks one of the call's commands, because the leader does not check names
+ * again. Commands called from scripts are not checked here.
  */
 export function refusalAt(versions: Versions, { program }: Call): Failure | undefined {
   for (const part of partsOf(program)) {
@@ -29,10 +29,10 @@ export function refusalAt(versions: Versions, { program }: Call): Failure | unde
   return undefined;
 }
 
-/** Released clients tell this error from a script's own by its beginning. */
+/** Keep this wording: released clients use the prefix to distinguish this error from a script's own. */
 const unsupported = 'ERR unsupported a member of the cluster runs an older program or is down; this request';
 
-/** Waits for a version until the request timeout. Then rejects with a Failure that begins with `subject`. */
+/** Waits for a data version. After the request timeout, rejects with a Failure whose text begins with `subject`. */
 export async function awaitVersion(
   { replica, reservations }: Dependencies,
   version: number,

@@ -26,7 +26,7 @@ export interface Source {
 export interface Wait {
   /** 0 means no timeout. */
   readonly timeoutMs: number;
-  /** A key of another type does not wake the client. */
+  /** The value type that the command needs. A key of another type does not wake the client. */
   readonly type: ValueType;
   /** The consumer group of an XREADGROUP. */
   readonly group: string | undefined;
@@ -43,7 +43,7 @@ interface WideSources {
   readonly count: number;
 }
 
-/** Sources of this weight take a few milliseconds. More make a wait wide. */
+/** A wait is wide if its sources weigh more than this. Processing that weight takes a few milliseconds. */
 export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
@@ -65,7 +65,7 @@ function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
   if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
     return keys.map((key, order) => ({ key, after: afterOf(order), order }));
   const pieces: Buffer[] = [];
-  // A string that is joined from millions of small ones would take many times its length.
+  // Encode in batches, because concatenating millions of small strings uses many times their length in memory.
   for (let at = 0; at < keys.length; ) {
     const writer = new Writer();
     for (const end = Math.min(at + maxWeight, keys.length); at < end; at++) {
@@ -84,7 +84,7 @@ export function commandOf({ type, group, head, tail, hasCount }: Wait, sources: 
   return [...head, ...(hasCount ? [String(keys.length)] : []), ...keys, ...ids, ...tail];
 }
 
-/** V8's own hash is of no use here: it sees only the length of a long key. */
+/** Hashes all bytes of a key. V8's built-in hash uses only the length of a long string. */
 export function hashOf(key: string, seed: number): number {
   let hash = seed;
   for (let at = 0; at < key.length; at++) {
@@ -103,9 +103,9 @@ function sourceFrom(reader: Reader): Source {
 export class SourceTable {
   readonly #sources: WideSources;
   readonly #seed: number;
-  /** Open addressing. The offset of a source, plus 1; 0: free. */
+  /** Open-addressing slots. Each holds a source's offset plus 1, or 0 if it is free. */
   readonly #slots: Int32Array;
-  /** The scan wraps around, so it reaches every source even if it is often extended. */
+  /** The scan position. It wraps around instead of resetting, so repeated `scanAgain` calls cannot starve a source. */
   #scan: Reader;
   #unscanned: number;
 
@@ -126,7 +126,7 @@ export class SourceTable {
     this.#unscanned = this.#sources.count;
   }
 
-  /** The next source of the scan. `find` knows its key from now on. */
+  /** Returns the next source, and indexes it so that `find` can look up its key. */
   scanNext(): Source {
     if (this.#scan.isDone) this.#scan = new Reader(this.#sources.encoded);
     this.#unscanned--;
@@ -139,7 +139,7 @@ export class SourceTable {
     return source;
   }
 
-  /** `hash` is the key's hash with this table's seed. */
+  /** Looks up the source for a key. `hash` must be computed with this table's seed. */
   find(key: string, hash: number): Source | undefined {
     return this.#sourceIn(this.#slotOf(key, hash));
   }

@@ -4,14 +4,14 @@ export interface Address {
   readonly port: number;
 }
 
-/** Throws if the text is no address. */
+/** Parses `host:port`. Throws if the text is invalid. */
 export function parseAddress(text: string): Address {
   const address = readAddress(text);
   if (address) return address;
   throw new Error(`an address must be host:port with a port from 1 to 65535, not ${JSON.stringify(text)}`);
 }
 
-/** Returns undefined if the text is no address. An IPv6 address may name its zone: `[fe80::1%eth0]:8080`. */
+/** Parses `host:port`, or returns undefined. An IPv6 address may include a zone: `[fe80::1%eth0]:8080`. */
 export function readAddress(text: string): Address | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+(?:%[\w.-]+)?)\]|([^\s:[\],=]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];

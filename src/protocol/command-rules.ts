@@ -40,7 +40,7 @@ export function categoryBits(name: string): number | undefined {
 
 /** The bits that a rule such as `+@read` sets or clears, or undefined if it names no basic category. */
 export function bitsOfRule(rule: string): number | undefined {
-  // The commands of `dangerous` write. As in Redis, a command is removed with any category that it is in.
+  // `-@write` also removes `dangerous`: those commands write, and Redis denies a command via any of its categories.
   if (rule === '-@write') return categories.write | categories.dangerous;
   return rule[1] === '@' ? categoryBits(rule.slice(2)) : undefined;
 }
@@ -58,7 +58,7 @@ for (const parent of redisCommands)
       if (!commandsByRuleName.get(name)?.push(row.name)) commandsByRuleName.set(name, [row.name]);
   }
 
-/** The commands and subcommands that a name such as `client` or `@hash` stands for; undefined: it is unknown. */
+/** Returns the commands and subcommands that a name such as `client` or `@hash` covers, or undefined if unknown. */
 export const commandsNamed = (name: string): readonly string[] | undefined => commandsByRuleName.get(name);
 
 /** Whether Redis puts the command in a category such as `@read`. Always true for BACKUP, which Redis lacks. */
@@ -66,8 +66,9 @@ const isInCategory = (name: string, category: string): boolean =>
   category === '@all' || name === BACKUP || commandsNamed(category)!.includes(name);
 
 /**
- * Applies rules in order. A rule for a basic category removes the contradicting overrides of the commands that need it.
- * A denial stays unless Redis has its command in that category too: `+@connection` does not undo `-acl|setuser`.
+ * Computes the overrides by applying rules in order. A rule for a basic category clears conflicting overrides of the
+ * commands that need that category. It clears a denial only if Redis also puts the command in the category, so
+ * `+@connection` does not undo `-acl|setuser`.
  */
 export function overridesOf(rules: readonly string[]): Overrides {
   const overrides = new Map<string, boolean>();

@@ -15,7 +15,7 @@ export const databaseForm = `a whole number from 0 to ${DATABASE_COUNT - 1}`;
 export const noDatabases =
   'this cluster has only database 0; once all members are upgraded, run: distributed cluster databases enable';
 
-/** `off`: no key is mapped. `enabling`: keys that begin with the mark are refused (src/server/databases.ts). */
+/** The database modes. `off` maps no keys; `enabling` rejects keys with the database mark (src/server/databases.ts). */
 export const databaseModes = ['off', 'enabling', 'on'] as const;
 export type DatabaseMode = (typeof databaseModes)[number];
 

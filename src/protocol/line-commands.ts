@@ -1,6 +1,6 @@
 /**
- * All commands of the line protocol: its own (commands.ts), and those of the Redis table that have one reply and whose
- * name it lacks. HELP, the CLI and the detection of a connection's protocol use this list.
+ * All commands of the line protocol: its native commands (commands.ts), plus the single-reply Redis commands whose
+ * names do not clash with them. HELP, the CLI and protocol detection use this list.
  */
 import { type Command, CommandClass, commands, many, signature } from './commands.js';
 import { redisCommands } from './redis-commands.js';
@@ -14,7 +14,7 @@ function isInLineProtocol({ name, forSubscribers, group }: RedisCommand): boolea
   return !ownNames.has(name) && !forSubscribers && group !== 'transactions' && name !== 'hello' && name !== 'monitor';
 }
 
-/** A command that may change something is a write, so that no client sends it twice without a sequence. */
+/** Classifies a command. Anything with side effects is a write, so clients retry it only with a sequence number. */
 function classOf(row: RedisCommand): CommandClass {
   const { flags, needs, subcommands } = row;
   if (isExecutable(row)) return flags.includes('readonly') ? CommandClass.read : CommandClass.write;
@@ -42,7 +42,7 @@ function asCommand(row: RedisCommand): Command {
     inTransaction: worksInTransaction(row),
     takesSequence: isExecutable(row),
     needs: row.needs,
-    // The executor maps its keys.
+    // The executor adds the database prefix to these commands' keys, so the kernel must not.
     keys: 'none',
     kernelOnly: true,
     usage: usageOf(row),
@@ -51,7 +51,7 @@ function asCommand(row: RedisCommand): Command {
   };
 }
 
-/** The commands of the Redis table that the line protocol takes, by their names there. */
+/** The Redis commands that the line protocol accepts, keyed by their lower-case names. */
 export const redisLineCommands: ReadonlyMap<string, Command> = new Map(
   redisCommands.filter(isInLineProtocol).map((row) => [row.name, asCommand(row)]),
 );

@@ -14,7 +14,7 @@ export interface AdminFile {
   readonly fingerprint: string | null;
 }
 
-/** `time.nonce.signature`. `sign`: HMAC-SHA-256 by the secret. `time`: ms since the Unix epoch. */
+/** Builds the proof `time.nonce.signature`. `sign` is HMAC-SHA-256 with the secret, and `time` is in Unix ms. */
 export function adminProof(sign: (text: string) => Uint8Array, time: string, nonce: string): string {
   return `${time}.${nonce}.${Buffer.from(sign(`${time}.${nonce}`)).toString('hex')}`;
 }

@@ -12,7 +12,7 @@ export const categories = {
   scripting: 16,
   connection: 32,
   admin: 64,
-  /** Commands that delete all keys. As in Redis, rules that name it mean `admin` too (command-rules.ts). */
+  /** Commands that delete all keys. As in Redis, a rule for `dangerous` also covers `admin` (command-rules.ts). */
   dangerous: 128,
 } as const;
 export type Category = keyof typeof categories;
@@ -22,7 +22,7 @@ export const EVERY_CATEGORY = 255;
 export const Access = { read: 1, write: 2, channel: 4 } as const;
 
 export interface RequiredPermission {
-  /** 0: the command works before a login. */
+  /** The required category bit, or 0 if the command works without a login. */
   readonly category: number;
   /** The access needed for each key specification, in order. The last element applies to any further ones. */
   readonly access: readonly number[];
@@ -56,7 +56,7 @@ export const demands = {
   /** The command lists or counts keys with a prefix, or in a range. */
   list: of('read', read),
   range: of('read', read),
-  /** The command follows changes. The kernel has its prefixes checked separately, also while it waits. */
+  /** CHANGES. Its prefixes are checked separately (`denialOfWatch`), both at the start and while it waits. */
   changes: of('read'),
   /** The command searches keys, and returns those that the user may read. */
   find: of('read'),
@@ -69,7 +69,7 @@ export const demands = {
   /** ATOMIC reads the keys of its conditions, and writes those of its effects. */
   atomic: of('write', read, write),
   scripting: of('scripting'),
-  /** The command runs a script. The user needs one of these accesses to each declared key. */
+  /** The command runs a script. The user needs read or write access to each declared key. */
   script: of('scripting', read | write),
   connection: of('connection'),
   admin: of('admin'),

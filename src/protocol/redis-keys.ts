@@ -2,7 +2,7 @@
  * Key specifications: which arguments of a Redis command are keys. Permission checks, the executor and COMMAND find
  * keys with the functions here, which allocate nothing.
  *
- * Invariant: a command uses no key but those that its specifications find, or it refuses its arguments. The patterns of
+ * Invariant: a command that accepts its arguments uses only the keys that its specifications find. The patterns of
  * SORT are the exception, and SORT checks them itself.
  */
 
@@ -16,7 +16,7 @@ export type KeyPlace =
   | { readonly kind: 'counted'; readonly first: number; readonly last: 0; readonly step: number }
   /** Keys are the first half of the arguments after STREAMS, which is at index `first` or later. */
   | { readonly kind: 'streams'; readonly first: number; readonly last: 0; readonly step: 1 }
-  /** GEORADIUS: the key follows the last such option. The options begin at argument `first`. */
+  /** GEORADIUS: the key follows the last STORE or STOREDIST option. The options begin at argument `first`. */
   | { readonly kind: 'STORE' | 'STOREDIST'; readonly first: number; readonly last: 0; readonly step: 1 }
   /** SORT: the argument after the last STORE, and the keys that BY and GET make of the elements. */
   | { readonly kind: 'store' | 'patterns'; readonly first: 0; readonly last: 0; readonly step: 1 };

@@ -14,8 +14,8 @@ export class Failure {
 }
 
 /**
- * A pseudo user name for ACL DELUSER. It requests ACL SETUSER's reply if a member has not confirmed the change; Redis
- * clients expect a number instead. No user can have this name, so older nodes ignore it.
+ * A pseudo user name for ACL DELUSER. With it, the node reports members that have not confirmed the change, as ACL
+ * SETUSER does, instead of always returning a count. No real user can have this name, so older nodes ignore it.
  */
 export const TELL_UNCONFIRMED = '@unconfirmed';
 

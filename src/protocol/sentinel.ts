@@ -1,11 +1,11 @@
 /** The channels of Redis Sentinel. Its clients trust what they hear there, so only the node itself may publish. */
 
-/** The message is `name old-host old-port new-host new-port`. */
+/** The failover channel. Its messages are `name old-host old-port new-host new-port`. */
 export const SWITCH_MASTER = '+switch-master';
 
 /**
- * The message is `slave host:port host port @ name master-host master-port`. Sentinel sends it for the old master after
- * a switch. node-redis depends on that, because it subscribes to `SWITCH_MASTER` without the plus.
+ * A channel whose messages are `slave host:port host port @ name master-host master-port`. Sentinel announces the old
+ * master here after a failover. node-redis relies on this, because it omits the `+` from `SWITCH_MASTER`.
  */
 export const NEW_REPLICA = '+slave';
 
@@ -16,7 +16,7 @@ export const sentinelChannels: ReadonlySet<string> = new Set([
   ...['switch-master', '[-+]sdown', '[-+]odown', NEW_REPLICA, '+sentinel', '+slave-reconf-done'],
   // go-redis
   '+replica-reconf-done',
-  // Lettuce picks these from all channels.
+  // Lettuce subscribes to all channels, and reacts to these.
   ...['+sdown', '-sdown', '+odown', '-odown', '+elected-leader', '+reset-master', '+convert-to-slave', '+role-change'],
   ...['fix-slave-config', 'failover-end', 'failover-end-for-timeout'],
 ]);
@@ -28,6 +28,6 @@ export function reservedChannelError(channel: string): string | undefined {
     : undefined;
 }
 
-/** Clients split the message of `SWITCH_MASTER` at blanks, so a name has none. */
+/** Whether a master name is valid. Spaces are not allowed, because clients split `SWITCH_MASTER` messages on them. */
 export const isMasterName = (name: unknown): boolean => typeof name === 'string' && /^[!-~]{1,128}$/.test(name);
 export const masterNameForm = 'a name of 1 to 128 ASCII characters without blanks, such as mymaster';

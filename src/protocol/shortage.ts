@@ -4,9 +4,9 @@ import { formatBytes } from '../base/sizes.js';
 /** How close the data is to the memory limit. `full`: writes are refused. */
 export type MemoryLevel = 'ok' | 'near' | 'full';
 
-/** The same share as in the alert `MemoryNearLimit`. */
+/** The share of the memory limit from which usage is `near`. It matches the `MemoryNearLimit` alert. */
 export const nearShare = 0.85;
-/** Writes are refused a little below the limit: the last value does not fit. */
+/** The share of the limit from which memory is `full`. It is below 1, because writes fail once a value does not fit. */
 const fullShare = 0.99;
 const maxValueBytes = 1024 ** 2;
 
@@ -55,7 +55,7 @@ export function memoryText(level: 'near' | 'full', memory: Resources['memory']):
 
 export const diskRemedy = 'free some space on the disk or enlarge it, or delete keys';
 
-/** The shortages of a cluster, from the members that answer. Those that refuse writes come first. */
+/** Lists the shortages that these members report, starting with the shortages that block writes. */
 export function shortagesOf(members: readonly Resources[]): Shortage[] {
   const all = [...memoryShortage(members), ...diskShortage(members)];
   return all.sort((a, b) => Number(b.refusesWrites) - Number(a.refusesWrites));

@@ -36,5 +36,5 @@ const names: ReadonlySet<string> = new Set([
 /** The commands of the modules that come with Redis 8 are recognized by their prefixes. */
 const moduleCommand = /^(bf|cf|cms|ft|json|tdigest|topk|ts)\.[a-z_]{1,32}$/;
 
-/** `name`: in lower case, such as `debug` or `config|rewrite`. */
+/** Whether a command is known but not implemented. `name` is in lower case, such as `debug` or `config|rewrite`. */
 export const isUnsupportedCommand = (name: string): boolean => names.has(name) || moduleCommand.test(name);

@@ -32,11 +32,11 @@ const lockTimeoutMs = 2 * shutdownGraceMs;
 const retryMs = 50;
 /** After a snapshot, this share of the log stays for followers that are a little behind. */
 const tailShare = 1 / 4;
-/** The log may have this many segments; a segment's size stays within `segmentSizes`, bytes. */
+/** The target number of log segments, and the minimum and maximum segment size in bytes. */
 const segmentsKept = 4;
 const segmentSizes = [65_536, 16 * 1024 ** 2] as const;
 
-/** Opens the log, and counts this start. Rejects with NodeError. */
+/** Opens the log, and increments the node's start counter. Rejects with NodeError. */
 export async function openDataDir(
   env: Env,
   options: NodeOptions,
@@ -92,7 +92,7 @@ export async function isInUse({ disk }: Env, dataDir: string): Promise<boolean> 
   }
 }
 
-/** Acquires something that the node's previous process may still hold: tries again for `maxMs` while it `isHeld`. */
+/** Acquires a resource that the node's previous process may still hold. Retries `isHeld` errors for up to `maxMs`. */
 export async function acquireWithRetry<T>(
   env: Env,
   maxMs: number,
@@ -121,19 +121,19 @@ function hasOtherMembers({ id, peers, join }: NodeOptions, bootstrap: BootstrapR
   return members.some((member) => member.id !== id);
 }
 
-/** Bytes of a segment. The log drops only whole segments, so the part that it keeps must consist of several. */
+/** Chooses the log segment size. Compaction drops only whole segments, so the retained log should span several. */
 function segmentBytes(snapshotLogBytes: number): number {
   const wanted = Math.ceil(snapshotLogBytes / segmentsKept / 512) * 512;
   return Math.min(Math.max(wanted, segmentSizes[0]), segmentSizes[1]);
 }
 
-/** The addresses that an empty node asks to admit it; undefined: none, because it bootstraps a cluster. */
+/** The addresses that an empty node asks to join through, or undefined if it bootstraps a new cluster. */
 export function addressesToAsk({ id, host, peers, join, firstNode }: NodeOptions): readonly string[] | undefined {
   if (join || peers || id === 1) return join;
   return isLoopback(host) ? [firstNode] : undefined;
 }
 
-/** An empty node that `--peers` does not list joins the nodes that it does, so that all can have the same list. */
+/** Treats `--peers` as `--join` for an empty node that is not in the list, so that all nodes can share one list. */
 export function withJoin(options: NodeOptions, log: Log): NodeOptions {
   const { id, peers } = options;
   if (log.bootstrap || !peers || peers.some((peer) => peer.id === id)) return options;
@@ -171,15 +171,13 @@ export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Ros
   return known ?? advertise ?? configured?.address ?? formatAddress({ host: publicHost ?? host, port });
 }
 
-/** This node's address in the record. A damaged log may have lost the entry that recorded its move. */
+/** This node's address in the member list. If the log is damaged, a note on disk may record a more recent move. */
 function knownAddress({ disk }: Env, { dataDir }: NodeOptions, log: Log, roster: Roster): string | undefined {
   const [, movedTo = ''] = log.damaged ? readNote(disk, dataDir, 'moved') : [];
   return isAddress(movedTo) ? movedTo : roster.own?.address;
 }
 
-/**
- * Compares the flags with the directory. Throws NodeError if the node must not start with them, and warns of the rest.
- */
+/** Compares the flags with the data directory. Throws NodeError for fatal mismatches, and warns about other ones. */
 export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): void {
   if (!log.bootstrap) {
     checkFirstStart(options);
@@ -189,13 +187,13 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   const activeMembers = roster.members.filter(takesPart);
   const [stray] = readNote(env.disk, options.dataDir, 'stray');
   if (stray !== undefined) throw new NodeError(stray);
-  // A restored node finds the others by its flags.
+  // Skip the checks for a freshly restored node, which needs its flags to find the other nodes.
   if (activeMembers.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
   if (options.moved) {
     if (peers || join || activeMembers.length <= 1) return;
     throw new NodeError('--moved needs --peers or --join with the present addresses of the other members');
   }
-  // With --advertise, all nodes of a cluster that has grown may still have the list of its initial members.
+  // With --advertise, ignore members missing from --peers: a grown cluster may still use its initial list.
   const named =
     advertise === undefined ? activeMembers : activeMembers.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, named) && Math.max(peers.length, activeMembers.length) > 1)
@@ -220,8 +218,8 @@ function checkListenAddress(options: NodeOptions, known: string, port: number, r
     throw new NodeError(
       `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${movedHint}`,
     );
-  // If `--peers` has the known address, the operator uses another one to listen on purpose, behind a proxy or a port
-  // mapping. The CLI warns about that.
+  // If `--peers` lists the recorded address, listening elsewhere is intentional (a proxy or port mapping). The CLI
+  // already warns about that.
   const isIntentional = peers?.some((peer) => peer.id === id && peer.address === known);
   const knownEndpoint = parseAddress(known);
   if (!isIntentional && isLoopback(host) && isHostName(knownEndpoint.host)) {
@@ -234,7 +232,7 @@ function checkListenAddress(options: NodeOptions, known: string, port: number, r
   const flags = flagsToMatchAddress(known, isIntentional ? knownEndpoint.host : host, port, requiresTls);
   const fact = `the cluster knows node ${id} at ${known}, not at ${formatAddress({ host, port })}`;
   if (flags === undefined) {
-    // The known address may still lead here, through address translation. So this is no error.
+    // Only warn, because the recorded address may still reach this node through NAT.
     const configured = peers?.find((peer) => peer.id === id)?.address;
     const isElsewhere = configured
       ? configured !== known

@@ -31,10 +31,10 @@ export interface ReplicaHost extends BaseHost {
   readonly choice: ClusterChoice;
   readonly moves: Moves;
   readonly links: Links;
-  /** Undefined without `--moved`. */
+  /** The startup procedure of a `--moved` node. Undefined without that flag. */
   readonly arrival: MovedNodeStartup | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
-  /** The newest entry that declared caches in the log at the start; 0: none. */
+  /** The index of the last cache declaration found in the log at startup, or 0 if there is none. */
   readonly cachesIndex: number;
   readonly replica: Replica;
 }

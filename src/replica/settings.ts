@@ -14,7 +14,9 @@ export interface ClusterSettings {
   /** `notify-keyspace-events`, as `eventClassesIn` returns it. */
   readonly events?: string;
   readonly databases?: DatabaseMode;
-  /** The memory limit becomes `to` when the caches have shrunk. Ignored if an older version changed the limit. */
+  /**
+   * A pending reduction of the memory limit, applied once the caches have shrunk. Ignored unless the limit is `from`.
+   */
   readonly lowering?: { readonly from: number; readonly to: number } | undefined;
 }
 

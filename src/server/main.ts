@@ -101,7 +101,7 @@ const maxSocketWaitMs = 10_000;
 async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntime, 'log' | 'store' | 'nonce'>> {
   const progress = new LoadProgress(env.clock, options.log);
   let prepared: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
-  // The log begins with this slower checksum, because the store needs data from it. Then the store's own takes over.
+  // Use the slower JavaScript CRC until the store exists. Creating the store needs data from the log.
   let checksum: Crc32c = crc32c;
   const make = async (identity: Uint8Array, starts: number) => {
     const nonce = new DataView(env.random.bytes(4).slice().buffer).getUint32(0);
@@ -126,7 +126,7 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
     onScan: (share) => progress.report('log', share),
   });
   try {
-    // A new directory has no start counter before recovery, and one that has lost its vote gets another.
+    // Recreate the store if recovery changed the start counter, as it does for a new directory or a lost vote file.
     if (prepared?.starts !== log.vote.starts) prepared = await make(log.dataDir.identity, log.vote.starts);
     await prepared.first.finish(log);
     return { log, store: prepared.first.store, nonce: prepared.nonce };
@@ -145,8 +145,8 @@ function checkPeers(options: NodeOptions): void {
 }
 
 /**
- * How long a node waits for its port if another process has its data directory too, and so is its predecessor.
- * `pm2 reload` signals that process 3 s after it has started the new one, and kills it 1.6 s later.
+ * How long to wait for the port while the node's previous process still holds the data directory. `pm2 reload` signals
+ * the old process 3 s after starting the new one, and kills it 1.6 s later.
  */
 const portWaitMs = 6_000;
 
@@ -156,7 +156,7 @@ async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) =
   try {
     return await open().catch(async (error: unknown) => {
       if (!isTaken(error)) throw error;
-      // A free directory gets one more attempt, because the predecessor may have ended just now.
+      // If the directory is not locked, try the port once more, because the previous process may have just exited.
       return (await isInUse(env, options.dataDir)) ? acquireWithRetry(env, portWaitMs, open, isTaken) : open();
     });
   } catch (error) {
@@ -189,7 +189,7 @@ export class NodeRuntime implements ReplicaHost {
   readonly choice: ClusterChoice;
   readonly links: Links;
   readonly moves: Moves;
-  /** Undefined without `--moved`. */
+  /** The startup procedure of a `--moved` node. Undefined without that flag. */
   readonly arrival: MovedNodeStartup | undefined;
   readonly loggedUsers: LoggedUsers | undefined;
   readonly cachesIndex: number;
@@ -236,7 +236,7 @@ export class NodeRuntime implements ReplicaHost {
     for (const { id } of this.links.up) this.replica.link(id, true);
   }
 
-  /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */
+  /** Resolves when a cluster has admitted this node, or immediately if the node is not joining. */
   get settled(): Promise<void> {
     return this.arrival ? Promise.resolve() : this.choice.settled;
   }
@@ -257,7 +257,7 @@ export class NodeRuntime implements ReplicaHost {
     return this.replica.raft?.role === 'leader';
   }
 
-  /** The node was restored, and serves no client yet. Once this is false, it stays so. */
+  /** Whether this restored node is still refusing clients. Once false, it never becomes true again. */
   get withholds(): boolean {
     return this.choice.rejoining.refusesClients;
   }
@@ -295,9 +295,9 @@ export class NodeRuntime implements ReplicaHost {
   }
 
   /**
-   * The directory seems to be an old copy, because it lacks entries that this node has acknowledged. The node does no
-   * harm if it does not vote until it has all entries again (`markVotesLost`). With two voters the cluster needs both:
-   * this node can do no harm there, and the cluster cannot go on without its vote. It can rejoin once the other node no
+   * Handles a data directory that lacks entries which this node has acknowledged, and so is probably an old copy. Marks
+   * it so that the node does not vote until it has caught up (`markVotesLost`). With two voters no mark is needed:
+   * every quorum includes the other node, and also needs this node's vote. This node can then rejoin once the other no
    * longer leads.
    */
   #markOldCopy(error: LostEntriesError, voters: number): Error {

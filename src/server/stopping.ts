@@ -1,6 +1,6 @@
 /**
- * A graceful stop. The node hands over the leadership, accepts no new work, and finishes the rest within
- * `shutdownGraceMs`, or answers it without an outcome.
+ * A graceful stop. The node hands over the leadership, accepts no new work, and finishes pending requests within
+ * `shutdownGraceMs`. Any that remain get an error.
  */
 
 import { shutdownGraceMs } from '../config/options.js';
@@ -10,7 +10,7 @@ import type { Node } from './node.js';
 
 /** How long a stopping leader waits for another node to lead. */
 const handOverMs = 1_000;
-/** How long a stopping node waits for the executor to answer what it has given up. */
+/** How long a stopping node waits for the executor to send the errors for abandoned requests. */
 const lastRepliesMs = 50;
 const recordTimeMs = 250;
 
@@ -44,7 +44,7 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   connections.destroy();
 }
 
-/** A node that still leads commits the time, from which TTLs go on after its restart. */
+/** If this node still leads, commits the current log time, so that a restart does not extend TTLs. */
 async function recordTime(replica: Replica): Promise<void> {
   let index = 0;
   replica.guard(() => {

@@ -13,12 +13,12 @@ export interface NodeTls {
   readonly policy: TlsPolicy;
 }
 
-/** `isOpen`: the node is reachable from other machines, and must authenticate its clients. */
+/** Builds the TLS policy. `isOpen` means that other machines can reach the node, so it must authenticate clients. */
 export function policyOf(mode: TlsMode, isOpen: boolean): TlsPolicy {
   return { dials: mode !== 'accept', isRequired: mode === 'require', asksClients: isOpen };
 }
 
-/** Throws a NodeError if the files are not right. */
+/** Loads the node's TLS credentials. Throws a NodeError if the files are invalid. */
 export function makeTls({ files, policy }: NodeTls, id: number, log: NodeLog): RealTls {
   try {
     const credentials = new Credentials(
@@ -33,7 +33,7 @@ export function makeTls({ files, policy }: NodeTls, id: number, log: NodeLog): R
   }
 }
 
-/** Other nodes refuse a node with the certificate of a client or of another node. */
+/** Throws if the certificate was issued to a client or to another node, because peers would reject it. */
 function checkHolder(path: string, cert: string, id: number): void {
   const names = urisOf(cert).filter((uri) => uri.startsWith(OWN_PREFIX));
   if (names.length === 0 || names.includes(nodeUri(id))) return;

@@ -120,7 +120,7 @@ export class Collection extends Contents {
   }
 }
 
-/** An absent key gives an empty collection. Throws `wrongType`. */
+/** Opens a key's collection, which is empty if the key is absent. Throws `wrongType` for another type. */
 export function open(keyspace: Keyspace, key: string, type: CollectionType): Collection {
   const item = keyspace.get(key);
   if (item && item.type !== type) throw wrongType;

@@ -89,7 +89,10 @@ export class Sequence {
     return this.first + 1 + Math.floor(offset / this.#pageBytes);
   }
 
-  /** Charges up front, so that a request moves off the main thread at about 12 MiB. Script steps count fourfold. */
+  /**
+   * Charges steps before `bytes` are copied, so that a request moves to a worker thread at about 12 MiB of data.
+   * Scripts are charged less here because their steps count fourfold.
+   */
   #charge(bytes: number): void {
     addCost(Math.max(bytes, 0) / (this.#pages.space.isInScript ? 64 : 14));
   }

@@ -3,7 +3,7 @@
  * queue (docs/internals/formats.md, "Collections"), and the leader empties it, one bounded step in each round. A
  * subtree that a trim has cut off is in the same queue, with a head of its own.
  *
- * Invariant: after each step, a record of the queue is a whole head of what is left. So any later leader can go on.
+ * Invariant: after each step, each queue record is a valid head for the remaining pages, so a new leader can resume.
  */
 import { assert } from '../../base/assert.js';
 import { pageKey, trashEndKey, trashId, trashStartKey } from '../../store/collections.js';
@@ -22,7 +22,7 @@ function numberIn(store: Pages, key: string): number {
 
 export const hasTrash = (store: Pages): boolean => numberIn(store, trashStartKey) !== numberIn(store, trashEndKey);
 
-/** The heads in the queue, from the first. */
+/** Yields the collection heads in the trash queue, oldest first. */
 export function* trashHeads(store: Pages): Generator<string> {
   const end = numberIn(store, trashEndKey);
   for (let at = numberIn(store, trashStartKey); at !== end; at = (at + 1) % 2 ** 32)
@@ -42,8 +42,8 @@ function shrink(space: PageSpace, head: string, maxPages: number): string | null
 }
 
 /**
- * The effects of one step, which changes about `maxPages` pages. A damaged collection is reported and left behind: it
- * would otherwise stop one leader after the other.
+ * Returns effects that free about `maxPages` pages of trash. A damaged collection is reported and skipped, because it
+ * would otherwise crash each leader in turn.
  */
 export function freeTrash(store: Pages, maxPages: number, report: (error: Error) => void): Effect[] {
   const effects: Effect[] = [];

@@ -50,10 +50,10 @@ const maxMergedBytes = 0.9 * maxPageBytes;
 /** Inner roots are kept small, because a change to both trees logs all head bytes between the two edits. */
 export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 64);
 
-/** A removal from a leaf stops once it has freed this many pages, which only sequences can reach. */
+/** One removal from a leaf stops after freeing this many pages. Only multi-page elements reach this limit. */
 const maxFreedPages = 512;
 
-/** From this many items on, `addAll` pays off despite the second search for existing keys. */
+/** The minimum number of items for which `addAll` is faster, although existing keys are then searched twice. */
 export const minBulkItems = 16;
 
 /** Walking past this many entries costs about as much as one search. */
@@ -306,7 +306,7 @@ export class Tree {
     this.#replace(this.#seekRank(rank, this.size - 1), value);
   }
 
-  /** Returns the old value. */
+  /** Deletes the entry at `rank` and returns its value. */
   deleteAt(rank: number): string {
     const leaf = this.#seekRank(rank, this.size - 1);
     const old = this.#pages.value(leaf.page, leaf.at);
@@ -485,7 +485,7 @@ export class Tree {
       const leaf = this.#seekRank(end === 'first' ? 0 : this.size, this.size);
       const first = i;
       let { page } = leaf;
-      // The entry that overfills the leaf is the one that a split at this end cuts off.
+      // Overfill the leaf by at most one entry. The split then moves exactly that entry to a new leaf.
       do page = end === 'first' ? entryAt(i++) + page : page + entryAt(i++);
       while (i < to && page.length <= capacityOf(leaf));
       addCost(4 * (i - first - 1));
@@ -497,7 +497,7 @@ export class Tree {
     this.#write(leaf, spliced(leaf.page, leaf.at, leaf.at, this.#pages.entry(key, value)), 1);
   }
 
-  /** Inserts an item at its place, and the next new ones that fit the leaf. Returns the index after them. */
+  /** Inserts `items[first]`, and the following new items that fit in the same leaf. Returns the next item's index. */
   #insertFrom(leaf: PagePosition, items: readonly TreeItem[], first: number): number {
     const pages = this.#pages;
     const { page } = leaf;
@@ -630,7 +630,7 @@ export class Tree {
     this.#setRoot(page, shrinks);
   }
 
-  /** A root that grows too large moves down into a page. An only child that has become small moves up. */
+  /** Sets the root. An oversized root is moved into a new child page; a small only child becomes the root. */
   #setRoot(root: string, shrinks: boolean): void {
     this.root = root;
     assert(this.#size === undefined || (root === '') === (this.#size === 0), 'collection: size and root disagree');

@@ -1,4 +1,4 @@
-/** The arguments of the commands with `FIELDS numfields …`. Every function throws its errors, which are Redis 8's. */
+/** Parses the arguments of commands with `FIELDS numfields …`. Errors are thrown, and match those of Redis 8. */
 import { type TimeUnit, timeUnits } from '../arguments.js';
 import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
@@ -19,7 +19,10 @@ export function countedFields(args: Args): Args {
   return args.slice(4);
 }
 
-/** Parses a field deadline; -1 if past. In a long request a TTL counts from the run, as a commit cannot edit pages. */
+/**
+ * Parses a field's expiry argument into a deadline, or -1 if it is in the past. In a long request, the TTL counts from
+ * when the request ran, because deadlines inside pages cannot be adjusted at commit time.
+ */
 export function parseFieldDeadline({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
   const time = integer(arg);
   if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
@@ -63,7 +66,7 @@ export const grammars = {
 } as const satisfies Record<string, Grammar>;
 
 interface Options {
-  /** The fields, in HSETEX each with its value. */
+  /** The field names, or field-value pairs for HSETEX. */
   fieldArgs: Args;
   condition?: string;
   /** 0 if the grammar's `noExpiryOption` option (PERSIST or KEEPTTL) was given. */

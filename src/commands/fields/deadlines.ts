@@ -10,7 +10,7 @@ import type { Contents } from '../collections/collection.js';
 import type { Keyspace } from '../keyspace.js';
 
 export const TIME_BYTES = 6;
-/** The latest date that Redis takes for a field, in the year 4199. */
+/** The latest field expiry time that Redis accepts, in the year 4199. */
 export const maxFieldDateMs = 2 ** 46 - 1;
 
 const bigEndian = (n: number): string => String.fromCharCode(n >>> 16, (n >>> 8) & 255, n & 255);
@@ -29,7 +29,7 @@ const byField = (field: string): string => `\x01${field}`;
 
 export const hasDeadlines = ({ side }: Contents): boolean => side.root !== '';
 
-/** Returns 0 if the field has no deadline. */
+/** Returns a field's deadline, or 0 if it has none. */
 export function deadlineOfField(hash: Contents, field: string): number {
   const text = hasDeadlines(hash) ? hash.side.get(byField(field)) : undefined;
   return text === undefined ? 0 : timeAt(text, 0);
@@ -49,7 +49,7 @@ export function setDeadline(hash: Contents, field: string, deadline: number): nu
   return old;
 }
 
-/** Returns Infinity if no field has a deadline. */
+/** Returns the hash's earliest field deadline, or Infinity if there is none. */
 export const earliestDeadline = (hash: Contents): number =>
   hasDeadlines(hash) ? timeAt(hash.side.at(0).key, 1) : Number.POSITIVE_INFINITY;
 

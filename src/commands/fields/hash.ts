@@ -5,9 +5,9 @@
  * the field's place in that order. A hash that outgrows `maxOrdered` drops `meta` for good, and is listed by field.
  * Invariant: `meta` is empty or a permutation of the ranks.
  *
- * Invariant: a field ends only by a write, or WATCH, optimistic commits, tracking and watches would miss its end. So a
- * command, even a read, first deletes the expired fields that it would touch. The leader deletes the others
- * (src/executor/fields/).
+ * Invariant: a field disappears only through a write; otherwise WATCH, optimistic commits, tracking and watches would
+ * miss it. So a command, even a read, first deletes the expired fields that it would touch. The leader deletes the
+ * remaining expired fields (src/executor/fields/).
  */
 import { addCost } from '../../lua/deferred-cost.js';
 import { ValueType } from '../../store/collections.js';
@@ -31,7 +31,7 @@ export function openFields(
   fields: readonly string[],
   hash = openHash(keyspace, key),
 ): Collection {
-  // If the key has gone with its last field, a new hash must not inherit its deadline.
+  // Reopen the hash: if expiry deleted the key, a new hash must not inherit the old key's deadline.
   return expireAmong(keyspace, hash, fields) > 0 ? openHash(keyspace, key) : hash;
 }
 
@@ -44,7 +44,7 @@ export function openWhole(keyspace: Keyspace, key: string): Collection {
 /** Deletes any of `fields` that have expired, and returns the count. */
 export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
   if (!hasDeadlines(hash)) return 0;
-  // One search instead of one for each field.
+  // Fast path: a single search shows that no field has expired.
   if (fields.length > 1 && expiredCount(hash, keyspace.logTime) === 0) return 0;
   let count = 0;
   for (const field of fields) if (isExpired(hash, field, keyspace.logTime) && remove(hash, field)) count++;
@@ -86,7 +86,7 @@ export function put(hash: Collection, field: string, value: string): boolean {
   return true;
 }
 
-/** Returns whether there was such a field. */
+/** Removes a field and its deadline. Returns whether the field existed. */
 export function remove(hash: Collection, field: string): boolean {
   const { main, meta } = hash;
   if (!main.delete(field)) return false;

@@ -25,7 +25,7 @@ export function distanceBetween(from: Point, to: Point): number {
   if (east === 0) return alongMeridian(from[1], to[1]);
   const north = Math.sin((to[1] * degree - from[1] * degree) / 2);
   const haversine = north * north + Math.cos(from[1] * degree) * Math.cos(to[1] * degree) * east * east;
-  // Rounding can take antipodes beyond 1.
+  // Clamp the value, because rounding can push it above 1 for antipodal points.
   return 2 * earthRadius * Math.asin(Math.sqrt(Math.min(haversine, 1)));
 }
 
@@ -37,7 +37,7 @@ export function distanceWithin({ isBox, halfWidth, halfHeight }: Shape, centre: 
   return isBox || distance <= halfWidth ? distance : undefined;
 }
 
-/** The level whose cells are about as large as a shape. They get narrower towards the poles. */
+/** Returns the grid level whose cells are about as large as the shape. Cells get narrower towards the poles. */
 function levelFor({ isBox, halfWidth, halfHeight }: Shape, latitude: number): number {
   const radius = isBox ? Math.hypot(halfWidth, halfHeight) : halfWidth;
   if (radius === 0) return finestLevel;

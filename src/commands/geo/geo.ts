@@ -40,7 +40,7 @@ const geoadd: Command = (keyspace, args, isReplyUsed) => {
   return sortedSetCommands.zadd!(keyspace, scored, isReplyUsed);
 };
 
-/** GEOPOS and GEOHASH. */
+/** Implements GEOPOS and GEOHASH. */
 function positions(show: (point: Point, limit: ReplyLimit) => Reply, absent: Reply): Command {
   return (keyspace, args) => {
     const set = openSorted(keyspace, args[1]!);

@@ -1,4 +1,4 @@
-/** The arguments of geo commands. Every function throws its errors as Failures, in the order of Redis. */
+/** Parses the arguments of geo commands. Errors are thrown as Failures, and checked in the same order as in Redis. */
 import { fixed } from '../../lua/format.js';
 import { syntaxError } from '../arguments.js';
 import type { Collection } from '../collections/collection.js';
@@ -80,7 +80,7 @@ export interface Syntax {
 export const sourceAt = ({ area, stores }: Syntax): number => (area === 'options' && stores ? 2 : 1);
 
 interface Option {
-  /** The number of its arguments. */
+  /** The number of arguments that the option takes. */
   readonly length: number;
   readonly excludes?: string;
   readonly read?: (args: readonly string[], at: number, set: Collection) => Partial<Query>;
@@ -101,7 +101,7 @@ const commonOptions: Options = {
   DESC: { length: 0, read: () => ({ order: -1 }) },
   COUNT: { length: 1, read: (args, at) => ({ count: parseCount(args[at]!) }) },
 };
-/** src/protocol/redis-keys.ts finds the destination by the same lengths. */
+/** Keep these argument counts in sync with src/protocol/redis-keys.ts, which uses them to find the destination key. */
 const radiusStoreOptions: Options = {
   ...commonOptions,
   STORE: { length: 1, read: (args, at) => ({ destination: args[at]!, storesDistances: false }) },

@@ -3,8 +3,8 @@
  * it, and other nodes ask for it. If no reachable node has a cursor, the scan begins again: the client gets keys twice,
  * but misses none.
  *
- * A cursor is *open* while a scan that got it has not come back with it, and *spent* after that. Only a retry needs a
- * spent one, so these are evicted first. Scans that wait at the same key share a cursor. So a slow scan keeps its place
+ * A cursor is *open* until the scan that received it has used it, and *spent* after that. Only retries need spent
+ * cursors, so they are evicted first. Scans that wait at the same key share a cursor. So a slow scan keeps its place
  * however many pages others read, or how often they ask for a first page.
  *
  * Invariant: a cursor resolves only within its *scope*, the set of keys that its user may read. In any other scope it
@@ -20,7 +20,7 @@ const maxBytes = 32 * 1024 ** 2;
 const cursorBytes = 1_024;
 /** The share of a scope reserved for spent cursors, so that abandoned open scans do not break retries. */
 const minSpentShare = 0.25;
-/** V8 hashes very long strings by their length alone. */
+/** Cursors at longer keys are not shared between scans, because V8 hashes very long strings by length alone. */
 const maxSharedKeyBytes = 4_096;
 
 interface Position {
@@ -47,7 +47,7 @@ class Scope {
   }
 }
 
-/** Evicts from the largest scope, so that one user's scans cannot evict other users' cursors. */
+/** The cursor cache. It evicts from the largest scope, so that one user's scans cannot evict other users' cursors. */
 export class Cursors {
   readonly #scopes = new Map<string, Scope>();
   #bytes = 0;
@@ -65,14 +65,14 @@ export class Cursors {
     );
   }
 
-  /** Takes over cursors from another thread. They are not shared: a script's next run may give them other keys. */
+  /** Imports cursors from a worker thread. Other scans cannot share them, as a script's rerun may change their keys. */
   addAll(cursors: CursorList): void {
     for (const [scope, cursor, key, holders] of cursors) this.#set(scope, cursor, { key, holders });
   }
 
-  /** A cursor for the keys after this one. Clients take it as a number, which must be exact in JavaScript. */
+  /** Returns a cursor that resumes after `key`. Clients parse it as a number, so it must be a safe integer. */
   add(name: string, key: string, random: Pick<Random, 'float'>): string {
-    // Always draw, so that a script's later random numbers do not depend on other scans.
+    // Always draw a random number, so that a script's later random numbers do not depend on other scans.
     const drawn = String(1 + Math.floor(random.float() * 2 ** 52));
     const scope = this.#scopes.get(name);
     const cursor = scope?.openByKey.get(key) ?? drawn;

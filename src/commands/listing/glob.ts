@@ -20,7 +20,7 @@ export interface Meter {
 type ByteSet = readonly number[];
 /** A pattern element that matches one byte: a literal byte or a set. */
 type Item = number | ByteSet;
-/** A part without `?` and sets is a string. */
+/** A section of a pattern between stars. It is a plain string if it contains no `?` or set. */
 type Part = string | readonly Item[];
 
 /** The total length of the parts that lie between two stars and hold `?` or a set. */
@@ -40,7 +40,7 @@ const accepts = (item: Item, byte: number): boolean =>
 
 // Compiling
 
-/** The set that begins at `at`, after its bracket, and the offset after it. As in Redis, it need not be closed. */
+/** Parses a `[…]` set from `at`, just after `[`. Also returns its end offset. As in Redis, `]` is optional. */
 function parseSet(pattern: string, at: number): readonly [set: ByteSet, end: number] {
   const set = [0, 0, 0, 0, 0, 0, 0, 0];
   const isNegated = pattern[at] === '^';
@@ -58,7 +58,7 @@ function parseSet(pattern: string, at: number): readonly [set: ByteSet, end: num
   return [isNegated ? set.map((word) => ~word) : set, i + 1];
 }
 
-/** The part that begins at `start`, and the offset of the star after it; beyond the pattern if there is none. */
+/** Parses the part at `start`. Also returns the offset of the next star, or at least the pattern's length if none. */
 function parsePart(pattern: string, start: number): readonly [part: Part, end: number] {
   let at = start;
   while (at < pattern.length && !'*?[\\'.includes(pattern[at]!)) at++;
@@ -107,7 +107,7 @@ function extendMatch(part: string, borders: Int32Array, matched: number, byte: n
   return part.charCodeAt(length) === byte ? length + 1 : 0;
 }
 
-/** The offset after the first occurrence of a string from an offset on, or -1 (Knuth, Morris and Pratt). */
+/** Finds `part` in `name` from offset `from` (Knuth-Morris-Pratt). Returns the end offset of the match, or -1. */
 function findString(part: string, name: string, from: number): number {
   if (part.length <= maxNativeSearch) {
     const at = name.indexOf(part, from);

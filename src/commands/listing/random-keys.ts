@@ -8,7 +8,7 @@ const maxDrawn = 65_536;
 export interface Population {
   has(key: string): boolean;
   count(): number;
-  /** The caller uses the first `expected` keys. */
+  /** Lists the keys. `expected` is how many the caller will consume. */
   keys(expected: number): Iterable<string>;
 }
 

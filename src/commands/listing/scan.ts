@@ -21,13 +21,13 @@ export function endOf(prefix: string): string {
 
 /** The keys that a client may read. */
 export interface Scope {
-  /** Sorted. None of them begins with another, so their ranges are disjoint and in order. */
+  /** The readable key prefixes, sorted. No prefix starts with another, so their ranges are disjoint. */
   readonly prefixes: readonly string[];
   /** Single keys that have none of these prefixes, sorted. */
   readonly keys: readonly string[];
   /** Whether the client may run any command that reads. */
   readonly hasReadCommand: boolean;
-  /** Equal for equal scopes, on every node. */
+  /** Identifies the scope. Equal scopes have the same name on every node. */
   readonly name: string;
 }
 
@@ -96,7 +96,7 @@ export interface Scan {
 }
 
 export function parseScanArgs([, cursor, ...args]: readonly string[], meter: Meter): Scan | Failure {
-  // BigInt takes more than linear time, so it gets no more digits than a cursor can have.
+  // Limit the number of digits first, because BigInt parsing takes superlinear time.
   const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
   if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
   const options = { pattern: '*', count: 10, type: undefined as string | undefined };

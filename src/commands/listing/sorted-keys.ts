@@ -2,7 +2,7 @@
 
 const blockKeys = 256;
 
-/** The first index below `count` that is not `isBefore`; else `count`. */
+/** Binary search: returns the first index for which `isBefore` is false, or `count` if there is none. */
 function bisect(count: number, isBefore: (index: number) => boolean): number {
   let low = 0;
   for (let high = count; low < high; ) {

@@ -1,6 +1,6 @@
 /**
- * Numbers as INCRBYFLOAT of Redis has them: `long double` of x86, with 64 bits of mantissa, read by `strtold` and shown
- * with up to 17 decimals. JavaScript's numbers have 53 bits, so sums would show other digits.
+ * Emulates the x86 `long double` of Redis' INCRBYFLOAT: a 64-bit mantissa, parsed like `strtold` and printed with up to
+ * 17 decimals. JavaScript numbers have only 53 bits, so their sums would print differently.
  */
 
 import { addCost } from '../../lua/deferred-cost.js';
@@ -30,7 +30,7 @@ export function isFiniteNumber({ exponent }: LongDouble): boolean {
 
 function bitsOf(n: bigint): number {
   const bits = n === 0n ? 0 : (n < 0n ? -n : n).toString(2).length;
-  // A short text such as 1e4900 makes numbers of thousands of bits, and each of them is measured here.
+  // Charge by bit length, because a short input such as 1e4900 produces numbers with thousands of bits.
   addCost(2 * bits);
   return bits;
 }

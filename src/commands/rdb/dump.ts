@@ -1,6 +1,6 @@
 /**
- * DUMP and RESTORE. A payload is a client's input, so RESTORE pays for each byte before it unpacks or stores it, stops
- * at what one request may commit, and changes nothing unless the whole payload is valid.
+ * DUMP and RESTORE. A payload is a client's input, so RESTORE charges steps for each byte before it unpacks or stores
+ * it, stops at what one request may commit, and changes nothing unless the whole payload is valid.
  */
 import { latin1View } from '../../base/latin1.js';
 import { addCost, noteJoined, read } from '../../lua/deferred-cost.js';
@@ -38,7 +38,7 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   if (keyspace.get(key!)?.type === ValueType.hash) openWhole(keyspace, key!);
   const item = keyspace.get(key!);
   if (!item) return null;
-  // Redis 7.0 would refuse a stream with the active times of its consumers.
+  // Dump streams in the 7.0 format, because Redis 7.0 rejects streams that include consumers' active times.
   const dialect = item.type === ValueType.stream ? 'redis-7.0' : 'redis-7.4';
   const [encoding, pieces] = encodeValue(keyspace, key!, item, dialect);
   const writer = new ChunkWriter();
@@ -52,7 +52,7 @@ function dump(keyspace: Keyspace, [, key]: readonly string[]): Reply {
   writer.text(littleEndian(writtenVersions[encoding === Encoding.expiringHash ? 'redis-7.4' : 'redis-7.0'], 2));
   const checksum = checksumOf(writer.chunks);
   const [payload, bytes] = [[...writer.chunks, checksum], writer.bytes + checksum.length];
-  // These bytes go to the socket as they are. As a string, they would take their memory three times.
+  // Return a long payload as raw chunks. Converting it to a string would triple its memory use.
   if (bytes > shortReplyBytes && takesLongReplies() && !keyspace.isInScript)
     return new LongReply([Buffer.from(`$${bytes}\r\n`), ...payload, Buffer.from('\r\n')]);
   noteJoined(bytes);
@@ -103,7 +103,7 @@ function restore(keyspace: Keyspace, args: readonly string[]): Reply {
   return ok;
 }
 
-/** Counts bytes, up to what one request may commit. */
+/** Returns a byte counter that throws once the total exceeds what one request may commit. */
 function meter({ limits }: Keyspace): (bytes: number) => void {
   let total = 0;
   return (bytes) => {
@@ -122,7 +122,7 @@ function load(keyspace: Keyspace, key: string, body: Buffer, version: number): v
   // The input is complete, so the parsers never yield for more.
   input.push(body.subarray(1));
   input.end();
-  // The entries of a stream can share their fields, so more may be stored than was unpacked.
+  // Count stored bytes separately: stream entries can share field names, so they may exceed the unpacked bytes.
   const store = meter(keyspace);
   const admit = (arg: string): string => {
     if (arg.length > limits.valueBytes) throw valueTooLarge(arg.length, limits);
@@ -195,7 +195,7 @@ export const dumpCommands: Family = { dump, restore, 'restore-asking': restore }
 
 const slice = Buffer.allocUnsafeSlow(65_536);
 
-/** A loop over a mapped chunk (large-buffer.ts) takes three times as long as one over copies of its slices. */
+/** Computes the CRC-64 over copied slices, which is three times faster than reading mapped chunks (large-buffer.ts). */
 function checksumOf(chunks: readonly Uint8Array[]): Buffer {
   const crc = new Crc64();
   for (const chunk of chunks) {

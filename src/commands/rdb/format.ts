@@ -39,7 +39,7 @@ export const Encoding = {
 } as const;
 
 export const Opcode = {
-  // Only Redis Enterprise writes these two, each with one length.
+  // Only Redis Enterprise writes the next two opcodes. Each is followed by one length.
   ramIdleTime: 107,
   slotNumber: 121,
   slotSizes: 244,
@@ -58,7 +58,7 @@ export const Opcode = {
 /** Flags of a stream entry. */
 export const EntryFlag = { deleted: 1, sameFields: 2 } as const;
 
-/** The only error that input can cause. Its message names the cause. */
+/** The only error thrown for invalid RDB input. Its message states the cause. */
 export class BadRdb extends Error {}
 
 export const damaged = (cause: string): BadRdb => new BadRdb(`it is damaged: ${cause}; make a new dump`);

@@ -11,7 +11,7 @@ export type Parser<Result, Yielded = never> = Generator<Yielded | undefined, Res
 /** LZF's maximum expansion ratio: a 3-byte back-reference yields 264 bytes. */
 const maxExpansion = 88;
 const [length32, length64, firstInteger, compressed] = [0x80, 0x81, 0xc0, 0xc3];
-/** Allowance for packing overhead, so that a node holding one maximum-size value is accepted. */
+/** Allowance for packing overhead, so that a packed list or stream node with one maximum-size value is accepted. */
 const packingBytes = 64 * 1024;
 
 export class Input {
@@ -135,7 +135,7 @@ export class Input {
     if (this.#bytesLeft < count) throw new BadRdb('it is cut short, or a length in it is wrong; copy it again');
   }
 
-  /** Joins the pieces only when there are enough, so that a long string is copied once. */
+  /** Waits for `count` bytes of input. Chunks are joined only at the end, so that a long string is copied once. */
   *#fill(count: number): Parser<void> {
     while (this.#bytesLeft + this.#pendingBytes < count && !this.#isEnded) yield;
     this.#compact();

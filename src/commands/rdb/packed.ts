@@ -4,7 +4,7 @@ import { damaged } from './format.js';
 export type Unpack = (bytes: Buffer) => Generator<string, undefined>;
 
 const endMark = 255;
-/** The header has this count if the true one does not fit. */
+/** The value of a header's count field when the real element count does not fit. */
 export const unknownCount = 65_535;
 
 class Cursor {
@@ -58,7 +58,7 @@ class Cursor {
 export const trailerBytes = (size: number): number =>
   size < 128 ? 1 : size < 2 ** 14 - 1 ? 2 : size < 2 ** 21 - 1 ? 3 : size < 2 ** 28 - 1 ? 4 : 5;
 
-/** Size (u32), count (u16), elements with their trailers, and the end mark. */
+/** Parses a listpack: size (u32), count (u16), elements with their trailers, and the end mark. */
 export function* listpack(bytes: Buffer): ReturnType<Unpack> {
   const cursor = new Cursor(bytes, 'a listpack');
   cursor.check(cursor.unsigned(4) === bytes.length);
@@ -72,7 +72,10 @@ export function* listpack(bytes: Buffer): ReturnType<Unpack> {
   cursor.check(count === found || count === unknownCount);
 }
 
-/** Skips a trailer (7-bit groups, highest first) by value, since size 2^14 - 1 may have a leading zero. */
+/**
+ * Skips an element's trailer (7-bit groups, highest first). Reads until the decoded value reaches `size`, because the
+ * trailer for size 2^14 - 1 may or may not have a leading zero.
+ */
 function skipTrailer(cursor: Cursor, size: number): void {
   let value = cursor.unsigned();
   for (let i = 1; i < trailerBytes(size) && value < size; i++) value = value * 128 + (cursor.unsigned() & 127);
@@ -92,7 +95,10 @@ function listpackElement(cursor: Cursor): string {
 
 const ziplistWidths: Readonly<Record<number, number>> = { 192: 2, 208: 4, 224: 8, 240: 3, 254: 1 };
 
-/** Size (u32), offset of the tail (u32), count (u16), elements after the size of the one before, and the end mark. */
+/**
+ * Parses a ziplist: size (u32), tail offset (u32), count (u16), elements, and the end mark. Each element starts with
+ * the size of the previous element.
+ */
 export function* ziplist(bytes: Buffer): ReturnType<Unpack> {
   const cursor = new Cursor(bytes, 'a ziplist');
   cursor.check(cursor.unsigned(4) === bytes.length);
@@ -114,7 +120,7 @@ export function* ziplist(bytes: Buffer): ReturnType<Unpack> {
   cursor.check(count === found || count === unknownCount);
 }
 
-/** A count that may be too low (u8), fields and values with their lengths and padding, and the end mark. */
+/** Parses a zipmap: an unreliable count (u8), fields and values with their lengths and padding, and the end mark. */
 export function* zipmap(bytes: Buffer): ReturnType<Unpack> {
   const cursor = new Cursor(bytes, 'a zipmap');
   cursor.skip(1);
@@ -126,7 +132,7 @@ export function* zipmap(bytes: Buffer): ReturnType<Unpack> {
   }
 }
 
-/** Width (u32), count (u32), and integers. */
+/** Parses an intset: integer width (u32), count (u32), and the integers. */
 export function* intset(bytes: Buffer): ReturnType<Unpack> {
   const cursor = new Cursor(bytes, 'an intset');
   const [width, count] = [cursor.unsigned(4), cursor.unsigned(4)];

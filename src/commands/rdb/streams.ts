@@ -144,7 +144,7 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
     const activeMs = revision >= 3 ? yield* input.time() : seenMs;
     yield* readConsumer(name, seenMs, activeMs, yield* input.length());
   }
-  // XPENDING of Redis shows the entries that XNACK has released under the empty name too.
+  // Assign entries released by XNACK to a consumer with an empty name, which is how Redis' XPENDING shows them.
   const released = revision >= 5 ? yield* input.length() : 0;
   if (released > 0) yield* readConsumer('', 0, -1, released);
   check(unowned.size === 0, 'pending entries');

@@ -22,7 +22,7 @@ export function littleEndian(value: number | bigint, width = 8): string {
   return scratch.toString('latin1', 0, width);
 }
 
-/** A negative number stands for its two's complement. */
+/** Encodes an RDB length. A negative number is written as its two's complement. */
 function rdbLength(value: number | bigint): string {
   if (value < 0 || value >= 2 ** 32) return `\x81${u64(value)}`;
   const n = Number(value);
@@ -34,7 +34,7 @@ export const rdbString = (text: string): string => rdbLength(text.length) + text
 /** The encoding of a key's value, and the value in pieces. */
 type EncodedValue = readonly [number, Iterable<string>];
 
-/** The dialect matters only for streams, and for hashes with field TTLs. */
+/** Encodes a key's value as RDB. The dialect matters only for streams, and for hashes with field TTLs. */
 export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): EncodedValue {
   const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
@@ -83,7 +83,7 @@ function* stringPieces(keyspace: Keyspace, item: Item): Generator<string> {
   for (let at = 0; at < length; at += chunkBytes) yield sliceOf(keyspace, item, at, at + chunkBytes);
 }
 
-/** A small hash has the order of its fields in `meta` (fields/hash.ts). */
+/** Yields a collection's encoded elements. A small hash is written in insertion order (fields/hash.ts). */
 function* elements(
   { main, meta }: Contents,
   show: (entry: TreeItem) => string,

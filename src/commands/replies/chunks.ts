@@ -1,4 +1,4 @@
-/** Encodes replies of RESP that may be long, as chunks of bytes: no string ever holds all of one. */
+/** Encodes potentially long RESP replies as byte chunks, so that no single string holds a whole reply. */
 
 import { bufferOfText } from '../../base/large-buffer.js';
 import { read } from '../../lua/deferred-cost.js';
@@ -6,9 +6,9 @@ import { Elements, encode, Fields, LongReply, NestedFields, Pairs, Push, type Re
 
 export const chunkBytes = 1024 ** 2;
 
-/** From this size on, a reply of the executor counts for the budget of long output, and may have to wait for it. */
+/** Executor replies of at least this size count against the output budget, and may have to wait for space in it. */
 export const budgetedBytes = 128 * 1024;
-/** Replies up to this size, which is 2 MiB of values and their framing, never wait for the readers of longer ones. */
+/** Replies up to this size (2 MiB of values plus framing) never wait for clients that are reading longer replies. */
 export const mediumBytes = 2.5 * 1024 ** 2;
 
 export const asLongReply = (text: string): LongReply => new LongReply([Buffer.from(text, 'latin1')]);

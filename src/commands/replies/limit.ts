@@ -17,7 +17,7 @@ let isOnNodeThread = false;
 /** Sets the reply limits at the start of a request. */
 export function limitReply(limits: Limits, hasOwnThread: boolean): void {
   replyBytes = limits.replyBytes;
-  // Any one value can be read, with its key.
+  // The limit always allows reading one maximum-size value together with its key.
   plainBytes = Math.max(replyBytes, minPlainBytes, limits.valueBytes + limits.inlineBytes);
   isOnNodeThread = !hasOwnThread;
 }
@@ -29,7 +29,7 @@ export function replyFits(bytes: number, isPlain = false): boolean {
   return bytes <= (isPlain ? plainBytes : replyBytes);
 }
 
-/** False for the line protocol, whose line may be much longer than the reply's bytes. */
+/** Whether the request may return a long reply. False for the line protocol, whose encoding can be much larger. */
 export const takesLongReplies = (): boolean => isOnNodeThread || replyBytes > shortReplyBytes;
 
 export const replyExcess = (advice: string, bytes = replyBytes): string =>

@@ -41,7 +41,7 @@ interface PackedObject {
 
 export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
 
-/** A reply that crosses between threads. Batches never carry a long one. */
+/** A reply sent between threads. Unlike a reply in a batch, it may be a `LongReply`. */
 export type ThreadReply = Packed | Pick<LongReply, 'chunks' | 'lengths'>;
 
 export const fromThreadReply = (reply: ThreadReply): Reply =>

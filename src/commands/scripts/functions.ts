@@ -3,7 +3,7 @@
  *
  * Invariant: no upvalue outlives a call, because each call runs the library's top level anew. Such state would differ
  * between nodes, keep what an undone run wrote, and grow without a bound. The top level registers the same functions
- * each time, because a library is accepted only if that needs no global with a state, such as `math`.
+ * each time, because a library is accepted only if its top level uses no stateful global, such as `math`.
  */
 
 import { Budget, Overrun } from '../../lua/budget.js';
@@ -24,7 +24,7 @@ import { isOverrun, overrun, type Script, writeFlagError } from './run.js';
 const chunk = 'user_function';
 /** Every FCALL reruns the top level, so the top level must leave most of a round's budget to the function. */
 const maxLoadSteps = 1_000_000;
-/** Some 60,000 tokens: one library may hold all code of a package. */
+/** The compile steps that are not charged: about 60,000 tokens, as one library may hold a whole package's code. */
 const freeCompileSteps = 4_000_000;
 
 const notFound = new Failure('ERR Function not found');

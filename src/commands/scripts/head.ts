@@ -4,7 +4,7 @@ import { Failure } from '../replies/reply.js';
 export interface Shebang {
   /** The source after the shebang. It keeps the newline, so that line numbers are unchanged. */
   readonly code: string;
-  /** Undefined if the script has no shebang. */
+  /** Whether the shebang has the `no-writes` flag. Undefined if the script has no shebang. */
   readonly isReadOnly: boolean | undefined;
   readonly allowsOom: boolean;
 }

@@ -20,7 +20,7 @@ export interface Library {
   readonly functions: readonly FunctionInfo[];
 }
 
-/** The libraries by the names of their functions, in lower case. */
+/** Maps each lower-case function name to its library. */
 export type FunctionIndex = ReadonlyMap<string, Library>;
 
 export interface LibraryState {
@@ -33,7 +33,10 @@ export interface LibraryState {
 
 export const noLibraries: LibraryState = { generation: 0, changes: [], libraries: [] };
 
-/** Record numbers, following those of stored scripts. A config entry holds 16 records; one is for the members. */
+/**
+ * The numbers of the library records, which follow the script records. There are 15, because a config entry holds 16
+ * records and the member list needs one.
+ */
 const places = Array.from({ length: 15 }, (_, i) => 16 + i);
 /** Maximum size of the libraries' JSON. The remaining record space holds the change ids. */
 export const MAX_LIBRARY_BYTES = 950 * 1024;
@@ -58,6 +61,6 @@ export function changedRecords(system: ReadSystemRecord, json: string): ScriptRe
   });
 }
 
-/** Whether a config entry sets the state whose newest change has this id. */
+/** Whether a config entry contains the library change with this id as its newest change. */
 export const hasChange = ({ buffer, byteOffset, length }: Uint8Array, id: number): boolean =>
   Buffer.from(buffer, byteOffset, length).includes(`"changes":[${id}`);

@@ -14,12 +14,12 @@ export const writeFlagError = new Failure('ERR Can not execute a script with wri
 /** Returned instead of a reply when the step budget runs out. Nothing has changed. */
 export const overrun = new Failure('ERR the script took too many steps; nothing was done');
 
-/** JavaScript throws a RangeError when its stack is full, and a thread for scripts has a larger one. */
+/** Whether the script ran out of steps, or overflowed the main thread's stack (worker threads have a larger one). */
 export function isOverrun(error: unknown, budget: Budget): boolean {
   return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
 }
 
-/** Create this with a single literal: a spread plus an extra property gives each object its own V8 shape. */
+/** A script call. Create it with a single object literal: a spread plus a property gives each its own V8 shape. */
 export interface Script {
   readonly source: string;
   /** True for an FCALL, where `source` is the function's name. */

@@ -7,7 +7,7 @@ function mixed(word: number): number {
   return (twice ^ (twice >>> 16)) >>> 0;
 }
 
-/** `seed`: a number in [0, 1). Each number is a hash of it and of a counter. */
+/** Creates a deterministic generator from a `seed` in [0, 1). Each output is a hash of the seed and a counter. */
 export function seeded(seed: number): Pick<Random, 'float'> {
   const [high, low] = [(seed * 2 ** 32) >>> 0, (seed * 2 ** 53) >>> 0];
   let count = 0;

@@ -22,7 +22,7 @@ import {
 
 const tooDeep = new Failure('ERR reached lua stack limit');
 
-/** `resp`: the version that the script has chosen with redis.setresp. */
+/** Converts a reply to a Lua value. `resp` is the RESP version that the script chose with redis.setresp. */
 export function toValue(result: Reply, resp = 2): Value {
   if (result === null) return resp === 3 ? undefined : false;
   if (typeof result === 'bigint') return Number(result);
@@ -57,7 +57,7 @@ export function toValue(result: Reply, resp = 2): Value {
   );
 }
 
-/** Several times as fast as `Array.prototype.flat`. */
+/** Flattens pairs, several times faster than `Array.prototype.flat`. */
 function flat(pairs: readonly (readonly Reply[])[]): Reply[] {
   const all: Reply[] = [];
   for (const pair of pairs) all.push(pair[0]!, pair[1]!);
@@ -81,7 +81,7 @@ function bytesOf(value: Value): number {
   return textFields.reduce((sum, name) => sum + lengthOf(value.get(name)), inner);
 }
 
-/** Converts a script's result, counting as it goes: a table may contain itself or repeat a long string. */
+/** Converts a script's result to a reply. Checks the size as it goes, as a table may be cyclic or repeat a string. */
 export function toReply(result: Value, resp: number, machine: Machine): Reply {
   let minBytes = 0;
   const reply = replyOf(result, resp, 0, (value) => {

@@ -41,7 +41,7 @@ const Outcome = { absent: -1, deleted: 1, needed: 2 } as const;
 
 const isNeededBy = (group: Group, id: Id): boolean => id > group.lastId || group.findPending(id) !== undefined;
 
-/** XDELEX, and XACKDEL, which deletes only what its group has pending. */
+/** Implements XDELEX and XACKDEL. XACKDEL deletes only entries that are pending in its group. */
 function deleteByPolicy(acknowledges: boolean): Command {
   return (keyspace, args) => {
     const stream = new Stream(keyspace, args[1]!);

@@ -46,7 +46,7 @@ export function increment(bytes: string): string {
 
 export const idText = (id: Id): string => `${u64At(id, 0)}-${u64At(id, 8)}`;
 
-/** The id that follows `last` at a time, ms. It is greater even if the clock has gone back (not for `maxId`). */
+/** Generates an id for `time` (ms). It exceeds `last` even if the clock went back. `last` must not be `maxId`. */
 export function nextId(last: Id, time: number): Id {
   return time > u64At(last, 0) ? u64(time) + zero : increment(last);
 }
@@ -79,12 +79,12 @@ export function idOf(text: string, missingSequence = zero): Id {
   return id;
 }
 
-/** An id, `-` or `+`. */
+/** Parses a range bound: an id, `-` or `+`. */
 export function boundOf(text: string, missingSequence = zero): Id {
   return text === '-' ? minId : text === '+' ? maxId : idOf(text, missingSequence);
 }
 
-/** The first id of a range. `(` excludes the id that follows it. */
+/** Parses the start of a range into an inclusive lower bound. A leading `(` excludes the given id. */
 export function startOf(text: string): Id {
   if (!text.startsWith('(')) return boundOf(text);
   const id = idOf(text.slice(1));

@@ -14,7 +14,7 @@ function groupOf(keyspace: Keyspace, [, key, name]: readonly string[]): Group {
   return group;
 }
 
-/** The clock of a new leader may be behind the time of a delivery. */
+/** The ms since an entry's last delivery. Clamped to 0, because a new leader's clock may be behind. */
 const idleTime = ({ wallTime }: Keyspace, { time }: Pending): number => Math.max(0, wallTime - time);
 
 function xack(keyspace: Keyspace, [, key, name, ...texts]: readonly string[]): Reply {

@@ -1,4 +1,4 @@
-/** XREAD and XREADGROUP. A call that finds nothing only notes its consumer, so a blocked one may be repeated. */
+/** XREAD and XREADGROUP. An empty read only updates its consumer's record, so a blocked call is safe to retry. */
 
 import { type Command, type Family, syntaxError } from '../arguments.js';
 import type { TreeItem } from '../collections/tree.js';
@@ -92,7 +92,7 @@ class ReplySpace {
   }
 }
 
-/** The entries after an id that fit. */
+/** Reads up to `count` entries after `id`, as far as they fit in the reply. */
 function entriesAfter({ entries }: Stream, id: Id, count: number, space: ReplySpace) {
   const from = entries.rank(after(id));
   const ids: Id[] = [];
@@ -134,7 +134,7 @@ function deliverPending(group: Group, id: Id, time: number, options: Options, sp
     replies.push(reply);
   }
   group.save();
-  // An empty array would say that nothing is pending.
+  // If no entry fits, omit the stream: an empty array would wrongly mean that nothing is pending.
   return space.isFull && replies.length === 0 ? undefined : replies;
 }
 
@@ -185,7 +185,7 @@ export function describeBlockedRead(args: readonly string[]): { group: string | 
   return { group, head: [args[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };
 }
 
-/** Whether a call would not block: the stream has an entry after `id` or for the group, or has lost that group. */
+/** Whether a blocked read can return: there is an entry after `id` (or the group's position), or the group is gone. */
 export function isReadReady(stream: Stream, group: string | undefined, id: Id): boolean {
   const last = group === undefined ? id : Group.find(stream, group)?.lastId;
   if (last === undefined) return true;

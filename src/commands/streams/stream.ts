@@ -69,13 +69,13 @@ export function entryReply({ key, value }: TreeItem, limit?: ReplyLimit): Reply 
   return [id, fields];
 }
 
-/** Ranks `from` ≤ r < `to`. */
+/** The half-open range of ranks [from, to). */
 export interface Span {
   readonly from: number;
   readonly to: number;
 }
 
-/** A 64-bit integer argument that replies show again, so it is not rounded. */
+/** Parses a 64-bit integer without rounding, for values that later replies must repeat exactly. */
 export function exactInteger(text: string, failure = notInteger): bigint {
   const value = integerOf(text);
   if (value === undefined) throw failure;
@@ -96,7 +96,7 @@ export class Stream {
   #added: string;
   readonly #collection: Collection;
 
-  /** Throws for a key of another type. */
+  /** Opens a key's stream. Throws `wrongType` if the key holds another type. */
   constructor(keyspace: Keyspace, key: string) {
     this.keyspace = keyspace;
     this.#collection = open(keyspace, key, ValueType.stream);
@@ -136,7 +136,7 @@ export class Stream {
     this.#added = increment(this.#added);
   }
 
-  /** Returns whether there was such an entry. */
+  /** Deletes an entry, and returns whether it existed. */
   delete(id: Id): boolean {
     if (!this.entries.delete(id)) return false;
     if (id > this.maxDeletedId) this.maxDeletedId = id;
@@ -152,7 +152,7 @@ export class Stream {
     return replies;
   }
 
-  /** Creates the key if it is absent. The event is sent even if nothing has changed. */
+  /** Saves the stream, creating its key if needed. Emits `event` even if nothing has changed. */
   save(event?: string): void {
     this.#collection.meta = this.lastId + this.maxDeletedId + this.#added;
     this.#collection.save();

@@ -11,7 +11,7 @@ export function fields(values: Readonly<Record<string, Reply | undefined>>): Rep
   return new Fields(Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-/** Unknown names are left out, and so are repeated ones, with which a short request would get a huge reply. */
+/** Builds the COMMAND DOCS reply. Skips unknown names, and duplicates, which could make the reply huge. */
 export function docsOf(names: readonly string[]): Reply {
   const known = [...new Set(names.filter((name) => redisRows.has(name)))];
   return new Fields(known.map((name) => [name, commandDocs(redisRows.get(name)!)]));
@@ -37,7 +37,7 @@ function commandDocs(row: RedisCommand): Reply {
   });
 }
 
-/** `keys` collects the key arguments. Each takes the next index in `specs`, or the last once they run out. */
+/** Documents a command's arguments. The nth key argument (collected in `keys`) gets the nth or last of `specs`. */
 function argumentDocs(all: readonly Argument[], specs: readonly number[], keys: Argument[]): Reply | undefined {
   if (all.length === 0) return undefined;
   return all.map((one) => {

@@ -32,8 +32,8 @@
  * ## Without the program `flock`
  *
  * On Linux, a process without that program, or on a file system without locks, has only a lock that uses sockets in the
- * directory: socket-lock.ts. It cannot see an flock lock. So every process on Linux takes the lock by sockets too,
- * after flock: whichever of the two locks another process can use, it meets this one there.
+ * directory: socket-lock.ts. It cannot see an flock lock. So every process on Linux takes the socket lock too, after
+ * flock, and thus excludes processes that can use only one of the two locks.
  *
  * ## Caveats
  *
@@ -62,26 +62,23 @@ const exclusiveFlags: Partial<Record<NodeJS.Platform, number>> = {
   win32: 0x10000000,
 };
 /**
- * Socket errors that are temporary or specific to this process. Another process may be able to make one there: when the
- * disk has space, or where /proc is mounted (libuv reports a missing directory as EACCES).
+ * Socket errors that are temporary or specific to this process. Another process may be able to create a socket in the
+ * directory: when the disk has space, or where /proc is mounted (libuv reports a missing directory as EACCES).
  */
 const TRANSIENT_ERRORS = ['ENOSPC', 'EDQUOT', 'EACCES'];
 /** Length of an abstract socket name without its leading zero byte. It fills sun_path, so that no runtime pads it. */
 const ABSTRACT_NAME = 107;
 
-/**
- * The open and locked file `lock`. `gap`: which processes the lock does not exclude. `release`: releases the lock by
- * sockets, if any.
- */
+/** The open, locked `lock` file. `gap` says which processes are not excluded; `release` frees any socket lock. */
 interface LockFile {
   readonly fd: number;
   readonly gap?: string;
   release?(): void;
 }
-/** Acquires the lock of the first release; undefined: another process holds it. */
+/** Acquires the lock that the first release used. Resolves to undefined if another process holds it. */
 type LegacyLock = (path: string, fd: number) => Promise<{ release(): void } | undefined>;
 
-/** Locks the directory; undefined: another process holds the lock. Rejects with a DiskError. */
+/** Locks the directory. Resolves to undefined if another process holds the lock, and rejects with a DiskError. */
 export async function lockDataDir(
   path: string,
   legacyLock: LegacyLock = LINUX ? lockByName : lockByProcessId,
@@ -133,7 +130,7 @@ function openLocked(file: string): LockFile | undefined {
   }
 }
 
-/** For Linux: locks the file with the program `flock`, then the directory by sockets. */
+/** Locks on Linux: first the file with the `flock` program, then the directory with the socket lock. */
 async function openAndLock(path: string, file: string): Promise<LockFile | undefined> {
   const fd = openSync(file, constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
@@ -148,7 +145,7 @@ async function openAndLock(path: string, file: string): Promise<LockFile | undef
   return undefined;
 }
 
-/** Locks the directory by sockets, if they work there. `locked`: whether the file is locked, or why it is not. */
+/** Takes the socket lock, if the directory supports sockets. `locked` is true if flock succeeded, else the reason. */
 async function addSocketLock(path: string, locked: true | string): Promise<Omit<LockFile, 'fd'> | undefined> {
   try {
     return await lockBySocket(path);
@@ -226,7 +223,7 @@ async function lockByName(path: string): Promise<{ release(): void } | undefined
   });
 }
 
-/** The lock of the first release elsewhere: the file contains the owner's process id. Exported for its test. */
+/** The first release's lock outside Linux: the file contains the owner's process id. Exported for its test. */
 export async function lockByProcessId(_path: string, fd: number): Promise<{ release(): void } | undefined> {
   const content = readFileSync(fd, 'latin1');
   const pid = content.endsWith('\n') ? 0 : Number(content);

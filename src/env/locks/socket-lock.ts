@@ -36,7 +36,7 @@ import { errno } from '../disk-errors.js';
 
 const lockNamePattern = /^lock-([1-9]\d{0,14})$/;
 
-/** The number in the name of a lock. NaN for any other file, which is neither higher nor lower than a number. */
+/** Parses the number in a lock's file name. Returns NaN for other files, so all comparisons with them are false. */
 const numberOf = (name: string): number => Number(lockNamePattern.exec(name)?.[1]);
 
 /** The highest number in the directory; 0 if there is none. */
@@ -57,10 +57,9 @@ function isListening(path: string): Promise<boolean> {
   });
 }
 
-/** Locks the directory; undefined: another process holds the lock. Rejects if sockets do not work there. */
+/** Locks the directory. Resolves to undefined if another process holds the lock; rejects if sockets do not work. */
 export async function lockBySocket(path: string): Promise<{ release(): void } | undefined> {
-  // The path of a socket is limited to 107 bytes. The short path also still leads to this directory when it was
-  // renamed.
+  // Use a short /proc path, because socket paths are limited to 107 bytes. It also survives a directory rename.
   const fd = openSync(path, 'r');
   const directory = `/proc/self/fd/${fd}`;
   let server: Server | undefined;
@@ -95,7 +94,7 @@ function listen(path: string): Promise<Server> {
   });
 }
 
-/** Gives the socket at `socketPath` the next number; undefined: another process holds the lock. */
+/** Links the socket under the next lock number. Resolves to undefined if another process holds the lock. */
 async function takeNumber(directory: string, socketPath: string): Promise<number | undefined> {
   try {
     for (;;) {
@@ -103,7 +102,7 @@ async function takeNumber(directory: string, socketPath: string): Promise<number
       if (last > 0 && (await isListening(`${directory}/lock-${last}`))) return undefined;
       const own = last + 1;
       const linked = tryLink(socketPath, `${directory}/lock-${own}`);
-      // Only a process that has locked the directory removes the files of others.
+      // If our socket file is gone, another process holds the lock, because only the holder removes such files.
       if (linked === 'missing') return undefined;
       if (linked === 'exists') continue;
       if (highestLockNumber(directory) === own) {
@@ -135,7 +134,7 @@ function remove(path: string): void {
   rmSync(path, { force: true });
 }
 
-/** Creates the next number before it removes its own, so that the highest number never falls. */
+/** Releases the lock. Creates the next lock file before removing ours, so the highest number never decreases. */
 function release(directory: string, number: number): void {
   try {
     writeFileSync(`${directory}/lock-${number + 1}`, '', { flag: 'wx' });

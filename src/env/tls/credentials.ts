@@ -1,9 +1,9 @@
 /**
  * Loads the TLS certificate files. They are read again when they change, so that a certificate, its key or the CAs
- * can be rotated while the program runs. While the files do not fit together, the ones read before stay in use.
+ * can be rotated while the program runs. While the new files do not match each other, the previous ones stay in use.
  *
- * New files must also pass a handshake with themselves, at each end where the files in use pass it. So a renewal cannot
- * break the next links, and a single node whose certificate never served for links can still renew it.
+ * New files must also pass a test handshake in each role (client, server) in which the current files pass. So renewing
+ * a certificate cannot break new peer links, and a single node can still renew one that is unfit for peer links.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
@@ -19,7 +19,7 @@ export interface CredentialFiles {
   readonly key: string;
   /** File with the trusted CA certificates. */
   readonly ca: string;
-  /** File with the CAs that sign node certificates, if those in `ca` may not. */
+  /** File with the CAs that sign node certificates. If it is set, the CAs in `ca` are trusted only for clients. */
   readonly peerCa?: string | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface LoadedCredentials {
   readonly expiringAuthority: string | undefined;
 }
 
-/** A file is missing, or is not what it should be. The message names it. */
+/** Thrown if a credential file is missing or invalid. The message names the file. */
 export class CredentialError extends Error {}
 
 /** Minimum interval between checks for changed files. */
@@ -72,7 +72,7 @@ export class Credentials {
     this.#loaded = read(files);
   }
 
-  /** The files in use. Changed ones replace them some milliseconds after the call that notices the change. */
+  /** The current credentials. If the files have changed, this starts a reload that takes effect a few ms later. */
   get current(): LoadedCredentials {
     const now = performance.now();
     if (this.#isChecking || now - this.#checkedMs < CHECK_MS) return this.#loaded;
@@ -144,7 +144,7 @@ function stampOfOne(path: string): string {
   }
 }
 
-/** As for OpenSSL, a certificate begins at the start of a line. The rest is comment. */
+/** As in OpenSSL, a certificate must begin at the start of a line. Other text in the file is ignored. */
 const beginPattern = /^-----BEGIN CERTIFICATE-----/gm;
 const certificates = new RegExp(`${beginPattern.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
@@ -176,7 +176,7 @@ const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
  */
 function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Certificate[]): X509Certificate[] {
   const issuers = [trusted, sent].flatMap((some) => some.sort((a, b) => expiryOf(b) - expiryOf(a)));
-  // The loop also visits what it adds.
+  // Iterating over a Set also visits the issuers that are added during the loop.
   const chain = new Set([own]);
   for (const signed of chain) {
     const issuer = issuers.find((one) => isIssuedBy(signed, one));
@@ -189,8 +189,8 @@ function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Cer
 export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<LoadedCredentials, 'cert' | 'key'> {
   const [certFile, keyFile] = [readPem(paths.cert), readPem(paths.key)];
   const [cert, key] = [certFile.text, keyFile.text];
-  // A context alone proves too little: it takes an empty text for none, and keeps a key of another type beside the
-  // certificate. Every handshake would fail then.
+  // Parse both files explicitly. `createSecureContext` accepts an empty file, or a key of the wrong type, and every
+  // handshake would then fail.
   const certificate = checkPart(certFile, 'a certificate', () => {
     createSecureContext({ cert });
     return new X509Certificate(cert);

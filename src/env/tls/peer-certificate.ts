@@ -50,7 +50,8 @@ const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>
 
 /**
  * Whether a verified certificate comes from these CAs. If its chain was sent out of order, Node.js may list it
- * only in part. Only the leaking call shows the rest, so that call is made once for each such certificate.
+ * only in part. Only `getPeerX509Certificate()` returns the rest. It leaks memory, so it is called once per such
+ * certificate.
  */
 function chainsTo(
   caCertificates: readonly X509Certificate[],
@@ -85,7 +86,7 @@ function isSignedBy(
   certificate: X509Certificate,
   sent: readonly X509Certificate[],
 ): boolean {
-  // The loop also visits what it adds.
+  // Iterating over a Set also visits the issuers that are added during the loop.
   const reached = new Set([certificate]);
   for (const signed of reached) {
     const signs = (signer: X509Certificate) => isIssuedBy(signed, signer);

@@ -1,5 +1,5 @@
 /**
- * TLS over node:tls, on connections that are accepted and dialled without it.
+ * Adds TLS to accepted and outgoing connections, using node:tls.
  *
  * This file always checks the certificate of the other end: a trusted CA must have signed it, and it must be within its
  * validity period. The caller checks the names in it.
@@ -121,15 +121,15 @@ export class RealTls implements Tls {
   }
 
   /**
-   * Dials with TLS. It passes no socket to node:tls: if a name has several addresses, node:net takes a new handle for
-   * each, and node:tls would go on with the first one, which ends the process.
+   * Dials with TLS, letting node:tls create the socket. Passing in a socket would crash the process if a name has
+   * several addresses: node:net creates a handle per address, but node:tls keeps using the first.
    */
   connect(options: TcpNetConnectOpts & { readonly host: string }, remote: string, connected: () => void): Socket {
     const { host } = options;
     const socket = connect({
       ...options,
       secureContext: this.#credentials.current.context,
-      // A name tells a server with several certificates which one is wanted. An address must not be sent (RFC 6066).
+      // Send the host name for SNI. RFC 6066 forbids sending an IP address.
       ...(isIP(host) ? {} : { servername: host }),
       checkServerIdentity: () => undefined,
     });

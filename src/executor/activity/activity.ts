@@ -15,7 +15,7 @@ import { type Call, type Cost, partsOf } from '../request.js';
 import { SlowLog } from './slow-log.js';
 import { commandOf, type LongReport, type Trace } from './trace.js';
 
-/** A node may run hundreds of long requests a second. Shorter ones than this are logged only for debugging. */
+/** Long requests that finish faster than this are logged only at debug level, as there may be hundreds a second. */
 const notableMs = 1_000;
 
 export type DenialContext = 'toplevel' | 'multi' | 'lua';
@@ -31,7 +31,7 @@ function contextOf({ program }: Call): DenialContext {
 
 export class Activity {
   readonly slowLog = new SlowLog();
-  /** The timed calls of each command. */
+  /** The call count and total execution time of each command. */
   readonly times = new Map<string, { calls: number; micros: number }>();
   /** The long requests in progress, oldest first. */
   readonly longRequests = new Set<Trace>();

@@ -1,8 +1,9 @@
 /**
- * The audit trail. The node that was asked writes it, because only that node knows the client. A script can flush too,
- * so the leader or thread that runs a request reports its flushes. Here, SWAPDB counts as a flush.
+ * The audit trail. The node that received the request writes it, because only that node knows the client. A script can
+ * flush too, so the leader or thread that runs a request reports its flushes. Here, SWAPDB counts as a flush.
  *
- * Invariants: a line has no value and no error message, which could quote one. Its text is printable ASCII.
+ * Invariants: an audit line contains no stored values, and no error messages, which could quote values. Its text is
+ * printable ASCII.
  */
 
 import { parseDatabase } from '../../commands/arguments.js';
@@ -31,7 +32,7 @@ const printable = (text: string): string =>
 
 const isFlush = (part: Part): boolean => !('source' in part) && commandNamed(part[0]!)?.needs === 'flush';
 
-/** The reply may be encoded for either protocol. A null reply is that of an EXEC whose watched key has changed. */
+/** Classifies a reply in either protocol. A null reply means an EXEC that was aborted by WATCH. */
 export function outcomeOf(reply: Reply): Outcome {
   if (reply instanceof Failure) return reply.code === 'UNKNOWN' ? 'unknown' : 'failed';
   const text = reply instanceof Ready || reply instanceof Status ? reply.text : reply;
@@ -81,7 +82,7 @@ export class Audit {
   logUnreportedFlushes(client: Client, call: Call, reply: Reply, index?: number): void {
     const { program, sequenced } = call;
     if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;
-    // The reply to a retry comes from its session, in a later entry than the flush.
+    // Omit the log index for session requests: a retry is answered by a later entry than the one that flushed.
     for (const [command, outcome] of this.#unreported(call, outcomeOf(reply)))
       this.log(client, command, outcome, outcome === 'ok' && !sequenced ? index : undefined);
   }

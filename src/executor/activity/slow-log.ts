@@ -1,7 +1,7 @@
 /**
  * The entries of SLOWLOG.
  *
- * Invariant: no entry has a password. The executor runs only commands on keys, and an EXEC shows only those.
+ * Invariant: no entry has a password. Only key commands are logged, also within an EXEC.
  */
 
 import { labelOf } from '../../commands/scripts/run.js';
@@ -11,7 +11,7 @@ import type { Client } from '../client.js';
 import type { Call } from '../request.js';
 import type { Part } from '../run-request.js';
 
-/** The same limits as in Redis. */
+/** Limits on the arguments that a slow log entry shows, as in Redis. */
 const size: ExcerptSize = { args: 32, bytes: 128 };
 
 export type SlowEntry = readonly [
@@ -23,7 +23,7 @@ export type SlowEntry = readonly [
   clientName: string,
 ];
 
-/** A queued command, with its first key. */
+/** Summarizes a queued command as its name and first key. */
 function summaryOf(part: Part): string {
   const [name, [key]] =
     'source' in part
@@ -47,7 +47,7 @@ export class SlowLog {
   thresholdMicros = 10_000;
   #maxLength = 128;
   #nextId = 0;
-  /** The oldest first. */
+  /** The slow log entries, oldest first. */
   readonly entries: SlowEntry[] = [];
 
   get maxLength(): number {

@@ -1,4 +1,4 @@
-/** Where the time of one long request goes. A report of it names no key and no argument, so the node may log it. */
+/** Tracks the timing of one long request. Its report contains no keys or arguments, so it is safe to log. */
 
 import { labelOf } from '../../commands/scripts/run.js';
 import { commandNamed } from '../../commands/table/lookup.js';
@@ -11,7 +11,7 @@ export interface Touched extends Omit<Cost, 'micros'> {
   readonly keys: number;
 }
 
-/** docs/operating/troubleshooting.md explains the fields. */
+/** The report on a long request. docs/operating/troubleshooting.md explains the fields. */
 export interface LongReport {
   readonly user: string;
   readonly remote: string;

@@ -18,7 +18,7 @@ import { nextLimitIn, settingsIn } from '../../replica/settings.js';
 import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
 import type { KeyRange, KeyTest, Store } from '../../store/store.js';
 
-/** Keys that one measurement of all caches examines: a few milliseconds. */
+/** The number of keys sampled to measure all caches, which takes a few milliseconds. */
 const sampledKeys = 8_192;
 
 export class Caches {
@@ -28,13 +28,13 @@ export class Caches {
   ranges: readonly KeyRange[] = [];
   /** Total evictions, including those from removed caches. */
   evictions = 0;
-  /** A lower memory limit that waits for evictions. */
+  /** A lower memory limit that takes effect once enough keys have been evicted. */
   nextLimit: number | undefined;
   readonly #store: Store;
   readonly #declaredAt: number;
   #measuredAt = 0;
 
-  /** `declaredAt`: the index of a declaration in the log that the node replays; 0: none. */
+  /** `declaredAt` is the log index of a cache declaration that the node must replay, or 0 if there is none. */
   constructor(store: Store, declaredAt: number) {
     this.#declaredAt = declaredAt;
     this.#store = store;

@@ -1,6 +1,6 @@
 /**
- * The leader evicts between entries, not between the commands of one. So where other data leaves the caches little
- * space, each node seals entries that are small enough to fit into it.
+ * Limits the size of log entries when the caches have little memory. The leader can evict only between entries, so all
+ * commands of one entry must fit into the free or evictable space.
  */
 
 import { MIB } from '../../base/sizes.js';
@@ -19,7 +19,7 @@ const maxExpansion = 4;
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
 const checkMs = 250;
-/** Kept small, because every node scans this many keys at each check. */
+/** The number of keys scanned per check. It is small, because every node runs these checks. */
 const maxScannedKeys = 1_024;
 
 export class EntryLimit {

@@ -1,4 +1,4 @@
-/** How much memory evicting can free. No index knows the size of a cache, so a scan walks as far as it has to. */
+/** Calculates how much memory eviction can free. Cache sizes are not indexed, so this scans keys as needed. */
 
 import { trashHeads } from '../../commands/collections/trash.js';
 import { isLockKey } from '../../protocol/lock-keys.js';
@@ -22,7 +22,7 @@ export function trashBytesOf(head: string): number {
   return logicalSize(PAGE_KEY_BYTES, head.length) + (Number.isFinite(bytes) ? bytes : uncountedBytes);
 }
 
-/** The logical bytes that the next rounds free without evicting. Of a long queue, only the beginning counts. */
+/** The logical bytes that emptying the trash will free. Only the first `maxTrashHeads` heads are counted. */
 export function trashBytesIn(store: Store): number {
   let [bytes, heads] = [0, 0];
   for (const head of trashHeads(store)) {

@@ -25,8 +25,8 @@
  * - Each plain entry is expected before it is admitted, and is admitted once.
  * - No more is set aside than the claim needs.
  *
- * Where the resident limit is the nearer one, the data counts as the logical size that would leave the same free space.
- * A victim then frees less than its size, so it takes more rounds to reach the target.
+ * When the resident limit is closer than the logical limit, the data counts as the logical size that would leave the
+ * same free space. A victim then frees less than its size, so it takes more rounds to reach the target.
  *
  * While a lower limit is announced (lowering.ts), target and mark are already those of that limit.
  *
@@ -57,14 +57,14 @@ interface Dependencies {
 /** Evicting this many keys takes about ten milliseconds. */
 const maxRoundKeys = 4_096;
 const maxRoundBytes = 32 * MIB;
-/** Writes do not wait while the data is further above the limit. It is the size of the largest reserve. */
+/** If the data exceeds the limit by more than this (the largest reserve), writes do not wait for eviction. */
 const maxExcessBytes = 32 * MIB;
 /** A claim expires if its write is not retried within this time. */
 const claimMs = 1_000;
-/** Once the caches are empty, only a waiting write triggers a round during this pause. */
+/** How long eviction pauses once the caches are empty. During the pause, only a waiting write triggers a round. */
 const pauseMs = 100;
 
-/** The levels of the drawing. The margin is for the records of sessions, origins and settings. */
+/** Computes the levels in the diagram above. The margin leaves room for session, origin and settings records. */
 function levelsOf(limit: number, residentLimit = 0) {
   const headroom = Math.min(limit / 32, (residentLimit || limit) / 32, 16 * MIB);
   const mark = limit - headroom;
@@ -74,12 +74,12 @@ function levelsOf(limit: number, residentLimit = 0) {
 interface Claim {
   readonly bytes: number;
   setAside: number;
-  /** The size of the largest other waiting write. Rounds evict for it too, because the claimant may be gone. */
+  /** The size of the second-largest waiting write. Rounds evict for it too, in case the largest is never retried. */
   otherBytes: number;
   askedAt: number;
 }
 
-/** What is known of the applied state while its round, and the plain entries after it, are decided. */
+/** Eviction bookkeeping for one round and the plain entries that follow it. */
 interface RoundState {
   /** Logical bytes that the round has evicted, and that the trash will free. */
   evictedBytes: number;
@@ -100,10 +100,10 @@ export class Evictor {
   /** Added to resident bytes to make them comparable with the logical limit. */
   #residentOffset = 0;
   #isResidentNearer = false;
-  /** Upper bound for the logical bytes after the last entry of the log, which holds in `#term`. */
+  /** Upper bound for the logical bytes once the whole log is applied. Valid only during `#term`. */
   #usedBytesBound = 0;
   #term = 0;
-  /** The growth of the plain entries that wait. */
+  /** The total bytes that the waiting plain entries may add. */
   #expectedBytes = 0;
   #claim: Claim | undefined;
   #round: RoundState | undefined;
@@ -125,7 +125,7 @@ export class Evictor {
     return false;
   }
 
-  /** Whether full disks prevent evictions. Then they are the cause of a refusal, not the memory limit. */
+  /** Whether a full disk prevents eviction. A rejected write then reports the disk instead of the memory limit. */
   get lacksDisk(): boolean {
     const { caches, replica } = this.#executor;
     return caches.list.length > 0 && replica.freeSpace.refuses !== undefined;
@@ -155,7 +155,7 @@ export class Evictor {
     return Math.max(logicalBytes, residentBytes + this.#residentOffset);
   }
 
-  /** Sets an announced limit once the data is within it, or cannot get there. Called after each loop iteration. */
+  /** Applies a pending lower memory limit once the data fits or cannot shrink further. Called each loop iteration. */
   settleLimit(): void {
     const { replica, caches, reservations } = this.#executor;
     if (!replica.raft?.acceptsProposals || replica.snapshots.loading)
@@ -178,13 +178,13 @@ export class Evictor {
     return this.#usedBytes > mark && this.#executor.replica.now() >= this.#pausedUntil;
   }
 
-  /** Registers the waiting plain entries. `isApplied`: the store has applied the whole log. */
+  /** Registers the waiting plain entries. `isApplied` is true if the store has applied the whole log. */
   expect(entries: readonly Proposal[], isApplied: boolean): void {
     const { replica } = this.#executor;
     if (this.#term !== replica.raft!.term) [this.#usedBytesBound, this.#scan] = [Number.POSITIVE_INFINITY, undefined];
     this.#term = replica.raft!.term;
     if (isApplied) this.#usedBytesBound = this.#usedBytes;
-    // A config entry that is not applied yet may lower the limit by which the entries after it are checked.
+    // Invalidate the bound: an unapplied config entry may lower the memory limit for later entries.
     else if (replica.raft!.membership.index > replica.store.applied) this.#usedBytesBound = Number.POSITIVE_INFINITY;
     if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
     this.#round = undefined;
@@ -195,7 +195,9 @@ export class Evictor {
     }
   }
 
-  /** Chooses the victims of a round, whose effects may take `maxBytes`. `freedBytes`: without their trash. */
+  /**
+   * Chooses a round's keys to evict, within `maxBytes` of effects. The returned `freedBytes` excludes trashed pages.
+   */
   beginRound(logTime: number, maxBytes: number) {
     const { replica } = this.#executor;
     assert(this.#measuredAt === replica.raft!.lastIndex, 'evictor: victims are chosen on an old state');
@@ -276,7 +278,7 @@ export class Evictor {
 
   /** True if an entry that may need more than `space` must wait for eviction. Its commands are checked one by one. */
   #mustWait(total: number, largest: number, space: number): boolean {
-    // Only a round knows the caches and the trash.
+    // Wait for a round, because the sizes of the caches and the trash are measured only then.
     if (!this.#round) return true;
     const { limit, ceiling } = this.#levels;
     const canFit = this.#canFree(largest - space - (limit - ceiling));
@@ -293,7 +295,7 @@ export class Evictor {
     const { replica, caches } = this.#executor;
     const { trashBytes, evictedBytes, addedBytes, isExhausted } = this.#round!;
     if (this.#usedBytes > this.#levels.limit + maxExcessBytes) return false;
-    // If a claim found nothing to evict, ignore new writes, or it could wait for them round after round.
+    // If nothing could be evicted for the claim, do not count new writes as evictable, or it could wait forever.
     const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
     if (rest <= 0) return true;
     // A claim was already checked by a scan. Without a claim, reserved keys may still be evictable.
@@ -302,7 +304,9 @@ export class Evictor {
     return this.#scan.hasAtLeast(rest + evictedBytes, this.#isResidentNearer ? rest : 0);
   }
 
-  /** Creates or ends a write's claim, and returns whether the write waits. Undefined `needsEviction` awaits a scan. */
+  /**
+   * Creates or ends a write's claim, and returns whether the write waits. `needsEviction` is undefined during a scan.
+   */
   #updateClaim(growth: number, needsEviction: boolean | undefined): boolean {
     if (needsEviction === undefined) return true;
     if (this.#claim && growth < this.#claim.bytes) {
@@ -317,7 +321,7 @@ export class Evictor {
     return needsEviction;
   }
 
-  /** The bytes that a write of this size must leave to a larger one. */
+  /** The free bytes that a write of this size must not use, because they are set aside for a larger waiting write. */
   #setAsideFor(growth: number): number {
     return this.#claim && growth < this.#claim.bytes ? this.#claim.setAside : 0;
   }

@@ -1,6 +1,6 @@
 /**
- * A cache that fills the memory is healthy. So each node keeps scanning, a step each second, whether evicting could
- * bring the data below the level at which it warns. Until a scan has ended, it assumes so.
+ * Checks whether eviction could bring memory use below the warning level, since memory filled by caches is healthy.
+ * Each node scans one step per second, and assumes that eviction helps until a scan completes.
  */
 
 import { nearShare } from '../../protocol/shortage.js';

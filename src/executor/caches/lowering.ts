@@ -1,6 +1,6 @@
 /**
- * A lower memory limit would refuse writes until the caches have shrunk. So it is first announced in the settings. The
- * leader evicts for it, while the old limit still applies to writes, and then sets it. A new leader goes on with that.
+ * Lowers the memory limit gradually, so that writes are not rejected while the caches shrink. The new limit is first
+ * announced in the settings. The leader, or its successor, evicts down to it and then puts it into effect.
  *
  * Invariant: the evictor holds writes to the new limit before its entry is appended.
  */
@@ -12,7 +12,7 @@ import { nextLimitIn } from '../../replica/settings.js';
 
 export class Lowering {
   readonly targetLimit: number;
-  /** Writes wait while the data exceeds this size. It falls more slowly than rounds evict, so only a flood waits. */
+  /** Writes wait while the data exceeds this size. It drops at half the eviction rate, so only heavy writing waits. */
   allowedBytes: number;
   #isFinishing = false;
 
@@ -26,7 +26,7 @@ export class Lowering {
     this.allowedBytes = Math.max(this.targetLimit, this.allowedBytes - Math.min(bytes, MIB) / 2);
   }
 
-  /** Sets the limit, unless another one has been asked for by then. */
+  /** Puts the target limit into effect, unless a different limit has been requested meanwhile. */
   finish({ store, changes, wake }: ReplicaApi): void {
     if (this.#isFinishing) return;
     [this.#isFinishing, this.allowedBytes] = [true, this.targetLimit];

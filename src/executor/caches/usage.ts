@@ -1,10 +1,10 @@
 /**
  * What a node knows of the reads of cache keys: for each hash, when the key was read last, and how often. Time is
- * counted in revisions, so a write is a use without an entry here.
+ * counted in revisions, so a key's own revision already records its last write.
  *
- * A key's *idleness* is the time since its last use, divided by a weight that grows with its reads. So keys that a scan
- * has only written go before those that are read again, a new key has time to be read, and a key that was once hot ages
- * out. A hash outlives the eviction of its key, until a full bucket drops its idlest slot.
+ * A key's *idleness* is the time since its last use, divided by a weight that grows with its reads. So write-only keys
+ * are evicted before keys that are read, a new key has time to be read, and a key that was once hot ages out. A hash
+ * outlives the eviction of its key, until a full bucket drops its idlest slot.
  *
  *     slot   0  u32  the high 29 bits of the hash, and 3 bits for the reads; 0: free     4  u32  revision, modulo 2^32
  */

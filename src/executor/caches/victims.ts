@@ -29,9 +29,9 @@ const selectivity = 5;
 export interface Victim {
   readonly key: string;
   readonly idleness: number;
-  /** Its logical size. */
+  /** The key's logical size. */
   readonly bytes: number;
-  /** Undefined for a collection with pages, whose bytes the trash frees later. */
+  /** The key's resident size. Undefined for a collection with pages, which the trash frees later. */
   readonly residentBytes: number | undefined;
 }
 
@@ -39,15 +39,15 @@ export interface Demand {
   readonly bytes: number;
   readonly maxKeys: number;
   /**
-   * True if a write is waiting. Only then are reserved keys evicted, and only when a sample has no other, because their
-   * long request has to run again.
+   * True if a write is waiting. Reserved keys may then be evicted as a last resort, which forces the long request that
+   * reserved them to rerun.
    */
   readonly isUrgent: boolean;
 }
 
 /**
  * Distinct victims, idlest first, that meet the demand unless the caches run out. All samples are drawn before any
- * victim is used, because a later one may find a large idle value that makes the earlier candidates unnecessary.
+ * victim is used, because a later sample may find a large idle value that makes the earlier candidates unnecessary.
  */
 export function victims(executor: Dependencies, logTime: number, demand: Demand): Victim[] {
   const { replica, hits, reservations } = executor;

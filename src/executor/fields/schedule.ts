@@ -6,7 +6,7 @@ import { SortedKeys } from '../../commands/listing/sorted-keys.js';
 const entryBytes = 140;
 
 export class Schedule {
-  /** No key that was dropped has an earlier time. */
+  /** A lower bound for the times of all dropped keys. */
   horizon = Number.POSITIVE_INFINITY;
   readonly #maxBytes: number;
   /** Maps each key to its sort entry: the encoded time, followed by the key. */
@@ -40,7 +40,7 @@ export class Schedule {
     const text = encodeTime(time) + key;
     if (this.#entries.get(key) === text) return;
     this.delete(key);
-    // A copy, because the key may be a slice that keeps a whole batch alive.
+    // Copy the string, because the key may be a slice that keeps a whole batch in memory.
     const entry = Buffer.from(text, 'latin1').toString('latin1');
     this.#entries.set(entry.slice(TIME_BYTES), entry);
     this.#order.add(entry);

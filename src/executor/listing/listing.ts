@@ -26,7 +26,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** Keys are bytes as Latin-1 text. */
+/** One page of listed keys, as Latin-1 strings. */
 export interface Page {
   readonly keys: readonly string[];
   readonly isLast: boolean;
@@ -39,7 +39,7 @@ interface ListingContext {
   readonly database: number;
 }
 
-/** Resolves with undefined if the reply is long and needs a thread. Rejects with a Failure if the read fails. */
+/** Implements a listing command. Resolves with undefined if the reply needs a worker thread; rejects with a Failure. */
 type Listing = (
   args: readonly string[],
   executor: Dependencies,
@@ -65,7 +65,7 @@ export const listings: Readonly<Record<string, Listing>> = {
   randomkey: listing(randomKey),
 };
 
-/** Keys that one listing examines. */
+/** The maximum number of keys read per page. */
 const pageKeys = 1_000;
 /** A SCAN page with more key bytes than this does not continue into the client's next permitted prefix. */
 const maxPageBytes = 1024 ** 2;
@@ -75,8 +75,8 @@ const targetPageBytes = 4 * 1024 ** 2;
 const keysAtOnce = 100;
 
 /**
- * The first keys of a range, sorted. They are of one state, unless very many deleted keys lie between them:
- * then the node serves others meanwhile.
+ * Reads the first `limit` keys of a range, in order. They come from one consistent state, unless the read has to skip
+ * so much deleted data that it yields to other clients.
  */
 async function nextKeys({ executor, database }: ListingContext, [first, to]: KeyRange, limit: number) {
   const { store } = executor.replica;
@@ -139,7 +139,7 @@ async function keys([, pattern]: readonly string[], tools: ListingContext): Prom
   return found;
 }
 
-/** DBSIZE of a client that may not read all keys. The kernel answers the others. */
+/** DBSIZE for a client that may read only some keys. The kernel answers DBSIZE for unrestricted clients. */
 async function dbsize(_: readonly string[], tools: ListingContext): Promise<Reply> {
   let count = 0;
   for await (const page of visibleKeys(tools, '')) count += page.length;
@@ -156,7 +156,7 @@ function drawKey({ executor, database }: ListingContext): string | undefined {
   return sample.length === 0 ? undefined : clientKey(sample[Math.floor(env.random.float() * sample.length)]!.key);
 }
 
-/** Any key. A client that may not read all keys gets one of the first thousand that it may read. */
+/** Implements RANDOMKEY. A client that may not read all keys gets one of its first thousand readable keys. */
 async function randomKey(_: readonly string[], tools: ListingContext): Promise<Reply> {
   const { reading } = tools.executor;
   const { env } = tools.executor.replica;

@@ -9,15 +9,15 @@ import { compileGlob, type Glob, type Meter } from '../../commands/listing/glob.
 import { Failure } from '../../commands/replies/reply.js';
 import type { Timers } from '../../env/env.js';
 
-/** Takes a few milliseconds. */
+/** The matching budget per event loop iteration, which takes a few milliseconds. */
 const workPerIteration = 2_000_000;
 /** The work of queueing a message for one subscriber, and of encoding it for one pattern. */
 const workPerSubscriber = 50;
 const workPerMatch = 2_000;
 
-/** A compiled set takes some 100 bytes. So a longer pattern is kept as text, and compiled for each match. */
+/** Longer patterns are stored as text and compiled for each match, because each compiled `[…]` takes ~100 bytes. */
 const maxCompiledBytes = 64;
-/** Sets are slow to compile, and one command compiles its patterns without a pause. */
+/** Limits the total size of one command's patterns with `[…]`, which compile slowly and without yielding. */
 const maxSetPatternBytes = 1024 ** 2;
 const tooManySets = new Failure(
   `ERR the patterns with [ of one command may have ${maxSetPatternBytes} bytes in all; subscribe in several commands`,
@@ -46,7 +46,7 @@ export class Matcher implements Meter {
     return found;
   }
 
-  /** Calls `use` for each item; it reports its work to this matcher. Returns undefined if the budget was enough. */
+  /** Calls `use` for each item; `use` must report its work here. Returns a promise only if it has to yield. */
   each<T>(items: readonly T[], use: (item: T) => void): Promise<void> | undefined {
     let at = 0;
     const advance = (): boolean => {
@@ -77,7 +77,7 @@ export class Matcher implements Meter {
 /** A subscriber count, or a promise of it if pattern matching is still in progress. */
 export type Count = number | Promise<number>;
 
-/** Why one command may not subscribe to these patterns. */
+/** Returns an error if these patterns are too large or complex for one subscribe command. */
 export function refusalOfPatterns(patterns: readonly string[]): Failure | undefined {
   const setBytes = patterns.reduce((sum, pattern) => sum + (pattern.includes('[') ? pattern.length : 0), 0);
   if (setBytes > maxSetPatternBytes) return tooManySets;
@@ -110,7 +110,7 @@ export class Patterns {
     this.#globs.delete(pattern);
   }
 
-  /** Calls `each` with every pattern that matches a channel, and adds the subscribers that it counts to `initial`. */
+  /** Calls `each` for every pattern that matches `channel`. Returns `initial` plus the counts that `each` returns. */
   sum(channel: string, initial: number, each: (pattern: string) => number): Count {
     let sum = initial;
     const done = this.#matcher.each([...this.#globs.values()], (kept) => {

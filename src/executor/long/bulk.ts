@@ -1,7 +1,7 @@
 /**
  * A *bulk* request has too many arguments or bytes for the node's own thread (src/store/packed-args.ts), which
- * therefore sees only the beginning of its program. It runs on another thread, and crosses in both directions as blocks
- * of bytes: an object for each argument or reply would cost the node's thread as much as the run.
+ * therefore sees only the beginning of its program. It runs on a worker thread. Arguments and replies are transferred
+ * as byte blocks, because an object for each would cost the main thread as much as running the request.
  */
 
 import { ChunkWriter } from '../../commands/replies/chunks.js';
@@ -52,13 +52,13 @@ export function programOf({ packed, isPart, sources }: Bulk): Program {
   return { parts };
 }
 
-/** The replies to the parts of an EXEC, and their size as `sizeOf` has it. */
+/** The replies to an EXEC's commands, and their total size according to `sizeOf`. */
 export interface Replies {
   readonly bytes: number;
   readonly each: Iterator<Reply, undefined>;
 }
 
-/** The replies to the parts of an EXEC. Short ones are one text with both versions of RESP, for a HELLO among them. */
+/** Joins an EXEC's replies. Short replies are encoded in both RESP versions, as a queued HELLO may switch versions. */
 export function joinReplies(replies: readonly Reply[], isResp3: boolean): string | LongReply {
   const bytes = sizeOf(replies);
   if (bytes > shortReplyBytes) return joinLong(replies, isResp3);

@@ -1,6 +1,6 @@
 /**
  * The *footprint* of a run: what it has read and listed, compact enough to send to every member. A key is a hash of 52
- * bits, so a million of them are 8 MB, and no object.
+ * bits, so a million of them take 8 MB in a single array.
  *
  * Invariant: a footprint covers every key that the run has read. It may cover others, which costs a wait or a conflict.
  */
@@ -15,7 +15,7 @@ import { mayWrite } from '../../store/entry-operations.js';
 import { EffectCode, EffectReader, isConfig, isRound, readRound } from '../../store/rounds.js';
 import type { KeyTest } from '../../store/store.js';
 
-/** The keys from `from` on and before `to` (empty: no end) that match a glob pattern, or `anyButLocks`. */
+/** The keys in [from, to) that match a glob pattern or `anyButLocks`. An empty `to` is unbounded. */
 export type Range = readonly [from: string, to: string, pattern: string];
 export const anyKey = '*';
 export const anyButLocks = '';
@@ -75,7 +75,7 @@ export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
   return areWithinLimits(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
 }
 
-/** Whether a stored key matches a client's pattern, with databases or without. */
+/** Whether a stored key matches a client's pattern, either as it is or without its database prefix. */
 export const mayMatch = (glob: Glob, key: string): boolean =>
   glob.matches(key) || (hasDatabaseMark(key) && glob.matches(clientKey(key)));
 
@@ -99,7 +99,7 @@ function includes(sorted: Float64Array, hash: number): boolean {
 const scratch = latin1View(new Uint8Array(MAX_STORED_KEY_BYTES));
 const passes = (test: KeyTest, key: string): boolean => test(scratch, 0, scratch.latin1Write(key, 0, scratch.length));
 
-/** The keys of some footprints, and whether writes touch them. A wipe touches any. */
+/** The union of several footprints, with tests for whether a write touches it. A wipe always does. */
 export class KeySet {
   readonly footprints: Footprint[] = [];
   /** The distinct ranges. The attempts of a request mostly list the same ones. */
@@ -141,7 +141,7 @@ export class KeySet {
     return pages.some(({ key, value }) => value !== null && passes(this.#hasPage, key));
   }
 
-  /** `effects` is in round format. */
+  /** Whether any of these effects, encoded as in a round, writes one of the keys. */
   isTouchedByEffects(effects: Uint8Array): boolean {
     for (const effect = new EffectReader(effects); effect.next(); ) {
       const { code } = effect;

@@ -24,7 +24,7 @@ interface Dependencies {
 const hashesInPart = 131_072;
 /** Limited, because pieces in flight delay other clients' writes on the link. */
 const piecesInFlight = 4;
-/** A follower may take twice as long as the leader to get a footprint, and this much more. */
+/** The wait for a follower to accept a footprint is twice the leader's response time, plus this margin. */
 const followerTimeoutMs = 300;
 const retryMs = 20;
 
@@ -35,7 +35,7 @@ export class ReservationHolder {
   readonly id: number;
   /** The footprints that the leader has accepted. */
   readonly footprints = new Set<Footprint>();
-  /** The log time at which the leader will pause (0 if none), and when it gets there by this node's clock. */
+  /** The log time at which the leader will pause its clock (0 if none), and the local time when that will happen. */
   heldTime = 0;
   #heldFrom = 0;
   readonly #replica: ReplicaApi;
@@ -97,7 +97,7 @@ export class ReservationHolder {
   }
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
-    // An older member ignores the extra argument after the pairs of bounds, and so reserves the whole ranges.
+    // Send the patterns as a last argument. Older members ignore it, and reserve the whole ranges.
     const args = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += hashesInPart) {
       const isLast = first + hashesInPart >= hashes.length;
@@ -114,14 +114,14 @@ export class ReservationHolder {
     if (this.#checkAnswer(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
   }
 
-  /** Resolves when the leader has probably reached the time that it holds. */
+  /** Waits until the leader's log time has probably reached `heldTime`. */
   async reachTime(): Promise<void> {
     const left = () => this.#heldFrom - this.#replica.now();
     while (left() > 0 && !this.isLost && !this.#reservations.isStopped)
       await sleep(this.#replica, Math.min(left() + 1, renewMs));
   }
 
-  /** Sends the leader the effects of a run at `runTime`, and empties the list, which frees their memory. */
+  /** Uploads the pieces of a run that read at log time `runTime`. Empties `pieces` as it goes, to free memory. */
   async upload(pieces: Piece[], runTime: number): Promise<boolean> {
     const inFlight: Promise<number>[] = [];
     for (let number = 0; pieces.length + inFlight.length > 0; ) {

@@ -1,4 +1,4 @@
-/** Calls of a thread (task.ts) on the store's present state, which stays pinned meanwhile. */
+/** Calls a worker thread (task.ts) on the store's current state, and keeps that state pinned during the call. */
 
 import { fromThreadReply, pack } from '../../commands/replies/packed.js';
 import type { Reply } from '../../commands/replies/reply.js';
@@ -28,7 +28,7 @@ export async function callPinned(
   logTime: number,
   order?: Omit<AttemptInput, keyof Pinned>,
 ): Promise<Output | typeof lost> {
-  // Only the kernel hands requests to the executor.
+  // The cast is safe: only the Wasm kernel passes requests to the executor.
   const store = replica.store as WasmStore;
   worker.slot ||= store.newReaderSlot();
   if (worker.slot === 0) throw outOfMemory;

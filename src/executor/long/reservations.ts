@@ -1,6 +1,6 @@
 /**
- * A *reservation* lets a long request commit beside constant writes to its keys, and lets the leader validate a read
- * set that it never sees. This is the side of the members; holder.ts is that of the request.
+ * A *reservation* lets a long request commit despite constant writes to its keys, and lets the leader validate a read
+ * set that it never sees. This file is the members' side; holder.ts is the requester's.
  *
  * The leader grants one reservation at a time, in order of arrival, since two could wait for each other. The holder
  * sends the footprint of each run (footprint.ts) to all members. Their fronts then hold writes to these keys back, and
@@ -16,8 +16,8 @@
  *   have waited go on.
  * - A request that waits has had no effect.
  *
- * No reservation keeps a key from expiring. For that the holder reads at a later log time, at which the leader holds
- * the log time until the commit.
+ * A reservation does not stop keys from expiring. To avoid such conflicts, the holder reads at a future log time, and
+ * the leader pauses the log time there until the commit.
  */
 
 import { assert } from '../../base/assert.js';
@@ -41,7 +41,7 @@ const minPauseMs = 5;
 const maxPauseMs = 250;
 /** How long a member waits until its earlier writes are decided. */
 const maxSettleMs = 250;
-/** How soon a returned request is sent again by a node that knows of no reservation. */
+/** The retry delay for a request that hit a reservation which this node does not know about. */
 const retryMs = 20;
 
 const verbArgs = <Args extends string[]>([, , , ...args]: [string, string, string, ...Args]): Args => args;
@@ -59,7 +59,9 @@ interface Reservation extends Claim {
   readonly keys: KeySet;
   /** The hashes of the footprint that is arriving. */
   incomingHashes?: Float64Array | undefined;
-  /** On the leader: the last entry that may have written one of the keys, and the effects of the holder. */
+  /**
+   * Leader only: the index of the last entry that may have written a reserved key, and the holder's uploaded effects.
+   */
   lastWriteIndex: number;
   upload?: Upload | undefined;
 }
@@ -99,12 +101,15 @@ export class Reservations {
     else await sleep(this.#replica, retryMs);
   }
 
-  /** Returns the pieces of a valid commit, or `early` if it read at a later log time or they are not ready. */
+  /**
+   * Returns a commit's pieces, or undefined if it is invalid. Returns `early` if the commit read at a future log time,
+   * or its pieces are not ready.
+   */
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
     assert(!this.#replica.applier.isBusy, 'reservation: a commit is checked before the watch has seen every entry');
     const current = this.#current;
     if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
-    // A run that has only read sends no pieces, so those of an earlier run may be left.
+    // Ignore the upload for a read-only attempt: it sends no pieces, so any upload is from an earlier attempt.
     const upload = chain.pieces === 0 ? undefined : current.upload;
     if (current.keys.footprints.length !== chain.footprints || (upload?.count ?? 0) !== chain.pieces) return undefined;
     if (current.lastWriteIndex > chain.index || logTime >= chain.untilTime) return undefined;
@@ -168,7 +173,7 @@ export class Reservations {
     if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
     if (verb === 'take') return this.#isLeader ? this.#take(id) : refused;
     if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);
-    // The leader has accepted the footprint before any other member gets it.
+    // A follower can start the reservation here, because the leader always accepts a footprint first.
     if (verb === 'keys' && !this.#isLeader && this.#current?.id !== id) this.#begin(id);
     const current = this.#current;
     if (current?.id !== id) return refused;
@@ -188,7 +193,7 @@ export class Reservations {
     this.#current = { id, term, since: now, renewedAt: now, keys: new KeySet(), lastWriteIndex: 0 };
   }
 
-  /** Resolves with 1 if granted. After 0, the holder asks again and keeps its place in the queue. */
+  /** Requests the reservation. Resolves with 1 if granted, or 0 if the holder must ask again (keeping its place). */
   async #take(id: number): Promise<number> {
     if (this.#current?.id === id) return 1;
     const { env, options } = this.#replica;
@@ -255,7 +260,7 @@ export class Reservations {
     return leading.logTime + leadMs;
   }
 
-  /** Piece 0 begins a new chain. */
+  /** Stores an uploaded piece. Piece 0 begins a new chain. */
   #addPiece(current: Reservation, [number, runTime, ttls, text]: ReserveVerbs['piece']): number {
     const { store, consensus } = this.#replica;
     if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));

@@ -7,9 +7,7 @@ type Subject = 'script' | 'command' | 'transaction';
 export class RunFailure extends Failure {
   readonly #reason: (subject: Subject) => string;
 
-  /**
-   * `ERR` ends a run, and `TRYAGAIN` refuses one. The text is that for a script; `forProgram` gives it for any request.
-   */
+  /** `code` is ERR for an aborted run and TRYAGAIN for a rejected one. The text says "script"; see `forProgram`. */
   constructor(code: 'ERR' | 'TRYAGAIN', reason: (subject: Subject) => string) {
     super(`${code} ${reason('script')}; nothing was done`);
     this.#reason = reason;

@@ -4,9 +4,9 @@
  * revision as the socket drains. Each turn waits for memory, by the size of a turn (src/server/clients/output.ts).
  *
  * Invariants: the values are those of one state behind the read barrier. Nothing else is written to the connection
- * meanwhile, so one that gets pushed messages takes a thread. Between two turns, a read keeps no value in memory.
- * Because part of the reply has left, the connection is closed if the client stops reading, or if the store drops the
- * pin, as under memory pressure, and the remaining values have changed.
+ * meanwhile, so connections that receive pushes use a worker thread instead. Between two turns, a read keeps no value
+ * in memory. Once part of the reply has been sent, the connection is closed if the client stops reading, or if the
+ * store drops the pin, as under memory pressure, and the remaining values have changed.
  */
 
 import { assert } from '../../base/assert.js';
@@ -40,7 +40,7 @@ interface Dependencies {
 /** A turn ends after `minTurnBytes` if the socket is full, and always after `maxTurnBytes`. */
 const minTurnBytes = 256 * 1024;
 const maxTurnBytes = 2 * 1024 ** 2;
-/** Readers are served oldest first, a few at a time. If all progressed together, all would finish last. */
+/** Streamed reads are served oldest first, this many at a time. Serving all at once would make all of them slow. */
 const maxConcurrentReaders = 4;
 /** After a reader has kept the node waiting this long, the next reader may start alongside it. */
 const maxLagMs = 100;
@@ -57,7 +57,7 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   /^m?get$/i.test(program[0]) &&
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
-/** A keyspace without writes returns the records of its source. */
+/** The cast is safe: a keyspace without writes returns its source's stored items, which have revisions. */
 const revisionOf = (item: Item | undefined): number => (item as StoredItem | undefined)?.revision ?? 0;
 
 /** Streams one reply. */
@@ -69,7 +69,7 @@ class Stream {
   readonly #isMget: boolean;
   /** The pinned state, acquired in the first turn. */
   #pin: Pin | undefined;
-  /** The revision of each key that is measured (0: absent), and the bytes of their values. */
+  /** The revisions (0 if absent) of the keys whose size has been measured, and the total size of their values. */
   readonly #revisions: number[] = [];
   #bytes = 0;
   /** The number of keys written. Within a large string: the parts written and the bytes left. */
@@ -100,11 +100,11 @@ class Stream {
   turn(now: ExecutionContext): boolean {
     const isMeasured = (): boolean => this.#revisions.length === this.#keys.length;
     if (!this.#pin?.isHeld()) {
-      // Only the kernel hands requests to the executor.
+      // The cast is safe: only the Wasm kernel passes requests to the executor.
       this.#pin = (this.#executor.replica.store as WasmStore).pin(now.logTime);
       if (!this.hasBegun) this.#revisions.length = this.#bytes = this.cost.hits = this.cost.misses = 0;
     }
-    // A keyspace keeps what it has read, so it must not outlast the turn.
+    // Use a new keyspace for each turn, because it caches the values that it reads.
     const keyspace = new Keyspace({ ...this.#pin, keys: () => [], count: () => 0 }, now);
     keyspace.begin('all', undefined, this.#client.database);
     if (!isMeasured()) this.#measure(keyspace);
@@ -147,7 +147,7 @@ class Stream {
     return encode(item?.value ?? null, this.#client.version === 3);
   }
 
-  /** The head of a large string, one of its pages, or its line end. */
+  /** Returns the next part of a large string's reply: the length header, a page, or the final CRLF. */
   #nextPart(keyspace: Keyspace, item: Item): string | Uint8Array {
     if (this.#parts++ === 0) {
       this.#leftBytes = lengthOf(keyspace, item);
@@ -198,7 +198,7 @@ export class StreamedReads {
     return store.read(key, store.logTime)?.type === ValueType.largeString;
   }
 
-  /** Writes the reply. False: the connection is closed. Rejects with a Failure if nothing was written. */
+  /** Streams the reply. Resolves with false if the connection closed. Rejects with a Failure if nothing was written. */
   async run(client: Client, args: readonly string[]): Promise<boolean> {
     const { reading, server, activity } = this.#executor;
     await reading.behindBarrier(() => {}, false);
@@ -242,7 +242,7 @@ export class StreamedReads {
       }
       const { pool } = stream;
       if (wait?.pool !== pool) wait = { pool, since: pool.blockedMs };
-      // A reader that waits for slow clients must not keep shorter replies from beginning.
+      // Give up the reader slot while waiting for memory that slow clients hold, so that shorter replies can start.
       if (!pool.hasSpace() && !stream.hasBegun) leave();
       await pool.space(wait.since);
     } while ((await reading.again(turn)) && !stream.isDone);

@@ -37,7 +37,7 @@ export class Upload {
     else this.#seal(number);
   }
 
-  /** The entries for a round at `logTime`. Undefined: a later round has to finish them. */
+  /** Returns the entries for a round at `logTime`, or undefined if preparing them needs another round. */
   entriesAt(logTime: number): readonly Proposal[] | undefined {
     this.#startTime ??= logTime;
     for (const { number, ttls } of this.#pending.splice(0, piecesInRound)) {

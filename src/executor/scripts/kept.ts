@@ -1,14 +1,14 @@
 /**
  * The scripts that every node knows, also after a restart: replicated records (src/store/config.ts), in a ring. A new
- * script goes into the newest record. When that has no room, another becomes the newest, in the place of the oldest. So
- * the scripts that were kept last have some 900 KiB, and a new one costs an entry of at most 64 KiB.
+ * script goes into the newest record. When that record is full, the oldest record is overwritten. So the ring holds the
+ * latest 900 KiB or so of scripts, and adding one takes an entry of at most 64 KiB.
  *
  * A record is JSON, in which scripts are bytes, a character each:
  *
  *     {"number":18,"first":5,"scripts":["return 1"]}
  *
  * Invariants: records are numbered in their order, and `number` modulo 16 is a record's place. `first` is the number of
- * the first one after the last SCRIPT FLUSH. Those before it do not count.
+ * the first record after the last SCRIPT FLUSH. Earlier records are ignored.
  */
 
 import { sha1 } from '../../env/sha1.js';
@@ -56,7 +56,7 @@ export class KeptScripts {
     );
   }
 
-  /** Changes with each SCRIPT FLUSH. */
+  /** The number of the first valid record. It changes with each SCRIPT FLUSH. */
   get first(): number {
     return this.#newest.first;
   }
@@ -65,7 +65,7 @@ export class KeptScripts {
     return this.#sources.get(digest);
   }
 
-  /** The record that holds one more script; undefined: the script is too long for any. */
+  /** Returns the record to write in order to add a script, or undefined if the script is too long for a record. */
   with(source: string): ScriptRecord | undefined {
     const { number, first, scripts } = this.#newest;
     return (
@@ -74,7 +74,7 @@ export class KeptScripts {
     );
   }
 
-  /** The record that makes all present scripts unknown. */
+  /** Returns the record to write for SCRIPT FLUSH, which invalidates all stored scripts. */
   without(): ScriptRecord {
     const number = this.#newest.number + 1;
     return recordOf({ number, first: number, scripts: [] })!;

@@ -1,4 +1,4 @@
-/** Texts by name, of which the newest are kept: up to `maxEntries`, with up to `maxBytes` bytes together. */
+/** A cache of strings by name. It keeps the most recently added, up to `maxEntries` and `maxBytes` in total. */
 export class RecentTexts {
   readonly #maxEntries: number;
   readonly #maxBytes: number;
@@ -14,7 +14,7 @@ export class RecentTexts {
     return this.#texts.get(name);
   }
 
-  /** The oldest first. */
+  /** All entries, oldest first. */
   get all(): readonly (readonly [name: string, text: string])[] {
     return [...this.#texts];
   }

@@ -2,8 +2,8 @@
  * The sources of scripts, by their digests.
  *
  * Scripts that clients load, or run by their digests, are replicated (kept.ts). A node that does not know a digest
- * first waits until it has applied what the leader had committed, so NOSCRIPT means that no node has kept it. Besides,
- * a node remembers the scripts that it was sent whole. A batch carries the source of such a script.
+ * first waits until it has applied what the leader had committed, so NOSCRIPT means that no node has kept it. Each node
+ * also caches the scripts that it received through EVAL. A batch carries the source of such a script.
  */
 
 import { Failure } from '../../commands/replies/reply.js';
@@ -35,7 +35,7 @@ export class Scripts {
   readonly #kept = new KeptScripts();
   /** The index of the config entry as of which `#kept` was read. */
   #cachedAtIndex = -1;
-  /** Digests of scripts that this node has handed to the leader by itself. */
+  /** The digests of the scripts that `share` has already sent to the leader. */
   readonly #sharedDigests = new Set<string>();
 
   constructor(executor: Dependencies) {
@@ -68,7 +68,7 @@ export class Scripts {
     this.#localSources.add(sha1(source), source);
   }
 
-  /** `digest` is in lower case. A source that was sent counts if it compiles, which only the leader may have tried. */
+  /** Looks up a script by lower-case digest. A locally cached source is checked first, as it may not compile. */
   source(digest: string): string | undefined {
     const kept = this.kept.source(digest);
     const sent = kept === undefined ? this.#localSources.get(digest) : undefined;
@@ -77,7 +77,7 @@ export class Scripts {
     return problem === undefined || problem === overrun ? sent : undefined;
   }
 
-  /** Resolves when this node knows the scripts that any node has kept by now. Rejects with a Failure. */
+  /** Waits until this node has applied all scripts that have been replicated so far. Rejects with a Failure. */
   catchUp(): Promise<void> {
     return this.#executor.reading.behindBarrier(() => {}, false);
   }
@@ -99,7 +99,7 @@ export class Scripts {
     });
   }
 
-  /** Resolves when all nodes know a script, or have forgotten every script (`source`: undefined). */
+  /** Replicates a script to all nodes, or flushes all scripts if `source` is undefined. */
   async keep(source: string | undefined): Promise<void> {
     const text = source === undefined ? {} : { source: Buffer.from(source, 'latin1').toString('base64') };
     const { requestTimeoutMs } = this.#executor.replica.options;
@@ -107,7 +107,7 @@ export class Scripts {
     const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
     if (again) throw notKept;
     if (index > 0) await this.#executor.replica.users.waitUntilApplied(index);
-    // The leader refuses a script that fits no record, and every change while a member runs an older version.
+    // Fall back to a local change. The leader rejects oversized scripts, and all changes while a member is outdated.
     else if (source === undefined) this.#forgetSent();
     else this.add(source);
   }

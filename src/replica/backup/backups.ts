@@ -9,7 +9,7 @@
  *
  * - The node asks for the read index after the request has arrived, and sends a state at or after that index. So a
  *   backup holds every write that was acknowledged before it began, whatever `--read` says.
- * - A slow reader delays no write (sending.ts): if the node needs the disk space or the memory of what is not read yet,
+ * - A slow reader delays no write (sending.ts): if the node needs the disk space or the memory held by unsent data,
  *   the backup fails.
  */
 
@@ -44,9 +44,9 @@ export class Backups {
   readonly #transfers = new Set<Transfer>();
   readonly #feeds = new Set<Feed>();
   #isStopped = false;
-  /** The wall clock when a client last reported that it had stored a backup of this node; undefined: none has. */
+  /** The wall-clock time when a client last reported saving a backup from this node, if ever. */
   lastSavedMs: number | undefined;
-  /** The newest moment that a client of a log feed has reported as restorable; undefined: none has. */
+  /** The latest time that a log feed client has reported as restorable, if any. */
   archivedMs: number | undefined;
 
   constructor(replica: Replica) {
@@ -115,24 +115,24 @@ class Transfer extends FrameSender {
 
   protected *run(): Steps {
     const { store } = this.replica;
-    // Databases stay enabled, and the backup is no older than this state.
+    // This check is safe before the barrier: databases are never disabled, and the backup is at least this recent.
     const databases = settingsIn(store).databases === 'on';
     const barrier = yield* this.catchUp((index) => store.applied >= index);
     yield this.accept({ databases });
     yield* this.#awaitState(barrier.index);
     yield* this.#pinned ? this.#fromMemory(this.#pinned, barrier) : this.#fromDisk(barrier);
     const end = this.encoder.frame(FrameKind.end);
-    // Not yielded: the client may report success as soon as it has these bytes.
+    // Write the end frame directly instead of yielding it, because the client may report success as soon as it arrives.
     this.receiver.socket.write(end);
   }
 
-  /** Waits until the disk has a snapshot that includes entry `index`. If it cannot get one, pins the state. */
+  /** Waits for an on-disk snapshot that includes entry `index`. If none can be taken, pins the in-memory state. */
   *#awaitState(index: number): Steps {
     const { replica } = this;
     const { log, snapshots, store, env, options } = replica;
     let hasTried = false;
     while ((log.snapshot?.index ?? 0) < Math.max(index, 1)) {
-      // A snapshot that may not fit would take the space that the log needs.
+      // Take a snapshot only if it surely fits, or it could use up the disk space that the log needs.
       const mayBegin = !hasTried && !snapshots.isTaking && log.hasSpace;
       if (mayBegin && env.disk.free(options.dataDir) >= store.stats().logicalBytes) {
         snapshots.take();
@@ -151,8 +151,8 @@ class Transfer extends FrameSender {
     const nowMs = env.clock.wall();
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
     const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, nowMs));
-    // The state has every write that was acknowledged before either date, and none that was sent after the later one.
-    // If the state's last entry cannot be read, `dateMs` estimates when it was stamped.
+    // Date the backup by the later of the request time and the last entry's timestamp (or `dateMs` if that entry is
+    // unreadable). The state has all writes acknowledged before that time, and none sent after it.
     const savedMs = Math.max(askedMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
     const cluster = toHex(log.bootstrap!.clusterId);
     return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });

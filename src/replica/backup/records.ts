@@ -13,10 +13,10 @@ export interface StoredRecord {
   readonly at: number;
   readonly keyLength: number;
   readonly valueLength: number;
-  /** One of `Kind`, or twice the type of a user's record. */
+  /** A `Kind` for system records. For user keys, it is the value type times two. */
   readonly kind: number;
   readonly revision: number;
-  /** In ms of log time; 0: none. */
+  /** The expiry deadline in ms of log time, or 0 for none. */
   readonly deadline: number;
 }
 
@@ -42,8 +42,8 @@ export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: Snaps
   isUserKind(kind) && (deadline === 0 || deadline > logTimeMs);
 
 /**
- * Wraps a backup so that its chunks end with a NodeError unless they have the keys and the state hash of its header.
- * Checksums show that the bytes are as they were written; this shows that they were right then.
+ * Wraps a backup so that iterating its chunks throws a NodeError if the keys or state hash differ from the header.
+ * Checksums detect only later corruption; this check also detects a backup that was written wrongly.
  */
 export function withStateCheck({ header, chunks }: Backup, name: string): Backup {
   const { state } = header;

@@ -25,19 +25,19 @@ export interface Receiver {
   refusal(): string | undefined;
 }
 
-/** A read index, and both clocks when it was confirmed. */
+/** A read index, with the wall-clock time and log time at which it was confirmed. */
 export interface Barrier {
   readonly index: number;
   readonly wallMs: number;
   readonly logTimeMs: number;
-  /** The wall clock before the node asked for it. The index covers every write that was acknowledged by then. */
+  /** The wall-clock time just before the read index was requested. The index covers all writes acknowledged by then. */
   readonly askedMs: number;
 }
 
-/** Bytes to send, or a pause in ms; undefined: there is nothing yet. */
+/** The steps of a transfer. Each yields bytes to send, a pause in ms, or undefined to be polled again. */
 export type Steps<Result = void> = Generator<Uint8Array | number | undefined, Result>;
 
-/** Another attempt on this node would fail too. */
+/** A transfer error for which retrying on this node is pointless. */
 export class Unavailable extends NodeError {
   /** A machine-readable code, sent in the answer's `code` field. */
   readonly kind: string;
@@ -119,7 +119,7 @@ export abstract class FrameSender {
     return lineOf({ done: true, ...facts });
   }
 
-  /** Asks for a read index, and waits until the store is as far as `hasReached` demands. */
+  /** Requests a read index, and waits until `hasReached` returns true for it. */
   protected *catchUp(hasReached: (index: number) => boolean): Steps<Barrier> {
     const { replica } = this;
     const deadline = replica.now() + replica.options.requestTimeoutMs;
@@ -167,7 +167,7 @@ export abstract class FrameSender {
       else this.#timer = this.replica.env.timers.after(value ?? pollMs, this.#next);
     } catch (error) {
       if (!(error instanceof NodeError || error instanceof LogError)) throw error;
-      // The next attempt must not find the same damaged file.
+      // Take a new snapshot, so that a retry does not read the same corrupt file.
       if (error instanceof LogError && error.code === 'corrupt') this.replica.snapshots.take();
       if (error instanceof Unavailable) this.#fail(error.message, false, error.kind);
       else this.#fail(error.message, true);

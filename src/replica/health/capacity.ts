@@ -12,9 +12,9 @@
  *
  *     member  capacity of its store ─▶ leader  smallest of all voters ─▶ limit, in an entry
  *
- * Under a limit above 3 GiB, a member with arenas holds what these allow, whatever the data is. Its heap then bounds
- * only the resident bytes (src/store/resident.ts). All such heaps are equal, so the leader's own estimate sets their
- * limit. No operator can enlarge a heap, so that limit also rises again by itself.
+ * With a limit above 3 GiB, a member's capacity depends on the size of its arenas and not on the data. Its heap then
+ * bounds only the resident bytes (src/store/resident.ts). All such heaps are equal, so the leader's own estimate sets
+ * their limit. No operator can enlarge a heap, so that limit also rises again by itself.
  *
  * ## Invariants
  *
@@ -47,9 +47,7 @@ import { arenaLimit, inMiB } from './memory.js';
 
 /** From this share of the capacity on, the leader lowers the limit. */
 const lowerLimitAtShare = 0.9;
-/**
- * The leader leaves a limit that is above the capacity by less than this factor, because the estimate varies a little.
- */
+/** The memory limit may exceed the capacity by this factor before the leader lowers it, because estimates fluctuate. */
 const tolerance = 1.05;
 /** A smaller tolerance for the resident limit, because new values need the heap's spare memory too. */
 const residentTolerance = 1.01;
@@ -88,7 +86,9 @@ export class Capacity {
     return (store.stats().residentLimitBytes > 0 && this.arenaLimit) || Math.floor(store.capacity());
   }
 
-  /** Sets the limit that an operator asks for. Only a rise above what a heap holds can be refused. */
+  /**
+   * Returns the goal that sets an operator's memory limit. Only an increase beyond `HEAP_LIMIT_BYTES` can be refused.
+   */
   limitGoal(bytes: number): Goal {
     const { store } = this.#replica;
     return (members) => {
@@ -141,7 +141,7 @@ export class Capacity {
     }
   }
 
-  /** The leader lowers the limit if the smallest voter needs that, and keeps the reserve above the data. */
+  /** On the leader: lowers the memory limit to the smallest voter's capacity, keeping the reserve above the data. */
   #adjustLimit(logicalBytes: number, limitBytes: number): void {
     const { options, store, raft } = this.#replica;
     const { voters } = raft!.membership.membership;

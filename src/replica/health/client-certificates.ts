@@ -10,7 +10,7 @@ import { NODE_PREFIX } from '../../protocol/certificate-names.js';
 import { dayMs, warningPeriodMs } from './certificate-expiry.js';
 
 const scanEveryMs = 3_600_000;
-/** Further certificates get no warning until earlier ones are forgotten. */
+/** The maximum number of expiring certificates to track. Any beyond that get no warning. */
 const maxCertificates = 1_000;
 
 type Peer = Pick<Socket, 'remote' | 'encryption'>;
@@ -32,12 +32,12 @@ export class ClientCertificates {
     return this.#expiring.size;
   }
 
-  /** Warns once a day for each certificate. Nodes warn about their own. */
+  /** Warns, at most daily, if a client's certificate expires soon. Skips node certificates, which their nodes check. */
   check({ remote, encryption }: Peer): void {
     if (!encryption?.certificate) return;
     const { holder, uris, begins, expires } = encryption.certificate;
     const leftMs = expires - this.#clock.wall();
-    // Short-lived certificates are usually renewed when a third of their time is left.
+    // Warn only in the last quarter of the validity period, because renewal usually happens when a third is left.
     if (leftMs > Math.min(warningPeriodMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX)))
       return;
     const [name, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];

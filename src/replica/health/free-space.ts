@@ -40,7 +40,7 @@ const noSpace: EntrySpace = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with free space after its own disk has been full for this long. */
 const handOverAfterMs = 1_000;
-/** A leader that has handed over within this time first gives up sending old snapshots, which take space too. */
+/** If the leader has already handed over within this time, it first frees space by aborting old snapshot transfers. */
 const handOverAgainMs = 600_000;
 /** A member without free space is cut off after waiting this long for entries that the others have committed. */
 const cutOffAfterMs = 2_000;
@@ -125,9 +125,8 @@ export class ClusterSpace {
   }
 
   /**
-   * Handles another member's report. The leader answers with its own, because the member may not have known the leader
-   * when that was sent last. It answers only within its term, which has no second leader: two leaders would answer each
-   * other without end.
+   * Handles a member's free-space report. The leader replies with its own report, which the member may have missed. It
+   * replies only within its own term, because leaders of two terms would answer each other forever.
    */
   onSpaceNotice({ from, term, own, majority, freeSpace }: SpaceNotice): void {
     const isLeader = from === this.#leader;
@@ -151,8 +150,8 @@ export class ClusterSpace {
   }
 
   /**
-   * Hands over to a member that has free space. If that has happened before, the members may have equally small disks,
-   * and each is full because it sends a snapshot: they would pass the leadership around.
+   * Hands leadership to a member with free space. After a recent handover, tries to reclaim space first: if all disks
+   * are equally small, sending a snapshot fills each leader's disk, and leadership would rotate forever.
    */
   #handOver(now: number): void {
     const { consensus, log } = this.#replica;
@@ -242,8 +241,8 @@ export class ClusterSpace {
   }
 
   /**
-   * The largest entry that a majority has space for. A member without a link has no known state: it counts as full,
-   * unless every voter's last report says that it has free space.
+   * The largest entry that a majority has space for. A disconnected member counts as full, unless all voters last
+   * reported free space.
    */
   #majorityBytes(voters: readonly NodeId[], of: (freeSpace: EntrySpace) => number): number {
     const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));

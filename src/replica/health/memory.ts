@@ -11,8 +11,8 @@
  *     arenas, from 6 GiB on                     see there   `arenaBytes`
  *     threads of long requests                  the rest    `threadCount`, src/env/real-thread-main.ts
  *
- * The lower figures are for 256 MiB. The peaks are not reserved side by side, which would leave a small node no memory
- * for data. So threads, which may take most, end their request before the process runs out of memory.
+ * The lower figures are for 256 MiB. Not all peaks are reserved at once, because that would leave a small node no
+ * memory for data. So threads, which may take most, end their request before the process runs out of memory.
  */
 
 import { MIB } from '../../base/sizes.js';
@@ -33,7 +33,7 @@ const minHeapBytes = 64 * MIB;
 const largestHeapBytes = 3_998 * MIB;
 const safeLimitBytes = 2_048 * MIB;
 
-/** Maximum bytes for the store, of those that the process may use; undefined: as many as the store can address. */
+/** The store's heap size for a process with `memoryBytes`. Undefined means the largest heap that it can address. */
 export function heapBytes(memoryBytes: number | undefined): number | undefined {
   if (memoryBytes === undefined) return undefined;
   const bytes = Math.floor(Math.max(minHeapBytes, memoryBytes * (1 - overheadShare) - overheadBytes));
@@ -50,15 +50,15 @@ export function softHeapBytes(memoryBytes: number | undefined): number | undefin
 }
 
 /**
- * The highest memory limit of a store with arenas of this size; 0: they add nothing. A third of them is for garbage and
- * old versions.
+ * The highest memory limit that arenas of this size support, or 0 if the heap alone supports as much. A third of the
+ * arena space is left for garbage and old versions.
  */
 export function arenaLimit(bytes = 0): number {
   const limit = Math.floor((safeLimitBytes + (2 * bytes) / 3) / MIB) * MIB;
   return limit > HEAP_LIMIT_BYTES ? Math.min(limit, MAX_LIMIT_BYTES) : 0;
 }
 
-/** The memory left for arenas beside the largest heap. Neither returns memory, so they cannot share any. */
+/** The memory left for arenas after a maximum-size heap. Heap and arenas never release memory, so they cannot share. */
 export function arenaBytes(memoryBytes = 0): number {
   const bytes = Math.floor(memoryBytes * (1 - overheadShare) - overheadBytes - largestHeapBytes);
   return arenaLimit(bytes) > 0 ? bytes : 0;
@@ -76,7 +76,7 @@ function shareOf(
   return Math.floor(Math.min(Math.max(memoryBytes * share, minMiB * MIB), maxMiB * MIB));
 }
 
-/** Size of the ring of changes. The default comes out of `overheadBytes`, and holds the largest change. */
+/** The size of the change feed's ring buffer. The default is part of `overheadBytes`, and fits the largest change. */
 export const ringBytes = (options: NodeOptions): number => options.changeRingBytes ?? shareOf(options, 1 / 128, 2, 32);
 
 /** Bytes of entries that the log keeps in memory after they are written. */
@@ -85,7 +85,7 @@ export const logCacheBytes = (options: MemoryOptions): number => shareOf(options
 /** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
 export function clientPoolBytes(options: MemoryOptions) {
   const { memoryBytes = Number.POSITIVE_INFINITY } = options;
-  // A share of what the program and a thread leave, because the allocator keeps the peak of each.
+  // Subtract the memory of the program and one worker thread first, because the allocator retains their peak usage.
   const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
   return {
     http_bodies: shareOf(options, 1 / 64, 4, 128),
@@ -97,7 +97,7 @@ export function clientPoolBytes(options: MemoryOptions) {
     messages: 4 * MIB,
     long_messages: longBytes,
     long_replies: longBytes,
-    // One client holds up to 5 MiB of these, and must not fill the pool.
+    // One client can hold up to 5 MiB of medium replies, so the pool must be larger than that.
     medium_replies: shareOf(options, 1 / 64, 8, 64),
     replies: shareOf(options, 1 / 20, 24, 128),
   };
@@ -106,16 +106,16 @@ export function clientPoolBytes(options: MemoryOptions) {
 /** Threads for long requests: one for each 256 MiB. */
 export const threadCount = (options: MemoryOptions): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
 
-/** Whether a thread may begin beside another. Each takes some 80 MiB with its garbage, even for a modest request. */
+/** Whether there is memory for one more worker thread. Each needs about 80 MiB, even for a modest request. */
 export const fitsAnotherThread = (
   { memoryBytes = Number.POSITIVE_INFINITY }: MemoryOptions,
   residentBytes = 0,
 ): boolean => memoryBytes - residentBytes >= 192 * MIB;
 
-/** Bytes of objects and buffers that may arise from one full garbage collection to the next. */
+/** The bytes of objects and buffers that may be allocated between two full garbage collections. */
 export const garbageBytes = (options: MemoryOptions): number => shareOf(options, 1 / 20, 24, 64);
 
-/** A memory limit that fits into this memory whatever the data is; undefined: the memory does not bound the heap. */
+/** A memory limit that is safe for any data in `memoryBytes`. Undefined if that memory allows a maximum-size heap. */
 export function fittingLimit(memoryBytes: number | undefined): number | undefined {
   const heap = heapBytes(memoryBytes);
   return heap === undefined ? undefined : Math.floor((heap * safeLimitBytes) / largestHeapBytes / MIB) * MIB;

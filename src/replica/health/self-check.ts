@@ -16,14 +16,14 @@ import type { Replica } from '../replica.js';
 
 /** Entries between two comparisons. */
 const interval = 1_024;
-/** Comparisons that a node remembers, for itself or members that are far behind. */
+/** The number of checkpoints whose hashes are kept, so that lagging nodes can still be compared. */
 const maxIndexes = 64;
 
 export class SelfCheck {
   readonly #replica: Replica;
   /** Index of an entry → each member's hash of the state after it. */
   readonly #hashes = new Map<number, Map<NodeId, string>>();
-  /** Entries whose difference the log has reported. */
+  /** The checkpoint indexes for which a hash mismatch has already been logged. */
   readonly #reported = new Set<number>();
   #lastCheckedIndex = 0;
 
@@ -78,7 +78,7 @@ export class SelfCheck {
   #compareHashes(index: number, hashes: Map<NodeId, string>): void {
     const voters = this.#replica.consensus.membership?.voters ?? [];
     const own = hashes.get(this.#replica.id);
-    // A node in a wrong state applies nothing and has no newer hash. The others' hashes tell it which members to ask.
+    // A diverged node stops applying, so it has no new hash. It uses its peers' hashes to pick a snapshot source.
     const wrong = this.#replica.snapshots.hasDiverged;
     if (!wrong && !this.#differs(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);

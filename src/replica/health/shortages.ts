@@ -12,7 +12,7 @@ import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../p
 import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
 
-/** A refusal counts for this long, unless space is freed first (for memory, `freedShare` of the limit). */
+/** A rejected write marks a shortage for this long, unless space is freed (for memory, `freedShare` of the limit). */
 const refusalMs = 60_000;
 const freedShare = 0.01;
 /** With this much free space any entry fits, so an error has another cause, such as the node's buffers. */
@@ -25,7 +25,7 @@ class Refusals {
   #freeBytes = Number.POSITIVE_INFINITY;
   #lastRefusal: { readonly atMs: number; readonly freeBytes: number } | undefined;
 
-  /** Whether a write was refused lately, with as much free space as there is now, or up to `slackBytes` less. */
+  /** Whether a write was rejected recently, and free space has not grown by more than `slackBytes` since. */
   areOngoing(count: number, freeBytes: number, slackBytes: number, now: number): boolean {
     // Space may have been freed between the refusal and this call.
     if (count > this.#count) this.#lastRefusal = { atMs: now, freeBytes: Math.min(freeBytes, this.#freeBytes) };
@@ -56,7 +56,7 @@ export class Shortages {
     const left = limitBytes - bytes;
     const lacksMemory = this.#memory.refusals.areOngoing(count('out-of-memory'), left, freedShare * limitBytes, now);
     const lacksDisk = this.#disks.refusals.areOngoing(count('disk-full'), entryBytes, 0, now) && !freeSpace.isCutOff;
-    // One write that takes half the limit is no sign of a shortage.
+    // Ignore rejections while half the limit is free: one oversized write does not indicate a shortage.
     const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
     return {
       memory: this.#replica.application.evictingHelps ? 'ok' : isFull ? 'full' : memoryLevelOf(bytes, limitBytes),

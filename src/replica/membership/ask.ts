@@ -25,8 +25,8 @@ export type Answer =
   | { readonly kind: 'unreachable'; readonly reason: string; readonly isUnresponsive?: boolean };
 
 /**
- * Calls `done` once, and never before this function returns. The function that it returns cancels the question; `done`
- * is not called after that.
+ * Sends one request to a node, and calls `done` once, asynchronously. Returns a function that cancels the request and
+ * the callback.
  */
 export function askNode(
   env: Pick<Env, 'network' | 'timers'>,

@@ -82,8 +82,8 @@ export class FirstStart {
       return this.#host.roster.validateHello(hello);
     }
     if (this.#choice.joining) {
-      // This node may be an initial member that crashed before it had the record. The others may need its vote to admit
-      // nodes.
+      // This node may be an initial member that crashed before it stored the bootstrap record. Adopt the record,
+      // because the other members may need this node's vote.
       if (hello.bootstrap && this.#isInitialMember(hello.bootstrap)) return this.#adopt(hello.bootstrap, hello);
       if (hello.bootstrap) this.#choice.onMemberSeen(hello.address);
       return refuseForNow(`node ${this.#host.options.id} has asked to join the cluster, and waits for the answer`);
@@ -93,8 +93,8 @@ export class FirstStart {
   }
 
   /**
-   * Whether the record lists this data directory, and the directory never had the record. A directory that had it and
-   * lost it may have been removed since.
+   * Whether the bootstrap record lists this data directory. False for a damaged directory, which may have had the
+   * record before and been removed from the cluster since.
    */
   #isInitialMember({ members }: BootstrapRecord): boolean {
     const { options, log } = this.#host;

@@ -11,7 +11,7 @@ import { NODE_PREFIX, nodeUri } from '../../protocol/certificate-names.js';
 import type { NodeId } from '../../raft/types.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 
-/** Returns why the node refuses a peer that says it is node `id`. `address`: where the cluster knows that node. */
+/** Checks the certificate of a peer that claims to be node `id`, recorded at `address`. Returns any refusal. */
 export function validateCertificate(
   tls: Tls | undefined,
   encryption: Encryption | undefined,
@@ -26,7 +26,7 @@ export function validateCertificate(
   return fault === undefined ? undefined : refuse(fault);
 }
 
-/** Returns why this cannot be a node at `address`, whatever its id. */
+/** Returns why a certificate is not valid for any node at `address`, or undefined if it is valid. */
 export const nodeCertificateProblem = (encryption: Encryption | undefined, address: string): string | undefined =>
   encryption && certificateProblem(encryption, NODE_PREFIX, address);
 

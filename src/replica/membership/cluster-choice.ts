@@ -47,15 +47,15 @@ const bootstrapAloneAfterMs = 1_000;
  */
 const newClusterPeriodMs = 600_000;
 /**
- * How long a node without `--join` and `--peers` waits for such members before it asks the default first node, which
- * may belong to another cluster.
+ * How long a node without `--join` and `--peers` waits to be claimed by a cluster before it asks the default first
+ * node, which may belong to another cluster.
  */
 const implicitJoinAfterMs = 700;
 /** The node gives up if the default first node has not answered after this time. */
 const implicitJoinMs = 10_000;
 
 export class ClusterChoice {
-  /** Resolves when a cluster has admitted this node; immediately if it does not ask for that. */
+  /** Resolves when a cluster has admitted this node, or immediately if the node is not joining. */
   readonly settled: Promise<void>;
   readonly firstStart: FirstStart;
   /** Finds out whether other clusters list this node. */
@@ -111,7 +111,7 @@ export class ClusterChoice {
     if (claim.length > 0) {
       const hint = `for a new cluster, start it with another data folder than ${dataDir}`;
       log('info', `a cluster knows this node, and has not let it in yet; ${hint}`, { event: 'join.pending' });
-      // A note by an earlier version does not contain the cluster's id.
+      // Notes written by earlier releases do not contain the cluster id.
       const cluster = notes.find((line) => !isAddress(line));
       this.join(claim, cluster);
     } else if (join) this.join(join);
@@ -133,7 +133,7 @@ export class ClusterChoice {
       log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one', {
         event: 'cluster.of-two',
       });
-    // A node that was started with --join would wait for this one.
+    // Warn against --join: such a node would wait for this one to bootstrap, while this one waits for it.
     const how = 'each is to be started with the same --peers, and none with --join';
     log('info', `waits for all of ${formatPeers(others)} before the cluster begins; ${how}`, {
       event: 'cluster.awaiting-founders',
@@ -147,10 +147,7 @@ export class ClusterChoice {
     this.#scheduleEndOfNewPeriod();
   }
 
-  /**
-   * Deletes the note `beganNote` after the node has served for `newClusterPeriodMs` without a break; restarts do not
-   * count.
-   */
+  /** Deletes the `began` note once the node has run for `newClusterPeriodMs` without a restart. */
   #scheduleEndOfNewPeriod(): void {
     if (this.#beganNote.read().length === 0) return;
     this.#newTimer = this.#host.env.timers.after(newClusterPeriodMs, () => this.#beganNote.write([]));
@@ -230,16 +227,15 @@ export class ClusterChoice {
   }
 
   /**
-   * Called when the cluster whose leader is at `address` lists this node, which belongs to another cluster. Most likely
-   * it was started before the others, with another directory than the one they know, and bootstrapped a cluster of its
-   * own.
+   * Called when a different cluster, whose leader is at `address`, lists this node. Most likely this node was started
+   * first with the wrong data directory, and bootstrapped its own cluster.
    */
   onListedElsewhere(address: string, cluster: string): void {
     const { env, options, log, store, roster, replica } = this.#host;
     const { id, dataDir, peers } = options;
-    // Invited and removed nodes stay in the record until it is full, so a single entry means there never was another.
+    // Invited and removed nodes stay in the member list, so a single entry means that this node was always alone.
     const isAlone = roster.members.length === 1;
-    // Only a store that has applied the whole log shows whether anything was written. After a start it has not.
+    // Wait until the whole log is applied, because only then does the store show whether anything was written.
     const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());
     // A restored node that does not serve yet stops by itself, and leaves no note.
     if (!isReady || log.damaged || this.rejoining.refusesClients) return;
@@ -278,7 +274,7 @@ export class ClusterChoice {
     this.fail(new StrayClusterError(`${known}, and nothing was written to this one: ${then}`));
   }
 
-  /** Stops this node, which was removed or replaced by another data directory (`taken`). `source` reported that. */
+  /** Stops this node after `source` reported its removal. `taken` is true if another data directory replaced it. */
   onRemoved(taken: boolean, source: string): void {
     this.fail(notMemberError(this.#host.options, taken, source));
   }

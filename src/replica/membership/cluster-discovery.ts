@@ -13,7 +13,7 @@
  *   could have admitted the new members, so its directory is a copy from before that, and writes that it acknowledged
  *   now would be lost. It stops, and refuses to start until an operator decides (notes.ts).
  * - A member meets a cluster that was restored or recovered from its own (lineage.ts). It stops in the same way,
- *   because the old members could otherwise serve beside that one.
+ *   because the old members could otherwise serve alongside the restored cluster.
  * - A member refuses another member. The refused one may have been removed without learning of it, because the leader
  *   sends no log to removed nodes.
  *
@@ -230,7 +230,7 @@ export class ClusterDiscovery {
         this.#stopOldCopy(address, status.members);
         return;
       }
-      // A record that is not committed, or is older than this node's own, proves nothing yet.
+      // Keep asking if the peer's member list is uncommitted or older than ours, because it proves nothing yet.
       const isOpen = !isOther && (!status?.committed || status.asOf < roster.asOf);
       // Keep asking: another cluster at a member's address may yet turn out to be this cluster's successor.
       if (isOpen || (isOther && roster.peers.some((peer) => peer.address === address))) {
@@ -242,12 +242,12 @@ export class ClusterDiscovery {
     });
   }
 
-  /** Stops this node if the one at `address` is a voter of a cluster that has succeeded this node's. */
+  /** Stops this node if the node at `address` is a voter in a cluster that was restored from this node's cluster. */
   #stopsForSuccessor(address: string, { id: other, cluster, members, tentative }: ClusterStatus): boolean {
     const { env, options, log } = this.#host;
     const { id, dataDir } = options;
     if (!cluster || !isSuccessorOf(cluster, toHex(log.bootstrap!.clusterId))) return false;
-    // A learner does not know whether its cluster is still tentative.
+    // Trust only voters, because a learner does not know whether its cluster is still tentative.
     if (tentative || !members.some((member) => member.id === other && member.kind === 'voter')) return false;
     if (ignoredConflicts(env.disk, dataDir).includes(cluster)) return false;
     const fact = `the cluster of the node at ${address} (${cluster}) was restored or recovered from this one`;
@@ -261,7 +261,8 @@ export class ClusterDiscovery {
   /**
    * Whether the other nodes list voters that only this node can have admitted, which means that its directory is an old
    * copy. An uncommitted record may never take effect. But each new voter was a learner first, by a committed entry,
-   * so a voter that is missing from this node's record is proof even then, unless that may have dropped former members.
+   * so a voter that is missing from this node's record is proof even then, unless this node's record was full and
+   * dropped former members.
    */
   #isOldCopy({ asOf, committed, members }: ClusterStatus): boolean {
     const { log, roster, options, env } = this.#host;
@@ -303,8 +304,8 @@ export class ClusterDiscovery {
   }
 
   /**
-   * Counts the voters, for a node whose own record may date from before there were three. Uses the newest committed
-   * record among the members that have a leader; 0 if none answers.
+   * Asks the peers how many voters there are, because this node's member list may be outdated. Reports the newest
+   * committed count among peers that have a leader, or 0 if none answers.
    */
   countVoters(done: (voters: number) => void): void {
     const { roster, log, moves } = this.#host;

@@ -40,12 +40,12 @@ export class Incarnations {
     this.#warnOnDiskError(() => this.#read());
   }
 
-  /** `identity` is the data directory's identity in hexadecimal. */
+  /** Returns the newest known incarnation of the data directory with this hexadecimal identity. */
   get(identity: string): Incarnation | undefined {
     return this.#seen.get(identity);
   }
 
-  /** Durable when this returns, unless the disk fails. */
+  /** Records an incarnation. It is durable when this returns, unless the disk fails. */
   set(identity: string, incarnation: Incarnation): void {
     this.#seen.set(identity, incarnation);
     for (const first of this.#seen.keys()) {

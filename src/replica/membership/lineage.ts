@@ -1,6 +1,6 @@
 /**
- * The id of a cluster that was restored or recovered says which cluster it comes from. So every member, also one that
- * joins later or runs an earlier release, shows an old member that its cluster has been succeeded.
+ * The id of a cluster that was restored or recovered says which cluster it comes from. So a member of the old cluster
+ * can tell from any member of the new one, on any release, that its cluster has been replaced.
  *
  * ```
  *  0  6 B  random
@@ -18,12 +18,12 @@ const nameOf = (cluster: string): string => cluster.slice(0, 10);
 const parentOf = (cluster: string): string => cluster.slice(12, 22);
 const grandparentOf = (cluster: string): string => cluster.slice(22);
 
-/** A new id for a cluster that is made of the data of `cluster`. */
+/** Generates the id for a cluster that is restored or recovered from `cluster`. */
 export function successorId(cluster: string, random: Random): string {
   return toHex(random.bytes(6)) + nameOf(cluster) + parentOf(cluster);
 }
 
-/** Whether `cluster` was made of the data of `earlier`, directly or through one cluster in between. */
+/** Whether `cluster` was restored or recovered from `earlier`, directly or through one intermediate cluster. */
 export function isSuccessorOf(cluster: string, earlier: string): boolean {
   return [parentOf(cluster), grandparentOf(cluster)].includes(nameOf(earlier));
 }

@@ -62,11 +62,13 @@ export const MembersOffset = { format: 0, count: 2, members: 4 } as const;
 export const MemberOffset = { id: 0, kind: 2, reserved: 3, addressLength: 4, identity: 6, address: 22 } as const;
 const MEMBERS_FORMAT = 1;
 const IDENTITY_BYTES = 16;
-/** The record must also fit into the metadata of a snapshot. */
+/** The maximum size of the members record, which must also fit into a snapshot's metadata. */
 export const maxRecordBytes = 60_000;
 const noIdentity = new Uint8Array(IDENTITY_BYTES);
 
-/** The address of a restored node until its first change of the members records the real one. No name server has it. */
+/**
+ * An unresolvable placeholder for a restored node's address, until its first membership change records the real one.
+ */
 export const pendingAddress = 'address-pending.invalid:1';
 
 export function isVoter({ kind }: Member): boolean {
@@ -145,9 +147,9 @@ export function membershipOf(members: Members): Membership {
 }
 
 /**
- * The membership for the Raft of the node with this id and directory. If the record lists another directory under its
- * id, that member is a different node, and this one has no vote. Raft needs at least one voter: if no other is left, a
- * stand-in id that is not this node's takes its place, so that this node never elects itself.
+ * Returns the Raft membership as seen by the node with this id and data directory. If the record lists another
+ * directory under its id, that member is a different node, and this one has no vote. Raft needs at least one voter: if
+ * no other is left, a stand-in id that is not this node's takes its place, so that this node never elects itself.
  */
 export function membershipFor(members: Members, id: number, identity: Uint8Array): Membership {
   const others = members.filter((member) => member.id !== id || equalBytes(member.identity, identity));
@@ -238,8 +240,8 @@ export function afterJointChange(members: Members): Members {
 }
 
 /**
- * Drops as few removed members as the record needs to fit, and the oldest first. The record has no dates. `recent` has
- * the ids whose removal this node has seen, in that order; the others are older, and of those the lowest id goes first.
+ * Drops the oldest removed members until the record fits. The record has no dates, so `recent` lists the removals that
+ * this node has seen, in order. All other removed members count as older, and are dropped lowest id first.
  */
 export function trimmedToFit(members: Members, recent: readonly number[]): Members {
   let excess = formatMembers(members).length - maxRecordBytes;
@@ -255,8 +257,8 @@ export function trimmedToFit(members: Members, recent: readonly number[]): Membe
 }
 
 /**
- * Whether a record lists every node that has ever been a member. `trimmedToFit` leaves a full record, which has more
- * than 60 members even if each address has 300 characters of three bytes, and nothing else lowers their number.
+ * Whether a record still lists all former members. A record that `trimmedToFit` has trimmed always has more than 60
+ * members, even with the longest addresses (300 three-byte characters), and records never shrink otherwise.
  */
 export const listsAllFormer = (members: Members): boolean => members.length <= 60;
 

@@ -3,9 +3,10 @@
  *
  * ## Concept
  *
- * A member is its directory, not its address. The hello of a moved node says so. A peer that accepts it dials the new
- * address from then on, and the leader records the addresses of all moved nodes that it has reached, in one entry
- * (changes.ts). Neither the record nor the entry has a new format, so older versions follow the record.
+ * A member is identified by its data directory, not its address. A moved node announces the move in its hello. A peer
+ * that accepts it dials the new address from then on, and the leader records the addresses of all moved nodes that it
+ * has reached, in one entry (changes.ts). Neither the record nor the entry has a new format, so older versions follow
+ * the record.
  *
  * A copy of a directory has the identity of its original, and the original may still run. So accepting a moved node
  * *fences* the process at the old address.
@@ -40,7 +41,7 @@ export const isMoved = ({ movedAt, starts }: Hello): boolean => movedAt === star
 export class Moves {
   readonly #host: ReplicaHost;
   readonly #sightings = new Map<number, Sighting>();
-  /** For the identity of each directory that has moved, the address that it left, and at which of its starts. */
+  /** Maps each moved data directory's identity to its former address, and its start count at the time of the move. */
   readonly #formerAddresses = new Map<string, { readonly address: string; readonly movedAt: number }>();
   readonly #leftNote: RetriedNote;
   /** The start count at this node's last move, for its hello; 0 if it has never moved. */
@@ -62,7 +63,9 @@ export class Moves {
     return member && takesPart(member) && equalBytes(member.identity, identity) ? member : undefined;
   }
 
-  /** Refuses a process that has the directory of a member, but is not that member. */
+  /**
+   * Refuses a peer that uses a member's data directory identity but is a copy, or the process left behind by a move.
+   */
   validateHello(hello: Hello): Refusal | undefined {
     const { id, address, identity, starts, movedAt = 0 } = hello;
     const member = this.#memberOf(hello);
@@ -115,7 +118,7 @@ export class Moves {
     return this.#sightings.has(id);
   }
 
-  /** Where to dial these peers. Leaves out one whose address another member has taken: it cannot be there. */
+  /** Returns the addresses at which to dial these peers. Omits a peer whose address another member has taken over. */
   locate(peers: readonly PeerAddress[]): PeerAddress[] {
     const { options, roster, address: own } = this.#host;
     const seen = new Map<number, string>();
@@ -128,7 +131,7 @@ export class Moves {
     });
   }
 
-  /** The moved members that this node has reached, itself included, whose address the record lacks. */
+  /** The reachable moved members, including this node, whose new addresses are not yet in the members record. */
   get unrecorded(): PeerAddress[] {
     const { options, address, links, roster } = this.#host;
     const moved: PeerAddress[] = links.up.filter((hello) => isMoved(hello) && this.#memberOf(hello));

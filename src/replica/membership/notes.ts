@@ -75,7 +75,7 @@ export class RetriedNote {
 
   write(lines: readonly string[]): void {
     const { env, options } = this.#host;
-    // The copy identifies this attempt, so that a later write cancels its retry.
+    // Copy the lines, so that the retry can tell by array identity whether a later write has superseded it.
     const pending = writeNote(env.disk, options.dataDir, this.#name, lines) ? undefined : [...lines];
     this.#pending = pending;
     if (pending)

@@ -51,7 +51,7 @@ export function isRequest({ type }: PeerMessage): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'vote' || isSnapshot;
 }
 
-/** A node remembers the order of this many removals, which is more than a record holds. */
+/** The number of removals whose order is remembered. It exceeds the capacity of the members record. */
 const maxRemovals = 2_500;
 /** How long a removed member stays linked, so that it can learn of its removal. */
 const leaveMs = 3_000;
@@ -121,18 +121,18 @@ function membersIn(store: Store): Members | undefined {
 export class Roster {
   readonly #host: ReplicaHost;
   readonly #settings: readonly MembersEntry[];
-  /** The record in force. It includes invited and removed nodes. */
+  /** The current member list, including invited and removed nodes. */
   members: Members;
   /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
   index = 0;
-  /** Index of the entry that set the newest record which no leader can overwrite. */
+  /** The log index of the newest member list that no leader can overwrite any more. */
   #settledIndex: number;
   hasLearners = false;
   /** The ids of the members that have left since this node started, the latest last. */
   removals: readonly NodeId[] = [];
   /** The snapshot that was installed last. The store may not have loaded it yet. */
   #snapshot: MembersEntry | undefined;
-  /** The record in force, or an earlier one in the log, lists this node. */
+  /** Whether the current or an earlier member list in the log includes this node. */
   #wasMember = false;
   /** Members that were removed a moment ago, each with the timer that ends its link. */
   readonly #leavers = new Map<Member, Timer>();
@@ -163,8 +163,8 @@ export class Roster {
   }
 
   /**
-   * The index up to which this node knows the record to be the newest, for comparison with other nodes. Where no entry
-   * in the log set the record, that is the last entry of the snapshot.
+   * The log index of the current member list, for comparison with other nodes. If no entry in the log has set the list,
+   * this is the snapshot's last index.
    */
   get asOf(): number {
     return this.index > 0 ? this.index : (this.#host.log.snapshot?.index ?? 0);
@@ -195,7 +195,7 @@ export class Roster {
     return lists(members, { id: options.id, identity: log.dataDir.identity });
   }
 
-  /** A snapshot from another member replaces the log up to `index`. Returns the membership that Raft must use. */
+  /** Called when a received snapshot replaces the log up to `index`. Returns the membership that Raft must use. */
   installed(index: number, members: Members): Membership {
     this.#snapshot = { index, members };
     return this.#membershipOf(members);
@@ -247,7 +247,7 @@ export class Roster {
 
   #read(index: number): Members {
     const { log } = this.#host;
-    // For entries in an installed snapshot, its own record is the source: the store may be empty while it loads.
+    // If an installed snapshot covers the entry, use the snapshot's member list, as the store may still be loading.
     if (this.#snapshot && index <= this.#snapshot.index) return this.#snapshot.members;
     if (index === 0 || index < log.firstIndex()) return this.applied;
     const entry = log.entries(index, index, 1)[0];
@@ -296,7 +296,7 @@ export class Roster {
     return this.#strangers.size > 0 && this.#strangers.has(id);
   }
 
-  /** Returns undefined to accept the peer, or the refusal to send it. This node belongs to a cluster. */
+  /** Validates a hello once this node belongs to a cluster. Returns undefined to accept the peer, or a refusal. */
   validateHello(hello: Hello): Refusal | undefined {
     const { id, bootstrap } = hello;
     if (bootstrap && this.#bootstrap && !equalBytes(bootstrap.clusterId, this.#bootstrap.clusterId))
@@ -322,8 +322,8 @@ export class Roster {
   }
 
   /**
-   * Whether the peer's record may be newer than the one in force. A lower index does not rule that out while the record
-   * in force may be one that a deposed leader appended: other entries may have taken its place and those before it.
+   * Whether the peer's member list may be newer than ours. Even a lower index may be newer while ours is uncommitted,
+   * because a deposed leader may have appended our entry, and a later leader overwritten it.
    */
   #mayHaveNewerRecord({ identity, members }: Hello): boolean {
     if (members > this.asOf) return true;
@@ -334,8 +334,8 @@ export class Roster {
   }
 
   /**
-   * Whether the cluster may have admitted the peer a moment ago, by an entry that this node does not have yet. So it is
-   * with nodes that join at the same moment: at least one of them has received no log yet, or only part of it.
+   * Whether the cluster may have admitted the peer a moment ago, by an entry that this node does not have yet. This
+   * happens with nodes that join at the same moment: at least one of them has received no log yet, or only part of it.
    */
   #mayBeNew({ id, bootstrap, members }: Hello): boolean {
     const isBehind = members === 0 || this.own === undefined || this.own.kind === Kind.learner;

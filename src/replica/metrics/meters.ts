@@ -108,7 +108,7 @@ export class Meters {
     this.leaderChanges++;
   }
 
-  /** Counts the reply if it is an error. A rejection is for the caller to handle. */
+  /** Counts the reply if it is an error. A rejected promise is left to the caller. */
   readonly recordReply = (reply: string | Promise<string>): void => {
     if (typeof reply !== 'string') {
       reply.then(this.recordReply, () => {});

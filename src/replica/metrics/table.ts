@@ -37,7 +37,7 @@ export interface MetricRow {
   readonly read: Read<Figure>;
 }
 
-/** As in Prometheus, the name of a counter ends in `_total`. */
+/** Defines a metric. As in Prometheus, it is a counter if its name ends in `_total`, and otherwise a gauge. */
 const metric = (name: string, help: string, read: Read<number>): MetricRow => ({
   name: `distributed_${name}`,
   type: name.endsWith('_total') ? 'counter' : 'gauge',

@@ -33,13 +33,13 @@ export interface RestoreOptions extends SuccessorOptions {
 
 export interface Restored {
   readonly header: BackupHeader;
-  /** The memory limit of the new cluster, which is lower than that of the backup if this machine needs that. */
+  /** The new cluster's memory limit. It is lower than the backup's if this machine has too little memory. */
   readonly limitBytes: number;
-  /** Undefined if this call only completed an interrupted restore of the same backup. */
+  /** The new cluster, or undefined if this call only completed an interrupted restore of the same backup. */
   readonly successor: Successor | undefined;
 }
 
-/** Rejects with NodeError, or as `open` does. The directory is not touched before the whole backup has proved good. */
+/** Restores a backup, verifying all of it before touching the directory. Rejects with NodeError or `open`'s error. */
 export async function restoreBackup(env: Env, options: RestoreOptions): Promise<Restored> {
   const { disk } = env;
   const { dataDir, id } = options;
@@ -75,7 +75,7 @@ function isRestoreOf(disk: Disk, { dataDir, id }: RestoreOptions, { state }: Bac
   return kind === 'backup' && stateHash === state.stateHash && readMeta(disk, dataDir, crc32c)?.nodeId === id;
 }
 
-/** Loads the backup as a node will: that checks every record and the state hash, and that the data fits. */
+/** Loads the backup into a store, which verifies every record and the state hash, and that the data fits in memory. */
 async function load(env: Env, options: RestoreOptions): Promise<{ header: BackupHeader; store: Store }> {
   const { memoryBytes } = options;
   const { header, chunks, name, share, store: filled } = await options.open();
@@ -101,8 +101,8 @@ async function load(env: Env, options: RestoreOptions): Promise<{ header: Backup
 }
 
 /**
- * A limit that does not fit this machine is lowered, as for any new cluster. Not below the data: then the node finds
- * out how much of such data it can hold (capacity.ts).
+ * Chooses the restored cluster's memory limit. It is lowered to fit this machine, but never below the size of the data.
+ * In that case the running node adjusts it later (capacity.ts).
  */
 function limitFor({ state }: BackupHeader, { memoryBytes }: RestoreOptions): number {
   const fits = fittingLimit(memoryBytes) ?? (memoryBytes && (arenaLimit(arenaBytes(memoryBytes)) || HEAP_LIMIT_BYTES));

@@ -1,6 +1,6 @@
 /**
- * A snapshot of a store with other system records, at a later revision and log time (docs/internals/formats.md,
- * "Snapshot").
+ * Produces a modified snapshot of a store, with replaced system records and a later revision and log time
+ * (docs/internals/formats.md, "Snapshot").
  *
  * A load checks keys, logical bytes and state hash against the records, and a snapshot file names them before its
  * content. So the store is read twice: once to compute them, and once for the content.
@@ -21,7 +21,7 @@ import {
 import type { Store } from '../../store/store.js';
 import { logicalSize } from '../../store/store.js';
 
-/** `kind` defaults to a system record. */
+/** A record to add to the snapshot. `kind` defaults to a system record. */
 export type AddedRecord = readonly [key: string, value: Uint8Array, kind?: number];
 
 interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitBytes'> {
@@ -37,7 +37,7 @@ interface Rewritten {
   readonly chunks: Iterable<Uint8Array>;
 }
 
-/** The store must not change until `chunks` has been read. */
+/** Returns the store's snapshot with `changes` applied. The store must not change until `chunks` has been read. */
 export function rewrite(store: Store, changes: Changes): Rewritten {
   const { revision, logTimeMs, limitBytes } = changes;
   const old = store.snapshotBegin();

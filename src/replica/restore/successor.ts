@@ -6,8 +6,8 @@
  * - *Members.* The only one is this directory, at no address yet. No address of the old cluster is left to dial.
  * - *Origins.* Those of the old directories are removed. The new directory gets one, because a cluster of one without
  *   an origin counts as never written to, and yields to any cluster that lists its node (cluster-choice.ts).
- * - *Revision.* The highest one that the old cluster gave is unknown, and two restores of one file must not give the
- *   same ones. So they go on from the microseconds since 2025, which no cluster catches up with.
+ * - *Revision.* The old cluster's highest revision is unknown, and two restores of one file must not reuse revisions.
+ *   So revisions restart at the number of microseconds since 2025, which grows faster than any cluster writes.
  * - *Log time.* It advances by the time since the state's date, so that old locks and sessions do not come back.
  *
  * Invariant: after a crash at any point, the directory has its old content or the whole new one (replacement.ts).
@@ -45,7 +45,7 @@ export interface SuccessorOptions {
   readonly log?: NodeLog;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
-  /** Creates another store than the kernel, in tests. */
+  /** Lets tests use a store other than the Wasm kernel. */
   readonly makeStore?: (options: StoreOptions) => Store;
 }
 
@@ -60,7 +60,7 @@ export interface Source {
   readonly id: number;
   /** The memory limit of the new cluster; by default that of the state. */
   readonly limitBytes?: number;
-  /** Only for the simulation of an old cluster. */
+  /** Overrides the initial counters. Used only to simulate a long-running cluster. */
   readonly start?: Start;
 }
 
@@ -69,7 +69,7 @@ interface Start {
   readonly index: number;
   readonly term: number;
   readonly revision: number;
-  /** The sequence number in the new data directory's origin record, for start 0. */
+  /** The initial sequence number in the new data directory's origin record. */
   readonly sequence: number;
   readonly records: readonly AddedRecord[];
   /** The data version that `records` set. */
@@ -85,7 +85,7 @@ export interface Successor {
   readonly kept: string;
 }
 
-/** A store to load the old state into. It seals no entry. */
+/** Creates an empty store for loading the old state. The store never creates log entries. */
 export function emptyStore({ random }: Env, { memoryBytes, makeStore }: Omit<SuccessorOptions, 'dataDir'>): Store {
   const origin = { identity: random.bytes(16), starts: 0, nonce: 0 };
   const arenas = { bytes: arenaBytes(memoryBytes) };
@@ -93,7 +93,7 @@ export function emptyStore({ random }: Env, { memoryBytes, makeStore }: Omit<Suc
   return makeStore?.(options) ?? new WasmStore(options);
 }
 
-/** The first revision of a new cluster. Throws NodeError if the clock is too early for a state. */
+/** Returns a restored cluster's first revision. Throws NodeError if the clock is behind the state being restored. */
 export function firstRevision(nowMs: number, revision: number, dateMs: number): number {
   const first = (nowMs - EPOCH_MS) * 1_000;
   if (nowMs >= dateMs && first > revision && first < 2 ** 52) return first;
@@ -179,7 +179,7 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
     adds: [
       [MEMBERS_KEY, formatMembers(members)],
       [LIMIT_KEY, new Uint8Array(BigUint64Array.of(BigInt(limit)).buffer)],
-      // Start 0, which is before the node's first.
+      // Use start count 0, so that the node's first real start counts as newer.
       [originKey(identity), new Uint8Array(BigUint64Array.of(0n, BigInt(start?.sequence ?? 0)).buffer)],
       ...(start?.records ?? []),
     ],

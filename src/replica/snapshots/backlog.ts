@@ -11,7 +11,7 @@ const coolDownMs = 60_000;
 
 export class Backlog {
   readonly #replica: Replica;
-  /** The replay is of the entries after `#from`, up to `#to`. */
+  /** The entries to replay have indexes in (`#from`, `#to`]. */
   readonly #from: number;
   readonly #to: number;
   #progress: LoadProgress | undefined;

@@ -3,8 +3,8 @@
  *
  * `diverged-<index>.state` in the data directory: a line of JSON with the snapshot's state, then the entries of a
  * snapshot one after another (docs/internals/formats.md, "Snapshot"). The node keeps the newest two files. Nothing
- * depends on them: they are not synced. The node removes none to gain space, so it writes one only if the disk then
- * still has space for the snapshot that repairs the state.
+ * depends on them: they are not synced. The node never deletes them to free space, so it writes a file only if the disk
+ * then still has space for the snapshot that repairs the state.
  */
 
 import { catchDiskError } from '../../env/disk-errors.js';
@@ -28,7 +28,7 @@ export async function saveState({ env, store, options }: Replica, isStopped: () 
   const path = `${directory}/diverged-${state.applied}.state`;
   let file: DiskFile | undefined;
   try {
-    // The logical bytes are the most that the evidence can take, and about what the snapshot takes.
+    // Require space for both the evidence file and the repair snapshot. Each takes at most about the logical bytes.
     if (disk.free(directory) < 2 * state.logicalBytes)
       throw new DiskError('full', `${directory} has no space for it beside the snapshot that repairs the state`);
     removeOlder(disk, directory);
@@ -44,7 +44,7 @@ export async function saveState({ env, store, options }: Replica, isStopped: () 
     }
     return path;
   } catch (error) {
-    // After the stop, another process may have written the file anew.
+    // Do not delete the file once the node has stopped, because a new process may have rewritten it.
     catchDiskError(() => {
       if (!isStopped() && disk.exists(path)) disk.unlink(path);
     });

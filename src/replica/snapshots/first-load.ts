@@ -22,7 +22,7 @@ export class FirstLoad {
   readonly store: Store;
   readonly #timers: Timers;
   readonly #progress: LoadProgress;
-  /** The state of the new store; undefined while no load has touched it. */
+  /** The empty store's state, saved before the first load so that the store can be reset. */
   #empty: SnapshotState | undefined;
   #loaded: SnapshotInfo | undefined;
 
@@ -32,7 +32,9 @@ export class FirstLoad {
     this.#progress = progress;
   }
 
-  /** Closes the reader. Rejects with LogError, or with NodeError, after which the store must not be used. */
+  /**
+   * Loads a snapshot and closes its reader. Rejects with LogError or NodeError; the latter leaves the store unusable.
+   */
   async load(reader: SnapshotReader): Promise<void> {
     if (!this.#empty) {
       this.#empty = this.store.snapshotBegin();

@@ -1,7 +1,8 @@
 /**
  * The store's state for a backup, read from memory at the pace of a client, when the disk has no space for a snapshot.
  *
- * It takes the store's one snapshot, and keeps old versions. So the node revokes it when it needs either.
+ * It occupies the store's only snapshot slot and retains old versions, so the node closes it when it needs that slot or
+ * the memory.
  */
 
 import { NodeError } from '../../config/options.js';

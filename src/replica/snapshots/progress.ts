@@ -24,7 +24,10 @@ export class LoadProgress {
     this.#dueAt = clock.monotonic() + everyMs;
   }
 
-  /** Logs a line every few seconds, so none for short work, and returns whether it did. `share` is from 0 to 1. */
+  /**
+   * Logs progress (`share`, from 0 to 1) if a few seconds have passed since the start or last line. Returns whether it
+   * did.
+   */
   report(step: keyof typeof texts, share: number): boolean {
     const now = this.#clock.monotonic();
     if (now < this.#dueAt) return false;

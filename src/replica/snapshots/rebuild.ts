@@ -70,8 +70,8 @@ export class Rebuild {
   }
 
   /**
-   * Begins a rebuild, and returns true. If one is in progress, only notes the present majority. Throws if the node has
-   * diverged too often.
+   * Begins a rebuild and returns true. If a rebuild is already in progress, only updates the list of members with the
+   * correct state. Throws if the node has diverged too often.
    */
   begin(index: number, majority: readonly NodeId[], now: number): boolean {
     const isNew = this.#majority === undefined;
@@ -162,7 +162,7 @@ export class Rebuild {
       consensus.sendToPeer(leader, { type: 'rebuild', least: Math.max(store.applied, log.snapshot?.index ?? 0) });
       return;
     }
-    // Tries one after another, because some may be down.
+    // Transfer leadership to a different correct member on each attempt, because some may be down.
     if (leader === id && majority.length > 0) consensus.transfer(majority[this.#transferAttempts++ % majority.length]!);
     // Asks all members for the state hash of their last checkpoint.
     for (const to of memberIds(consensus.membership))

@@ -16,7 +16,7 @@ import { decodeSnapshotMeta } from './snapshot-meta.js';
 const sliceBytes = 131_072;
 
 /**
- * Loads one snapshot. The store must have finished all its entries before this is created, and the node must not apply
+ * Loads one snapshot. Create it only after the store has applied all staged entries, and the node must not apply
  * or read anything until `step` has returned true.
  */
 export class Restore {
@@ -49,7 +49,7 @@ export class Restore {
     store.loadBegin(contents.state);
   }
 
-  /** Loads a slice; true when the store has all of it. Throws NodeError, LogError `corrupt`, `disk`. */
+  /** Loads one slice. Returns true once the snapshot is complete. Throws NodeError, or LogError `corrupt` or `disk`. */
   step(): boolean {
     if (this.#offset < this.#reader.size) this.#read();
     if (this.#filled > 0) this.#load();
@@ -81,7 +81,7 @@ export class Restore {
     const last = this.#offset === this.#reader.size;
     const whole = last ? this.#filled : wholeEntries(this.#bytes, this.#filled);
     if (whole > 0 && !this.#store.loadChunk(this.#bytes.subarray(0, whole))) {
-      // `loadEnd` returns the reason.
+      // The chunk was rejected. `loadEnd` returns the reason.
       throw loadError(this.index, this.#store.loadEnd(this.#state));
     }
     const left = this.#filled - whole;

@@ -53,7 +53,7 @@ export interface SnapshotContents {
   readonly version: number;
 }
 
-/** `identity`: 16 bytes; `nonce`: 8. */
+/** Encodes a snapshot's metadata. `identity` has 16 bytes, and `nonce` has 8. */
 export function encodeSnapshotMeta(contents: SnapshotContents, identity: Uint8Array, nonce: Uint8Array): Uint8Array {
   const { state } = contents;
   const members = formatMembers(contents.members);

@@ -48,7 +48,7 @@ class IncomingSnapshot {
   readonly key: number;
   readonly contents: SnapshotContents;
   term: number;
-  /** Undefined until the log has checked what is on the disk already. */
+  /** Writes the snapshot to disk. Undefined until the log has verified any part left by an earlier transfer. */
   receiver: SnapshotReceiver | undefined;
   /** Offsets up to which the follower has asked for content, has received it, and has written it. */
   asked = 0;
@@ -77,10 +77,7 @@ export class SnapshotReceiving {
   #incoming: IncomingSnapshot | undefined;
   /** A snapshot is replacing the log. */
   installing = false;
-  /**
-   * Key of the last snapshot that this node could not take. The leader offers it again and again, and the log reports
-   * it once.
-   */
+  /** The key of the last snapshot that this node rejected, so that repeated offers of it are logged only once. */
   #lastFailedKey: number | undefined;
 
   constructor(replica: Replica, owner: Owner) {
@@ -93,7 +90,7 @@ export class SnapshotReceiving {
     return raft !== undefined && raft.leader === from && raft.term === term && raft.role !== 'leader';
   }
 
-  /** Only a snapshot beyond this index is useful. A diverged node also accepts one of its last applied entry. */
+  /** Only a snapshot beyond this index is useful. A diverged node also accepts a snapshot at its applied index. */
   get #coveredIndex(): number {
     const { consensus, store } = this.#replica;
     return this.#owner.hasDiverged ? store.applied - 1 : (consensus.raft?.commit ?? 0);
@@ -112,7 +109,7 @@ export class SnapshotReceiving {
       incoming.term = term;
       incoming.lastMessageAt = now;
       if (incoming.receiver) this.#askAgain(incoming, now);
-      // Verifying a large part takes minutes. A request for nothing keeps the leader from giving up meanwhile.
+      // Send an empty request as a keep-alive, because verifying a large partial snapshot takes minutes.
       else
         this.#replica.consensus.sendToPeer(from, {
           type: 'snapshotRequest',
@@ -171,7 +168,7 @@ export class SnapshotReceiving {
     const incoming = this.#incoming;
     if (incoming?.from !== from || incoming.key !== key || incoming.info.index !== index) return;
     if (!incoming.receiver || this.installing) return;
-    // Not the next chunk: it came twice, or one before it was lost.
+    // Ignore an out-of-order chunk: it is a duplicate, or an earlier chunk was lost.
     if (offset !== incoming.received || offset + bytes.length > incoming.info.size) return;
     const now = this.#replica.now();
     incoming.received += bytes.length;

@@ -35,14 +35,16 @@ const longestPauseMs = 2_000;
 /** An order fails after this time without progress. */
 const timeoutMs = 10_000;
 /**
- * After a transfer the log keeps the entries after the snapshot for this long, so that the member can continue from
- * there. The time begins again whenever the member has got more of them.
+ * How long after a transfer the log retains the entries that follow the snapshot, so that the member can catch up. The
+ * timer restarts whenever the member makes progress.
  */
 const retainLogMs = 10_000;
-/** Bounds that time for a member that never catches up, by the size of its snapshot: 4 minutes for each GiB. */
+/** Caps the total log retention for a member that never catches up, at 4 minutes per GiB of its snapshot. */
 const catchUpMsPerByte = 240_000 / 1024 ** 3;
 
-/** A member that needs the entries after `index`, which the log keeps `until` a time, and at most to `deadline`. */
+/**
+ * A member that needs the entries after `index`. They are kept `until` a time that progress extends up to `deadline`.
+ */
 interface CatchingUpMember {
   index: number;
   until: number;
@@ -196,7 +198,7 @@ export class SnapshotSending {
     const { consensus, store } = this.#replica;
     const now = this.#replica.now();
     if (offset >= info.size) {
-      // The member still verifies what it has from an earlier transfer.
+      // This request is a keep-alive: the member is still verifying data from an earlier transfer.
       sending.movedAt = now;
       return;
     }
@@ -205,7 +207,7 @@ export class SnapshotSending {
       sending.movedAt = now;
       sending.pauseMs = firstPauseMs;
     }
-    // A member that asks for chunks has heard the offer.
+    // Postpone repeating the offer, since the member has evidently received it.
     sending.offerAt = now + longestPauseMs;
     const bytes = new Uint8Array(Math.min(chunkBytes, info.size - offset));
     if (this.#readOrFail(sending, () => reader.read(offset, bytes)) === undefined) return;

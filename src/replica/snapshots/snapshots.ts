@@ -86,10 +86,7 @@ export class Snapshots {
     this.#replica.wake();
   }
 
-  /**
-   * A member whose state is wrong asks for this node's state hash, or for a snapshot. If this node's state is wrong
-   * too, it does not answer.
-   */
+  /** Handles a diverged member's request for a state hash or a snapshot. Ignored if this node has diverged too. */
   onRebuildRequest({ from, least }: RebuildRequest): void {
     if (this.loading) return;
     if (least > 0) {
@@ -134,10 +131,7 @@ export class Snapshots {
     return this.isBeingLoaded || this.#rebuild.inProgress;
   }
 
-  /**
-   * Whether to drop a message because Raft might append to the log because of it. The sender repeats it, or it is out
-   * of date.
-   */
+  /** Whether to drop a message that could make Raft append during a snapshot install. The sender retries if needed. */
   shouldDrop({ type }: RaftMessage): boolean {
     return this.#receiving.installing && (type === 'append' || type === 'voteResponse' || type === 'timeoutNow');
   }
@@ -180,7 +174,7 @@ export class Snapshots {
     this.#continueRebuild(now);
   }
 
-  /** A node that already loads a snapshot need not ask for one. */
+  /** Advances a rebuild, unless the evidence is saved and a replacement snapshot is already being loaded. */
   #continueRebuild(now: number): void {
     if (!this.isBeingLoaded || this.#rebuild.isEvidencePending) this.#rebuild.proceed(now);
   }

@@ -41,7 +41,7 @@ export class ExpiryClock {
     this.#inFlight = index === undefined ? undefined : { term, index };
   }
 
-  /** A timer for an earlier deadline stays: when it ends, `tick` sets the next one. */
+  /** Sets the timer for `deadline`, unless an earlier timer is pending. After that one fires, `tick` sets the next. */
   #wait(deadline: number, ms: number): void {
     if (this.#timer !== undefined && this.#timer.deadline <= deadline) return;
     this.stop();

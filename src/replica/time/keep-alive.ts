@@ -1,6 +1,7 @@
 /**
- * Heartbeats from inside long work. No timer fires while the leader runs a script, and under a CPU quota some tens of
- * milliseconds of work last through several stops of the process. Followers would start an election meanwhile.
+ * Sends heartbeats from within long synchronous work. No timer fires while the leader runs a script, and under a CPU
+ * quota some tens of milliseconds of work can span several throttling pauses. Followers would start an election
+ * meanwhile.
  *
  * Invariant: only work with a bounded budget reads this clock, so a leader that hangs is still replaced.
  */

@@ -13,7 +13,7 @@
  */
 import type { Clock } from '../../env/env.js';
 
-/** Gains up to this are noise: the wall clock has whole milliseconds, and is read a moment after the monotonic one. */
+/** Wall-clock gains up to this size are noise, from ms rounding and the delay between reading the two clocks. */
 const clockNoiseMs = 5;
 
 export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => number {

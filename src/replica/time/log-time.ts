@@ -1,9 +1,9 @@
 /**
  * Log time: milliseconds that the leader stamps on its entries. It never goes back, and no jump of a wall clock moves
- * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. To that time it
- * adds how long it heard the old leader after it had received the entry. Otherwise the time to live of all keys would
- * be extended when a leader crashes after a while without writes. Time without a leader does not count, nor
- * does the time for which a long request holds it (src/executor/long/reservations.ts).
+ * it: a new leader continues from the time of the last entry in its log, by its own monotonic clock. It adds the time
+ * between receiving that entry and its last contact with the old leader. Otherwise the time to live of all keys would
+ * be extended when a leader crashes after a while without writes. Time without a leader does not count, nor does the
+ * time for which a long request holds it (src/executor/long/reservations.ts).
  *
  * Invariant: between two stamps, no more log time passes than real time, whichever nodes stamp them, as long as their
  * clocks run equally fast. This holds because a node never receives an entry before it was stamped. So no key expires
@@ -56,13 +56,13 @@ export class LogTime {
     return this.#now;
   }
 
-  /** Lets the log time of `term` stand still once it has reached `logTime`, until the next call. Infinity: never. */
+  /** Pauses the log time of `term` once it reaches `logTime`. Pass Infinity to remove the hold. */
   holdAt(term: number, logTime: number): void {
     if (term === this.#term) this.now(term);
     this.#heldAt = logTime;
   }
 
-  /** Only for a test server, since it breaks the invariant: jumps to `logTime`. False if time is held before that. */
+  /** Jumps ahead to `logTime`, or returns false if a hold prevents it. This breaks the invariant: test servers only. */
   skipTo(term: number, logTime: number): boolean {
     const now = this.now(term);
     if (logTime > this.#heldAt) return false;
@@ -79,7 +79,7 @@ export class LogTime {
     this.#lastStamp = now;
     this.#realWall = wall;
     const aheadMs = this.#lastStamp + this.#wallOffset - wall;
-    // The two clocks tick at different moments, so the next reading may show a gap that is 1 ms larger.
+    // Add 1 ms of slack, because the two clocks tick at different moments.
     if (aheadMs < 0 || aheadMs > wallJitterMs) this.#wallOffset = wall - this.#lastStamp + 1;
     return this.#lastStamp;
   }
@@ -90,9 +90,9 @@ export class LogTime {
   }
 
   /**
-   * The wall clock for the entry that was stamped last, ms. Its distance to log time stays the same while both clocks
-   * run equally fast, so a deadline that was given as a date is shown as the same date. It is never behind the
-   * real one, so a date never becomes a longer time to live than the client has computed.
+   * The wall-clock time in ms for the last stamped entry. Its offset from log time is kept constant, so an absolute
+   * expiry time reads back unchanged. It is never behind the real clock, so such a key never lives longer than
+   * requested.
    */
   wall(): number {
     return this.#lastStamp + this.#wallOffset;
@@ -104,8 +104,8 @@ export class LogTime {
   }
 
   /**
-   * The leader's wall clock at an applied entry, ms, by which a deadline is shown as the date that set it. This node's
-   * own, if the entry is in a snapshot.
+   * The leader's wall-clock time in ms at an applied entry, used to convert deadlines back to Unix times. Falls back to
+   * this node's clock if the entry exists only in a snapshot.
    */
   wallAt(index: number): number {
     if (index !== this.#cachedWall.index) {

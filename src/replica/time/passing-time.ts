@@ -19,9 +19,9 @@ import { emptyEntry } from '../consensus.js';
 import type { Replica } from '../replica.js';
 
 const maxAgeMs = 100;
-/** While the disks are full, the log keeps its remaining space for more important entries. */
+/** The maximum age of the log time while disks are full. It is longer, to save log space for important entries. */
 const maxAgeOnFullDisksMs = 10_000;
-/** With one tick a second, a crash prolongs TTLs by at most 4 s. */
+/** How often an idle leader records the log time. With one tick a second, a crash extends TTLs by at most 4 s. */
 const recordEveryMs = 3_000;
 
 export class PassingTime {
@@ -55,7 +55,7 @@ export class PassingTime {
     this.record(recordEveryMs);
   }
 
-  /** Appends the time if TTLs depend on it, and the last entry is older than `ageMs`. Returns the new index. */
+  /** Appends an empty entry if any TTLs exist and the last entry is older than `ageMs`. Returns the entry's index. */
   record(ageMs = maxAgeMs): number | undefined {
     const { consensus, store, freeSpace, rejoining, application } = this.#replica;
     if (!this.#isOlderThan(ageMs) || freeSpace.refuses || rejoining.refusesClients || store.loading) return undefined;

@@ -1,12 +1,13 @@
 /**
- * The users as they are in force at this node, and what each connection may do because of that.
+ * The current users on this node, and the resulting permissions of each connection.
  *
  * Everything follows from the replicated record: when an entry with a new one is applied, the node authorizes every
  * connection again. So a change holds on each node that is linked to the leader as soon as the entry is there, and also
  * for connections that are open. A connection whose user may not log in any more ends.
  *
  * A node that starts knows the newest record from its log before it has applied it, and enforces it. Its entry
- * may never be committed, so that ends as soon as the store has reached the entry, or one of a later leader.
+ * may never be committed, so the node stops using it once the store has applied that index, or an entry of a later
+ * term.
  */
 
 import { RecordOffset } from '../../log/record.js';
@@ -36,7 +37,7 @@ export interface Identity {
 
 export const anonymousIdentity: Identity = { user: DEFAULT_USER, isProved: false };
 
-/** The newest record in the log when the node started, and its entry. */
+/** The newest users record in the log at startup, with the index and term of its entry. */
 export interface LoggedUsers {
   readonly index: number;
   readonly term: number;
@@ -55,7 +56,7 @@ export class Users {
   #waiting: { readonly index: number; readonly resolve: () => void }[] = [];
   #value: Uint8Array | undefined;
   #list: UserList = [];
-  /** Interned permissions: equal ones are one object, so a change touches only the users that it concerns. */
+  /** Interned permissions. Equal permissions share one object, so unchanged users are recognized by identity. */
   #permissions = new Map<string, Permissions | 'all'>();
   /** Permissions cached by user, because every executor request looks them up. */
   #permissionsByUser = new WeakMap<User, Permissions | 'all'>();
@@ -104,12 +105,12 @@ export class Users {
     if (this.#read()) this.#replica.application.connections.authorizeAll();
   }
 
-  /** The logged entry is applied, or never will be: terms do not go down along a log. */
+  /** Whether the entry of `#loggedUsers` has been applied, or never will be because a later term has been applied. */
   get #hasPassedLogged(): boolean {
     if (!this.#loggedUsers) return false;
     const { store, log } = this.#replica;
     const { applied } = store;
-    // A snapshot replaces the log before the store has loaded it.
+    // The applied index may be outside the log, because a snapshot replaces the log before the store loads it.
     const isInLog = applied >= log.firstIndex() - 1 && applied <= log.lastIndex();
     return applied >= this.#loggedUsers.index || (isInLog && log.term(applied) > this.#loggedUsers.term);
   }
@@ -133,7 +134,7 @@ export class Users {
     return true;
   }
 
-  /** Before a node on a network knows its cluster, it does not know whether that is open to everybody. */
+  /** Whether a node that authenticates clients does not know its users yet, and so cannot assume open access. */
   get #isUnknown(): boolean {
     const { env, store, log } = this.#replica;
     return (
@@ -149,7 +150,7 @@ export class Users {
     return allUsers(this.#list);
   }
 
-  /** What a connection may do; `none`: nothing before a login. */
+  /** Returns a connection's permissions. `none` means that it must log in first. */
   permissionsOf({ user: name, isProved }: Identity): Permissions | 'all' | 'none' {
     if (name === LOCAL_USER) return 'all';
     const user = this.find(name);

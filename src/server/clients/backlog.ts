@@ -43,7 +43,10 @@ export class Backlog {
     return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replies.bytes;
   }
 
-  /** Whether to stop reading a blocked client. It may wait forever, so past 1 MiB it leaves half the budget free. */
+  /**
+   * Whether to stop reading from a blocked client. Such a client may wait forever, so once its backlog exceeds 1 MiB,
+   * it must leave half of the pool free.
+   */
   get isFullForBlocked(): boolean {
     const { limitBytes, bytes } = this.#lease.pool;
     return !this.hasFin && (this.bytes < 1024 ** 2 ? bytes >= limitBytes : bytes >= limitBytes / 2);

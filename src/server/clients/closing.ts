@@ -44,7 +44,7 @@ export class Closing {
       connection.backlog.hasFin = true;
       return;
     }
-    // An incomplete first line is still a client's input, which the store refuses.
+    // Pass an incomplete first line to the store anyway, so that the client gets an error for it.
     if (connection.slot < 0 && connection.head)
       this.#node.connections.opening.begin(connection, connection.head, 'line');
     if (connection.slot < 0) {
@@ -98,7 +98,8 @@ export class Closing {
 
   /**
    * Closes a connection as if its client had sent FIN. Each command is either answered or not run, so the client may
-   * send the unanswered ones again. It gets no further messages. One that does not read its replies is cut off.
+   * send the unanswered ones again. The client gets no more pub/sub messages, and is disconnected if it does not read
+   * its replies.
    */
   closeWhenAnswered(client: Client): void {
     const connection = this.#node.connections.byClient.get(client);

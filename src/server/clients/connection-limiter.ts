@@ -60,7 +60,7 @@ export class ConnectionLimiter {
     this.#subscribersCutOff.add();
   }
 
-  /** Logs the end of a deadlocked connection. Each has lasted `maxStallSeconds`, so each gets a line of its own. */
+  /** Logs the closing of a deadlocked connection. No rate limit is needed, as each takes `maxStallSeconds` to occur. */
   logStalled(remote: string, backlogBytes: number, budgetBytes: number): void {
     this.#options.log(
       'warn',

@@ -20,7 +20,7 @@ type State = 'opening' | 'securing' | 'serving' | 'closing' | 'ended';
 export class Connection {
   state: State = 'opening';
   socket: Socket;
-  /** Set once the connection has had long output. It is then the same object as `socket`. */
+  /** The pacing wrapper, created for the first long output. It then also replaces `socket`. */
   paced: PacedSocket | undefined;
   /** The store's slot; -1 until the first bytes have shown the protocol, and after the connection has closed. */
   slot = -1;
@@ -29,13 +29,13 @@ export class Connection {
   /** Bytes read since the store began to hold the slot. */
   readAheadBytes = 0;
   clogged = false;
-  /** Input that the store has not got yet. Never empty. */
+  /** Input that has not been passed to the store yet. Undefined instead of empty. */
   backlog: Backlog | undefined;
   /** Large input that is not complete (large-requests.ts), and whether it has to wait for memory. */
   largeRequest: LargeInputBuffer | undefined;
   largeQueue: LargeInputBuffer | undefined;
   awaitsMemory = false;
-  /** Set once the socket has left some output queued. */
+  /** Tracks unread output. Created when a write is first left queued in the socket. */
   unread: UnreadOutput | undefined;
   /** Total bytes received and sent. */
   inputBytes = 0;
@@ -57,7 +57,7 @@ export class Connection {
   hasNewPermissions = false;
   /** Bytes received before the required login. */
   preLoginBytes = 0;
-  /** When its last input came, in the seconds that `Connections` counts. */
+  /** The value of `Connections.seconds` when input last arrived. */
   lastInputAt = 0;
 
   constructor(socket: Socket, isOverLimit: boolean, isEmbedded: boolean) {

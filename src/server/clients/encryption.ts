@@ -1,4 +1,4 @@
-/** Which clients a node serves with TLS, and which without. Each function returns what is wrong, as a reply. */
+/** Checks clients against the node's TLS policy. Each function returns an error reply, or undefined if all is well. */
 import type { Env, Socket, Tls } from '../../env/env.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
@@ -15,7 +15,7 @@ export function faultOfHello({ encryption }: Socket, tls: Tls | undefined): stri
   return encryption && 'ERR protocol TLS inside TLS is not spoken here';
 }
 
-/** Checks a new client. With `isOpen` it could do everything without a login, so it needs a certificate. */
+/** Checks a new client's TLS. `isOpen` means that the cluster needs no login, so a certificate is required instead. */
 export function faultOfClient({ encryption }: Socket, tls: Tls | undefined, isOpen: boolean): string | undefined {
   if (encryption === undefined)
     return tls?.isRequired

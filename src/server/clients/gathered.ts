@@ -9,14 +9,14 @@ const maxPieces = 1_024;
 export class LargeInputBuffer {
   args: ArgBlocks;
   refusal: Failure | undefined;
-  /** Received so far. */
+  /** The number of bytes received so far. */
   bytes = 0;
   /** The lengths of the request's longest argument and of its second argument. */
   longestArgBytes = 0;
   secondArgBytes = 0;
   /** Bytes still to come of the current argument, including its CRLF. */
   remainingArgBytes = 0;
-  /** The length of the current argument while it has no block yet, and its bytes so far. */
+  /** The current argument's length and received chunks, kept here until its block is allocated. */
   #unplacedLength: number | undefined;
   #pieces: Buffer[] = [];
 
@@ -31,7 +31,7 @@ export class LargeInputBuffer {
 
   /**
    * Appends bytes of the current argument. Its block is allocated once it is complete, or with `mayAllocate`.
-   * Otherwise each client that has only announced megabytes would hold them.
+   * Allocating earlier would let a client claim megabytes just by announcing a length.
    */
   write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {
     const argEnd = Math.max(start, Math.min(end, start + this.remainingArgBytes - 2));

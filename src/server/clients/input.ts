@@ -6,7 +6,7 @@
  *
  * A connection with too much unread output (output.ts) is *clogged*: the store executes none of its commands. The node
  * keeps reading its requests into a backlog (backlog.ts), and feeds them to the store when the output has drained. It
- * reads on for a blocked client too, whose FIN must not stay unseen behind its later requests.
+ * also keeps reading from a blocked client, to notice a FIN that follows pipelined requests.
  *
  * Invariant: the store gets a connection's input in order, none while the connection is clogged, and only a little
  * while it holds the slot.
@@ -24,7 +24,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** The store gets this many bytes of a connection with a held slot, plus the rest of the last chunk. */
+/** While a connection's slot is held, the store gets at most this much of its input, rounded up to a whole chunk. */
 const maxReadAheadBytes = 16_384;
 
 const hasFullReadAhead = ({ isSlotHeld, readAheadBytes }: Connection): boolean =>
@@ -94,7 +94,7 @@ export class Input {
     this.#withBacklog.delete(connection);
   }
 
-  /** Ends deadlocks, and reads on where the budget has space again. To be called every second. */
+  /** Closes deadlocked connections, and resumes reading where backlog memory is free again. Call it every second. */
   tick(): void {
     // The largest backlog comes first: the space that it frees may be enough for the others.
     for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {

@@ -58,7 +58,7 @@ export class LargeRequests {
 
   #begin(connection: Connection, privateBytes = 0): LargeInputBuffer {
     const gathered = new LargeInputBuffer(new ArgBlocks(privateBytes));
-    // The node cannot hold back a first piece, which may be long.
+    // A request's first piece has already been read and cannot wait, so reject it if the pool is far over its limit.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
     if (isFull && !this.#leases.has(connection)) gathered.refusal = failure('requestsFull');
@@ -74,7 +74,7 @@ export class LargeRequests {
     return undefined;
   }
 
-  /** Takes the next bytes of a request, as RESP has them. */
+  /** Appends the next raw RESP bytes to a connection's large request. */
   #appendToRequest(connection: Connection, bytes: Buffer): void {
     connection.largeRequest ??= this.#begin(connection, connection.largeQueue ? 0 : maxLine);
     const request = connection.largeRequest;
@@ -107,7 +107,7 @@ export class LargeRequests {
     }
   }
 
-  /** Takes the next commands of a queue, as packed arguments. */
+  /** Appends commands, given as packed arguments, to a connection's large MULTI queue. */
   #appendToQueue(connection: Connection, bytes: Buffer): void {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
@@ -157,7 +157,9 @@ export class LargeRequests {
     return this.#submit(connection, queue, maxTransaction);
   }
 
-  /** A request of up to `roundBytes` may run in a round. A larger one stays packed, for a thread. */
+  /**
+   * Builds the request to submit. Up to `roundBytes` it is unpacked for a round; otherwise a worker thread unpacks it.
+   */
   #submit(connection: Connection, gathered: LargeInputBuffer, roundBytes: number): LargeRequestResult {
     const { packed, bytes } = gathered.args;
     const stream = new PackedArgs(packed.blocks);
@@ -209,7 +211,7 @@ export class LargeRequests {
   #detach(connection: Connection): Lease | undefined {
     const lease = this.#leases.get(connection);
     this.#leases.delete(connection);
-    // This replaces a reservation that still waits.
+    // Reserving 0 bytes cancels any reservation that is still waiting.
     if (lease) this.#pool.reserve(lease, 0, () => {});
     this.#setWaiting(connection, false);
     return lease;
@@ -226,7 +228,7 @@ export class LargeRequests {
 const incompleteInputOf = ({ largeRequest, largeQueue }: Connection): LargeInputBuffer[] =>
   [largeRequest, largeQueue].filter((one): one is LargeInputBuffer => one !== undefined && !one.refusal);
 
-/** Whether a command stores, computes on or sends its arguments. The others keep the limits of the kernel. */
+/** Whether a command accepts large arguments, because it stores, processes or publishes them. */
 function takesLarge(row: RedisCommand): boolean {
   if (row.runs === 'node') return row.needs === 'publish';
   if (row.flags.includes('blocking') || Object.hasOwn(listings, row.name)) return false;
@@ -251,7 +253,7 @@ function refusalOf(
       ? longValue(longestArgBytes)
       : new Failure(`ERR request of more than ${maxLine} bytes; it was skipped`);
   if (!fitsArity(row, { length: count })) return wrongArgCount(row.name);
-  // The node's own thread works on the source of a script, and on the name of a channel.
+  // Script sources and channel names keep the normal size limit, because the main thread processes them.
   if ((row.needs === 'script' || row.needs === 'publish') && secondArgBytes > maxValue)
     return longValue(secondArgBytes);
   if (permissions === 'all') return undefined;

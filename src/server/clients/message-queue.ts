@@ -21,7 +21,7 @@ export class MessageQueue {
   readonly #write: (connection: Connection, block: string) => void;
   /** The queued messages by connection, longest waiting first. */
   readonly #messages = new Map<Connection, string[]>();
-  /** Released when the queue is empty. Subscribers share the text of a message, so it takes less than this. */
+  /** The queue's memory lease, released when it is empty. It overestimates, since subscribers share message strings. */
   readonly #lease: Lease;
   #isScheduled = false;
 

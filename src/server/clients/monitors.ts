@@ -24,10 +24,10 @@ const escaped = Array.from(
   (_, byte) => escapes[String.fromCharCode(byte)] ?? `\\x${byte.toString(16).padStart(2, '0')}`,
 );
 
-/** Printable ASCII, as in Redis, so no argument controls a terminal. */
+/** Quotes an argument as printable ASCII, as Redis does, so that it cannot inject terminal control codes. */
 const quoted = (arg: string): string => `"${arg.replace(/[^ !#-[\]-~]/g, (byte) => escaped[byte.charCodeAt(0)]!)}"`;
 
-/** How many arguments cannot be secrets, even if the command is malformed. */
+/** The number of leading arguments that are safe to show, even if the command is malformed. */
 function publicArgs(args: readonly string[]): number {
   switch (args[0]!.toLowerCase()) {
     case 'auth':
@@ -80,11 +80,11 @@ export class Monitors {
     if (this.#all.delete(client) && this.#all.size === 0) this.#replica.store.setMonitoring!(false);
   }
 
-  /** Takes the commands from the store. They name slots, so this has to happen before a slot is freed. */
+  /** Fetches the monitored commands from the store. They refer to slots, so call this before freeing a slot. */
   collect(): void {
     if (this.#all.size === 0) return;
     const dropped = this.#replica.store.takeMonitored!(this.#add);
-    // Clients such as redis-py parse a host and a port in every line.
+    // Use a dummy address, because clients such as redis-py expect a host and a port in every line.
     if (dropped > 0) this.#lines.push(`[0 0.0.0.0:0] "(dropped)" "${dropped}"`);
   }
 

@@ -46,7 +46,7 @@ export class Output {
   readonly #toPump = new Set<Connection>();
   #holdsReads = false;
   #holdsWrites = false;
-  /** The pool's `blockedMs` when the store last held back no read, and no write. Its commands wait as one. */
+  /** The pool's `blockedMs` when the store last had no waiting reads, or writes. Each group waits as one request. */
   #readsSince = 0;
   #writesSince = 0;
 
@@ -73,8 +73,8 @@ export class Output {
   }
 
   /**
-   * Writes a reply. The reply of a round has not waited for its pool. If that is full, it counts in `replies`, which
-   * then holds further writes back.
+   * Writes a reply. Replies from a round cannot wait for memory, so if their pool is full, they are charged to the
+   * `replies` pool, which then delays further writes.
    */
   reply(connection: Connection, reply: string | LongReply, turnBytes?: number): void {
     if (connection.client!.replies !== 'on' || connection.isEnded) return;
@@ -111,7 +111,7 @@ export class Output {
     this.#afterWrite(connection, text.length);
   }
 
-  /** The socket gets each piece when it has taken the last, so subscribers can share the chunks of a message. */
+  /** Writes long output piece by piece as the socket drains, so that subscribers can share a message's chunks. */
   #writeLong(connection: Connection, chunks: readonly Uint8Array[], lease: Lease): void {
     this.messages.flush(connection);
     if (connection.isEnded) return;

@@ -1,4 +1,4 @@
-/** Wraps a connection's socket from its first long output on. Later writes wait behind that output. */
+/** A socket wrapper that sends long output in pieces as the client reads. Later writes queue behind that output. */
 
 import type { Socket, SocketHandlers } from '../../env/env.js';
 import type { Lease } from './memory/pool.js';
@@ -43,7 +43,7 @@ export class PacedSocket implements Socket {
     return this.#socket.inFlight;
   }
 
-  /** The part of the first chunk that the socket has got. The chunk counts in full until its end. */
+  /** The bytes of the first pending chunk that have been written. The chunk stays fully charged until it is done. */
   get startedBytes(): number {
     return this.#writtenBytes;
   }

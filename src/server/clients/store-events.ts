@@ -1,4 +1,4 @@
-/** The events of one drain of the store. They wait until it is over, because handling them may call the store. */
+/** Buffers the store's events until its drain has finished, because handling an event may call back into the store. */
 
 import type { StoreEvent } from '../../store/store.js';
 

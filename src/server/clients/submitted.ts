@@ -10,14 +10,14 @@ import { type Packed, PackedArgs, takeInSlices } from '../../store/packed-args.j
 import type { ConnectionHost } from './host.js';
 import type { LargeRequestResult } from './large-requests.js';
 
-/** The requests of one connection in one drain of the store: at least one, or else large input. */
+/** The requests that one connection submitted in one store drain. `requests` is empty only if `large` is set. */
 export interface SubmittedRun {
   readonly client: Client;
   readonly requests: Submitted[];
   readonly large?: LargeRequestResult;
 }
 
-/** The replies to a run. The executor takes any run that has a command on keys. */
+/** Answers a run. If it contains any key command, the whole run goes to the executor. */
 export function answerRun(node: ConnectionHost, { client, requests, large }: SubmittedRun): string | Promise<string> {
   if (large) return answerLarge(node, client, large);
   if (needsExecutor(requests) && !isSubscriber(client)) return node.execute(client, requests);
@@ -58,6 +58,6 @@ async function answerLarge(node: ConnectionHost, client: Client, large: LargeReq
 async function answerPacked(node: ConnectionHost, client: Client, { blocks }: Packed): Promise<string> {
   const pause = () => new Promise<void>((resolve) => node.env.timers.defer(resolve));
   const args = await takeInSlices(new PackedArgs(blocks), pause);
-  // A connection that has ended meanwhile has been forgotten, and must leave no subscription behind.
+  // Skip the command if the client has disconnected meanwhile, or a SUBSCRIBE would leak its subscriptions.
   return node.connections.isGone(client) ? '' : node.redisReply(client, args);
 }

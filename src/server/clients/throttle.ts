@@ -5,14 +5,14 @@
  *
  * A connection is a *sender* from a long chunk, or 64 KiB of short ones without a reply, until its request, its EXEC or
  * its COMMIT is answered. The node reads the oldest senders, as far as their bytes fit a budget. Large input has its
- * own (large-requests.ts), and does not wait here, or the two could wait for each other. But a queue reaches it with
- * megabytes, so it goes on counting here. Scripts that wait for a thread may hold the budget for minutes, so the node
- * always reads the oldest sender whose input begins with a *plain* command, which is neither MULTI nor in the scripting
- * group.
+ * own budget (large-requests.ts), and does not wait here, or the two could wait for each other. But a MULTI queue is
+ * already megabytes long when it becomes large input, so it still counts here. Scripts that wait for a thread may hold
+ * the budget for minutes, so the node always reads the oldest sender whose input begins with a *plain* command, which
+ * is neither MULTI nor in the scripting group.
  *
  * A slow sender *yields* after `maxLagMs`: it counts for little, so that it does not hold up the others. But senders
- * are *crowded* if they hold more than the budget while the heap is nearly full. Slow ones would then outgrow it before
- * any is complete, so only those yield that have stopped sending.
+ * are *crowded* if they hold more than the budget while the heap is nearly full. Slow senders would then overflow the
+ * heap before any request is complete, so a sender yields only if it has stopped sending.
  *
  * Invariants: no single sender makes another one wait. A turn lasts beyond `maxTurnMs` only while the request grows.
  */
@@ -23,7 +23,7 @@ import type { ReplicaApi } from '../../replica/api.js';
 import type { Connection } from './connection.js';
 import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 
-/** The size of a full TLS record. */
+/** A chunk of at least this size makes its connection a sender. It is the size of a full TLS record. */
 const longChunkBytes = 16_384;
 /** What one read of a socket gives at most. */
 const fullChunkBytes = 65_536;
@@ -32,10 +32,10 @@ const iterationBytes = 2 * 1024 ** 2;
 /** The minimum charge for a sender, because more bytes are likely to follow. */
 const minSenderBytes = 256 * 1024;
 const maxTurnMs = 10_000;
-/** How far a sender may fall behind this rate while the node would read it. */
+/** A sender is slow once it is `maxLagMs` behind the rate `minBytesPerMs`. Throttled time does not count. */
 const maxLagMs = 200;
 const minBytesPerMs = 2_000;
-/** A sender has stopped if nothing arrives for this long while the node would read it. */
+/** A sender counts as stopped after this long without input. Throttled time does not count. */
 const maxIdleMs = 500;
 /** The maximum lag added per loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
@@ -65,14 +65,12 @@ export class Throttle {
   readonly #changed: (connection: Connection) => void;
   /** The current senders, oldest first. */
   readonly #senders = new Map<Connection, Sender>();
-  /** The connections whose last command, of those that began while the budget was used up, was plain. */
+  /** The connections whose latest command is plain. Commands are inspected only while the budget is used up. */
   readonly #plainConnections = new WeakSet<Connection>();
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
   #isFull = false;
-  /**
-   * Stays true until the senders fit the budget, because those that have waited would all deliver megabytes at once.
-   */
+  /** Whether senders are crowded. It stays set until they fit the budget, or waiting senders would flood in at once. */
   #isCrowded = false;
   #checkedAt = 0;
   #timer: Timer | undefined;
@@ -90,8 +88,8 @@ export class Throttle {
   }
 
   /**
-   * Whether a connection has to wait before the store gets its first chunk. That would take heap meanwhile, and a BEGIN
-   * in it would pin old versions. A shorter chunk may be a whole request, and passes.
+   * Whether to hold back a new sender's first chunk. In the store it would use heap while it waits, and a BEGIN in it
+   * would pin old versions. A chunk below `fullChunkBytes` may be a complete request, and is never held back.
    */
   defers(connection: Connection, chunk: Uint8Array): boolean {
     if (chunk.length < fullChunkBytes || connection.largeRequest || this.#senders.has(connection)) return false;
@@ -129,7 +127,7 @@ export class Throttle {
     if (hasNoPlace || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
   }
 
-  /** Short chunks count too, because some clients send the head of a command apart from its value. */
+  /** Records whether a chunk starts a plain command. Short chunks count, as some clients send the value separately. */
   #noteCommand(connection: Connection, chunk: Uint8Array): void {
     const name = commandHead.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
     if (name === undefined) return;
@@ -204,8 +202,8 @@ export class Throttle {
   }
 
   /**
-   * Measures the senders' lag, and releases those that are done or overdue. Returns the bytes of the others, without
-   * their first chunks, which may still wait outside the heap.
+   * Updates each sender's lag, and removes finished or overdue senders. Returns the total bytes of the remaining
+   * senders. Each sender's first chunk is excluded, because it may not be in the store's heap yet.
    */
   #update(now: number, elapsedMs: number): number {
     let totalBytes = 0;
@@ -236,7 +234,10 @@ export class Throttle {
 const yields = ({ idleMs, lagMs }: Sender, isCrowded: boolean): boolean =>
   isCrowded ? idleMs >= maxIdleMs : lagMs >= maxLagMs;
 
-/** Buffers and copies take twice the bytes. Senders that yield count too, or enough of them would fill the heap. */
+/**
+ * The bytes that a sender counts against the budget, allowing for buffers and copies that double its size. A yielding
+ * sender is usually still charged a little, because many of them could otherwise fill the heap.
+ */
 function chargeOf(sender: Sender, maxBytes: number, isCrowded: boolean): number {
   const { bytes, isSubmitted, idleMs } = sender;
   if (isSubmitted || !yields(sender, isCrowded))

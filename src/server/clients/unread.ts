@@ -22,13 +22,13 @@ interface Traffic {
 export class UnreadOutput implements Holder {
   readonly short: Lease;
   readonly messages: Lease;
-  /** Replies that are sent in pieces, and whose own pool was full. */
+  /** The lease for long replies that did not fit in their own pool. */
   readonly overflow: Lease;
   readonly evict: () => void;
   readonly #medium: Lease;
   readonly #long: Lease;
   readonly #connection: Traffic;
-  /** The bytes in the socket at the last count, and an estimate of the writes that they came in. */
+  /** The socket's queued bytes when last measured, and the estimated number of queued writes. */
   #queued = 0;
   #writes = 0;
   /** Progress within long writes, which a socket counts in full until they are complete. */
@@ -70,7 +70,7 @@ export class UnreadOutput implements Holder {
     return paced ? paced.isBlocked : socket.queued > 0;
   }
 
-  /** Input counts too, because some clients write a whole pipeline before they read. */
+  /** The client's total progress in bytes. Input counts too, as some clients write a whole pipeline before reading. */
   transferredBytes(): number {
     const { socket, paced, inputBytes, outputBytes } = this.#connection;
     const inFlight = socket.inFlight ?? 0;

@@ -1,4 +1,4 @@
-/** Wakes the node when the wait of a CHANGES is over. Waiting clients keep the node no busier than this one timer. */
+/** Wakes the node when a CHANGES wait times out. All waiting clients share this one timer. */
 
 import type { Timer } from '../../env/env.js';
 import type { ReplicaApi } from '../../replica/api.js';

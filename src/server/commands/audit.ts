@@ -5,7 +5,7 @@ import { subcommandNamed } from '../../commands/table/lookup.js';
 import { outcomeOf } from '../../executor/activity/audit.js';
 import type { Request } from './handler.js';
 
-/** The arguments that are logged after a success. Those of a failed command could be anything, even a password. */
+/** Selects the arguments to log for a successful command. A failed command's arguments could contain a password. */
 const publicArgs: Readonly<Record<string, (args: readonly string[], reply: Reply) => readonly string[]>> = {
   'config|set': (args) => args.filter((_, at) => at % 2 === 0),
   'client|kill': (args) => args,

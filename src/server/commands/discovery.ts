@@ -1,12 +1,12 @@
 /**
  * How Redis clients find another node: `CLUSTER` for those that are made for Redis Cluster, `SENTINEL` for those
- * that ask sentinels. Both are told of the members as they are.
+ * that ask sentinels. Both report the actual members.
  *
  * Every node serves every key. Clients see one range of slots, of which the leader is the master and the others are
  * replicas, so they send their writes to the leader. They may send them to any other node too.
  *
- * A client asks when it has lost its node, which may have led. If it were told of the dead leader, it would try for a
- * long time to reach that, and after an error it would pause. So the answer waits until a leader can be reached.
+ * Clients ask after losing their node, which may have been the leader. Naming a dead leader would make them retry it
+ * for a long time, and an error would make them back off. So the answer waits until a leader can be reached.
  *
  * A client whose node is frozen loses no connection, and some never ask twice. They listen to Sentinel's events.
  */
@@ -32,7 +32,7 @@ interface MemberInfo {
 /** The error while no leader is known. Clients retry, or ask another node. */
 const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing was done');
 
-/** The members, the leader first; undefined: no leader is known. */
+/** Lists the members, leader first. Returns undefined if no leader is known. */
 function memberInfos(node: CommandHost): readonly MemberInfo[] | undefined {
   const leader = node.replica.consensus.leader;
   const found = members(node).map(({ id, address }) => {
@@ -184,7 +184,10 @@ function master(all: readonly MemberInfo[], name: string): Reply {
   ]);
 }
 
-/** Jedis asks on the connection on which it then subscribes, and ignores a switch of a master with another name. */
+/**
+ * Returns the leader's address, and remembers the master name that the client used. Jedis then subscribes on the same
+ * connection, and ignores failover events for any other name.
+ */
 function masterAddress([leader]: readonly MemberInfo[], { client, args }: Request): Reply {
   client.masterName = isMasterName(args[2]) ? args[2] : undefined;
   return [leader!.host, String(leader!.port)];
@@ -203,7 +206,7 @@ function sentinels(all: readonly MemberInfo[]): Reply {
 export const sentinelCommands: Subcommands = {
   'get-master-addr-by-name': withMembers(masterAddress),
   master: withMembers((all, { args }) => master(all, args[2]!)),
-  // redis-py asks the next sentinel after an empty list, but not after an error.
+  // Without a leader, reply with an empty list: redis-py then tries the next sentinel, unlike after an error.
   masters: withMembers((all, { node }) => [master(all, node.options.masterName)], []),
   replicas: withMembers(replicas),
   slaves: withMembers(replicas),
@@ -213,7 +216,7 @@ export const sentinelCommands: Subcommands = {
 
 /**
  * How long a node waits before it announces a new leader. Clients that have lost their connection are asking for the
- * leader meanwhile, and ioredis 5 ends for good if the announcement interrupts that.
+ * leader meanwhile, and ioredis 5 gives up permanently if the announcement interrupts that.
  */
 const announceAfterMs = 500;
 
@@ -228,7 +231,9 @@ export class LeaderAnnouncer {
     this.#node = node;
   }
 
-  /** After a change of the leader, and every second: a node may follow a member before it knows the address. */
+  /**
+   * Announces a new leader. Called on a leader change, and every second, as the leader's address may be known later.
+   */
   tick(): void {
     const node = this.#node;
     const [old, leader] = [this.#leader, memberInfos(node)?.[0]];

@@ -17,7 +17,7 @@ import { notBusy } from './script.js';
 
 const sourceOf = ({ head, code }: Library): string => head + code;
 
-/** Many processes load the same source at their start, so one that the cluster has is not compiled again. */
+/** Compiles libraries, skipping sources that the cluster already has, since many clients load the same at startup. */
 async function compileLibraries({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
   const known = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
   const libraries: Library[] = [];

@@ -66,7 +66,7 @@ function describe(one: RedisCommand): Reply {
   return [name, arity, statusSet(flags), ...rangeOf(keys), ...traits, subs.length > 0 ? subs : new Elements([])];
 }
 
-/** Several times the number of rows. A request may name one command very often, and each gets a long reply. */
+/** The maximum number of descriptions per reply, because a request may repeat one command name many times. */
 const maxDescriptions = 2_000;
 const tooManyCommands = new Failure(
   `ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`,

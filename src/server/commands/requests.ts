@@ -59,7 +59,7 @@ const handlers: Readonly<Record<string, Handler>> = {
     ]),
   ),
   command,
-  // Every node serves every key, so there is nothing to allow.
+  // These commands do not affect routing, because every node serves every key.
   readonly: ({ client }) => readOnly(client, true),
   readwrite: ({ client }) => readOnly(client, false),
   asking: () => ok,
@@ -68,17 +68,17 @@ const handlers: Readonly<Record<string, Handler>> = {
   select: ({ node, client, args }) => node.databases.select(client, args[1]!),
 };
 
-/** The bytes of the reply to a command, as Latin-1 text: at once, or later. */
+/** Executes a command, and returns its encoded reply as Latin-1 text, or a promise of it. */
 export function redisReply(node: CommandHost, client: Client, args: readonly string[]): string | Promise<string> {
   const name = args[0]!.toLowerCase();
-  // Confirmations are pushes, which CLIENT REPLY does not silence.
+  // Subscription confirmations are pushes, which CLIENT REPLY does not silence.
   const isPushed = client.replies !== 'on' && name.endsWith('subscribe');
   const writeAhead = (bytes: string) => node.connections[isPushed ? 'push' : 'writeAhead'](client, bytes);
   const request = { node, client, args, writeAhead };
   // As in Redis, CLIENT CACHING outlasts other subcommands of CLIENT.
   if (name === 'client' && client.hasSentCaching) armCaching(client);
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
-  // From any other client, MULTI comes as a request of the kernel, followed by a command that is being queued.
+  // Outside subscriber mode, `MULTI command…` is how the kernel asks the node to validate a queued command.
   const refused = isSubscriber(client) ? subscriberModeReply(request) : undefined;
   const reply = refused ?? (name === 'multi' ? queueCommand(request) : execute(request));
   const finish = (known: Reply): string | Promise<string> => {
@@ -126,7 +126,7 @@ function queueCommand(request: Request): Reply {
   return problem ?? new Status('QUEUED');
 }
 
-/** Refuses other commands while a client of RESP2 has subscriptions: it could not tell replies from messages. */
+/** Rejects commands that RESP2 subscribers may not send, because they could not tell the replies from messages. */
 function subscriberModeReply({ args }: Request): Reply | undefined {
   const name = args[0]!.toLowerCase();
   if (commandNamed(name)?.forSubscribers) return undefined;

@@ -23,9 +23,9 @@ const handlers: Readonly<Record<string, Handler>> = {
   memory: memoryStats,
 };
 
-/** Limited, because the node's own thread builds all answers, and copies them for each run. */
+/** The size limit for a script's server calls, as the main thread builds the answers and copies them for each run. */
 const maxBytes = 2 * 1024 ** 2;
-/** A server call may cost a run, so this also ends a script that makes a new one in each run. */
+/** The limit on server calls. Each may force a rerun, so it also stops a script that makes a new call in every run. */
 const maxServerCalls = 2_000;
 const tooManyServerCalls = new Failure(
   `ERR a script may make ${maxServerCalls} server-state calls, with ${maxBytes >> 20} MiB in all; nothing was done`,
@@ -33,7 +33,7 @@ const tooManyServerCalls = new Failure(
 /** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
 const groupBytes = 1_000;
 
-/** The earlier answers, and those to these server calls. The script has checked the permissions of its client. */
+/** Answers these server calls, and adds them to the `earlier` answers. Permissions were checked by the script. */
 export async function answerServerCalls(
   node: CommandHost,
   serverCalls: readonly string[],

@@ -31,7 +31,7 @@ interface Counters {
 const sumOf = (counts: Counts): number => Object.values(counts).reduce((sum, count) => sum + count, 0);
 
 function countersOf({ replica: { store, meters }, connections, caches }: Dependencies): Counters {
-  // Only the kernel hands INFO over.
+  // `commandStats` is defined, because only the Wasm kernel passes INFO to the node.
   const commandStats = store.commandStats!();
   const { invalid: _, ...commands } = commandStats.commands;
   const errors = { ...commandStats.errorCodes };

@@ -74,7 +74,7 @@ export class Broadcast<Listener> {
       let common = 0;
       while (common < group.prefix.length && group.prefix[common] === key[common]) common++;
       if (common === group.prefix.length) this.#addToGroup(group, key);
-      // An earlier prefix of the key is also one of this group's.
+      // Any remaining prefix of the key must also be a prefix of the part that the key shares with this group.
       at = this.#floorIndex(key.slice(0, common), at);
     }
   }
@@ -87,7 +87,7 @@ export class Broadcast<Listener> {
     this.#changed.set(group, changed);
   }
 
-  /** Ends the batch, and visits each listener with changes; null: they exceed its share of the bounds. */
+  /** Ends the batch, and visits each listener that has changes. `changes` is null if they exceed the size limits. */
   drain(visit: (listener: Listener, changes: readonly ChangedKeys[] | null) => void): void {
     if (this.#changed.size === 0) return;
     const byListener = new Map<Listener, ChangedKeys[]>();

@@ -1,7 +1,7 @@
 /**
  * Keyspace events. Each node makes them for its own subscribers as it applies, from two sources that it merges by
- * revision. A round names the events of its commands (src/executor/round-events.ts). The ring has expiry and eviction,
- * and the writes of all other entries, which yield `set` and `del`.
+ * revision. A round names the events of its commands (src/executor/round-events.ts). The change ring has expiry and
+ * eviction, and the writes of all other entries, which yield `set` and `del`.
  *
  * Invariant: the setting is the same for all entries between `begin` and `end`.
  */
@@ -52,7 +52,7 @@ export class KeyEvents {
   readonly #node: Dependencies;
   readonly #maySeeKey: (client: Client, key: string) => boolean;
   #hasWrites = false;
-  /** The types of change that make events, a bit each. */
+  /** A bit mask of the change types that generate events. */
   #types = 0;
   /** Events have been generated for the entries up to this index. */
   #index = 0;
@@ -80,11 +80,13 @@ export class KeyEvents {
     this.#types = 0;
     for (const [type, { eventClass }] of ringEvents) if (active.includes(eventClass)) this.#types |= 1 << type;
     this.#index = store.applied;
-    // The kernel's own commands have no events of other classes.
+    // Route writes through the executor only for classes `g` and `$`, the only ones that kernel commands can emit.
     store.leaveWritesToHost?.(/[g$]/.test(active));
   }
 
-  /** Begins with the entries that were published since the last call. Returns the types of change that it needs. */
+  /**
+   * Starts collecting events for the entries applied since the last call. Returns a mask of the change types needed.
+   */
   begin(): number {
     const { replica, pubsub } = this.#node;
     const after = this.#index;

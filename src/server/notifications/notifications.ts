@@ -29,7 +29,10 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** Longer than an election. With one check per second, a node that is cut off tells its clients within 4 s. */
+/**
+ * How long the node may go without confirming that it is up to date. This outlasts an election. With one check per
+ * second, an isolated node notifies its clients within 4 s.
+ */
 const maxUnconfirmedMs = 3_000;
 const allTypes = -1;
 
@@ -37,7 +40,7 @@ export class Notifications {
   readonly tracking: Tracking;
   readonly events: KeyEvents;
   readonly #node: Dependencies;
-  /** Undefined without tracking clients and events. */
+  /** The change ring reader. Undefined while there are no tracking clients and keyspace events are off. */
   #ring: RingReader | undefined;
   /** This node has applied everything that was committed before this time. */
   #confirmedAt = 0;
@@ -84,7 +87,7 @@ export class Notifications {
   /** Called after the store has loaded a snapshot, which skips changes. */
   loaded(): void {
     this.#ring = undefined;
-    // The snapshot may switch events off, or on.
+    // Report missed events both before and after reading the settings, as the snapshot may turn events off or on.
     this.events.onEventsMissed();
     this.#readSettings();
     this.#onChangesMissed();
@@ -116,9 +119,10 @@ export class Notifications {
   }
 
   /**
-   * A client is about to subscribe, and must await the result, if any. A subscription to events begins once this node
-   * has caught up. But Pub/Sub works without a majority, and a node that is behind may not know that events are on. So
-   * in those cases it begins unconfirmed: an event closes the connection, until the node has caught up.
+   * Called before a client subscribes. The caller must await the returned promise, if any. A subscription to events
+   * begins once this node has caught up. But Pub/Sub works without a majority, and a node that is behind may not know
+   * that events are on. So in those cases it begins unconfirmed: an event closes the connection, until the node has
+   * caught up.
    */
   admit(client: Client, names: readonly string[]): Promise<void> | undefined {
     if (!names.some((name) => keyEventChannelPattern.test(name))) return undefined;
@@ -139,19 +143,19 @@ export class Notifications {
   }
 
   /**
-   * Resolves with true once clients are told all that was committed before, and with false at the timeout. Unless it
-   * is `forSubscriber`, a node with `--read stale` only checks that it has a leader.
+   * Waits until clients have been notified of all earlier commits. Resolves with false on timeout. If `forSubscriber`
+   * is false, a node with `--read stale` only checks that it has a leader.
    */
   async #catchUp(forSubscriber = true): Promise<boolean> {
     const { executor, replica, options } = this.#node;
     const [since, admitted] = [replica.now(), this.#admissions];
     const hasLeader = (): boolean => Boolean(replica.raft?.leader);
-    // With `--read stale` the barrier asks for an index only if it knows a leader, and the read shows time.
+    // With `--read stale`, the barrier requests a read index only if there is a leader and the read needs log time.
     const isStale = forSubscriber && options.read === 'stale';
     if (isStale && !hasLeader()) await replica.conditions.until(hasLeader, options.requestTimeoutMs);
     const confirm = (): boolean | Promise<boolean> => {
       if (!hasLeader()) return false;
-      // The barrier may pass in the middle of a batch of entries.
+      // Read the change ring now, because the barrier may pass in the middle of a batch of entries.
       replica.guardWith(() => this.#readRing(), undefined);
       this.#confirmedAt = Math.max(this.#confirmedAt, since);
       return new Promise((resolve) =>

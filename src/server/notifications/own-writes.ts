@@ -1,7 +1,7 @@
 /**
- * Finds the writer of a change, for CLIENT TRACKING NOLOOP. The ring names none, but the results of a round tell the
- * revisions that a run has taken. The node reads those after the ring, so changes wait here until the end of the
- * loop iteration.
+ * Finds the writer of a change, for CLIENT TRACKING NOLOOP. The change ring does not record writers, but a round's
+ * results list each run's revisions. The node reads the results after the ring, so changes wait here until the end of
+ * the loop iteration.
  *
  * Invariant: a change whose writer is unknown counts as another client's. That only costs a spare invalidation.
  */
@@ -19,7 +19,7 @@ export class OwnWrites<Writer> {
     if (first <= last) this.#runs.push({ writer, first, last });
   }
 
-  /** The revision 0 stands for a change that no client has made. */
+  /** Records a change. Revision 0 marks a change that no client made. */
   addChange(key: string, database: number, revision: number): void {
     this.#changes.push({ key, database, revision });
   }

@@ -10,7 +10,7 @@ import type { Request, Subcommands } from '../commands/handler.js';
 import type { TrackingMode } from './tracking.js';
 
 const maxPrefixes = 1_000;
-/** In the order of TRACKINGINFO. */
+/** The tracking options, in the order in which CLIENT TRACKINGINFO lists them. */
 const switches = ['bcast', 'optin', 'optout', 'noloop'] as const;
 
 const noTarget = new Failure(
@@ -100,13 +100,13 @@ export function armCaching(client: Client): void {
   client.newOneShots |= OneShot.caching;
 }
 
-/** An EXEC runs its reads before its CLIENT commands. So a queued CACHING YES holds for all, and NO for none. */
+/** Handles a queued CLIENT CACHING. An EXEC runs its reads first, so YES applies to all of them, and NO is ignored. */
 export function noteQueued({ node, client }: Request, command: readonly string[]): void {
   const isYes = command.length === 3 && /^client caching yes$/i.test(command.join(' '));
   if (isYes && node.tracking.modeOf(client)?.optin) armCaching(client);
 }
 
-/** The id of the client that gets the invalidations; 0: the client itself; -1: it tracks nothing. */
+/** The id of the client that receives the invalidations: 0 without REDIRECT, and -1 if tracking is off. */
 export function redirectOf({ node, client }: Pick<Request, 'node' | 'client'>): number {
   return client.isTracking ? (node.tracking.modeOf(client)!.redirect?.id ?? 0) : -1;
 }

@@ -9,8 +9,8 @@ import { type Handler, type Request, type Subcommands, subcommand } from '../com
 import type { Kind } from './pubsub.js';
 
 /**
- * Changes subscriptions, very many in slices. The confirmations of a slice leave before other clients run, because no
- * message may precede that of its channel. Those in an EXEC have to wait for their place in its reply.
+ * Changes subscriptions, in slices if there are very many. Each slice's confirmations are sent before yielding, so that
+ * no message arrives before its channel's confirmation. Inside EXEC they are part of the EXEC reply instead.
  */
 function changeAndConfirm(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
   if (names.length <= itemsPerSlice) return change(names);

@@ -1,4 +1,4 @@
-/** Changes of users, which the leader makes. Any node takes them, and asks the leader over its link. */
+/** Changes to users. Any node accepts a change, and forwards it to the leader over its peer link. */
 
 import type { NodeOptions } from '../../config/options.js';
 import type { Env } from '../../env/env.js';
@@ -65,7 +65,7 @@ async function askOnce(node: Dependencies, line: string): Promise<string> {
   return JSON.stringify({ error, leader: null, again: true });
 }
 
-/** The reply to STATUS of a member, or why there is none, as JSON. */
+/** Fetches a member's STATUS reply, or an error, as JSON. */
 export async function reportOf(node: Dependencies, id: NodeId): Promise<string> {
   if (id === node.replica.id) return node.statusReply();
   const report = await node.replica.peers.askOne(id, ['report']);
@@ -74,8 +74,8 @@ export async function reportOf(node: Dependencies, id: NodeId): Promise<string> 
 }
 
 /**
- * Changes a user by rules, or removes it (`rules`: undefined). Resolves when that is in force on every member that can
- * be reached, with the ids of the others, or with the reason why it has failed.
+ * Applies ACL rules to a user, or removes the user if `rules` is undefined. Waits until all reachable members enforce
+ * the change. Resolves with the ids of the unreachable members, or with an error message.
  */
 export async function changeUser(
   node: Dependencies,

@@ -2,9 +2,9 @@
  * Schedules slow password checks: two at a time, and addresses are served round-robin.
  *
  * Checks that will probably fail come last, one at a time, and take a fifth of a processor at most. So a flood of
- * wrong passwords does not slow down the node. These are the checks for users that have just been wrong, and all those
- * from an address that has sent several wrong passwords and no right one. The first right one ends that, also for what
- * waits already.
+ * wrong passwords does not slow down the node. A check will probably fail if its user's last password was wrong, or if
+ * its address has sent several wrong passwords and never a correct one. A correct password restores normal priority,
+ * also for queued checks.
  */
 import type { Env, Timer } from '../../env/env.js';
 
@@ -48,7 +48,7 @@ export class CheckQueue {
   readonly #env: Env;
   readonly #waiting: Waiting = new Map();
   readonly #suspects: Waiting = new Map();
-  /** How many wrong passwords each address has sent. A right one makes it minus infinity, and so it stays. */
+  /** The number of wrong passwords from each address. A correct password sets it to -Infinity permanently. */
   readonly #failureCounts = new Map<string, number>();
   #running = 0;
   /** Whether a low-priority check is running, or the pause after it. */
@@ -60,14 +60,14 @@ export class CheckQueue {
     this.#env = env;
   }
 
-  /** Notes a right password that needed no check. */
+  /** Marks an address as trusted after a correct password that needed no slow check. */
   trust(address: string): void {
     if (this.#failureCounts.has(address)) setBounded(this.#failureCounts, address, -Infinity);
   }
 
   /**
-   * Resolves with what the check finds; undefined: the password is wrong. `isSuspect`: the last password of this user
-   * from this address was wrong.
+   * Queues a password check, and resolves with its result (undefined for a wrong password). `isSuspect` is true if this
+   * user's last password from this address was wrong.
    */
   run<T>(address: string, isSuspect: boolean, check: () => Promise<T | undefined>): Promise<T | undefined> {
     return new Promise((resolve) => {

@@ -29,7 +29,7 @@ const maxClientNameBytes = 256;
 /** A cluster request or an HTTP login may be refused before it has a `Client`. */
 type Sender = Pick<Client, 'remote' | 'identity'> & Partial<Pick<Client, 'id' | 'name' | 'database'>>;
 
-/** Denials that agree in all of this share an entry. Texts are bytes. */
+/** Denials with equal values in all these fields share one log entry. The strings are Latin-1. */
 interface Cause {
   readonly reason: 'command' | 'key' | 'channel' | 'auth';
   readonly context: DenialContext;
@@ -58,7 +58,7 @@ export class DenialLog {
     this.#node = node;
   }
 
-  /** Records a denial here and in the node's log. A missing login is no matter of permissions, and gets no entry. */
+  /** Records a denial in the ACL log and the node's log. A missing login gets no ACL log entry. */
   add(client: Sender, { refusal, command, object }: Denial, context: DenialContext): void {
     const { user } = client.identity;
     const isCommand = refusal === Refusal.command || refusal === Refusal.subcommand || refusal === Refusal.login;
@@ -67,7 +67,7 @@ export class DenialLog {
     if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: bytesOf(user), command });
   }
 
-  /** The name of an unknown user is recorded nowhere, because it may be a misplaced password. */
+  /** Records a failed login. An unknown user name is never recorded, because it may be a misplaced password. */
   addFailedLogin(client: Sender, user: string, password = ''): void {
     const { journal, replica, localAdmin } = this.#node;
     if (user === LOCAL_USER && localAdmin.predatesSecret(password)) return;

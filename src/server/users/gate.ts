@@ -2,9 +2,9 @@
  * The user of a connection before a login, and the permission to send requests of the cluster exchange
  * (src/protocol/cluster.ts).
  *
- * Other nodes may ask for the status, and to join: by their certificate, or by nothing where nodes need none. All else
- * needs the permission to administer, which any client proves in the same way: by its certificate, by a login in the
- * request, or because `default` has it.
+ * Other nodes may ask for the status, and to join: by their certificate, or unauthenticated if nodes need no
+ * certificates. All else needs the permission to administer, which any client proves in the same way: by its
+ * certificate, by a login in the request, or because `default` has it.
  */
 
 import type { NodeOptions } from '../../config/options.js';
@@ -31,7 +31,7 @@ interface Dependencies {
   statusReply(): string;
 }
 
-/** A certificate of `distributed cert client` names a user. One that the cluster does not know counts for nothing. */
+/** Returns the user named in a `distributed cert client` certificate. An unknown user is treated as anonymous. */
 export function identityOf({ encryption }: Pick<Socket, 'encryption'>, users: Users): Identity {
   const uri = encryption?.certificate?.uris.find((found) => found.startsWith(CLIENT_PREFIX));
   const name = uri && decoded(uri.slice(CLIENT_PREFIX.length));
@@ -46,7 +46,7 @@ function decoded(text: string): string | undefined {
   }
 }
 
-/** Whether this may be another node. A company's certificate does not say what it is for. */
+/** Whether the caller may be another node. Certificates from an external CA do not distinguish nodes from clients. */
 function mayBeNode(node: Dependencies, encryption: Encryption | undefined, { request }: ClusterRequest): boolean {
   const isPeerRequest = request === 'status' || request === 'join';
   if (!node.env.network.tls?.isRequired) return isPeerRequest;
@@ -61,7 +61,7 @@ function mayBeNode(node: Dependencies, encryption: Encryption | undefined, { req
 /** The user of a request, or why its login has failed. */
 async function identify(node: Dependencies, socket: Socket, login: Login | undefined): Promise<Identity | string> {
   if (!login) return identityOf(socket, node.replica.users);
-  // The node reads no more from this connection, so it would not notice its end.
+  // Use a deadline, because the node no longer reads from this connection and would not notice a disconnect.
   const deadline = node.replica.now() + loginTimeoutMs;
   const isLate = () => node.replica.now() > deadline;
   const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
@@ -127,7 +127,7 @@ export async function answerClient(
   else node.replica.backups.serve(receiver);
 }
 
-/** Whether data follows the answer. */
+/** Whether the request keeps its connection open to stream data after the answer. */
 const takesConnection = ({ request }: ClusterRequest): boolean => request === 'backup' || request === 'log';
 
 /** Whether a request is read-only. Every logged-in user may send those. */
@@ -144,7 +144,10 @@ function refusalOf(users: Users, identity: Identity, request: ClusterRequest): s
     : 'log in first: pass --user, or run this on the machine of a node';
 }
 
-/** Only the permission for backups opens a request without `@admin`. A denied command closes its equivalent here. */
+/**
+ * Whether a user may send a cluster request. Backups need the `backup` permission. All other requests need `@admin`,
+ * and the equivalent Redis command must not be denied.
+ */
 function mayRequest(permissions: Permissions, request: ClusterRequest): boolean {
   if (takesConnection(request)) return mayRun(permissions, BACKUP, categories.admin);
   return (permissions.categories & categories.admin) !== 0 && permissions.overrides?.get(commandOf(request)) !== false;

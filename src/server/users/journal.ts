@@ -33,7 +33,7 @@ export class Journal {
     this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
   }
 
-  /** `object` is the denied key or channel, as bytes. Clients choose it, so it does not make a line a different one. */
+  /** Logs a denial. `object` is the key or channel. Clients control it, so it is ignored when suppressing repeats. */
   logDenial(user: string, host: string, command: string, reason: 'command' | 'key' | 'channel', object: string): void {
     const name = user.slice(0, 64);
     const line = `user ${JSON.stringify(name)} at ${host} has sent commands for which it has no permission: ${command}`;

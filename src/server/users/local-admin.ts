@@ -2,8 +2,8 @@
  * The administrator of this machine: any program that can read a file in the node's data directory. So commands on the
  * machine itself need no login, a new cluster gets its first users, and a lost password can be replaced.
  *
- * The file has a secret of this start, which is never sent. A command proves that it knows it (`proofOf`), and the node
- * takes each proof once, for a short time, and only from an address of this machine.
+ * The file holds a secret that changes at each start and is never sent. A command proves that it knows the secret
+ * (`proofOf`), and the node takes each proof once, for a short time, and only from an address of this machine.
  */
 
 import type { NodeOptions } from '../../config/options.js';
@@ -18,7 +18,7 @@ interface Dependencies {
   readonly options: NodeOptions;
 }
 
-/** How old a proof may be. Both clocks are that of this machine. */
+/** The maximum age of a proof. There is no clock skew, because the client runs on the same machine. */
 const validMs = 30_000;
 const SECRET_BYTES = 32;
 
@@ -29,7 +29,7 @@ export class LocalAdmin {
   readonly #usedNonces = new Map<string, number>();
   /** The certificate fingerprint in the file; undefined if the file was not written. */
   #writtenFingerprint: string | null | undefined;
-  /** When this start first wrote the file, by the wall clock. */
+  /** The wall-clock time at which this process first wrote the file. */
   #firstWrittenAt: number | undefined;
 
   constructor(node: Dependencies) {
@@ -60,8 +60,8 @@ export class LocalAdmin {
   }
 
   /**
-   * Whether a proof was made before the file had the secret of this start. A killed node leaves its file behind, and
-   * its successor accepts connections before it replaces the file, so the client is not at fault.
+   * Whether a proof was made before this process wrote its secret to the file. A killed node leaves its file behind,
+   * and its successor accepts connections before it replaces the file, so the client is not at fault.
    */
   predatesSecret(proof: string): boolean {
     const time = /^(\d+)\./.exec(proof)?.[1];

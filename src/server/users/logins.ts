@@ -4,14 +4,14 @@
  * back at once after a restart, also while others try passwords.
  *
  * One user from one address can try one password at a time. After a wrong one the next has to wait, longer each time.
- * Others do not. That is so for every user, however its passwords are hashed. Where many wait, an attempt whose
- * clients have all gone is dropped: it tells them nothing, and costs no pause. Among few it is still checked, because a
- * right password ends the pauses for the next try of its client.
+ * Other users and addresses are not delayed. This applies however the passwords are hashed. If many attempts are
+ * queued, an attempt whose clients have all disconnected is dropped without a penalty. If few are queued, it is still
+ * checked, because a correct password resets the backoff.
  *
- * Invariants: what is kept of a right password can only be compared within this process. It opens nothing before the
- * attempts of that user from that address are decided, or it would tell quickly which of many guesses is right. Only a
- * token is too long to guess, so a correct one never waits. It does not reset the pauses either, because behind a proxy
- * it shares its address with clients that guess passwords. A password that was taken from its user in the meantime is
+ * Invariants: the cached mark of a correct password is useless outside this process. It does not let a login skip
+ * earlier attempts of that user and address, or it would quickly reveal which of many guesses is correct. Only a token
+ * is too long to guess, so a correct one never waits. It does not reset the pauses either, because behind a proxy it
+ * shares its address with clients that guess passwords. A password that was taken from its user in the meantime is
  * wrong.
  */
 
@@ -28,7 +28,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** A client that has to log in first has this long for it. */
+/** The time that a client has to log in, if a login is required. */
 export const loginTimeoutMs = 10_000;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
@@ -52,11 +52,11 @@ interface Attempt {
   readonly address: string;
   /** The user and address, as a map key. */
   readonly pair: string;
-  /** For each client that waits for the outcome, whether it has gone. */
+  /** One function per waiting client, which returns whether that client has disconnected. */
   readonly clients: (() => boolean)[];
 }
 
-/** Whether a password is right; undefined: it was not checked, because its clients had gone. */
+/** Whether a password is correct, or undefined if the check was skipped because its clients had disconnected. */
 type Outcome = Promise<boolean | undefined>;
 
 export class Logins {
@@ -67,7 +67,7 @@ export class Logins {
   readonly #verifiedMarks = new Map<string, true>();
   /** Checks in progress, by mark. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  /** Undecided attempts, by user, address and password, and the last one of each pair. */
+  /** The undecided attempts by user, address and password, and the latest attempt for each user and address. */
   readonly #attempts = new Map<string, Pick<Attempt, 'clients'> & { readonly outcome: Outcome }>();
   readonly #lastAttempts = new Map<string, Outcome>();
   readonly #pendingCounts = new Map<string, number>();
@@ -91,7 +91,7 @@ export class Logins {
     return this.#enqueueAttempt({ name, password, address, pair, clients: [isGone] });
   }
 
-  /** Leaves no timer behind. Attempts that wait are never decided. */
+  /** Cancels all timers. Waiting attempts never resolve. */
   stop(): void {
     this.#isStopped = true;
     for (const timer of this.#pauses) timer.cancel();
@@ -104,7 +104,7 @@ export class Logins {
     return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#node.env.secrets, password)));
   }
 
-  /** Whether the password is right, and no guess can have found it: it is a token, or any password does. */
+  /** Whether the password is correct and needs no throttling: it is an unguessable token, or the user has `nopass`. */
   #skipsThrottle(name: string, password: Uint8Array): boolean {
     return (
       (isToken(password) || this.#node.replica.users.find(name)?.isOpen === true) &&

@@ -15,14 +15,14 @@
 import { assert } from '../../../base/assert.js';
 import type { Timers } from '../../../env/env.js';
 
-/** Time is counted in ticks, so that a pause of the node's own process is not blamed on a client. */
+/** The tick interval. Client delays are counted in ticks, so a pause of the node itself is not blamed on clients. */
 export const tickMs = 100;
 /** A client has stalled when it is `maxStallMs` behind this rate, which is 64 KiB/s. */
 export const stallBytesPerMs = 65.536;
 export const maxStallMs = 10_000;
-/** A subscriber gets data without asking, so it may delay others only for this long, in total, until it catches up. */
+/** The total time for which a lagging subscriber may delay other clients. It resets when the subscriber catches up. */
 export const maxSubscriberDelayMs = 1_000;
-/** A reader is slow once it is `minLagMs` behind the rate at which it would read all that it holds in `readingMs`. */
+/** A reader should drain its lease within `readingMs`. It counts as slow once it is `minLagMs` behind that pace. */
 const readingMs = 5_000;
 const minLagMs = 200;
 const maxLagMs = 1_000;
@@ -31,21 +31,21 @@ export const maxBlockedMs = 8_000;
 /** Waiters admitted per loop iteration. Admitting all at once would exceed the limit, and delay heartbeats. */
 const admitBatchSize = 4;
 
-/** The multiple of the limit from which each use waits. So reads always leave room for the replies of writes. */
+/** The pool usage, as a multiple of its limit, at which reads and writes start to wait. Writes get extra room. */
 const levels = { read: 1, write: 1.5 };
 export type Use = keyof typeof levels;
 const uses = Object.keys(levels) as Use[];
 
 /** The client behind a lease. */
 export interface Holder {
-  /** Whether the memory waits for the client to send or read, and not for the node. */
+  /** Whether the lease is waiting for the client to send or read, rather than for the node. */
   isAwaited(): boolean;
   /** A running total of the bytes that the client has sent or read. */
   transferredBytes(): number;
   isSubscriber?(): boolean;
   /** Whether the client could get its output again by repeating a read. Such a client is evicted first. */
   hasOnlyRead?(): boolean;
-  /** Must release the lease. */
+  /** Evicts the client. The implementation must release the lease. */
   evict(): void;
 }
 
@@ -54,10 +54,10 @@ export class Lease {
   stallMs = 0;
   lagMs = 0;
   delayMs = 0;
-  /** The holder's total at the last tick. */
+  /** The holder's `transferredBytes()` at the last tick. */
   transferredBytes: number | undefined;
   readonly pool: Pool;
-  /** A lease without a holder is never evicted. */
+  /** The client that holds the lease. A lease without a holder is never evicted. */
   readonly holder: Holder | undefined;
 
   constructor(pool: Pool, holder?: Holder) {
@@ -65,7 +65,7 @@ export class Lease {
     this.holder = holder;
   }
 
-  /** Counts memory that is in use already, so it never waits. */
+  /** Sets the lease's size without waiting, for memory that is already in use. */
   resize(bytes: number): void {
     if (bytes !== this.bytes) this.pool.charge(this, bytes - this.bytes);
   }
@@ -90,7 +90,7 @@ interface Waiter {
 
 export class Pool {
   bytes = 0;
-  /** A clock that runs only while requests wait, and slow readers alone fill the pool. */
+  /** The total time during which requests were waiting while slow readers alone filled the pool. */
   blockedMs = 0;
   /** The number of requests that wait in the throttle's own queue (throttle.ts). */
   throttledCount = 0;
@@ -98,7 +98,7 @@ export class Pool {
   readonly #defer: Timers['defer'];
   readonly #watch: () => void;
   readonly #leases = new Set<Lease>();
-  /** The leases that have reserved, oldest first, and those among them that wait. */
+  /** All leases that have called `reserve`, oldest first, and the reservations that are still waiting. */
   readonly #reservers = new Set<Lease>();
   readonly #reservations = new Map<Lease, Reservation>();
   readonly #awaitingSpace: Record<Use, Waiter[]> = { read: [], write: [] };
@@ -106,7 +106,7 @@ export class Pool {
   readonly #shared = new Map<Uint8Array, number>();
   #isAdmitting = false;
 
-  /** After `watch`, the owner calls `tick` until that returns false. */
+  /** When the pool calls `watch`, its owner must call `tick` periodically until `tick` returns false. */
   constructor(limitBytes: number, defer: Timers['defer'], watch: () => void) {
     this.limitBytes = limitBytes;
     this.#defer = defer;
@@ -124,15 +124,15 @@ export class Pool {
   }
 
   /**
-   * Resolves in order, once there is space. Never at once, so that a reply that has just been made counts. A request
-   * that has to wait again passes `blockedMs` as it was before its first wait.
+   * Waits in FIFO order until the pool has space. It always defers, so that a reply that was just built is counted
+   * first. A request that waits again passes as `since` the `blockedMs` from before its first wait.
    */
   space(since = this.blockedMs, use: Use = 'read'): Promise<void> {
     this.#admitSoon();
     return new Promise((resolve) => this.#awaitingSpace[use].push({ since, resolve }));
   }
 
-  /** Grows a lease to `bytes`. If it returns false, it does so later, and then calls `granted`. */
+  /** Grows a lease to `bytes`. Returns false if it has to wait; `granted` is then called once the lease has grown. */
   reserve(lease: Lease, bytes: number, granted: () => void): boolean {
     this.#reservers.add(lease);
     this.#reservations.delete(lease);
@@ -236,8 +236,8 @@ export class Pool {
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
     const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
     if (!overdue || this.hasSpace(overdue)) return;
-    // Evict all at once, or each waiting slow reader would replace just one, and have to be detected in turn. The
-    // reply of a write may be the only copy of what it has removed, so its client stays if that leaves space.
+    // Evict all slow read-only clients at once, or waiting slow readers would take their places one by one. Evict a
+    // writing client only if space is still short, because its reply may be the only copy of the data that it removed.
     for (const lease of slow) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
     for (const lease of slow.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
   }
@@ -262,14 +262,14 @@ function evict(lease: Lease): void {
   assert(lease.bytes === 0, 'client memory: an evicted holder keeps its lease');
 }
 
-/** Updates how far the holder is behind each of the two rates. Returns whether the node is waiting for it. */
+/** Updates a lease's `stallMs` and `lagMs`. Returns whether the node is waiting for its client. */
 function measureProgress(lease: Lease): boolean {
   const total = lease.holder!.transferredBytes();
   const isAwaited = lease.holder!.isAwaited();
   const [bytes, awaitedMs] = [total - (lease.transferredBytes ?? total), isAwaited ? tickMs : 0];
   lease.transferredBytes = total;
   lease.stallMs = Math.min(Math.max(lease.stallMs + awaitedMs - bytes / stallBytesPerMs, 0), maxStallMs);
-  // A socket takes bytes in bursts, so a reader may be ahead too.
+  // The lag may be negative, because a socket accepts bytes in bursts.
   const lagMs = lease.lagMs + awaitedMs - (readingMs * bytes) / Math.max(lease.bytes, 1);
   lease.lagMs = Math.min(Math.max(lagMs, -maxLagMs), maxLagMs);
   return isAwaited;
