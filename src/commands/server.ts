@@ -1,4 +1,4 @@
-/** The commands without keys that scripts can call: messages, the time, and server calls (executor/answers.ts). */
+/** The commands without keys that scripts can call: messages, the time, and server calls. */
 import { reservedChannelError } from '../protocol/sentinel.js';
 import type { Command, Family } from './arguments.js';
 import type { Message } from './keyspace.js';

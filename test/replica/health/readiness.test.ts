@@ -61,7 +61,7 @@ describe('readiness', () => {
       leader: 1,
       readIndex: (id: number) => readiness.onReadIndex(id, 9),
     };
-    const [store, snapshots] = [{ applied: 8 }, { wrong: false, loading: false }];
+    const [store, snapshots] = [{ applied: 8 }, { hasDiverged: false, loading: false }];
     const parts = {
       raft,
       store,
@@ -79,7 +79,7 @@ describe('readiness', () => {
     parts.rejoining.refusesClients = false;
     snapshots.loading = true;
     expect(readiness.notReadyReason).toBe('this node loads a snapshot');
-    snapshots.wrong = true;
+    snapshots.hasDiverged = true;
     expect(readiness.notReadyReason).toBe('the state of this node differs from that of the majority');
     raft.abstaining = true;
     expect(readiness.notReadyReason).toBe('this node repairs its log');
