@@ -3,9 +3,10 @@
  *
  * - `blpop` and `blmove` deliver no element twice, and lose none unless a rejection says so;
  * - each entry of a stream has its effect exactly once, although `consume` may deliver it several times;
- * - a subscriber gets no message twice, and misses none without a later `reset`;
+ * - a subscriber gets no message twice from one node, and misses none without a later `reset`;
  * - no message overtakes an earlier write of its client, or an earlier message through the same node.
  */
+import type { Core } from '../../../src/client/core/core.js';
 import { hasCode } from '../../../src/client/core/errors.js';
 import type { Db } from '../../../src/client/db/db.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
@@ -29,6 +30,18 @@ const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 function tolerate(error: unknown): undefined {
   const codes = ['unreachable', 'timeout', 'cancelled', 'lost', 'conflict', 'disk-full', 'out-of-memory'] as const;
   if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
+}
+
+/** Returns a function that names the node on which the client has last subscribed. */
+function watchSubscriberNode(db: Db): () => string {
+  const { core } = Reflect.get(db, 'scope') as { readonly core: Core };
+  const openWire = core.openWire.bind(core);
+  let host = '';
+  core.openWire = (address) => {
+    host = address.host;
+    return openWire(address);
+  };
+  return () => host;
 }
 
 function requireDistinct(checker: string, what: string, items: readonly string[]): void {
@@ -184,6 +197,8 @@ export class Messaging {
   #subscription(): Promise<void> {
     return this.#withDb(async (db) => {
       const publisher = new Publisher(this.#context.stage.cluster, this.#nodes(), channel, tolerate);
+      const currentNode = watchSubscriberNode(db);
+      const deliveries: string[] = [];
       let sinceReset: string[] = [];
       const stretches = [sinceReset];
       let resetAt = Number.NEGATIVE_INFINITY;
@@ -197,6 +212,7 @@ export class Messaging {
           } else {
             publisher.checkNotEarly(event.value);
             sinceReset.push(event.value);
+            deliveries.push(`${event.value.trim()} from ${currentNode()}`);
           }
         }
       };
@@ -209,7 +225,8 @@ export class Messaging {
         const missed = [...publisher.acknowledged].find(([value, since]) => since > resetAt && !received.has(value));
         return missed && `the message ${missed[0].trim()} was missed without a reset`;
       });
-      requireDistinct('subscribe', 'the message', stretches.flat());
+      // Each node delivers a message once. A subscriber that moves may meet it again, but only after a reset.
+      for (const list of [deliveries, ...stretches]) requireDistinct('subscribe', 'the message', list);
       for (const stretch of stretches) publisher.checkOrder(stretch);
     });
   }
