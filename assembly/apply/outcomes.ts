@@ -139,10 +139,10 @@ export function putError(o: usize, to: u32, error: u32): void {
 
 /** Writes an error that quotes an argument. Only its first SHOWN bytes need to be readable. */
 export function putErrorArg(o: usize, to: u32, error: u32, arg: usize, length: u32): void {
-  const shown = min(length, SHOWN);
-  const at = put(o, to | (error << 24), ERROR_WORD, 4 + pad4(shown));
+  const quotedBytes = min(length, SHOWN);
+  const at = put(o, to | (error << 24), ERROR_WORD, 4 + pad4(quotedBytes));
   store<u32>(at, length);
-  copy(<u32>at + 4, <u32>arg, shown);
+  copy(<u32>at + 4, <u32>arg, quotedBytes);
 }
 
 export function putErrorNumber(o: usize, to: u32, error: u32, n: u64): void {

@@ -115,36 +115,36 @@ function describeEntry(sequence: u64, commands: u32, parts: u32): void {
 // ---- giving up
 
 /**
- * The error for requests that certainly had no effect. `why`: 0 no-leader, 1 timeout, 2 stopping, 3 disk-full,
+ * The error for requests that certainly had no effect. `reason`: 0 no-leader, 1 timeout, 2 stopping, 3 disk-full,
  * 4 overloaded.
  */
-export function refusal(why: u32): u32 {
-  if (why == 4) return Err.OVERLOADED;
-  if (why == 3) return Err.DISK_FULL;
-  return why == 0 ? Err.NO_LEADER : why == 1 ? Err.READ_TIMEOUT : Err.STOPPING;
+export function refusal(reason: u32): u32 {
+  if (reason == 4) return Err.OVERLOADED;
+  if (reason == 3) return Err.DISK_FULL;
+  return reason == 0 ? Err.NO_LEADER : reason == 1 ? Err.READ_TIMEOUT : Err.STOPPING;
 }
 
 /**
  * Ends the requests of a sealed entry with an error, and makes an empty entry with the same sequence to replace it.
  * `mayHaveLeft`: the entry may have left the node, so the outcome of its writes is unknown.
  */
-export function giveUp(sequence: f64, why: u32, mayHaveLeft: u32): void {
+export function giveUp(sequence: f64, reason: u32, mayHaveLeft: u32): void {
   const number = <u64>sequence;
   check(number > 0 && number <= lastSequence(), FAIL_SEQUENCE);
-  const unknown = why == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
-  giveUpSealed(number, refusal(why), mayHaveLeft != 0 ? unknown : refusal(why));
+  const unknownError = reason == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
+  giveUpSealed(number, refusal(reason), mayHaveLeft != 0 ? unknownError : refusal(reason));
   store<u32>(PARTS, SEAL_STATE + EMPTY_ENTRY);
   store<u32>(PARTS, OPERATIONS, 4);
   describeEntry(number, 0, 1);
 }
 
 /** Ends the requests of all open entries with an error. */
-export function giveUpOpen(why: u32): void {
+export function giveUpOpen(reason: u32): void {
   for (let i: u32 = 0; i < fronts.listLength; i++) {
     const channel = channelAt(i);
     if (!channel) continue;
     const list: usize = channel.requests;
     resetOpenEntry(channel);
-    if (list != 0) giveUpUnsealed(asList(list), channel, refusal(why));
+    if (list != 0) giveUpUnsealed(asList(list), channel, refusal(reason));
   }
 }

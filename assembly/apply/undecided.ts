@@ -222,9 +222,9 @@ function answerUntilCommand(): bool {
  * of them, would use more than half of the spare pages. The blocks of the replies may be half empty.
  */
 function answerRequest(o: usize, request: usize): void {
-  const waiting = outcomes.outcomesWaiting();
+  const unreadBytes = outcomes.outcomesWaiting();
   const full =
-    waiting > maxUnreadBytes() || !leavesOwed(min(waiting, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
+    unreadBytes > maxUnreadBytes() || !leavesOwed(min(unreadBytes, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
   if (requests.requestKind(request) == requests.ANSWERED) refuse(o, request, 0, 0, 0);
   else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
   else readCurrent(o, requests.requestSlot(request) | outcomes.IS_READ, request);

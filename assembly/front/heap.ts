@@ -28,8 +28,8 @@ export function grownCapacity(neededBytes: u32): u32 {
  * of the heap. Otherwise they would fill each increase and force the next.
  */
 function limitBytes(): u64 {
-  const soft = pageBudget.softLimit;
-  if (soft == 0 || heap.limit <= soft) return LIMIT;
+  const softLimit = pageBudget.softLimit;
+  if (softLimit == 0 || heap.limit <= softLimit) return LIMIT;
   return min(LIMIT, max(MIN_LIMIT, heapBytes() / 2));
 }
 

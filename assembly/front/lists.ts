@@ -17,27 +17,27 @@ const SLACK: u32 = 16;
 export function listReserve(holder: usize, n: u32): usize {
   const list: usize = load<u32>(holder);
   if (list == 0) return growList(holder, LIST_HEADER, n);
-  const used = asList(list).end;
-  return used + n + SLACK <= asList(list).capacity ? list + used : growList(holder, used, n);
+  const usedBytes = asList(list).end;
+  return usedBytes + n + SLACK <= asList(list).capacity ? list + usedBytes : growList(holder, usedBytes, n);
 }
 
-/** Creates or enlarges the list, so that `n` bytes fit after the first `used` bytes. */
-function growList(holder: usize, used: u32, n: u32): usize {
+/** Creates or enlarges the list, so that `n` bytes fit after the first `usedBytes` bytes. */
+function growList(holder: usize, usedBytes: u32, n: u32): usize {
   const list: usize = load<u32>(holder);
-  if (n > LARGEST_LIST - used - SLACK) return 0;
-  const bytes = min(max(grownCapacity(used + n + SLACK), FIRST_LIST), LARGEST_LIST);
-  const grown: usize = heapAllocate(bytes);
-  if (grown == 0) return 0;
+  if (n > LARGEST_LIST - usedBytes - SLACK) return 0;
+  const bytes = min(max(grownCapacity(usedBytes + n + SLACK), FIRST_LIST), LARGEST_LIST);
+  const newList: usize = heapAllocate(bytes);
+  if (newList == 0) return 0;
   if (list == 0) {
-    memory.fill(grown, 0, LIST_HEADER);
-    asList(grown).end = LIST_HEADER;
+    memory.fill(newList, 0, LIST_HEADER);
+    asList(newList).end = LIST_HEADER;
   } else {
-    memory.copy(grown, list, used);
+    memory.copy(newList, list, usedBytes);
     heapFree(<u32>list);
   }
-  asList(grown).capacity = bytes;
-  store<u32>(holder, <u32>grown);
-  return grown + used;
+  asList(newList).capacity = bytes;
+  store<u32>(holder, <u32>newList);
+  return newList + usedBytes;
 }
 
 export function listAdvance(holder: usize, n: u32): void {

@@ -53,10 +53,10 @@ function copyCommand(c: Connection): void {
   store<u32>(at, argCount(), 4);
   at += 8;
   for (let i: u32 = 0, n = min(argCount(), MONITOR_ARGS); i < n; i++) {
-    const kept = min(argAt(i).length, MONITOR_ARG_BYTES);
+    const keptBytes = min(argAt(i).length, MONITOR_ARG_BYTES);
     store<u32>(at, argAt(i).length);
-    memory.copy(at + 4, argAt(i).start, kept);
-    at += 4 + pad4(kept);
+    memory.copy(at + 4, argAt(i).start, keptBytes);
+    at += 4 + pad4(keptBytes);
   }
   store<u32>(buffer, <u32>(at - buffer) - 8);
 }

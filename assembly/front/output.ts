@@ -104,17 +104,17 @@ function grow(n: u32): void {
     return;
   }
   const first = chainFirst(OWN + F_OUTPUT_CHAIN);
-  const kept = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keepFrom;
-  const before = output.reply - keepFrom;
+  const keptBytes = <u32>chainAt(OWN + F_OUTPUT_CHAIN) - keepFrom;
+  const replyOffset = output.reply - keepFrom;
   const tag = asOutputRecord(output.record).tag;
   chainAdvance(OWN + F_OUTPUT_CHAIN, keepFrom);
-  addBlock(RECORD_HEADER + max(kept + n, min((kept + n) * 2, 2 * before + front.maxReply + OVERRUN)));
+  addBlock(RECORD_HEADER + max(keptBytes + n, min((keptBytes + n) * 2, 2 * replyOffset + front.maxReply + OVERRUN)));
   beginRecord(tag);
   const start = <u32>chainAt(OWN + F_OUTPUT_CHAIN);
-  memory.copy(start, keepFrom, kept);
+  memory.copy(start, keepFrom, keptBytes);
   output.keepFrom = start;
-  output.reply = start + before;
-  chainAdvance(OWN + F_OUTPUT_CHAIN, start + kept);
+  output.reply = start + replyOffset;
+  chainAdvance(OWN + F_OUTPUT_CHAIN, start + keptBytes);
   // The first block held only the beginning of this reply.
   if (keepFrom == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + F_OUTPUT_CHAIN);
 }

@@ -176,13 +176,13 @@ function freeBlock(ptr: u32): void {
   }
   if (kind != KIND_BLOCKS) return freeFenced(ptr, entry);
   const list = <u32>entry.list;
-  const used = <u32>entry.used - 1;
+  const usedCount = <u32>entry.used - 1;
   const head = entry.length;
   store<u32>(ptr, head);
   entry.length = ptr;
-  entry.used = <u16>used;
+  entry.used = <u16>usedCount;
   if (head == 0 && entry.bump == 0) linkPage(list, page, entry);
-  if (used == 0) emptyPage(list, page, entry);
+  if (usedCount == 0) emptyPage(list, page, entry);
   updateCounts(-(<i64>classBytes(listClass(list))), -1);
   if (list >= CLASSES) countRecords(-1);
 }
@@ -235,9 +235,9 @@ function freeAll(front: u32): void {
     const pages = segmentPages(page);
     const entry = pageEntry(page);
     const kind = entry.kind;
-    const chosen = front == 0 ? isRecordPage(entry) : ownerOf(page) == front;
+    const shouldFree = front == 0 ? isRecordPage(entry) : ownerOf(page) == front;
     let next = page + pages;
-    if ((kind == KIND_BLOCKS || kind == KIND_RUN) && chosen) {
+    if ((kind == KIND_BLOCKS || kind == KIND_RUN) && shouldFree) {
       // Skip a following free run now, because freeing these pages merges it with them.
       if (next < totalPages() && pageEntry(next).kind == KIND_FREE) next += segmentPages(next);
       if (front == 0) uncountRecords(pages, entry);
@@ -280,11 +280,11 @@ function newPage(list: u32): u32 {
 }
 
 function emptyPage(list: u32, page: u32, entry: Page): void {
-  const own = isOwn(page);
+  const isOwnPage = isOwn(page);
   const isOnly = entry.next == 0 && entry.prev == 0;
-  if (isOnly && (own || ownPool().front == 0)) return;
+  if (isOnly && (isOwnPage || ownPool().front == 0)) return;
   unlinkPage(list, page, entry);
-  if (own) freeOwnPage(page, entry);
+  if (isOwnPage) freeOwnPage(page, entry);
   else releasePages(page, 1);
 }
 
@@ -383,12 +383,12 @@ function freeFenced(ptr: u32, entry: Page): void {
     return updateCounts(-((<i64>entry.length) << 16), -1);
   }
   check(kind == KIND_FENCED, FAIL_FREE);
-  const used = <u32>entry.used - 1;
+  const usedCount = <u32>entry.used - 1;
   store<u32>(ptr, entry.length);
   entry.length = ptr;
-  entry.used = <u16>used;
+  entry.used = <u16>usedCount;
   updateCounts(-(<i64>classBytes(listClass(<u32>entry.list))), -1);
-  if (used == 0) markHeld(entry);
+  if (usedCount == 0) markHeld(entry);
 }
 
 function linkPage(list: u32, page: u32, entry: Page): void {

@@ -211,15 +211,15 @@ export function nextToClean(): u32 {
 }
 
 function chooseVictim(): u32 {
-  let chosen: u32 = 0;
-  for (let segment: u32 = 0, most: u32 = 0; segment < arenas.committed; segment++) {
+  let bestHandle: u32 = 0;
+  for (let segment: u32 = 0, maxGarbage: u32 = 0; segment < arenas.committed; segment++) {
     const handle = firstHandle(segment);
-    if (garbageIn(segmentOf(handle)) <= most || isInHead(handle)) continue;
-    most = garbageIn(segmentOf(handle));
-    chosen = handle;
+    if (garbageIn(segmentOf(handle)) <= maxGarbage || isInHead(handle)) continue;
+    maxGarbage = garbageIn(segmentOf(handle));
+    bestHandle = handle;
   }
-  check(chosen != 0, FAIL_ARENAS);
-  return chosen;
+  check(bestHandle != 0, FAIL_ARENAS);
+  return bestHandle;
 }
 
 /** Moves an item to the segment being filled, and updates its handle, which is stored at address `at`. */

@@ -13,7 +13,7 @@ export class Chain {
   last: u32;
   at: u32; // address of the next byte
   end: u32; // end of the free space in the last block
-  filled: u32; // bytes in the blocks before the last
+  filledBytes: u32; // bytes in the blocks before the last
   padding: u32;
 }
 
@@ -130,7 +130,7 @@ function append(c: usize, block: usize, size: u32, inUse: usize): void {
 function endBlock(c: usize): void {
   const last: usize = asChain(c).last;
   asBlock(last).end = asChain(c).at;
-  asChain(c).filled = asChain(c).filled + asChain(c).at - <u32>last;
+  asChain(c).filledBytes = asChain(c).filledBytes + asChain(c).at - <u32>last;
 }
 
 export function chainFirst(c: usize): usize {
@@ -153,7 +153,7 @@ export function dropFirst(c: usize): void {
   if (first == asChain(c).last) memory.fill(c, 0, CHAIN_BYTES);
   else {
     asChain(c).first = asBlock(first).next;
-    asChain(c).filled -= asBlock(first).end - <u32>first;
+    asChain(c).filledBytes -= asBlock(first).end - <u32>first;
   }
   freeBlock(first);
 }
@@ -184,5 +184,5 @@ export function freeBlock(block: usize): usize {
 /** Size in bytes of the chain's blocks, as far as they are used. */
 export function chainBytes(c: usize): u32 {
   const last = asChain(c).last;
-  return last == 0 ? 0 : asChain(c).filled + asChain(c).at - last;
+  return last == 0 ? 0 : asChain(c).filledBytes + asChain(c).at - last;
 }

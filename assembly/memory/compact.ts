@@ -53,7 +53,7 @@ export class CompactState {
   failures: u32; // failed attempts so far: windows that could not be emptied or were too short
   awaitsSnapshot: u32; // 1: only a running snapshot can free more memory
   moved: u64; // records moved so far
-  free: u32; // free pages in the window that `choose` examines
+  free: u32; // free pages in the window that `chooseWindow` examines
   runs: u32; // pages of multi-page records in that window
   newPages: u32; // new pages needed to move that window's blocks
   cost: u32; // bytes to copy, in units of 16
@@ -160,7 +160,8 @@ function beginWindow(need: u32): bool {
   growWhole();
   if (compaction.failures == 0) compaction.longestRun = u32.MAX_VALUE;
   if (compaction.failures == MAX_FAILED) return false;
-  if (!choose(need + EXTRA_PAGES, u32.MAX_VALUE) && !choose(need, u32.MAX_VALUE) && !chooseShorter(need)) return false;
+  if (!chooseWindow(need + EXTRA_PAGES, u32.MAX_VALUE) && !chooseWindow(need, u32.MAX_VALUE) && !chooseShorter(need))
+    return false;
   for (let page = compaction.first; page < compaction.end; ) {
     const pages = segmentPages(page);
     alloc.fence(page);
@@ -176,18 +177,18 @@ function beginWindow(need: u32): bool {
  */
 function chooseShorter(need: u32): bool {
   compaction.failures++;
-  for (let pages = need >> 1; pages != 0; pages >>= 1) if (choose(pages, pages)) return true;
+  for (let pages = need >> 1; pages != 0; pages >>= 1) if (chooseWindow(pages, pages)) return true;
   return false;
 }
 
 /**
  * Chooses the window of at least `need` pages that is cheapest to empty. Skips page runs of `runLimit` pages or more.
  */
-function choose(need: u32, runLimit: u32): bool {
+function chooseWindow(need: u32, runLimit: u32): bool {
   const free = countSpace(runLimit);
   const total = totalPages();
-  let best: u32 = u32.MAX_VALUE;
-  let chosen: u32 = 0;
+  let bestCost: u32 = u32.MAX_VALUE;
+  let chosenPage: u32 = 0;
   let chosenLeft: u32 = 0;
   let chosenEnd: u32 = 0;
   let first = firstHeapPage();
@@ -202,19 +203,19 @@ function choose(need: u32, runLimit: u32): bool {
     }
     end = countSegment(end, 1);
     while (end - first - segmentPages(first) >= need) first = countSegment(first, -1);
-    if (end - first < need || compaction.cost >= best) continue;
+    if (end - first < need || compaction.cost >= bestCost) continue;
     // Exclude the unneeded part of a leading free run: it may be the only place for the window's records.
     const left = pageEntry(first).kind == KIND_FREE ? end - first - need : 0;
     if (compaction.newPages + compaction.runs + compaction.free - left > free) continue;
-    best = compaction.cost;
-    chosen = first;
+    bestCost = compaction.cost;
+    chosenPage = first;
     chosenLeft = left;
     chosenEnd = end;
   }
-  if (chosenLeft != 0) splitFree(chosen, chosenLeft);
-  compaction.first = chosen + chosenLeft;
+  if (chosenLeft != 0) splitFree(chosenPage, chosenLeft);
+  compaction.first = chosenPage + chosenLeft;
   compaction.end = chosenEnd;
-  return chosen != 0;
+  return chosenPage != 0;
 }
 
 function classAt(c: u32): u32 {
@@ -275,9 +276,9 @@ function emptySome(need: u32): u32 {
     if (left <= 0) return MORE;
     const page = compaction.at;
     const pages = segmentPages(page);
-    const moved = compaction.moved;
+    const movedBefore = compaction.moved;
     if (!emptySegment(page)) return abandonWindow(page);
-    left -= 1 + <i32>(compaction.moved - moved) + <i32>(pages << 5);
+    left -= 1 + <i32>(compaction.moved - movedBefore) + <i32>(pages << 5);
     compaction.at = page + pages;
   }
   if (!isEmpty()) {

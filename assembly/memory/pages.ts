@@ -157,8 +157,8 @@ export function liftSoftLimit(): void {
 
 /** Restores the soft limit. Memory that is already larger keeps its size but grows no more. */
 export function restoreSoftLimit(): void {
-  const should = pageBudget.softLimit;
-  if (should != 0) heap.limit = min(pageBudget.hardLimit, max(should, totalPages()));
+  const softLimit = pageBudget.softLimit;
+  if (softLimit != 0) heap.limit = min(pageBudget.hardLimit, max(softLimit, totalPages()));
 }
 
 /** Raises the limit by `n` pages, beyond the soft limit. False when the hard limit is reached. */
@@ -311,11 +311,11 @@ function trailingFree(): u32 {
 function grow(n: u32): bool {
   const total = totalPages();
   const headroom = heap.limit - total;
-  const needed = n - min(n, trailingFree());
-  if (needed > headroom) return false;
-  let step = min(max(needed, max(GROW_PAGES, total >> 5)), headroom);
+  const neededPages = n - min(n, trailingFree());
+  if (neededPages > headroom) return false;
+  let step = min(max(neededPages, max(GROW_PAGES, total >> 5)), headroom);
   if (memory.grow(step) < 0) {
-    step = needed;
+    step = neededPages;
     if (memory.grow(step) < 0) return false;
   }
   heap.total = total + step;

@@ -41,15 +41,15 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
 }
 
 /**
- * Whether a key certainly starts with the node's skipped prefix, given that its first `equal` bytes match. The node
- * stores only the last 16 bytes of that prefix.
+ * Whether a key certainly starts with the node's skipped prefix, given that its first `equalBytes` bytes match. The
+ * node stores only the last 16 bytes of that prefix.
  */
 // @ts-ignore: decorator
 @inline
-export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skip: u32, equal: u32): bool {
+export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skip: u32, equalBytes: u32): bool {
   if (length < skip) return false;
   const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(addressOf(node), N_SKIPPED)));
-  return equal + <u32>clz(~(same << 16)) >= skip;
+  return equalBytes + <u32>clz(~(same << 16)) >= skip;
 }
 
 /** Computes the key heads of an inner index node. Returns the length of the common prefix that they skip. */
@@ -134,12 +134,12 @@ export function lastNotGreater(node: IndexNode, head: i32): u32 {
   const quarter = u32(headAt(node, 15) <= head) + u32(headAt(node, 30) <= head) + u32(headAt(node, 45) <= head);
   const first = 15 * quarter;
   const at = addressOf(node) + (first << 2);
-  const own = i32x4.splat(head);
+  const target = i32x4.splat(head);
   const greater = laneBits(
-    v128.gt<i32>(v128.load(at, N_HEADS + 4), own),
-    v128.gt<i32>(v128.load(at, N_HEADS + 20), own),
-    v128.gt<i32>(v128.load(at, N_HEADS + 36), own),
-    v128.gt<i32>(v128.load(at, N_HEADS + 52), own),
+    v128.gt<i32>(v128.load(at, N_HEADS + 4), target),
+    v128.gt<i32>(v128.load(at, N_HEADS + 20), target),
+    v128.gt<i32>(v128.load(at, N_HEADS + 36), target),
+    v128.gt<i32>(v128.load(at, N_HEADS + 52), target),
   );
   return first + ctz(greater | 0x10000);
 }

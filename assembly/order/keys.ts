@@ -88,14 +88,14 @@ function descendBatch(end: u32): void {
     asWaiting(entry).differs = asWaiting(entry).record.keyLength == 0 ? EQUAL : 0;
   }
   for (let level = <u32>root.level; level != 0; level--) {
-    stepDown(end);
+    descendLevel(end);
     if (level == 1) touchLeaves(end);
     else if (level == 2) touchHeads(end);
   }
 }
 
 /** Finds the child in which each key belongs. */
-function stepDown(end: u32): void {
+function descendLevel(end: u32): void {
   for (let entry = stepByHeads(BATCH_KEYS, end); entry < end; entry = stepByHeads(entry + 16, end)) {
     const record = asWaiting(entry).record;
     const node = asWaiting(entry).node;

@@ -64,9 +64,9 @@ function closeGap(place: u32, end: u32): void {
 // @ts-ignore: decorator
 @inline
 function joinStored(b: u32, c: u32): u32 {
-  const shared = <i32>(b >> 24) - <i32>(c >> 24);
+  const sharedBytes = <i32>(b >> 24) - <i32>(c >> 24);
   // c shares its first `shared` bytes with b; the rest come from c.
   const own = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
-  const shift = <u32>min(shared - 1, 2) << 3;
-  return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), shared <= 0);
+  const shift = <u32>min(sharedBytes - 1, 2) << 3;
+  return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), sharedBytes <= 0);
 }

@@ -59,23 +59,23 @@ export function findLeaf(key: u32, length: u32): nodes.IndexNode {
 
 /** The position of a key in a leaf that must contain it. Compares only the unique 32-bit key names, not the keys. */
 export function findName(leaf: nodes.IndexNode, name: u32): u32 {
-  const own = i32x4.splat(name);
-  const hits = sameNames(leaf, 0, own) | sameNames(leaf, 16, own) | sameNames(leaf, 32, own);
-  const at = <u32>ctz(hits | sameNames(leaf, nodes.MAX_ENTRIES - 16, own));
+  const target = i32x4.splat(name);
+  const hits = sameNames(leaf, 0, target) | sameNames(leaf, 16, target) | sameNames(leaf, 32, target);
+  const at = <u32>ctz(hits | sameNames(leaf, nodes.MAX_ENTRIES - 16, target));
   check(at < leaf.count, FAIL_ORDER);
   return at;
 }
 
-/** Compares 16 names with `own`. Returns a bitmask of the matching positions. */
+/** Compares 16 names with `target`. Returns a bitmask of the matching positions. */
 // @ts-ignore: decorator
 @inline
-function sameNames(leaf: nodes.IndexNode, first: u32, own: v128): u64 {
+function sameNames(leaf: nodes.IndexNode, first: u32, target: v128): u64 {
   const at = addressOf(leaf) + nodes.N_NAMES + (first << 2);
   const same = laneBits(
-    i32x4.eq(v128.load(at), own),
-    i32x4.eq(v128.load(at, 16), own),
-    i32x4.eq(v128.load(at, 32), own),
-    i32x4.eq(v128.load(at, 48), own),
+    i32x4.eq(v128.load(at), target),
+    i32x4.eq(v128.load(at, 16), target),
+    i32x4.eq(v128.load(at, 32), target),
+    i32x4.eq(v128.load(at, 48), target),
   );
   return (<u64>same) << first;
 }
@@ -101,15 +101,15 @@ export function findChild(node: nodes.IndexNode, key: u32, length: u32, differs:
 // @ts-ignore: decorator
 @inline
 export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip: u32, differs: u32, result: u32): u32 {
-  const own = headOf(key, length, skip);
-  const at = lastNotGreater(node, own);
-  const diff = <u32>(headAt(node, at) ^ own);
-  const equal = <u32>clz(diff) >> 3;
+  const target = headOf(key, length, skip);
+  const at = lastNotGreater(node, target);
+  const diff = <u32>(headAt(node, at) ^ target);
+  const equalBytes = <u32>clz(diff) >> 3;
   if (diff == 0) return UNDECIDED;
   // If the last equal byte is 0, it may be padding after the end of a key, so the heads cannot decide.
-  const bytes = 0x1_0000_0000 | <u64>(<u32>own ^ 0x80000000);
-  if (((bytes >> <u64>(32 - (equal << 3))) & 0xff) == 0) return UNDECIDED;
-  store<u32>(result, select<u32>(differs, skip + equal, at == 0));
+  const bytes = 0x1_0000_0000 | <u64>(<u32>target ^ 0x80000000);
+  if (((bytes >> <u64>(32 - (equalBytes << 3))) & 0xff) == 0) return UNDECIDED;
+  store<u32>(result, select<u32>(differs, skip + equalBytes, at == 0));
   return at;
 }
 
@@ -133,24 +133,24 @@ export function findIn(node: nodes.IndexNode, key: u32, length: u32, differs: u3
   const base = <u32>node.base;
   let d = differs;
   if (d == EQUAL) return searchResult(0, d, SAME_WORD);
-  let own = searchWord(key, d, base);
-  for (let i = firstNotLess(node, 1, n, own); i < n; i = firstNotLess(node, i + 1, n, own)) {
+  let target = searchWord(key, d, base);
+  for (let i = firstNotLess(node, 1, n, target); i < n; i = firstNotLess(node, i + 1, n, target)) {
     const word = nodes.storedWord(node, i);
     // The entry is greater than the key: it differs at an earlier offset, or has a greater byte at the same one.
-    if (word >> 16 != own >> 16) return searchResult(i - 1, d, SAME_WORD);
+    if (word >> 16 != target >> 16) return searchResult(i - 1, d, SAME_WORD);
     const offset = word >> 24;
-    const exact = isExact(offset);
-    const symbol = exact ? compareSymbols(node, i, key, length, d) : 0;
+    const hasExactOffset = isExact(offset);
+    const symbol = hasExactOffset ? compareSymbols(node, i, key, length, d) : 0;
     if (symbol > 0) d += symbol;
     else if (symbol < 0) return searchResult(i - 1, d, laterWord(exactWord(node, i, d), -symbol));
     else {
-      const equal = exact ? d : offset == LOW ? 0 : base + EXACT;
-      const result = compareFullKey(node, i, key, length, equal, exact);
+      const equalBytes = hasExactOffset ? d : offset == LOW ? 0 : base + EXACT;
+      const result = compareFullKey(node, i, key, length, equalBytes, hasExactOffset);
       if (result == LESS) return searchResult(i - 1, d, nodes.order.next);
       d = result;
       if (d == EQUAL) return searchResult(i, d, SAME_WORD);
     }
-    own = searchWord(key, d, base);
+    target = searchWord(key, d, base);
   }
   return searchResult(n - 1, d, SAME_WORD);
 }
@@ -175,11 +175,11 @@ function searchWord(key: u32, at: u32, base: u32): u32 {
   return (offset << 24) | (isExact(offset) ? (<u32>load<u8>(key + at)) << 16 : 0);
 }
 
-/** The first entry from position `from` on whose word is not less than `own`; `n` if there is none. */
+/** The first entry from position `from` on whose word is not less than `target`; `n` if there is none. */
 // @ts-ignore: decorator
 @inline
-function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, own: u32): u32 {
-  const minimum = i32x4.splat(own);
+function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, target: u32): u32 {
+  const minimum = i32x4.splat(target);
   for (let i = from; i < n; i += 16) {
     // The last load may run past the words into the names array. Those results are ignored.
     const at = addressOf(node) + (i << 2);
@@ -207,10 +207,10 @@ function compareSymbols(node: nodes.IndexNode, i: u32, key: u32, length: u32, at
       if (node.level == 0) return 0;
       symbols = load<u32>(addressOf(node) + (i << 2), nodes.N_MORE);
     }
-    const theirs = symbols >> 24;
-    const own = symbolAt(key, length, at + j);
-    if (theirs == UNKNOWN || (own | theirs) == 0) return 0;
-    if (own != theirs) return own > theirs ? j : -j;
+    const entrySymbol = symbols >> 24;
+    const target = symbolAt(key, length, at + j);
+    if (entrySymbol == UNKNOWN || (target | entrySymbol) == 0) return 0;
+    if (target != entrySymbol) return target > entrySymbol ? j : -j;
     symbols <<= 8;
   }
   return 0;
@@ -224,12 +224,12 @@ function compareSymbols(node: nodes.IndexNode, i: u32, key: u32, length: u32, at
  * If the entry's word is stored exactly, `from` is its offset. The word's lost symbols are then restored, so that the
  * next search need not read the key again.
  */
-function compareFullKey(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, exact: bool): u32 {
+function compareFullKey(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, hasExactOffset: bool): u32 {
   nodes.order.keysRead++;
   const record = namedRecord(nodes.nameAt(node, i));
   const other = record.key;
   const otherLength = record.keyLength;
-  if (exact) setWordAt(node, i, wordOf(other, otherLength, from));
+  if (hasExactOffset) setWordAt(node, i, wordOf(other, otherLength, from));
   const at = firstDifference(key, length, other, otherLength, from);
   if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(other + at))) return at;
   nodes.order.next = wordOf(other, otherLength, at);

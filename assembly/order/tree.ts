@@ -55,21 +55,21 @@ export function splitNode(level: u32): void {
   else if (<u32>pathNode(level + 1).count == MAX_ENTRIES) splitNode(level + 1);
   const at = pathAt(level);
   const atEnd = at == MAX_ENTRIES - 1 && node.appended >= APPEND_STREAK;
-  const cut = atEnd ? at : MAX_ENTRIES / 2;
+  const splitAt = atEnd ? at : MAX_ENTRIES / 2;
   // Recompute the word from the key, because inner nodes store more of it than leaves.
-  const record = namedRecord(nameAt(node, cut));
-  const word = wordOf(record.key, record.keyLength, offsetOf(wordFromFirst(node, cut)));
+  const record = namedRecord(nameAt(node, splitAt));
+  const word = wordOf(record.key, record.keyLength, offsetOf(wordFromFirst(node, splitAt)));
   const right = newNode(level);
-  copyEntries(right, node, cut);
-  node.count = <u16>cut;
+  copyEntries(right, node, splitAt);
+  node.count = <u16>splitAt;
   if (level != 0) clearHeads(node);
   chooseBase(node);
   chooseBase(right);
   node.appended = 0;
   markSplit(node);
   insertChild(level + 1, word, right);
-  if (at >= cut) {
-    setPath(level, right, at - cut);
+  if (at >= splitAt) {
+    setPath(level, right, at - splitAt);
     setPath(level + 1, pathNode(level + 1), pathAt(level + 1) + 1);
   }
 }
@@ -189,13 +189,13 @@ export function moveNode(node: IndexNode): bool {
   if (name == 0) findKey(0, 0);
   else findKey(namedRecord(name).key, namedRecord(name).keyLength);
   check(pathNode(level) == node, FAIL_ORDER);
-  const moved = tryNode(level);
-  if (!moved) return false;
-  copyEntries(moved, node, 0);
-  moved.appended = node.appended;
+  const clone = tryNode(level);
+  if (!clone) return false;
+  copyEntries(clone, node, 0);
+  clone.appended = node.appended;
   lockNodes();
-  if (node == order.root) order.root = moved;
-  else setChildAt(pathNode(level + 1), pathAt(level + 1), moved);
+  if (node == order.root) order.root = clone;
+  else setChildAt(pathNode(level + 1), pathAt(level + 1), clone);
   unlockNodes();
   freeNode(node);
   return true;

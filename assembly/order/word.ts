@@ -51,13 +51,13 @@ export function wordOf(key: u32, length: u32, at: u32): u64 {
  */
 export function joinWords(b: u64, c: u64): u64 {
   if (offsetOf(c) <= offsetOf(b)) return c;
-  const shared = offsetOf(c) - offsetOf(b);
-  if (shared > 5) return b;
+  const sharedBytes = offsetOf(c) - offsetOf(b);
+  if (sharedBytes > 5) return b;
   // c shares its first `shared` bytes with b; the rest come from c.
   const first = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
   const own = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
-  const low = ((<u64>1) << (48 - ((<u64>shared) << 3))) - 1;
-  return (b & ~low) | ((own >> ((<u64>shared) << 3)) & low);
+  const low = ((<u64>1) << (48 - ((<u64>sharedBytes) << 3))) - 1;
+  return (b & ~low) | ((own >> ((<u64>sharedBytes) << 3)) & low);
 }
 
 /**
@@ -93,8 +93,8 @@ export function laterWord(c: u64, differs: u32): u64 {
   const at = offsetOf(c) + differs;
   if (at >= FAR_OFFSET) return FAR_WORD;
   const shift = (<u64>differs) << 3;
-  const unknown = ((<u64>1) << shift) - 1;
-  const bytes = ((c << shift) | unknown) & 0xffffffffffff;
+  const unknownMask = ((<u64>1) << shift) - 1;
+  const bytes = ((c << shift) | unknownMask) & 0xffffffffffff;
   return ((<u64>at) << 48) | (bytes - ((<u64>1) << 40));
 }
 
@@ -106,13 +106,13 @@ export function firstDifference(a: u32, lengthA: u32, b: u32, lengthB: u32, from
   const n = min(lengthA, lengthB);
   let i = from;
   for (; i + 16 <= n; i += 16) {
-    const same = i8x16.bitmask(i8x16.eq(v128.load(a + i), v128.load(b + i)));
-    if (same != 0xffff) return i + <u32>ctz(~same);
+    const equalMask = i8x16.bitmask(i8x16.eq(v128.load(a + i), v128.load(b + i)));
+    if (equalMask != 0xffff) return i + <u32>ctz(~equalMask);
   }
   if (i < n) {
     // The last load ends where the shorter key does. Bytes that were already compared are shifted out.
-    const same = i8x16.bitmask(i8x16.eq(v128.load(a + n - 16), v128.load(b + n - 16)));
-    i += <u32>ctz(~(same >> (i + 16 - n)));
+    const equalMask = i8x16.bitmask(i8x16.eq(v128.load(a + n - 16), v128.load(b + n - 16)));
+    i += <u32>ctz(~(equalMask >> (i + 16 - n)));
   }
   return i == lengthA && i == lengthB ? EQUAL : i;
 }

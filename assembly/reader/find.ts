@@ -30,23 +30,23 @@ export function begin(reader: ReaderSlot): bool {
   reader.epoch = epoch;
   if (epoch == 0 || (epoch & 1) != 0) return false;
   if (reader.isPinned != 0) return loadTables(reader);
-  const publishing = atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock'));
+  const publishLock = atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock'));
   reader.revision = atomic.load<u64>(VERSION_STATE, offsetof<Published>('revision'));
   reader.time = atomic.load<u64>(VERSION_STATE, offsetof<Published>('time'));
   reader.mark = atomic.load<u64>(WIPE_STATE, offsetof<Wipes>('published'));
-  if ((publishing & 1) != 0) return false;
-  return atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock')) == publishing && loadTables(reader);
+  if ((publishLock & 1) != 0) return false;
+  return atomic.load<u32>(VERSION_STATE, offsetof<Published>('lock')) == publishLock && loadTables(reader);
 }
 
 /** Copies the tables' addresses and sizes into the reader slot. False while the writer is changing them. */
 export function loadTables(reader: ReaderSlot): bool {
-  const moving = atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock'));
+  const tableLock = atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock'));
   reader.slots = atomic.load<u32>(TABLE_STATE, offsetof<Table>('slots'));
   reader.log = atomic.load<u32>(TABLE_STATE, offsetof<Table>('log'));
   reader.old = atomic.load<u32>(TABLE_STATE, offsetof<Table>('old'));
   reader.oldLog = atomic.load<u32>(TABLE_STATE, offsetof<Table>('oldLog'));
   reader.watermark = atomic.load<u32>(TABLE_STATE, offsetof<Table>('watermark'));
-  return (moving & 1) == 0 && atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock')) == moving;
+  return (tableLock & 1) == 0 && atomic.load<u32>(TABLE_STATE, offsetof<Table>('lock')) == tableLock;
 }
 
 /** Whether the epoch is unchanged, so that everything read since `begin` is valid. */

@@ -93,11 +93,11 @@ function lastNotAfter(reader: ReaderSlot, node: IndexNode, key: u32, keyLen: u32
 /** Compares the key of a record with another key, byte by byte. */
 export function compare(record: RecordHeader, key: u32, keyLen: u32): i32 {
   const length = record.keyLength;
-  const own = record.key;
+  const recordKey = record.key;
   const n = min(length, keyLen);
   if (!isInMemory(addressOf(record), REC_KEY + n)) return 0;
   for (let i: u32 = 0; i < n; i++) {
-    const difference = <i32>load<u8>(own + i) - <i32>load<u8>(key + i);
+    const difference = <i32>load<u8>(recordKey + i) - <i32>load<u8>(key + i);
     if (difference != 0) return difference;
   }
   return length < keyLen ? -1 : length > keyLen ? 1 : 0;

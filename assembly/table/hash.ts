@@ -79,11 +79,11 @@ export function stableHash(ptr: u32, n: u32): u64 {
 
 // @ts-ignore: decorator
 @inline
-function sipHash(seeded: HashState, ptr: u32, n: u32): u64 {
-  let v0 = seeded.v0;
-  let v1 = seeded.v1;
-  let v2 = seeded.v2;
-  let v3 = seeded.v3;
+function sipHash(seedState: HashState, ptr: u32, n: u32): u64 {
+  let v0 = seedState.v0;
+  let v1 = seedState.v1;
+  let v2 = seedState.v2;
+  let v3 = seedState.v3;
   const end = ptr + (n & ~7);
   let word: u64 = 0;
   let rounds: u32 = 0;

@@ -15,16 +15,16 @@ export function recordLookup(key: usize, length: u32, isFound: bool): void {
 }
 
 function addLookup(key: usize, length: u32, isFound: bool): void {
-  const free = <i32>load<u32>(HITS_BASE) - <i32>(4 + pad4(length));
-  if (free <= 0) return;
-  store<u32>(HITS_BASE, free);
-  store<u32>(HITS_BASE + 4 + free, (length << 1) | u32(isFound));
-  copy(HITS_BASE + 8 + free, <u32>key, length);
+  const freeBytes = <i32>load<u32>(HITS_BASE) - <i32>(4 + pad4(length));
+  if (freeBytes <= 0) return;
+  store<u32>(HITS_BASE, freeBytes);
+  store<u32>(HITS_BASE + 4 + freeBytes, (length << 1) | u32(isFound));
+  copy(HITS_BASE + 8 + freeBytes, <u32>key, length);
 }
 
 /** Empties the buffer. Returns the address of its keys, which stay readable until the next read. */
 export function takeHits(): u32 {
-  const free = load<u32>(HITS_BASE);
+  const freeBytes = load<u32>(HITS_BASE);
   store<u32>(HITS_BASE, HITS_SIZE - 4);
-  return HITS_BASE + (free == 0 ? HITS_SIZE : 4 + free);
+  return HITS_BASE + (freeBytes == 0 ? HITS_SIZE : 4 + freeBytes);
 }

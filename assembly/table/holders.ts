@@ -29,18 +29,18 @@ export function serveHolders(): void {
 }
 
 function serve(channel: Channel): void {
-  const released = <usize>addressOf(channel) - F_CHANNEL + F_RELEASED;
-  for (let i: u32 = 0; i < channel.releasedRevisions; i++) unpin(load<u64>(released + (i << 3)));
+  const releasedList = <usize>addressOf(channel) - F_CHANNEL + F_RELEASED;
+  for (let i: u32 = 0; i < channel.releasedRevisions; i++) unpin(load<u64>(releasedList + (i << 3)));
   channel.releasedRevisions = 0;
   for (let i: u32 = channel.pinsUnused; i > 0; i--) unpin(channel.revision);
   channel.pinsUnused = 0;
-  const wanted = channel.pinsWanted;
+  const pinCount = channel.pinsWanted;
   // Clear the request even if it is denied. The front asks again, and a delayed grant would be too old for its reads.
   channel.pinsWanted = 0;
-  if (wanted == 0 || fronts.isMemoryShort != 0) return;
-  for (let i: u32 = 0; i < wanted; i++) channel.revision = pin();
+  if (pinCount == 0 || fronts.isMemoryShort != 0) return;
+  for (let i: u32 = 0; i < pinCount; i++) channel.revision = pin();
   channel.time = publishedTime();
-  channel.pinsGranted = wanted;
+  channel.pinsGranted = pinCount;
 }
 
 /**
@@ -48,15 +48,15 @@ function serve(channel: Channel): void {
  */
 export function requestRelease(): bool {
   endShortage();
-  let chosen: Channel = none<Channel>();
+  let victim: Channel = none<Channel>();
   for (let i: u32 = 0; i < fronts.listLength; i++) {
     const channel = channelAt(i);
     if (!channel) continue;
-    if (channel.listing != 0) return ask(channel, ASKED_LISTING);
+    if (channel.listing != 0) return askToRelease(channel, ASKED_LISTING);
     if (channel.transactions == 0) continue;
-    if (!chosen || releasesBefore(channel, chosen)) chosen = channel;
+    if (!victim || releasesBefore(channel, victim)) victim = channel;
   }
-  return !!chosen && (chosen.snapshots != 0 || needsBuffers()) && ask(chosen, ASKED_TRANSACTION);
+  return !!victim && (victim.snapshots != 0 || needsBuffers()) && askToRelease(victim, ASKED_TRANSACTION);
 }
 
 function releasesBefore(a: Channel, b: Channel): bool {
@@ -69,11 +69,11 @@ function releasesBefore(a: Channel, b: Channel): bool {
  * wait for a front.
  */
 function needsBuffers(): bool {
-  const soft = pageBudget.softLimit;
-  return soft == 0 || soft > pageBudget.hardLimit / 2 || fronts.clientBytes > 2 * clientBudget();
+  const softLimit = pageBudget.softLimit;
+  return softLimit == 0 || softLimit > pageBudget.hardLimit / 2 || fronts.clientBytes > 2 * clientBudget();
 }
 
-function ask(channel: Channel, what: u32): bool {
+function askToRelease(channel: Channel, what: u32): bool {
   channel.releaseRequest = what;
   fronts.isMemoryShort = 1;
   return true;

@@ -37,10 +37,10 @@ export function markPending(): void {
 
 /** Copies a marked record to another block. False when memory is exhausted. */
 export function movePending(record: RecordHeader): bool {
-  const moved = copyOf(record);
-  if (!moved) return false;
-  if (record == pending.first) pending.first = moved;
-  else record.next.prev = moved;
+  const clone = copyOf(record);
+  if (!clone) return false;
+  if (record == pending.first) pending.first = clone;
+  else record.next.prev = clone;
   freeRecord(record);
   return true;
 }

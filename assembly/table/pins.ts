@@ -23,7 +23,7 @@ export class Pin {
 @unmanaged
 class PinsState {
   length: u32; // entries in use
-  dead: u32; // dead entries among them
+  deadCount: u32; // dead entries among them
 }
 const state = changetype<PinsState>(PINS_STATE);
 
@@ -39,7 +39,7 @@ function pinAt(i: u32): Pin {
 
 /** The number of distinct pinned revisions. */
 export function pinCount(): u32 {
-  return state.length - state.dead;
+  return state.length - state.deadCount;
 }
 
 /** Pins `revision`, which must not be lower than any pinned revision, with the mark of the last wipe up to it. */
@@ -72,33 +72,33 @@ export function dropPin(revision: u64): Pin {
   pin.count = count - 1;
   if (count > 1) return none<Pin>();
   pin.lower = i - 1;
-  state.dead++;
+  state.deadCount++;
   return pin;
 }
 
 /** Removes all pins without looking at their queues. The caller discards all versions too. */
 export function resetPins(): void {
   state.length = 0;
-  state.dead = 0;
+  state.deadCount = 0;
 }
 
 /** Removes dead entries. Call it after taking over the queue of a released pin. */
 export function tidyPins(): void {
   let n = state.length;
-  let dead = state.dead;
-  for (; n > 0 && pinAt(n - 1).count == 0; n--) dead--;
-  if (dead > n - dead + DEAD_SLACK) {
-    let kept: u32 = 0;
+  let deadCount = state.deadCount;
+  for (; n > 0 && pinAt(n - 1).count == 0; n--) deadCount--;
+  if (deadCount > n - deadCount + DEAD_SLACK) {
+    let liveCount: u32 = 0;
     for (let i: u32 = 0; i < n; i++) {
       if (pinAt(i).count == 0) continue;
-      if (kept != i) memory.copy(addressOf(pinAt(kept)), addressOf(pinAt(i)), PIN_BYTES);
-      kept++;
+      if (liveCount != i) memory.copy(addressOf(pinAt(liveCount)), addressOf(pinAt(i)), PIN_BYTES);
+      liveCount++;
     }
-    n = kept;
-    dead = 0;
+    n = liveCount;
+    deadCount = 0;
   }
   state.length = n;
-  state.dead = dead;
+  state.deadCount = deadCount;
 }
 
 /** The entry of the largest pin below `revision`, or 0. */

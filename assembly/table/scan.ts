@@ -21,8 +21,8 @@ export const SCAN_END: u64 = (<u64>1) << TAG_BITS;
 /** The number of hash tags that share one home slot in the smaller of the current and old tables. */
 export function granule(): u64 {
   const log = table.log;
-  const coarse = table.old != 0 ? min(log, table.oldLog) : log;
-  return (<u64>1) << (TAG_BITS - <u64>coarse);
+  const smallerLog = table.old != 0 ? min(log, table.oldLog) : log;
+  return (<u64>1) << (TAG_BITS - <u64>smallerLog);
 }
 
 /**
@@ -43,17 +43,17 @@ function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u
   const lastHome = <u32>((end - 1) >> shift);
   let n = count;
   let i = <u32>(from >> shift);
-  let past = i;
+  let unwrapped = i;
   let slot = load<u64>(slots + (i << 3));
   // Visit every slot up to the last home slot, then continue to the first empty one.
-  while (slot != 0 || past < lastHome) {
+  while (slot != 0 || unwrapped < lastHome) {
     const tag = slot >> SLOT_ADDRESS_BITS;
     if ((slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE && i >= watermark && tag >= from && tag < end) {
       check(n < limit, FAIL_SCAN);
       store<u32>(to + (n << 2), <u32>(slot << 4));
       n++;
     }
-    past++;
+    unwrapped++;
     i = (i + 1) & mask;
     slot = load<u64>(slots + (i << 3));
   }
@@ -86,8 +86,8 @@ export function randomRecord(random: u32, revision: u64, time: u64): RecordHeade
   const step = GRANULES_PER_LOOK * granule();
   let tag = ((<u64>random << 4) % SCAN_END) & ~(step - 1);
   for (let looks: u32 = 0; looks < MAX_LOOKS; looks++) {
-    const listed = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);
-    const n = keepVisible(SCAN_BASE, listed, revision, time, false);
+    const listedCount = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);
+    const n = keepVisible(SCAN_BASE, listedCount, revision, time, false);
     if (n != 0) return asRecord(load<u32>(SCAN_BASE + ((random % n) << 2)));
     tag = (tag + step) % SCAN_END;
   }

@@ -29,14 +29,14 @@ export function snapshotRunning(): bool {
 /**
  * The hash tag up to which the snapshot has been written, if the snapshot is the only holder of this pin; otherwise 0.
  */
-export function snapshotPassed(pinned: Pin): u64 {
-  if (!snapshotRunning() || pinned.revision != snapshot.revision) return 0;
-  return pinned.count == 1 ? snapshot.writtenUpTo : 0;
+export function snapshotPassed(pinEntry: Pin): u64 {
+  if (!snapshotRunning() || pinEntry.revision != snapshot.revision) return 0;
+  return pinEntry.count == 1 ? snapshot.writtenUpTo : 0;
 }
 
 /** Whether the snapshot no longer needs this version, because it is written already. */
-export function snapshotHasPassed(pinned: Pin, record: RecordHeader): bool {
-  const writtenUpTo = snapshotPassed(pinned);
+export function snapshotHasPassed(pinEntry: Pin, record: RecordHeader): bool {
+  const writtenUpTo = snapshotPassed(pinEntry);
   return writtenUpTo != 0 && tagOf(record) < writtenUpTo;
 }
 

@@ -36,9 +36,9 @@ function sweepLimit(): u64 {
   if (published() < wipes.mark) return 0;
   if (anyReaders() && oldestReader() < wipes.mark) nextEpoch();
   if (oldestReader() < wipes.mark) return 0;
-  const pinned = pinBelow(wipes.mark);
-  if (!pinned) return SCAN_END;
-  return !pinBelow(pinned.revision) ? snapshotPassed(pinned) : 0;
+  const pinEntry = pinBelow(wipes.mark);
+  if (!pinEntry) return SCAN_END;
+  return !pinBelow(pinEntry.revision) ? snapshotPassed(pinEntry) : 0;
 }
 
 /** Frees some old versions, wiped records or segments of the arenas. True if more may be freed now. */
@@ -54,15 +54,15 @@ function sweepWiped(): bool {
   const step = RANGE * granule();
   let tag = wipes.cursor;
   let end = (tag & ~(step - 1)) + step;
-  let freed: u32 = 0;
-  for (let ranges: u32 = 0; end <= last && freed < RECORDS_PER_CALL && ranges < MAX_RANGES; ranges++) {
+  let freedCount: u32 = 0;
+  for (let ranges: u32 = 0; end <= last && freedCount < RECORDS_PER_CALL && ranges < MAX_RANGES; ranges++) {
     const n = listRange(tag, end, SCAN_BASE, 0, MAX_LISTED);
-    for (let i: u32 = 0; i < n; i++) freed += sweepRecord(asRecord(load<u32>(SCAN_BASE + (i << 2))));
+    for (let i: u32 = 0; i < n; i++) freedCount += sweepRecord(asRecord(load<u32>(SCAN_BASE + (i << 2))));
     tag = end;
     end += step;
   }
   removeDeletions();
-  if (anyReaders() && freed != 0) nextEpoch();
+  if (anyReaders() && freedCount != 0) nextEpoch();
   wipes.cursor = tag;
   if (tag == SCAN_END && wipes.skipped != 0) restartSweep();
   return end <= last;

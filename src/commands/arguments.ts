@@ -69,8 +69,8 @@ export function deadlineOf(
   const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxTtl) || ms < minInteger);
   if (overflows || (isPositive && time <= 0))
     return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
-  const bounded = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
-  return unit.isDate ? keyspace.deadlineAt(bounded) : keyspace.deadlineIn(bounded);
+  const clampedMs = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
+  return unit.isDate ? keyspace.deadlineAt(clampedMs) : keyspace.deadlineIn(clampedMs);
 }
 
 export const databaseOutOfRange = new Failure('ERR DB index is out of range');

@@ -40,24 +40,24 @@ export function blockingCommands(call: CommandCaller): Family {
         keyspace.block({ keys, timeoutMs });
         return nullArray;
       }
-      const popped = call(keyspace, [pop, key]);
-      return popped instanceof Failure ? popped : [key, ...(Array.isArray(popped) ? popped : [popped])];
+      const popReply = call(keyspace, [pop, key]);
+      return popReply instanceof Failure ? popReply : [key, ...(Array.isArray(popReply) ? popReply : [popReply])];
     };
 
   /** Runs command `name` without the timeout argument at `at`. On a null reply, blocks on its first `sources` keys. */
   const withTimeout =
     (name: string, at: 1 | -1, sources?: number): Command =>
     (keyspace, args) => {
-      const plain = [name, ...(at === 1 ? args.slice(2) : args.slice(1, -1))];
+      const nonBlockingArgs = [name, ...(at === 1 ? args.slice(2) : args.slice(1, -1))];
       const timeoutMs = timeoutOf(args.at(at)!);
       // Redis checks the other arguments first, and the keys last. Throwing rolls back the command's writes.
       if (timeoutMs instanceof Failure)
         return keyspace.atomically(() => {
-          const reply = call(keyspace, plain);
+          const reply = call(keyspace, nonBlockingArgs);
           throw reply instanceof Failure && reply !== wrongType ? reply : timeoutMs;
         });
-      const reply = call(keyspace, plain);
-      if (isNullReply(reply)) keyspace.block({ keys: keysOf(plain).slice(0, sources), timeoutMs });
+      const reply = call(keyspace, nonBlockingArgs);
+      if (isNullReply(reply)) keyspace.block({ keys: keysOf(nonBlockingArgs).slice(0, sources), timeoutMs });
       return reply;
     };
 

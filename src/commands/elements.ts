@@ -144,11 +144,11 @@ export function sample<T>(
   const limit = new ReplyLimit(remedy, Math.abs(count));
   const results: T[] = [];
   // A Fisher-Yates shuffle of the ranks that stores only those which have moved.
-  const moved = new Map<number, number>();
+  const swappedRanks = new Map<number, number>();
   for (let i = 0; i < Math.abs(count); i++) {
     const place = count < 0 ? randomBelow(keyspace, size) : i + randomBelow(keyspace, size - i);
-    results.push(show(tree.at(moved.get(place) ?? place), limit));
-    if (count > 0) moved.set(place, moved.get(i) ?? i);
+    results.push(show(tree.at(swappedRanks.get(place) ?? place), limit));
+    if (count > 0) swappedRanks.set(place, swappedRanks.get(i) ?? i);
     addCost(4);
   }
   return results;

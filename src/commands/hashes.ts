@@ -6,7 +6,16 @@ import { minBulkItems, type TreeItem } from './collections/tree.js';
 import { collect, parseSampleArgs, type ReplyLimit, randomEntry, sample, scanPage } from './elements.js';
 import { countedFields } from './fields/arguments.js';
 import { hasDeadlines, setDeadline } from './fields/deadlines.js';
-import { expireAmong, maxOrdered, openFields, openHash, openWhole, put, remove, valuesOf } from './fields/hash.js';
+import {
+  expireAmong,
+  maxOrderedFields,
+  openFields,
+  openHash,
+  openWhole,
+  put,
+  remove,
+  valuesOf,
+} from './fields/hash.js';
 import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, maxNumberLength, parse } from './numbers/long-double.js';
 import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
@@ -37,13 +46,13 @@ function hset(keyspace: Keyspace, args: readonly string[]): number {
     hash = openFields(keyspace, args[1]!, fields, hash);
     for (const field of fields) setDeadline(hash, field, 0);
   }
-  let added = 0;
+  let addedCount = 0;
   let i = 2;
   for (; i < args.length && (hash.main.size === hash.meta.length || args.length - i < 2 * minBulkItems); i += 2)
-    if (put(hash, args[i]!, args[i + 1]!)) added++;
-  if (i < args.length) added += putAll(hash, args, i);
+    if (put(hash, args[i]!, args[i + 1]!)) addedCount++;
+  if (i < args.length) addedCount += putAll(hash, args, i);
   hash.save('hset');
-  return added;
+  return addedCount;
 }
 
 function hmset(keyspace: Keyspace, args: readonly string[]): Reply {
@@ -61,16 +70,16 @@ function hsetnx(keyspace: Keyspace, [, key, field, value]: readonly string[]): R
 
 function hdel(keyspace: Keyspace, args: readonly string[]): Reply {
   const hash = openFields(keyspace, args[1]!, args.slice(2));
-  let removed = 0;
-  for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removed++;
+  let removedCount = 0;
+  for (let i = 2; i < args.length; i++) if (remove(hash, args[i]!)) removedCount++;
   hash.save('hdel');
-  return removed;
+  return removedCount;
 }
 
 function hgetdel(keyspace: Keyspace, args: readonly string[]): Reply {
-  const opened = openHash(keyspace, args[1]!);
+  const openedHash = openHash(keyspace, args[1]!);
   const fields = countedFields(args);
-  const hash = openFields(keyspace, args[1]!, fields, opened);
+  const hash = openFields(keyspace, args[1]!, fields, openedHash);
   // Build the reply first, so that an oversized one is rejected before any field is deleted.
   const values = valuesOf(hash, fields);
   const reply = fields.map((field, i) => (remove(hash, field) ? values[i]! : null));
@@ -122,9 +131,9 @@ function listAll<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, lim
   const { main, meta } = openWhole(keyspace, key);
   const byRank = collect(main, [0, main.size], 'use HSCAN', show);
   if (meta === '') return byRank;
-  const ordered = byRank.slice();
-  for (let rank = 0; rank < meta.length; rank++) ordered[meta.charCodeAt(rank)] = byRank[rank]!;
-  return ordered;
+  const orderedItems = byRank.slice();
+  for (let rank = 0; rank < meta.length; rank++) orderedItems[meta.charCodeAt(rank)] = byRank[rank]!;
+  return orderedItems;
 }
 
 function hrandfield(keyspace: Keyspace, args: readonly string[]): Reply {
@@ -145,18 +154,21 @@ function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
     const hash = openHash(keyspace, args[1]!);
     const { main, meta } = hash;
     const show = (entries: TreeItem[]) => {
-      const placed = entries.map((entry) => ({ entry, place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0 }));
+      const placedEntries = entries.map((entry) => ({
+        entry,
+        place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0,
+      }));
       const expired = expireAmong(
         keyspace,
         hash,
         entries.map(({ key }) => key),
       );
-      return placed
+      return placedEntries
         .filter(({ entry }) => expired === 0 || main.lengthOf(entry.key) !== undefined)
         .sort((a, b) => a.place - b.place)
         .flatMap(({ entry }) => (hasValues ? [entry.key, entry.value] : entry.key));
     };
-    return { tree: main, maxSinglePage: maxOrdered, show };
+    return { tree: main, maxSinglePage: maxOrderedFields, show };
   });
 }
 

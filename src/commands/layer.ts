@@ -40,10 +40,10 @@ export class Layer {
   /** A range [from, to) in which this layer overrides every lower key, as found by the last listing. */
   hiddenRange: { readonly from: string; to: string; readonly pattern: string | undefined } | undefined;
   /** Sorted index of this layer's live keys, built on the first listing. */
-  #sorted: SortedKeys | undefined;
+  #sortedKeys: SortedKeys | undefined;
   #itemCount = 0;
   /** How many written keys also exist below, and which are still to be looked up. Built on the first count. */
-  #replaced: { count: number; readonly unknown: string[] } | undefined;
+  #replacedKeys: { count: number; readonly unknown: string[] } | undefined;
 
   constructor(below?: Layer) {
     this.below = below;
@@ -53,30 +53,30 @@ export class Layer {
     const old = this.items.get(key);
     this.bytes += bytesOf(key, item?.value) - bytesOf(key, old?.value);
     this.items.set(key, item);
-    if (old === undefined) this.#replaced?.unknown.push(key);
+    if (old === undefined) this.#replacedKeys?.unknown.push(key);
     if (!item === !old) return;
     this.#itemCount += item ? 1 : -1;
-    if (item) this.#sorted?.add(key);
-    else this.#sorted?.delete(key);
+    if (item) this.#sortedKeys?.add(key);
+    else this.#sortedKeys?.delete(key);
   }
 
   get sorted(): SortedKeys {
-    if (this.#sorted) return this.#sorted;
+    if (this.#sortedKeys) return this.#sortedKeys;
     addCost(4 * this.items.size + 8 * this.#itemCount);
-    this.#sorted = new SortedKeys([...this.items.keys()].filter((key) => this.items.get(key)));
-    return this.#sorted;
+    this.#sortedKeys = new SortedKeys([...this.items.keys()].filter((key) => this.items.get(key)));
+    return this.#sortedKeys;
   }
 
   /** The net number of keys that this layer adds. Lower layers do not change while it exists. */
   addedKeys(existsBelow: (key: string) => boolean): number {
     if (this.wipes) return this.#itemCount;
-    this.#replaced ??= { count: 0, unknown: [...this.items.keys()] };
+    this.#replacedKeys ??= { count: 0, unknown: [...this.items.keys()] };
     // A lookup may throw and abort the request, so pop each key only after its lookup.
-    for (const { unknown } = this.#replaced; unknown.length > 0; unknown.pop()) {
+    for (const { unknown } = this.#replacedKeys; unknown.length > 0; unknown.pop()) {
       addCost(4);
-      if (existsBelow(unknown.at(-1)!)) this.#replaced.count++;
+      if (existsBelow(unknown.at(-1)!)) this.#replacedKeys.count++;
     }
-    return this.#itemCount - this.#replaced.count;
+    return this.#itemCount - this.#replacedKeys.count;
   }
 
   setPage(key: string, value: string | null): void {
@@ -99,7 +99,7 @@ export class Layer {
     this.pages = undefined;
     for (const [key, item] of this.items) this.bytes -= bytesOf(key, item?.value);
     this.items.clear();
-    this.#sorted = this.#replaced = undefined;
+    this.#sortedKeys = this.#replacedKeys = undefined;
     this.#itemCount = 0;
     this.wipes = true;
   }

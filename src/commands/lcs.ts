@@ -84,7 +84,7 @@ function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
   const matches = matchesOf(first, second);
   const common = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');
   if (!flags.has('IDX')) return flags.has('LEN') ? common.length : common;
-  const shown = matches
+  const matchReplies = matches
     .filter(({ length }) => length >= minLength)
     .map(({ a, b, length }) => [
       [a, a + length - 1],
@@ -92,7 +92,7 @@ function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
       ...(flags.has('WITHMATCHLEN') ? [length] : []),
     ]);
   return new Fields([
-    ['matches', shown],
+    ['matches', matchReplies],
     ['len', common.length],
   ]);
 }

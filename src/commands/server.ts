@@ -12,8 +12,8 @@ const minMessageBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
   return (keyspace, [name, channel, text], isReplyUsed) => {
-    const reserved = reservedChannelError(channel!);
-    if (reserved) return new Failure(reserved);
+    const channelError = reservedChannelError(channel!);
+    if (channelError) return new Failure(channelError);
     const { limits } = keyspace;
     if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });

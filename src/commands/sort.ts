@@ -84,10 +84,10 @@ function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolea
 
 /** Parses a number as C does: skips leading spaces, stops at a zero byte, and reads an empty string as 0. */
 function numberOf(text: string | null): number {
-  const whole = read(text ?? '');
-  const plain = scoreOf(whole);
-  if (!Number.isNaN(plain)) return plain;
-  const digits = whole.split('\0', 1)[0]!;
+  const fullText = read(text ?? '');
+  const strictScore = scoreOf(fullText);
+  if (!Number.isNaN(strictScore)) return strictScore;
+  const digits = fullText.split('\0', 1)[0]!;
   const number = digits === '' ? 0 : scoreOf(digits.replace(/^[ \t-\r]+/, ''));
   if (Number.isNaN(number)) throw new Failure("ERR One or more scores can't be converted into double");
   return number;

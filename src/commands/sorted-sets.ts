@@ -153,10 +153,10 @@ function zadd(isIncrement: boolean): Command {
 
 function zrem(keyspace: Keyspace, args: readonly string[]): Reply {
   const set = openSorted(keyspace, args[1]!);
-  const removed = set.side.deleteAll(args.slice(2));
-  set.main.deleteAll(removed.map(keyInOtherTree));
+  const removedEntries = set.side.deleteAll(args.slice(2));
+  set.main.deleteAll(removedEntries.map(keyInOtherTree));
   set.save('zrem');
-  return removed.length;
+  return removedEntries.length;
 }
 
 function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
@@ -249,9 +249,9 @@ function select(keyspace: Keyspace, args: readonly string[], at: number, form: I
   if (by === 'RANK') {
     if (isReverse) [from, to] = [tree.size - to, tree.size - from];
   } else {
-    const skipped = offset < 0 ? to - from : Math.min(offset, to - from);
-    const length = Math.min(to - from - skipped, count < 0 ? tree.size : count);
-    from = isReverse ? to - skipped - length : from + skipped;
+    const skippedCount = offset < 0 ? to - from : Math.min(offset, to - from);
+    const length = Math.min(to - from - skippedCount, count < 0 ? tree.size : count);
+    from = isReverse ? to - skippedCount - length : from + skippedCount;
     to = from + length;
   }
   return { tree, span: [from, to] as Span, isReverse, hasScores };
@@ -408,10 +408,10 @@ function byScore(rows: readonly Row[]): Row[] {
 export function store(keyspace: Keyspace, key: string, result: Result, event: string): number {
   const set = replace(keyspace, key, ValueType.zset);
   const rows = byMember(result);
-  const ranked = byScore(rows);
+  const rowsByScore = byScore(rows);
   set.main.appendAll(
     rows.length,
-    (i) => scoreBytes(ranked[i]!.score) + ranked[i]!.member,
+    (i) => scoreBytes(rowsByScore[i]!.score) + rowsByScore[i]!.member,
     () => '',
   );
   set.side.appendAll(

@@ -6,8 +6,8 @@ import { integerIn } from './table/lookup.js';
 export const acknowledgingReplicas = (voters: number): number => Math.floor(voters / 2);
 
 export function wait(args: readonly string[], replicas: number): Reply {
-  const [, wanted, timeout] = args.map(integerIn);
-  if (wanted === undefined) return new Failure('ERR value is not an integer or out of range');
+  const [, wantedReplicas, timeout] = args.map(integerIn);
+  if (wantedReplicas === undefined) return new Failure('ERR value is not an integer or out of range');
   if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
   if (timeout < 0) return new Failure('ERR timeout is negative');
   return replicas;
@@ -15,10 +15,10 @@ export function wait(args: readonly string[], replicas: number): Reply {
 
 /** Implements WAITAOF. One member of the majority is reported as the local disk, and the rest as replicas. */
 export function waitForDisks(args: readonly string[], replicas: number): Reply {
-  const [, local, wanted = -1] = args.map(integerIn);
+  const [, local, wantedReplicas = -1] = args.map(integerIn);
   if (local === undefined) return new Failure('ERR value is not an integer or out of range');
   if (local !== 0 && local !== 1) return new Failure('ERR value is out of range, value must between 0 and 1');
-  if (wanted < 0) return new Failure('ERR value is out of range, must be positive');
+  if (wantedReplicas < 0) return new Failure('ERR value is out of range, must be positive');
   const others = wait(args.slice(1), replicas);
   return others instanceof Failure ? others : [1, others];
 }

@@ -54,20 +54,20 @@ export class NameResolver {
 
   /** The addresses to connect to now. Rejects if none are known. */
   async find(name: string): Promise<Addresses> {
-    const bySystem = this.#lookUp(name);
+    const systemLookup = this.#lookUp(name);
     let timer: NodeJS.Timeout | undefined;
     const timeout = new Promise<undefined>((resolve) => {
       timer = setTimeout(() => resolve(undefined), LOOKUP_WAIT_MS);
     });
     try {
       return (
-        (await Promise.race([bySystem, timeout])) ??
+        (await Promise.race([systemLookup, timeout])) ??
         this.#cachedAddresses.get(name) ??
-        (await this.#raceNameServers(name, bySystem))
+        (await this.#raceNameServers(name, systemLookup))
       );
     } catch (error) {
-      const known = this.#cachedAddresses.get(name);
-      if (known) return known;
+      const knownAddresses = this.#cachedAddresses.get(name);
+      if (knownAddresses) return knownAddresses;
       throw error;
     } finally {
       clearTimeout(timer);
@@ -76,29 +76,29 @@ export class NameResolver {
 
   /** Starts the system's look-up of a name, or joins the one that has begun. Look-ups run one after another. */
   #lookUp(name: string): Promise<Addresses> {
-    const inProgress = this.#lookups.get(name);
-    if (inProgress) return inProgress;
-    const bySystem = this.#lastLookup
+    const pendingLookup = this.#lookups.get(name);
+    if (pendingLookup) return pendingLookup;
+    const systemLookup = this.#lastLookup
       .then(() => this.#service.system(name))
       .then((addresses) => {
         this.#cachedAddresses.set(name, addresses);
         return addresses;
       })
       .finally(() => this.#lookups.delete(name));
-    this.#lastLookup = bySystem.catch(() => {});
-    this.#lookups.set(name, bySystem);
-    return bySystem;
+    this.#lastLookup = systemLookup.catch(() => {});
+    this.#lookups.set(name, systemLookup);
+    return systemLookup;
   }
 
-  async #raceNameServers(name: string, bySystem: Promise<Addresses>): Promise<Addresses> {
+  async #raceNameServers(name: string, systemLookup: Promise<Addresses>): Promise<Addresses> {
     const byServers = this.#service.servers(name).then(
       (addresses) => {
         if (!this.#cachedAddresses.has(name)) this.#cachedAddresses.set(name, addresses);
         return addresses;
       },
-      () => bySystem,
+      () => systemLookup,
     );
-    return await Promise.race([bySystem, byServers]);
+    return await Promise.race([systemLookup, byServers]);
   }
 }
 

@@ -4,8 +4,10 @@ import { existsSync } from 'node:fs';
 /** The URL of a file, by its path from the root of the package. Throws if this code was moved out of the package. */
 export function packageFile(path: string): URL {
   // In a bundle this is the URL of the bundle, or undefined if the bundle is CommonJS.
-  const own: string | undefined = import.meta.url;
-  const url = /\/env\/package-files\.[jt]s\b/.test(own ?? '') ? new URL(path, new URL('../..', own)) : undefined;
+  const moduleUrl: string | undefined = import.meta.url;
+  const url = /\/env\/package-files\.[jt]s\b/.test(moduleUrl ?? '')
+    ? new URL(path, new URL('../..', moduleUrl))
+    : undefined;
   if (url && existsSync(url)) return url;
   throw new Error(
     `cannot find ${path} of the package 'distributed', which does not run from a bundle: keep it external (esbuild: --external:distributed), and install it beside the bundle`,
@@ -18,6 +20,6 @@ export function packageFile(path: string): URL {
  */
 export function entryPoint(name: 'cli/start' | 'test-server/thread'): URL {
   const module = packageFile(`dist/${name}.js`);
-  const bundled = new URL(`../bundle/${name.replace('/', '-')}.js`, module);
-  return existsSync(bundled) ? bundled : module;
+  const bundleUrl = new URL(`../bundle/${name.replace('/', '-')}.js`, module);
+  return existsSync(bundleUrl) ? bundleUrl : module;
 }

@@ -41,7 +41,7 @@ import { withRetries, withRetriesSync } from './sharing-violations.js';
 
 const LINUX = process.platform === 'linux';
 const WINDOWS = process.platform === 'win32';
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
 /** Files above this size are freed in the background. A few GiB take a second, which would delay heartbeats. */
 const LARGE_BYTES = 128 * 1024 ** 2;
@@ -79,9 +79,9 @@ class RealFile implements DiskFile {
   readonly path: string;
   readonly #fd: number;
   /** Whether each write needs an fdatasync to be durable. */
-  readonly #syncAfter: boolean;
+  readonly #needsSyncAfterWrite: boolean;
   /** The write in flight. Its remaining bytes begin at `#writtenBytes`. */
-  #writing:
+  #pendingWrite:
     | { readonly bytes: Uint8Array; readonly position: number; readonly done: (error?: DiskError) => void }
     | undefined;
   #writtenBytes = 0;
@@ -92,13 +92,13 @@ class RealFile implements DiskFile {
       return;
     }
     this.#writtenBytes += written;
-    if (this.#writtenBytes < this.#writing!.bytes.length) this.#writeRest();
-    else if (this.#syncAfter) fdatasync(this.#fd, this.#finish);
+    if (this.#writtenBytes < this.#pendingWrite!.bytes.length) this.#writeRest();
+    else if (this.#needsSyncAfterWrite) fdatasync(this.#fd, this.#finish);
     else this.#finish();
   };
   readonly #finish = (error?: NodeJS.ErrnoException | null): void => {
-    const { done } = this.#writing!;
-    this.#writing = undefined;
+    const { done } = this.#pendingWrite!;
+    this.#pendingWrite = undefined;
     if (this.#closed) closeDescriptor(this.#fd);
     else done(error ? diskError('write', this.path, error) : undefined);
   };
@@ -106,19 +106,19 @@ class RealFile implements DiskFile {
   constructor(path: string, fd: number, syncAfter: boolean) {
     this.path = path;
     this.#fd = fd;
-    this.#syncAfter = syncAfter;
+    this.#needsSyncAfterWrite = syncAfter;
   }
 
   write(bytes: Uint8Array, position: number, done: (error?: DiskError) => void): void {
     this.#assertOpen();
-    if (this.#writing) throw new Error(`two writes at once to ${this.path}`);
-    this.#writing = { bytes, position, done };
+    if (this.#pendingWrite) throw new Error(`two writes at once to ${this.path}`);
+    this.#pendingWrite = { bytes, position, done };
     this.#writtenBytes = 0;
     this.#writeRest();
   }
 
   #writeRest(): void {
-    const { bytes, position } = this.#writing!;
+    const { bytes, position } = this.#pendingWrite!;
     write(
       this.#fd,
       bytes,
@@ -134,7 +134,7 @@ class RealFile implements DiskFile {
     withDiskError('write', this.path, () => {
       let from = 0;
       while (from < bytes.length) from += writeSync(this.#fd, bytes, from, bytes.length - from, position + from);
-      if (this.#syncAfter) fdatasyncSync(this.#fd);
+      if (this.#needsSyncAfterWrite) fdatasyncSync(this.#fd);
     });
   }
 
@@ -168,7 +168,7 @@ class RealFile implements DiskFile {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (!this.#writing) closeDescriptor(this.#fd);
+    if (!this.#pendingWrite) closeDescriptor(this.#fd);
   }
 
   #assertOpen(): void {
@@ -214,19 +214,19 @@ function syncParent(path: string): void {
 }
 
 function mkdir(path: string): void {
-  const whole = resolve(path);
-  if (exists(whole)) {
-    if (!statSync(whole).isDirectory()) throw new DiskError('io', `${whole} is not a folder`);
-    syncParent(whole);
+  const absolutePath = resolve(path);
+  if (exists(absolutePath)) {
+    if (!statSync(absolutePath).isDirectory()) throw new DiskError('io', `${absolutePath} is not a folder`);
+    syncParent(absolutePath);
     return;
   }
-  mkdir(dirname(whole));
+  mkdir(dirname(absolutePath));
   try {
-    mkdirSync(whole, 0o700);
+    mkdirSync(absolutePath, 0o700);
   } catch (error) {
-    if (errno(error) !== 'EEXIST') throw diskError('make the folder', whole, error);
+    if (errno(error) !== 'EEXIST') throw diskError('make the folder', absolutePath, error);
   }
-  syncDir(dirname(whole));
+  syncDir(dirname(absolutePath));
 }
 
 /** The result of statfs. Only newer versions of Node report `frsize`, the unit in which blocks are counted. */
@@ -266,7 +266,7 @@ export function realDisk(): Disk {
     exists,
     open,
     read: (path, done) =>
-      readFile(path, (error, bytes) => done(error ? diskError('read', path, error) : undefined, bytes ?? NOTHING)),
+      readFile(path, (error, bytes) => done(error ? diskError('read', path, error) : undefined, bytes ?? EMPTY_BYTES)),
     rename: (from, to) => withDiskError('rename', from, () => withDeferredFree(to, () => renameSync(from, to))),
     unlink: (path) => withDiskError('remove', path, () => withDeferredFree(path, () => unlinkSync(path))),
     remove: (path, done) =>

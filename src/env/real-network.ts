@@ -35,8 +35,8 @@ function listen(host: string, port: number, accept: (socket: Socket) => void): P
       // again.
       server.on('error', () => {});
       const address = server.address();
-      const bound = typeof address === 'object' && address !== null ? address.port : port;
-      resolve({ port: bound, close: () => void server.close() });
+      const boundPort = typeof address === 'object' && address !== null ? address.port : port;
+      resolve({ port: boundPort, close: () => void server.close() });
     });
   });
 }
@@ -72,8 +72,8 @@ function listenError(host: string, port: number, error: NodeJS.ErrnoException): 
 
 /** Formats `host:port`, with an IPv6 address in brackets and an IPv4-mapped address as plain IPv4. */
 function hostPort(host: string, port: number): string {
-  const plain = host.startsWith('::ffff:') ? host.slice(7) : host;
-  return plain.includes(':') ? `[${plain}]:${port}` : `${plain}:${port}`;
+  const unmappedHost = host.startsWith('::ffff:') ? host.slice(7) : host;
+  return unmappedHost.includes(':') ? `[${unmappedHost}]:${port}` : `${unmappedHost}:${port}`;
 }
 
 function isOwnAddress(host: string): boolean {

@@ -15,11 +15,11 @@ import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
 import { descriptorOf, inFlightOf, isFullRead, readDirectly, setReading, writeDirectly } from './socket-handle.js';
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_BYTES = Buffer.alloc(0);
 /** Bytes that an encrypted socket may have in flight without counting as queued. */
 const MAX_BYTES_IN_FLIGHT = 16_384;
 /** Scratch buffer for encoding short texts, shared by all sockets of a thread. */
-const shortText = Buffer.allocUnsafeSlow(16_384);
+const shortTextBuffer = Buffer.allocUnsafeSlow(16_384);
 
 export class RealSocket implements Socket {
   readonly remote: string;
@@ -79,8 +79,8 @@ export class RealSocket implements Socket {
   }
 
   get queued(): number {
-    const waiting = this.#socket.writableLength;
-    return this.encryption && waiting <= MAX_BYTES_IN_FLIGHT ? 0 : waiting;
+    const bufferedBytes = this.#socket.writableLength;
+    return this.encryption && bufferedBytes <= MAX_BYTES_IN_FLIGHT ? 0 : bufferedBytes;
   }
 
   get inFlight(): number | undefined {
@@ -112,26 +112,26 @@ export class RealSocket implements Socket {
   #writeEncrypted(bytes: Uint8Array): void {
     // Skip empty writes. They leave the stream busy with `writableLength` 0, so the next write would not be copied.
     if (bytes.length === 0) return;
-    const waiting = this.#socket.writableLength;
-    const given = waiting > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;
-    if (this.#awaitsDrain || waiting + bytes.length <= MAX_BYTES_IN_FLIGHT) {
-      this.#socket.write(given);
+    const bufferedBytes = this.#socket.writableLength;
+    const bytesToWrite = bufferedBytes > 0 || this.#awaitsDrain ? Buffer.from(bytes) : bytes;
+    if (this.#awaitsDrain || bufferedBytes + bytes.length <= MAX_BYTES_IN_FLIGHT) {
+      this.#socket.write(bytesToWrite);
       return;
     }
     this.#awaitsDrain = true;
-    this.#socket.write(given, this.#onWritten);
+    this.#socket.write(bytesToWrite, this.#onWritten);
   }
 
   writeLatin1(text: string): void {
-    if (text.length > shortText.length) this.write(Buffer.from(text, 'latin1'));
-    else this.writeCopy(shortText, 0, shortText.write(text, 'latin1'));
+    if (text.length > shortTextBuffer.length) this.write(Buffer.from(text, 'latin1'));
+    else this.writeCopy(shortTextBuffer, 0, shortTextBuffer.write(text, 'latin1'));
   }
 
   /** If bytes are queued, arranges for a report when the system has taken them. */
   #awaitDrain(): void {
     if (this.#awaitsDrain || this.#ended || this.queued === 0) return;
     this.#awaitsDrain = true;
-    this.#socket.write(NOTHING, this.#onWritten);
+    this.#socket.write(EMPTY_BYTES, this.#onWritten);
   }
 
   pause(): void {

@@ -83,13 +83,16 @@ function runTask(input: unknown): void {
     isFull ||= isHeapFull();
     return !isFull;
   };
-  const moved = new Set<ArrayBuffer>();
+  const transferredBuffers = new Set<ArrayBuffer>();
   const transfer: ThreadContext['transfer'] = (bytes) => {
-    if (bytes.buffer instanceof ArrayBuffer && bytes.byteLength === bytes.buffer.byteLength) moved.add(bytes.buffer);
+    if (bytes.buffer instanceof ArrayBuffer && bytes.byteLength === bytes.buffer.byteLength)
+      transferredBuffers.add(bytes.buffer);
     return bytes;
   };
   const output = run(input, { stackMb, mayGoOn, transfer, kept });
-  parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>, [...moved]);
+  parentPort!.postMessage((isFull ? { end: 'memory' } : { output }) satisfies ThreadResult<unknown>, [
+    ...transferredBuffers,
+  ]);
 }
 
 parentPort!.on('message', (input: unknown) => {

@@ -21,7 +21,7 @@ export interface ThreadData {
  * V8's heap limit for a thread is this multiple of the limit that the thread enforces itself, because a large
  * allocation that exceeds V8's limit aborts the whole process.
  */
-const headroom = 16;
+const heapLimitFactor = 16;
 /** A thread's young objects take this share of the process's memory, up to V8's own maximum. */
 const youngShare = 1 / 64;
 const maxYoungMb = 48;
@@ -33,7 +33,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   #worker: Worker | undefined;
   /** Resolves when the workers before the present one have ended. Until then they may write to shared memory. */
   #previousWorkersEnded = Promise.resolve();
-  #done: ((result: ThreadResult<Output>) => void) | undefined;
+  #onResult: ((result: ThreadResult<Output>) => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -45,7 +45,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   }
 
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
-    this.#done = done;
+    this.#onResult = done;
     try {
       const startMs = this.#worker ? 0 : maxStartMs;
       this.#worker ??= this.#start(maxMs);
@@ -70,7 +70,11 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
       workerData: this.#data,
       // The flags of a program that embeds a node, such as --import and --input-type, are not meant for this thread.
       execArgv: [],
-      resourceLimits: { maxOldGenerationSizeMb: headroom * heapMb, maxYoungGenerationSizeMb, stackSizeMb: stackMb },
+      resourceLimits: {
+        maxOldGenerationSizeMb: heapLimitFactor * heapMb,
+        maxYoungGenerationSizeMb,
+        stackSizeMb: stackMb,
+      },
     });
     worker.on('message', (message: ThreadResult<Output> | 'started') => {
       if (worker !== this.#worker) return;
@@ -86,8 +90,8 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   }
 
   #finish(result: ThreadResult<Output>): void {
-    const done = this.#done;
-    this.#done = undefined;
+    const done = this.#onResult;
+    this.#onResult = undefined;
     clearTimeout(this.#timer);
     if ('end' in result) this.stop();
     else this.#releaseMemory();
@@ -105,7 +109,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
         this.#releaseMemory(),
       );
     this.#releaseMemory();
-    this.#worker = this.#done = undefined;
+    this.#worker = this.#onResult = undefined;
   }
 }
 

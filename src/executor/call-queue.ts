@@ -8,7 +8,7 @@
  *              │            └▶ streaming   ▼
  *              └─ blocks ───────────────▶ blocked
  *
- * Every state returns to `sending`, with the first call either decided or ready to run again.
+ * Every state returns to `sendingState`, with the first call either decided or ready to run again.
  *
  * Invariant: `advance` returns the replies that it knows before it waits for a stopped call.
  */
@@ -39,7 +39,7 @@ type State =
   /** A blocking call found nothing, and waits for an element. */
   | { readonly name: 'blocked'; readonly wait: Wait };
 
-const sending: State = { name: 'sending' };
+const sendingState: State = { name: 'sending' };
 
 /** The error for a blocking command whose socket is paused. The node would miss a disconnect and lose the element. */
 const pipelineTooLong = new Failure(
@@ -48,20 +48,20 @@ const pipelineTooLong = new Failure(
 );
 
 /** The replies to the calls that one step has decided, which may be none. */
-export interface Decided {
+export interface DecidedReplies {
   readonly replies: readonly Reply[];
   /** Whether the replies are `Bytes` for the client, or still values. */
   readonly isEncoded: boolean;
 }
 
-export const noneDecided: Decided = { replies: [], isEncoded: true };
+export const noneDecided: DecidedReplies = { replies: [], isEncoded: true };
 
 export class CallQueue {
   readonly #executor: Executor;
   readonly #client: Client;
   readonly #calls: Call[];
   readonly #encoding: Encoding | undefined;
-  #state = sending;
+  #state = sendingState;
 
   /** Without `encoding`, the replies to transactions are always values. */
   constructor(executor: Executor, client: Client, calls: Call[], encoding: Encoding | undefined) {
@@ -72,10 +72,10 @@ export class CallQueue {
   }
 
   /** Advances the state machine by one step. Resolves to undefined if it closed the connection. */
-  advance(): Promise<Decided | undefined> {
+  advance(): Promise<DecidedReplies | undefined> {
     const state = this.#state;
     const call = this.#calls[0]!;
-    this.#state = sending;
+    this.#state = sendingState;
     switch (state.name) {
       case 'sending':
         return this.#calls.length === 1 && this.#executor.streamedReads.shouldStream(call, this.#client)
@@ -95,13 +95,13 @@ export class CallQueue {
   }
 
   /** Advances a queue of one call that cannot stream, until that call is decided or blocks. */
-  async complete(): Promise<Decided> {
+  async complete(): Promise<DecidedReplies> {
     let decided = noneDecided;
     while (this.#calls.length > 0 && this.#state.name !== 'blocked') decided = (await this.advance())!;
     return decided;
   }
 
-  async #send(): Promise<Decided> {
+  async #send(): Promise<DecidedReplies> {
     const [executor, client, calls, encoding] = [this.#executor, this.#client, this.#calls, this.#encoding];
     const { tracking } = executor.server;
     if (client.isTracking) tracking.willRun(client, calls);
@@ -123,15 +123,15 @@ export class CallQueue {
     switch (stop) {
       case 'later':
       case 'writes':
-        return sending;
+        return sendingState;
       case 'needs-sources':
         this.#calls[0] = { ...call, needsSources: true };
-        return sending;
+        return sendingState;
       case 'asks':
         return { name: 'resolving', serverCalls: details };
       case 'reserved':
         // If there are replies to write first, resend afterwards, because the reservation may have ended by then.
-        return replies.length > 0 ? sending : { name: 'reserved' };
+        return replies.length > 0 ? sendingState : { name: 'reserved' };
       case 'overrun':
         this.#client.isStreaming = isStreamable(call, this.#client);
         return { name: this.#client.isStreaming ? 'streaming' : 'long' };
@@ -140,33 +140,33 @@ export class CallQueue {
     }
   }
 
-  #decide(reply: Reply, isEncoded = false): Decided {
+  #decide(reply: Reply, isEncoded = false): DecidedReplies {
     this.#executor.audit.logUnreportedFlushes(this.#client, this.#calls.shift()!, reply);
     return { replies: [reply], isEncoded };
   }
 
-  #fail(error: unknown): Decided {
+  #fail(error: unknown): DecidedReplies {
     return this.#decide(this.#executor.internalErrors.toReply(error));
   }
 
-  #block(wait: Wait): Decided {
+  #block(wait: Wait): DecidedReplies {
     this.#state = { name: 'blocked', wait };
     return noneDecided;
   }
 
-  async #resolve(call: Call, serverCalls: readonly string[]): Promise<Decided> {
+  async #resolve(call: Call, serverCalls: readonly string[]): Promise<DecidedReplies> {
     this.#calls[0] = { ...call, answers: await this.#executor.server.resolveServerCalls(serverCalls, call.answers) };
     return noneDecided;
   }
 
-  async #awaitReservation(call: Call): Promise<Decided> {
+  async #awaitReservation(call: Call): Promise<DecidedReplies> {
     await this.#executor.reservations.waitForEnd();
     // A client that has disconnected must not pop an element.
     const keys = this.#client.hasLeft && blockingKeysOf(call);
     return keys ? this.#block(waitOf(call.program as Args, { keys, timeoutMs: 0 }, call.database)) : noneDecided;
   }
 
-  async #runLong(call: Call): Promise<Decided> {
+  async #runLong(call: Call): Promise<DecidedReplies> {
     const { program, database, watched, answers, bulk } = call;
     const { longRequests, replica, server } = this.#executor;
     // Track the call's keys again, because invalidations sent after the earlier replies may have untracked them.
@@ -177,7 +177,7 @@ export class CallQueue {
     return blocked ? this.#block(blocked) : this.#decide(reply);
   }
 
-  async #stream({ program }: Call): Promise<Decided | undefined> {
+  async #stream({ program }: Call): Promise<DecidedReplies | undefined> {
     const client = this.#client;
     client.isStreaming = client.hasOnlyRead = true;
     try {
@@ -194,7 +194,7 @@ export class CallQueue {
   }
 
   /** Waits on a blocked call, and reruns it alone each time that it is woken. */
-  async #wait({ database, sequenced, sent }: Call, wait: Wait): Promise<Decided | undefined> {
+  async #wait({ database, sequenced, sent }: Call, wait: Wait): Promise<DecidedReplies | undefined> {
     const [executor, client] = [this.#executor, this.#client];
     const { waiters, dispatcher } = executor;
     const waiter = waiters.add(client, wait);

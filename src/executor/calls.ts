@@ -38,8 +38,8 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
     return scriptIn(name, args, args[1]!);
   }
   const digest = args[1]!.toLowerCase();
-  const kept = scripts.kept.source(digest);
-  if (kept !== undefined) return scriptIn(name, args, kept, digest);
+  const replicatedSource = scripts.kept.source(digest);
+  if (replicatedSource !== undefined) return scriptIn(name, args, replicatedSource, digest);
   const source = scripts.source(digest);
   if (source === undefined) return noScript;
   scripts.share(digest, source);

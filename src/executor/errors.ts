@@ -40,7 +40,7 @@ export const unknownFor = (why: GiveUpReason): Failure =>
 /** The outcome is unknown, because this node received the write as part of a snapshot. */
 export const writeLost = new Undecided(textOf('writeLost'));
 
-export const malformed = new Failure('ERR the leader could not read the request; nothing was done');
+export const malformedFailure = new Failure('ERR the leader could not read the request; nothing was done');
 
 export const tooLarge = new Failure(
   `ERR too-large request, or its writes, reply and messages, of more than ${MAX_RECORD_BYTES} bytes; nothing was done`,

@@ -21,7 +21,7 @@ export const internalFailure = (error: unknown): Failure =>
 export class InternalErrors {
   readonly #replica: ReplicaApi;
   /** The messages that were logged since `#windowStartedAt`. */
-  readonly #logged = new Set<string>();
+  readonly #loggedMessages = new Set<string>();
   #windowStartedAt = 0;
 
   constructor(replica: ReplicaApi) {
@@ -32,11 +32,11 @@ export class InternalErrors {
     const [message, now] = [messageOf(error), this.#replica.now()];
     this.#replica.meters.internalErrors++;
     if (now - this.#windowStartedAt >= repeatMs) {
-      this.#logged.clear();
+      this.#loggedMessages.clear();
       this.#windowStartedAt = now;
     }
-    if (this.#logged.has(message)) return;
-    this.#logged.add(message);
+    if (this.#loggedMessages.has(message)) return;
+    this.#loggedMessages.add(message);
     const stack = error instanceof Error ? error.stack : undefined;
     this.#replica.options.log('error', `internal error in a request: ${message}`, { event: 'request.bug', stack });
   };

@@ -27,16 +27,16 @@ export async function publishInOrder<T>(
   messages: Iterable<T>,
   publish: (message: T) => unknown,
 ): Promise<void> {
-  const sent: unknown[] = [];
+  const pendingPublishes: unknown[] = [];
   for (const message of messages) {
-    if (sent.length === publishBatchSize) {
-      await Promise.all(sent.splice(0));
+    if (pendingPublishes.length === publishBatchSize) {
+      await Promise.all(pendingPublishes.splice(0));
       // Yield explicitly, because on a single node publishing never waits for I/O.
       await pause(replica);
     }
-    sent.push(publish(message));
+    pendingPublishes.push(publish(message));
   }
-  await Promise.all(sent);
+  await Promise.all(pendingPublishes);
 }
 
 /** Runs a client's PUBLISH and SPUBLISH commands, and returns the reply to each. */

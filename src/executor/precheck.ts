@@ -6,7 +6,7 @@
  * the precheck. It also stops at the first check that fails or whose key expires within `validMs`.
  */
 
-import type { Verified } from '../commands/keyspace.js';
+import type { VerifiedChecks } from '../commands/keyspace.js';
 import { Reader } from '../commands/replies/wire.js';
 import type { Store } from '../store/store.js';
 import type { Run, Task } from './request.js';
@@ -72,7 +72,7 @@ export class Precheck {
   }
 
   /** Returns the checks that a round at this log time can skip. */
-  verifiedAt(logTime: number): Verified | undefined {
+  verifiedAt(logTime: number): VerifiedChecks | undefined {
     return this.#isUnchanged && logTime <= this.#untilTime
       ? { checks: this.#checks, length: this.#verifiedLength }
       : undefined;

@@ -48,8 +48,8 @@ export async function replyWithoutEffects(
 ): Promise<Bytes> {
   if (!sequenced) return encodeReply(client, reply);
   const { forwarder, internalErrors } = executor;
-  const kept = await forwarder.commit({ ...noWrites, sequenced }, reply, client).catch(internalErrors.toReply);
-  return encodeReply(client, kept!);
+  const sessionReply = await forwarder.commit({ ...noWrites, sequenced }, reply, client).catch(internalErrors.toReply);
+  return encodeReply(client, sessionReply!);
 }
 
 /**
@@ -82,25 +82,26 @@ async function mergeLocalReplies(
 ): Promise<Bytes> {
   const answer = (args: Args) => executor.server.executeRequest(client, args);
   let { bytes } = replies;
-  let inRow = 0;
+  let bytesSincePause = 0;
   const { replyBytes } = executor.limits;
   const writer = new ChunkWriter();
   writer.text(`*${places.length}\r\n`);
-  const ahead: Reply[] = [];
+  const localReplies: Reply[] = [];
   for (let i = 0; i < places.length; i++) {
     const place = places[i];
     const isOwn = isArgs(place);
     // Run node commands even if the reply is already too long: the EXEC has taken effect, so its PUBLISH must too.
-    if (isOwn && ahead.length === 0) ahead.push(...(await Promise.all(commandGroupAt(places, i).map(answer))));
-    const reply = isOwn ? ahead.shift()! : (place ?? replies.each.next().value ?? null);
+    if (isOwn && localReplies.length === 0)
+      localReplies.push(...(await Promise.all(commandGroupAt(places, i).map(answer))));
+    const reply = isOwn ? localReplies.shift()! : (place ?? replies.each.next().value ?? null);
     const ownBytes = isOwn ? sizeOf(reply) : 0;
     bytes += ownBytes;
     // A queued HELLO may have changed the RESP version.
     if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
-    inRow += commandBytes + ownBytes;
-    if (inRow < bytesPerSlice) continue;
+    bytesSincePause += commandBytes + ownBytes;
+    if (bytesSincePause < bytesPerSlice) continue;
     await pause(executor.replica);
-    inRow = 0;
+    bytesSincePause = 0;
   }
   return bytes > replyBytes ? encode(execTooLong(replyBytes), false) : writer.finish();
 }

@@ -30,13 +30,13 @@ export function refusalAt(versions: Versions, { program }: Call): Failure | unde
 }
 
 /** Keep this wording: released clients use the prefix to distinguish this error from a script's own. */
-const unsupported = 'ERR unsupported a member of the cluster runs an older program or is down; this request';
+const unsupportedPrefix = 'ERR unsupported a member of the cluster runs an older program or is down; this request';
 
 /** Waits for a data version. After the request timeout, rejects with a Failure whose text begins with `subject`. */
 export async function awaitVersion(
   { replica, reservations }: Dependencies,
   version: number,
-  subject = unsupported,
+  subject = unsupportedPrefix,
 ): Promise<void> {
   const { versions, conditions, options } = replica;
   await conditions.until(() => versions.active >= version || reservations.isStopped, options.requestTimeoutMs);

@@ -50,8 +50,8 @@ export const weightOf = (key: string): number => 1 + (key.length >> 7);
 /** Builds the wait for `sent`, a blocking command that has found nothing. */
 export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, database = 0): Wait {
   const name = args[0]!.toLowerCase();
-  const stored = keys.map((key) => storedKey(database, key));
-  const sources = sourcesOf(stored, name === 'xread' ? args.slice(-keys.length) : undefined);
+  const storedKeys = keys.map((key) => storedKey(database, key));
+  const sources = sourcesOf(storedKeys, name === 'xread' ? args.slice(-keys.length) : undefined);
   if (name.startsWith('x'))
     return { ...describeBlockedRead(args), timeoutMs, type: ValueType.stream, tail: [], hasCount: false, sources };
   const hasCount = name.endsWith('mpop');
@@ -107,34 +107,34 @@ export class SourceTable {
   readonly #slots: Int32Array;
   /** The scan position. It wraps around instead of resetting, so repeated `scanAgain` calls cannot starve a source. */
   #scan: Reader;
-  #unscanned: number;
+  #unscannedCount: number;
 
   constructor(sources: WideSources, seed: number) {
     this.#sources = sources;
     this.#seed = seed;
     this.#slots = new Int32Array(2 ** Math.ceil(Math.log2(2 * sources.count)));
     this.#scan = new Reader(sources.encoded);
-    this.#unscanned = sources.count;
+    this.#unscannedCount = sources.count;
   }
 
   get isScanned(): boolean {
-    return this.#unscanned === 0;
+    return this.#unscannedCount === 0;
   }
 
   /** Lets the scan visit every source once more. */
   scanAgain(): void {
-    this.#unscanned = this.#sources.count;
+    this.#unscannedCount = this.#sources.count;
   }
 
   /** Returns the next source, and indexes it so that `find` can look up its key. */
   scanNext(): Source {
     if (this.#scan.isDone) this.#scan = new Reader(this.#sources.encoded);
-    this.#unscanned--;
+    this.#unscannedCount--;
     const source = sourceFrom(this.#scan);
     const slot = this.#slotOf(source.key, hashOf(source.key, this.#seed));
-    const known = this.#sourceIn(slot);
+    const indexedSource = this.#sourceIn(slot);
     // If two sources have the same key, the lower id finds everything that the higher one would.
-    if (known && known.after <= source.after) return known;
+    if (indexedSource && indexedSource.after <= source.after) return indexedSource;
     this.#slots[slot] = source.order + 1;
     return source;
   }

@@ -46,8 +46,8 @@ export function readWhole(disk: Disk, path: string): Uint8Array | undefined {
   const file = disk.open(path);
   try {
     const bytes = new Uint8Array(file.size());
-    const read = file.readSync(bytes, 0);
-    return bytes.subarray(0, read);
+    const bytesRead = file.readSync(bytes, 0);
+    return bytes.subarray(0, bytesRead);
   } finally {
     file.close();
   }
@@ -59,16 +59,16 @@ export function readWhole(disk: Disk, path: string): Uint8Array | undefined {
  */
 export function writeAtomically(disk: Disk, directory: string, name: string, bytes: Uint8Array): void {
   const path = join(directory, name);
-  const temporary = path + TEMP_SUFFIX;
-  if (disk.exists(temporary)) disk.unlink(temporary);
-  const file = disk.open(temporary, { create: true, exclusive: true });
+  const tempPath = path + TEMP_SUFFIX;
+  if (disk.exists(tempPath)) disk.unlink(tempPath);
+  const file = disk.open(tempPath, { create: true, exclusive: true });
   try {
     file.writeSync(bytes, 0);
     file.syncSync();
   } finally {
     file.close();
   }
-  disk.rename(temporary, path);
+  disk.rename(tempPath, path);
   disk.syncDir(directory);
 }
 

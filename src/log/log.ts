@@ -109,10 +109,10 @@ function settings(options: LogOptions): Settings {
 function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
   const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
   if (free >= needed) return;
-  const has = `the disk of ${directory} has ${readableSize(free)} free`;
+  const freeText = `the disk of ${directory} has ${readableSize(free)} free`;
   throw new LogError(
     'full',
-    `${has}, and a new node needs at least ${readableSize(needed)}${describeKeptFiles(disk, directory)}`,
+    `${freeText}, and a new node needs at least ${readableSize(needed)}${describeKeptFiles(disk, directory)}`,
   );
 }
 
@@ -167,18 +167,18 @@ async function offerSnapshot(dataDir: DataDir, preload: Preload | undefined): Pr
   return file?.isVerified ? file.path : undefined;
 }
 
-function read(options: DataDir, verified: string | undefined): RecoveredState {
+function readDataDir(options: DataDir, verifiedSnapshotPath: string | undefined): RecoveredState {
   const { disk, directory } = options;
   const votes = readVotes(options);
   const bootstrap = readBootstrap(options);
-  const snapshots = readSnapshots(options, verified);
-  const { table, scan: scanned } = readLog(options, snapshots);
-  if (!votes && scanned.end) throw corrupt(join(directory, 'vote-1'), 0, 'it is missing, but there is a log');
+  const snapshots = readSnapshots(options, verifiedSnapshotPath);
+  const { table, scan: scanResult } = readLog(options, snapshots);
+  if (!votes && scanResult.end) throw corrupt(join(directory, 'vote-1'), 0, 'it is missing, but there is a log');
   if (!bootstrap && votes?.newest.bootstrapped) throw corrupt(join(directory, 'founding'), 0, 'it is missing');
-  if (!scanned.end && votes && votes.newest.starts > 0) {
+  if (!scanResult.end && votes && votes.newest.starts > 0) {
     throw corrupt(join(directory, segmentName(FIRST_GENERATION, 1)), 0, 'it is missing');
   }
-  return { bootstrap, votes, snapshots, scan: scanned, table, damaged: isMarkedDamaged(disk, directory) };
+  return { bootstrap, votes, snapshots, scan: scanResult, table, damaged: isMarkedDamaged(disk, directory) };
 }
 
 /**
@@ -189,17 +189,17 @@ async function readOrRepair(options: OpenSettings): Promise<RecoveredState> {
   const { disk, directory, onWarning } = options;
   if (isMarkedDamaged(disk, directory) && !mayRepair(options))
     throw corrupt(join(directory, DAMAGED_FILE), 0, 'the folder is being repaired from the other members');
-  const verified = await offerSnapshot(options, options.preload);
+  const verifiedSnapshotPath = await offerSnapshot(options, options.preload);
   try {
-    return read(options, verified);
+    return readDataDir(options, verifiedSnapshotPath);
   } catch (error) {
     if (!isCorrupt(error) || !mayRepair(options)) throw error;
     onWarning(`${error.message}; keeping the valid part, to repair the rest from the other members`, {
       event: 'log.damaged',
     });
     markDamaged(disk, directory, error.message);
-    await new Salvage(options).run(verified);
-    return read(options, verified);
+    await new Salvage(options).run(verifiedSnapshotPath);
+    return readDataDir(options, verifiedSnapshotPath);
   }
 }
 
@@ -217,32 +217,35 @@ function mayRepair(options: OpenSettings): boolean {
 /** Scans the log segments. A corrupt snapshot is tolerated if the log still holds the entries that it covers. */
 function readLog(options: DataDir, { newest, bad }: FoundSnapshots): Pick<RecoveredState, 'table' | 'scan'> {
   const generation = newest?.generation ?? FIRST_GENERATION;
-  const lost = bad.find((each) => each.generation > generation);
-  if (lost) throw lost.error;
+  const lostSnapshot = bad.find((each) => each.generation > generation);
+  if (lostSnapshot) throw lostSnapshot.error;
   const table = new EntryTable();
   const snapshot = newest && { index: newest.info.index, term: newest.info.term, begins: newest.begins };
   try {
-    const scanned = scan({ ...options, generation, snapshot, table });
+    const scanResult = scan({ ...options, generation, snapshot, table });
     const needed = bad.find((each) => each.index > table.last);
     if (needed) throw needed.error;
-    return { table, scan: scanned };
+    return { table, scan: scanResult };
   } catch (error) {
     throw bad[0] && error instanceof LogError ? bad[0].error : error;
   }
 }
 
 /** Warns the operator about everything that recovery found damaged. */
-function warn({ onWarning }: Settings, found: RecoveredState): void {
-  for (const path of found.votes?.bad ?? [])
+function warnAboutDamage({ onWarning }: Settings, recoveredState: RecoveredState): void {
+  for (const path of recoveredState.votes?.bad ?? [])
     onWarning(`${path} was damaged and is restored from its other copy`, { event: 'vote.restored', path });
-  for (const { error } of found.snapshots.bad)
+  for (const { error } of recoveredState.snapshots.bad)
     onWarning(`${error.message}; nothing is lost, because the log still holds the entries`, {
       event: 'snapshot.discarded',
     });
-  if (found.scan.torn)
-    onWarning(`removed an incomplete write at the end of the log, which was never acknowledged: ${found.scan.torn}`, {
-      event: 'log.torn-write-removed',
-    });
+  if (recoveredState.scan.torn)
+    onWarning(
+      `removed an incomplete write at the end of the log, which was never acknowledged: ${recoveredState.scan.torn}`,
+      {
+        event: 'log.torn-write-removed',
+      },
+    );
 }
 
 function removeTemporary(disk: Disk, directory: string): void {
@@ -254,18 +257,18 @@ function removeTemporary(disk: Disk, directory: string): void {
 async function recover(settings: Settings, release: () => void): Promise<DiskLog> {
   const options = { ...settings, ...identify(settings) };
   const { disk, directory } = options;
-  const found = await readOrRepair(options);
-  warn(options, found);
-  const evidence = new QuarantineDirectory(options);
-  for (const { path } of found.snapshots.bad) evidence.move(path.slice(directory.length + 1));
+  const recoveredState = await readOrRepair(options);
+  warnAboutDamage(options, recoveredState);
+  const quarantine = new QuarantineDirectory(options);
+  for (const { path } of recoveredState.snapshots.bad) quarantine.move(path.slice(directory.length + 1));
   removeTemporary(disk, directory);
-  for (const path of found.snapshots.older) disk.unlink(path);
-  await persistScanResult(disk, directory, found.scan);
-  const votes = VoteFiles.open(options, found.votes);
+  for (const path of recoveredState.snapshots.older) disk.unlink(path);
+  await persistScanResult(disk, directory, recoveredState.scan);
+  const votes = VoteFiles.open(options, recoveredState.votes);
   try {
-    const end = found.scan.end ?? (await firstSegment(options));
+    const end = recoveredState.scan.end ?? (await firstSegment(options));
     disk.syncDir(directory);
-    return new DiskLog(options, found, end, votes, release);
+    return new DiskLog(options, recoveredState, end, votes, release);
   } catch (error) {
     votes.close();
     throw error;
@@ -288,14 +291,14 @@ async function firstSegment(options: OpenSettings): Promise<LogEnd> {
  * directory) or `disk`.
  */
 export async function openLog(options: LogOptions): Promise<Log> {
-  const all = settings(options);
+  const allSettings = settings(options);
   try {
-    all.disk.mkdir(all.directory);
-    const lock = await all.disk.lock(all.directory);
-    if (!lock) throw new LogError('locked', `${all.directory} is in use by another process`);
-    if (lock.gap !== undefined) all.onWarning(lock.gap, { event: 'folder.lock-incomplete' });
+    allSettings.disk.mkdir(allSettings.directory);
+    const lock = await allSettings.disk.lock(allSettings.directory);
+    if (!lock) throw new LogError('locked', `${allSettings.directory} is in use by another process`);
+    if (lock.gap !== undefined) allSettings.onWarning(lock.gap, { event: 'folder.lock-incomplete' });
     try {
-      return await recover(all, () => lock.release());
+      return await recover(allSettings, () => lock.release());
     } catch (error) {
       lock.release();
       throw error;
@@ -316,7 +319,7 @@ export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' 
   const meta = readMeta(disk, directory, crc32c);
   if (!meta) throw corrupt(join(directory, META_FILE), 0, 'it is missing');
   const dataDir = { ...options, identity: meta.identity };
-  const { bootstrap, snapshots, table } = read(dataDir, await offerSnapshot(dataDir, preload));
+  const { bootstrap, snapshots, table } = readDataDir(dataDir, await offerSnapshot(dataDir, preload));
   const { newest } = snapshots;
   const reader = new EntryReader(dataDir, newest?.generation ?? FIRST_GENERATION, table);
   return {

@@ -113,13 +113,13 @@ export function readVotes({ disk, directory, identity, crc32c }: DataDir): Found
   const found = VOTE_FILES.map((name) => readWhole(disk, join(directory, name)));
   if (found.every((bytes) => bytes === undefined)) return undefined;
   const copies = found.map((bytes) => bytes && decodeVote(bytes, identity, crc32c));
-  const bad = VOTE_FILES.filter((_, i) => found[i] && !copies[i]).map((name) => join(directory, name));
-  let taken = -1;
+  const corruptPaths = VOTE_FILES.filter((_, i) => found[i] && !copies[i]).map((name) => join(directory, name));
+  let newestIndex = -1;
   for (const [i, copy] of copies.entries()) {
-    if (copy && (taken < 0 || copy.generation > copies[taken]!.generation)) taken = i;
+    if (copy && (newestIndex < 0 || copy.generation > copies[newestIndex]!.generation)) newestIndex = i;
   }
-  if (taken < 0) throw corrupt(bad.join(' and '), 0, 'no valid copy of term and vote is left');
-  return { newest: copies[taken]!, taken, bad };
+  if (newestIndex < 0) throw corrupt(corruptPaths.join(' and '), 0, 'no valid copy of term and vote is left');
+  return { newest: copies[newestIndex]!, taken: newestIndex, bad: corruptPaths };
 }
 
 /** Opens one file for durable writes. Creates it again if it is missing or has the wrong length. */
@@ -129,10 +129,10 @@ function openCopy(disk: Disk, directory: string, name: string, bytes: Uint8Array
   return disk.open(path, { dsync: true });
 }
 
-function takenOverError(directory: string, own: number, other: number): LogError {
+function takenOverError(directory: string, ownStart: number, otherStart: number): LogError {
   return new LogError(
     'locked',
-    `another process uses ${directory} since (start ${other} of this folder; this process is start ${own}): this one stops. ` +
+    `another process uses ${directory} since (start ${otherStart} of this folder; this process is start ${ownStart}): this one stops. ` +
       'Each may have overwritten data that the other acknowledged. Run only one of them, or give each its own folder',
   );
 }
@@ -194,9 +194,9 @@ export class VoteFiles {
     const { disk, directory } = this.#options;
     for (const name of VOTE_FILES) {
       this.#pendingReads++;
-      disk.read(join(directory, name), (failed, bytes) => {
+      disk.read(join(directory, name), (readError, bytes) => {
         this.#pendingReads--;
-        const error = failed || this.#closed ? undefined : this.#checkSoleWriter(bytes);
+        const error = readError || this.#closed ? undefined : this.#checkSoleWriter(bytes);
         if (error) found(error);
       });
     }

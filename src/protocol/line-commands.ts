@@ -2,7 +2,7 @@
  * All commands of the line protocol: its native commands (commands.ts), plus the single-reply Redis commands whose
  * names do not clash with them. HELP, the CLI and protocol detection use this list.
  */
-import { type Command, CommandClass, commands, many, signature } from './commands.js';
+import { type Command, CommandClass, commands, signature, unlimitedArgs } from './commands.js';
 import { redisCommands } from './redis-commands.js';
 import { isExecutable, type RedisCommand } from './redis-row.js';
 import { argumentsIn, argumentText } from './redis-usage.js';
@@ -38,7 +38,7 @@ function asCommand(row: RedisCommand): Command {
     name: row.name.toUpperCase(),
     class: classOf(row),
     min: Math.abs(row.arity) - 1,
-    max: row.arity < 0 ? many : row.arity - 1,
+    max: row.arity < 0 ? unlimitedArgs : row.arity - 1,
     inTransaction: worksInTransaction(row),
     takesSequence: isExecutable(row),
     needs: row.needs,

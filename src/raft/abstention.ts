@@ -40,8 +40,8 @@ export class Abstention {
     this.#clearedIndex = Number.POSITIVE_INFINITY;
   }
 
-  /** Whether the repair is over. `durable`: the disk holds the leader's log up to this index. */
-  isOver(durable: number): boolean {
-    return durable >= this.#clearedIndex;
+  /** Whether the repair is over. `durableIndex`: the disk holds the leader's log up to this index. */
+  isOver(durableIndex: number): boolean {
+    return durableIndex >= this.#clearedIndex;
   }
 }

@@ -45,10 +45,10 @@ export class Election {
 
   /** Advances the election timer of a non-leader. See `Raft.tick` for `late`. */
   tick(late: boolean): void {
-    const due = this.#timer.tick(late);
+    const hasTimedOut = this.#timer.tick(late);
     // A sole voter campaigns at once, unless it still hears from the leader that is making it the sole voter.
-    const alone = this.#memberships.quorum.isSoleVoter(this.#config.id) && !this.#hasLeader();
-    if (due || alone) this.campaign();
+    const isSoleVoter = this.#memberships.quorum.isSoleVoter(this.#config.id) && !this.#hasLeader();
+    if (hasTimedOut || isSoleVoter) this.campaign();
   }
 
   /** See `Raft.campaign`. */
@@ -84,8 +84,8 @@ export class Election {
 
   /** The only place that changes term and vote: the term rises, or the node gives its first vote in it (figure 2). */
   #setTermAndVote(term: number, vote: NodeId): void {
-    const falls = term < this.term || (term === this.term && this.vote !== 0 && vote !== this.vote);
-    if (falls)
+    const isRegression = term < this.term || (term === this.term && this.vote !== 0 && vote !== this.vote);
+    if (isRegression)
       failInvariant(
         `term ${this.term} with a vote for ${this.vote} was followed by term ${term} with a vote for ${vote}`,
       );
@@ -162,9 +162,9 @@ export class Election {
   /** Handles a vote request. Non-voters answer too, because the entry that promotes them may not have arrived yet. */
   onVoteRequest(request: VoteRequest): void {
     const { from, term, pre } = request;
-    const free = pre ? term > this.term : this.vote === from || (this.vote === 0 && this.leader === 0);
-    const able = free && !this.#host.abstaining();
-    const granted = able && this.#log.notNewerThan(request.lastIndex, request.lastTerm);
+    const isVoteAvailable = pre ? term > this.term : this.vote === from || (this.vote === 0 && this.leader === 0);
+    const canVote = isVoteAvailable && !this.#host.abstaining();
+    const granted = canVote && this.#log.notNewerThan(request.lastIndex, request.lastTerm);
     if (granted && !pre) {
       assert(term === this.term, 'raft: a vote is granted for another term');
       this.#setTermAndVote(this.term, from);
@@ -176,8 +176,8 @@ export class Election {
   /**
    * Sends a vote response. A grant carries the requested term, even for a pre-vote; a refusal carries this node's term.
    */
-  answerVote({ from: to, term: asked, pre }: VoteRequest, granted: boolean): void {
-    const term = granted ? asked : this.term;
+  answerVote({ from: to, term: requestedTerm, pre }: VoteRequest, granted: boolean): void {
+    const term = granted ? requestedTerm : this.term;
     this.#host.send({ type: 'voteResponse', from: this.#config.id, to, term, pre, granted });
   }
 
@@ -209,7 +209,7 @@ export class Election {
 class ElectionTimer {
   readonly #config: RaftConfig;
   /** Ticks since this node heard the leader, gave a vote or began a campaign. */
-  #elapsed = 0;
+  #elapsedTicks = 0;
   /** The node campaigns after this many ticks; drawn at random for each wait (§5.2). */
   #timeout = 0;
   #skippedLateTick = false;
@@ -228,13 +228,13 @@ class ElectionTimer {
   /** Restarts the timer with a new random timeout. */
   restart(): void {
     const [min, max] = this.#config.electionTicks;
-    this.#elapsed = 0;
+    this.#elapsedTicks = 0;
     this.#timeout = min + Math.floor(this.#config.random() * (max - min + 1));
   }
 
   /** Restarts the timer with the same timeout. */
   renew(): void {
-    this.#elapsed = 0;
+    this.#elapsedTicks = 0;
   }
 
   /**
@@ -250,9 +250,9 @@ class ElectionTimer {
   tick(late: boolean): boolean {
     this.#skippedLateTick = late && !this.#skippedLateTick;
     if (this.#skippedLateTick) return false;
-    this.#elapsed++;
+    this.#elapsedTicks++;
     if (this.#leaseTicks > 0) this.#leaseTicks--;
-    return this.#elapsed >= this.#timeout;
+    return this.#elapsedTicks >= this.#timeout;
   }
 
   /**
@@ -268,7 +268,7 @@ class ElectionTimer {
    * it (dissertation §4.2.3).
    */
   get heardRecently(): boolean {
-    return this.#elapsed < this.#config.electionTicks[0];
+    return this.#elapsedTicks < this.#config.electionTicks[0];
   }
 }
 

@@ -63,17 +63,17 @@ export class Following {
   trim(request: AppendRequest): AppendRequest | undefined {
     const prevIndex = this.#log.firstIndex - 1;
     const prevTerm = this.#log.term(prevIndex);
-    const skipped = prevIndex - request.prevIndex;
-    if (request.entries.length < skipped) {
+    const skipCount = prevIndex - request.prevIndex;
+    if (request.entries.length < skipCount) {
       this.#isAckDue = true;
       return undefined;
     }
-    const { term } = request.entries[skipped - 1]!;
+    const { term } = request.entries[skipCount - 1]!;
     if (term !== prevTerm)
       failInvariant(
         `leader ${request.from} has term ${term} at ${prevIndex}, but this node's snapshot has term ${prevTerm}`,
       );
-    return { ...request, prevIndex, prevTerm, entries: request.entries.slice(skipped) };
+    return { ...request, prevIndex, prevTerm, entries: request.entries.slice(skipCount) };
   }
 
   /**

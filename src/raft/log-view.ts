@@ -79,8 +79,8 @@ export class LogView {
 
   /** Whether a log that ends with this entry is at least as up to date as this one (§5.4.1). */
   notNewerThan(lastIndex: number, lastTerm: number): boolean {
-    const own = this.lastTerm;
-    return lastTerm > own || (lastTerm === own && lastIndex >= this.lastIndex);
+    const ownTerm = this.lastTerm;
+    return lastTerm > ownTerm || (lastTerm === ownTerm && lastIndex >= this.lastIndex);
   }
 
   /** Binary-searches [low, high] for the last index whose term is at most `term`. Returns `low` if there is none. */
@@ -102,12 +102,12 @@ export class LogView {
     const found = from < offset ? this.#log.entries(from, offset - 1, maxBytes) : [];
     let next = from + found.length;
     if (next < offset) return found;
-    let remaining = maxBytes;
-    for (const entry of found) remaining -= entry.bytes.length;
+    let remainingBytes = maxBytes;
+    for (const entry of found) remainingBytes -= entry.bytes.length;
     for (; next <= this.lastIndex; next++) {
       const entry = this.#pending[next - offset]!;
-      remaining -= entry.bytes.length;
-      if (remaining < 0 && found.length > 0) break;
+      remainingBytes -= entry.bytes.length;
+      if (remainingBytes < 0 && found.length > 0) break;
       found.push(entry);
     }
     return found;
@@ -127,17 +127,17 @@ export class LogView {
 
   /**
    * Merges a leader's entries into the log, after the consistency check has passed. Matching entries are kept, so a
-   * delayed append changes nothing. The first conflict replaces the rest of the log (§5.3). Entries up to `fixed` must
-   * not conflict, because they are committed or came from this same leader.
+   * delayed append changes nothing. The first conflict replaces the rest of the log (§5.3). Entries up to
+   * `immutableIndex` must not conflict, because they are committed or came from this same leader.
    */
-  merge(entries: readonly Entry[], fixed: number): void {
+  merge(entries: readonly Entry[], immutableIndex: number): void {
     let at = 0;
     while (at < entries.length && this.matches(entries[at]!.index, entries[at]!.term)) at++;
     if (at === entries.length) return;
     const first = entries[at]!.index;
-    if (first <= fixed) {
+    if (first <= immutableIndex) {
       failInvariant(
-        `the leader replaces entry ${first} by one of term ${entries[at]!.term}, but entries up to ${fixed} must not change`,
+        `the leader replaces entry ${first} by one of term ${entries[at]!.term}, but entries up to ${immutableIndex} must not change`,
       );
     }
     if (first <= this.lastIndex) this.#truncate(first);
@@ -187,22 +187,22 @@ export class LogView {
 
   /** Returns the pending entries. The host must have them in memory before it calls the core again. */
   take(): Entry[] {
-    const taken = this.#pending;
-    if (taken.length === 0) {
+    const entries = this.#pending;
+    if (entries.length === 0) {
       if (this.#log.lastIndex() !== this.#hostLastIndex) {
         failInvariant(
           `the host's log ends at ${this.#log.lastIndex()}, but the core has handed it entries up to ${this.#hostLastIndex}`,
         );
       }
-      return taken;
+      return entries;
     }
-    const first = taken[0]!.index;
+    const first = entries[0]!.index;
     assert(first <= this.#log.lastIndex() + 1, "raft: pending entries leave a gap after the host's log");
     assert(first > this.persisted, 'raft: an entry counts as persisted before the host has it');
-    this.#hostLastIndex = taken[taken.length - 1]!.index;
-    assert(this.#hostLastIndex === first + taken.length - 1, 'raft: pending entries have a gap');
+    this.#hostLastIndex = entries[entries.length - 1]!.index;
+    assert(this.#hostLastIndex === first + entries.length - 1, 'raft: pending entries have a gap');
     this.#pending = [];
-    return taken;
+    return entries;
   }
 }
 

@@ -65,8 +65,8 @@ function describe({ voters, outgoing, learners }: Membership): string {
 
 /** Throws an invariant error unless an entry or a snapshot may set this membership. */
 function check(source: string, membership: Membership): void {
-  const wrong = membership.voters.length === 0 ? 'there are no voters' : membershipProblem(membership);
-  if (wrong !== undefined) failInvariant(`${source} sets ${describe(membership)}: ${wrong}`);
+  const problem = membership.voters.length === 0 ? 'there are no voters' : membershipProblem(membership);
+  if (problem !== undefined) failInvariant(`${source} sets ${describe(membership)}: ${problem}`);
 }
 
 /** The memberships that matter in one log: the newest committed one, and all after it. */
@@ -80,8 +80,8 @@ export class Memberships {
   current: MembershipAt & { readonly committed: boolean };
 
   constructor(base: Membership, changes: readonly MembershipAt[], commit: number) {
-    const wrong = membershipProblem(base);
-    if (wrong !== undefined) failInvariant(`${describe(base)}: ${wrong}`);
+    const problem = membershipProblem(base);
+    if (problem !== undefined) failInvariant(`${describe(base)}: ${problem}`);
     this.newest = { index: 0, membership: base };
     this.#list = [this.newest];
     this.quorum = new Quorum(base);
@@ -135,9 +135,10 @@ export class Memberships {
   /** Called when the commit index advances. Drops memberships that no truncation can restore. */
   dropSuperseded(commit: number): void {
     if (this.committed) return;
-    let superseded = 0;
-    while (superseded + 1 < this.#list.length && this.#list[superseded + 1]!.index <= commit) superseded++;
-    this.#list.splice(0, superseded);
+    let supersededCount = 0;
+    while (supersededCount + 1 < this.#list.length && this.#list[supersededCount + 1]!.index <= commit)
+      supersededCount++;
+    this.#list.splice(0, supersededCount);
     this.#updateCurrent();
   }
 

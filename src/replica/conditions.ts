@@ -3,7 +3,7 @@ import type { Timers } from '../env/env.js';
 
 export class Conditions {
   readonly #timers: Timers;
-  readonly #waiting = new Map<() => void, () => boolean>();
+  readonly #waiters = new Map<() => void, () => boolean>();
 
   constructor(timers: Timers) {
     this.#timers = timers;
@@ -15,15 +15,15 @@ export class Conditions {
     await new Promise<void>((resolve) => {
       const end = (): void => {
         timer.cancel();
-        this.#waiting.delete(end);
+        this.#waiters.delete(end);
         resolve();
       };
       const timer = this.#timers.after(maxMs, end);
-      this.#waiting.set(end, holds);
+      this.#waiters.set(end, holds);
     });
   }
 
   check(): void {
-    if (this.#waiting.size > 0) for (const [end, holds] of this.#waiting) if (holds()) end();
+    if (this.#waiters.size > 0) for (const [end, holds] of this.#waiters) if (holds()) end();
   }
 }

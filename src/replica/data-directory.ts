@@ -123,8 +123,8 @@ function hasOtherMembers({ id, peers, join }: NodeOptions, bootstrap: BootstrapR
 
 /** Chooses the log segment size. Compaction drops only whole segments, so the retained log should span several. */
 function segmentBytes(snapshotLogBytes: number): number {
-  const wanted = Math.ceil(snapshotLogBytes / segmentsKept / 512) * 512;
-  return Math.min(Math.max(wanted, segmentSizes[0]), segmentSizes[1]);
+  const wantedBytes = Math.ceil(snapshotLogBytes / segmentsKept / 512) * 512;
+  return Math.min(Math.max(wantedBytes, segmentSizes[0]), segmentSizes[1]);
 }
 
 /** The addresses that an empty node asks to join through, or undefined if it bootstraps a new cluster. */
@@ -163,12 +163,14 @@ function checkFirstStart(options: NodeOptions): void {
 export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): string {
   const { id, peers, host, publicHost, advertise, moved } = options;
   const alone = roster.members.filter(takesPart).length === 1 && roster.own !== undefined;
-  const known = alone || moved ? undefined : knownAddress(env, options, log, roster);
-  const listed = peers?.find((peer) => peer.id === id);
+  const recordedAddress = alone || moved ? undefined : knownAddress(env, options, log, roster);
+  const listedPeer = peers?.find((peer) => peer.id === id);
   // A restored node is alone only until the others in --peers have joined.
-  const isRestored = [pendingAddress, listed?.address].includes(roster.own?.address);
-  const configured = !log.bootstrap || moved || isRestored || peers?.length === 1 ? listed : undefined;
-  return known ?? advertise ?? configured?.address ?? formatAddress({ host: publicHost ?? host, port });
+  const isRestored = [pendingAddress, listedPeer?.address].includes(roster.own?.address);
+  const configuredAddress = !log.bootstrap || moved || isRestored || peers?.length === 1 ? listedPeer : undefined;
+  return (
+    recordedAddress ?? advertise ?? configuredAddress?.address ?? formatAddress({ host: publicHost ?? host, port })
+  );
 }
 
 /** This node's address in the member list. If the log is damaged, a note on disk may record a more recent move. */
@@ -194,9 +196,9 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     throw new NodeError('--moved needs --peers or --join with the present addresses of the other members');
   }
   // With --advertise, ignore members missing from --peers: a grown cluster may still use its initial list.
-  const named =
+  const listedMembers =
     advertise === undefined ? activeMembers : activeMembers.filter(({ id }) => peers?.some((peer) => peer.id === id));
-  if (peers && !samePeers(peers, named) && Math.max(peers.length, activeMembers.length) > 1)
+  if (peers && !samePeers(peers, listedMembers) && Math.max(peers.length, activeMembers.length) > 1)
     options.log('warn', `--peers is ignored: the data folder says ${formatPeers(activeMembers)}`, {
       event: 'flag.peers-ignored',
     });
@@ -204,44 +206,49 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
     options.log('warn', '--join is ignored: the data folder belongs to a cluster already', {
       event: 'flag.join-ignored',
     });
-  const known = knownAddress(env, options, log, roster);
-  if (activeMembers.length > 1 && known) checkListenAddress(options, known, port, env.network.tls?.isRequired);
+  const recordedAddress = knownAddress(env, options, log, roster);
+  if (activeMembers.length > 1 && recordedAddress)
+    checkListenAddress(options, recordedAddress, port, env.network.tls?.isRequired);
 }
 
 const movedHint = 'with --moved if it has moved and its old process is gone';
 
-/** Throws NodeError if the node does not listen at `known`, where the other members expect it. */
-function checkListenAddress(options: NodeOptions, known: string, port: number, requiresTls?: boolean): void {
+/** Throws NodeError if the node does not listen at `recordedAddress`, where the other members expect it. */
+function checkListenAddress(options: NodeOptions, recordedAddress: string, port: number, requiresTls?: boolean): void {
   const { id, host, peers, advertise, log } = options;
-  if (advertise === known) return;
+  if (advertise === recordedAddress) return;
   if (advertise !== undefined)
     throw new NodeError(
-      `the cluster knows node ${id} at ${known}, not at ${advertise}; start it with --advertise ${known}, or ${movedHint}`,
+      `the cluster knows node ${id} at ${recordedAddress}, not at ${advertise}; start it with --advertise ${recordedAddress}, or ${movedHint}`,
     );
   // If `--peers` lists the recorded address, listening elsewhere is intentional (a proxy or port mapping). The CLI
   // already warns about that.
-  const isIntentional = peers?.some((peer) => peer.id === id && peer.address === known);
-  const knownEndpoint = parseAddress(known);
+  const isIntentional = peers?.some((peer) => peer.id === id && peer.address === recordedAddress);
+  const knownEndpoint = parseAddress(recordedAddress);
   if (!isIntentional && isLoopback(host) && isHostName(knownEndpoint.host)) {
     const hint = `unless ${knownEndpoint.host} is this machine's own loopback, start it with ${hostFlags(knownEndpoint.host, requiresTls)}`;
-    log('warn', `the cluster knows node ${id} at ${known}, and it listens on ${host} alone: ${hint}`, {
+    log('warn', `the cluster knows node ${id} at ${recordedAddress}, and it listens on ${host} alone: ${hint}`, {
       event: 'address.differs',
-      address: known,
+      address: recordedAddress,
     });
   }
-  const flags = flagsToMatchAddress(known, isIntentional ? knownEndpoint.host : host, port, requiresTls);
-  const fact = `the cluster knows node ${id} at ${known}, not at ${formatAddress({ host, port })}`;
+  const flags = flagsToMatchAddress(recordedAddress, isIntentional ? knownEndpoint.host : host, port, requiresTls);
+  const fact = `the cluster knows node ${id} at ${recordedAddress}, not at ${formatAddress({ host, port })}`;
   if (flags === undefined) {
     // Only warn, because the recorded address may still reach this node through NAT.
-    const configured = peers?.find((peer) => peer.id === id)?.address;
-    const isElsewhere = configured
-      ? configured !== known
+    const configuredAddress = peers?.find((peer) => peer.id === id)?.address;
+    const isElsewhere = configuredAddress
+      ? configuredAddress !== recordedAddress
       : !isWildcard(host) && !isLoopback(host) && host !== knownEndpoint.host;
     if (isElsewhere)
-      log('warn', `the cluster knows node ${id} at ${known}, and dials it only there; start it ${movedHint}`, {
-        event: 'address.not-dialled',
-        address: known,
-      });
+      log(
+        'warn',
+        `the cluster knows node ${id} at ${recordedAddress}, and dials it only there; start it ${movedHint}`,
+        {
+          event: 'address.not-dialled',
+          address: recordedAddress,
+        },
+      );
     return;
   }
   const advice = `start it with ${flags}, or ${movedHint}`;

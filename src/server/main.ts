@@ -62,13 +62,13 @@ export const startNode: (env: Env, options: NodeOptions) => Promise<RunningNode>
 /** Starts a node, and returns the full runtime, for callers that need its internal parts. */
 export async function startRuntime(env: Env, options: NodeOptions): Promise<NodeRuntime> {
   checkPeers(options);
-  const waiting: { readonly socket: Socket; readonly since: number }[] = [];
+  const waitingSockets: { readonly socket: Socket; readonly since: number }[] = [];
   let accept = (socket: Socket): void => {
     const now = env.clock.monotonic();
     socket.pause();
-    waiting.push({ socket, since: now });
-    while (waiting.length > maxWaitingSockets && now - waiting[0]!.since > maxSocketWaitMs)
-      waiting.shift()!.socket.destroy();
+    waitingSockets.push({ socket, since: now });
+    while (waitingSockets.length > maxWaitingSockets && now - waitingSockets[0]!.since > maxSocketWaitMs)
+      waitingSockets.shift()!.socket.destroy();
   };
   const listener = await listen(env, options, (socket) => accept(socket));
   let log: Log | undefined;
@@ -77,14 +77,14 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
     log = data.log;
     const run = new NodeRuntime({ env, options: withJoin(options, log), listener, ...data, ...scanMembers(log) });
     accept = (socket) => run.accept(socket);
-    for (const { socket } of waiting) {
+    for (const { socket } of waitingSockets) {
       run.accept(socket);
       socket.resume();
     }
     return run;
   } catch (error) {
     listener.close();
-    for (const { socket } of waiting) socket.destroy();
+    for (const { socket } of waitingSockets) socket.destroy();
     await log?.close();
     throw error;
   }
@@ -100,7 +100,7 @@ const maxSocketWaitMs = 10_000;
 /** Opens the data directory, and fills a store with its snapshot. */
 async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntime, 'log' | 'store' | 'nonce'>> {
   const progress = new LoadProgress(env.clock, options.log);
-  let prepared: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
+  let preparedStore: { readonly first: FirstLoad; readonly starts: number; readonly nonce: number } | undefined;
   // Use the slower JavaScript CRC until the store exists. Creating the store needs data from the log.
   let checksum: Crc32c = crc32c;
   const make = async (identity: Uint8Array, starts: number) => {
@@ -120,16 +120,16 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
   };
   const log = await openDataDir(env, options, (bytes, seed, from, to) => checksum(bytes, seed, from, to), {
     preload: async (snapshot, { identity, starts }) => {
-      prepared = await make(identity, starts + 1);
-      if (snapshot) await prepared.first.load(snapshot);
+      preparedStore = await make(identity, starts + 1);
+      if (snapshot) await preparedStore.first.load(snapshot);
     },
     onScan: (share) => progress.report('log', share),
   });
   try {
     // Recreate the store if recovery changed the start counter, as it does for a new directory or a lost vote file.
-    if (prepared?.starts !== log.vote.starts) prepared = await make(log.dataDir.identity, log.vote.starts);
-    await prepared.first.finish(log);
-    return { log, store: prepared.first.store, nonce: prepared.nonce };
+    if (preparedStore?.starts !== log.vote.starts) preparedStore = await make(log.dataDir.identity, log.vote.starts);
+    await preparedStore.first.finish(log);
+    return { log, store: preparedStore.first.store, nonce: preparedStore.nonce };
   } catch (error) {
     await log.close();
     throw error;
@@ -198,7 +198,7 @@ export class NodeRuntime implements ReplicaHost {
   /** Closes what a layer above has opened for this node. */
   onClose: (() => void) | undefined;
   readonly #listener: Listener;
-  #stopping: Promise<void> | undefined;
+  #stopPromise: Promise<void> | undefined;
   #reportFailure: (error: Error) => void = () => {};
 
   constructor({ env, options, log, store, nonce, listener, settings, users, cachesIndex }: RuntimeParts) {
@@ -267,7 +267,7 @@ export class NodeRuntime implements ReplicaHost {
   }
 
   get stopping(): boolean {
-    return this.#stopping !== undefined;
+    return this.#stopPromise !== undefined;
   }
 
   /** Serves a client on this connection; `isEmbedded`: the client is in the process that embeds this node. */
@@ -282,15 +282,15 @@ export class NodeRuntime implements ReplicaHost {
       return;
     }
     const stop = (voters: number): void => this.#end(this.#markOldCopy(error, voters));
-    const known = this.roster.members.filter((member) => isVoter(member) || isOutgoing(member)).length;
+    const knownVoters = this.roster.members.filter((member) => isVoter(member) || isOutgoing(member)).length;
     // With more than two voters, marks the directory immediately: if the leader crashes next, the others must not count
     // on this vote.
-    if (known > 2) stop(known);
+    if (knownVoters > 2) stop(knownVoters);
     else this.choice.clusterDiscovery.countVoters(stop);
   }
 
   #end(reason: Error): void {
-    this.#stopping ??= this.#close().catch(() => {});
+    this.#stopPromise ??= this.#close().catch(() => {});
     this.#reportFailure(reason);
   }
 
@@ -323,12 +323,12 @@ export class NodeRuntime implements ReplicaHost {
 
   /** Finishes the requests in progress, then closes everything. */
   stop(): Promise<void> {
-    this.#stopping ??= (async () => {
+    this.#stopPromise ??= (async () => {
       this.#listener.close();
       await this.node.stop();
       await this.#close();
     })();
-    return this.#stopping;
+    return this.#stopPromise;
   }
 }
 

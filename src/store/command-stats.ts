@@ -69,8 +69,9 @@ const errorCodes: Names = errorNames.map(([at, kind]) => [at, kind && errorCode(
 if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the kernel counts at most 256 messages');
 
 /** Errors that reject a command before it runs. The only arity errors that the node reports are for subcommands. */
-const rejection = /^-(NOAUTH|NOPERM|OOM|MISCONF|CLUSTERDOWN|TRYAGAIN|ERR Can't execute|ERR wrong number.*\|\S+) /;
-const isRejection = texts.map((text) => text === respMessages.wrongArity || rejection.test(text));
+const rejectionPattern =
+  /^-(NOAUTH|NOPERM|OOM|MISCONF|CLUSTERDOWN|TRYAGAIN|ERR Can't execute|ERR wrong number.*\|\S+) /;
+const isRejection = texts.map((text) => text === respMessages.wrongArity || rejectionPattern.test(text));
 
 /** Counts the RESP calls whose whole reply was an error, by command name. */
 export class FailedCalls {
@@ -83,7 +84,7 @@ export class FailedCalls {
 
   /** Counts the reply if it is an error. `name` must be a known command, in upper or lower case. */
   addReply(name: string, reply: string): void {
-    if (reply.startsWith('-')) this.#add(name.toLowerCase(), rejection.test(reply.slice(0, 100)));
+    if (reply.startsWith('-')) this.#add(name.toLowerCase(), rejectionPattern.test(reply.slice(0, 100)));
   }
 
   #add(name: string, isRejected: boolean): void {
@@ -103,11 +104,11 @@ export function readCommandStats(
   errorCounts: Float64Array,
   keyCounts: Uint32Array,
 ): CommandStats {
-  const sent = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
+  const usedCommands = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
   // The layout is defined in assembly/table/key-counts.ts.
   const u64 = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;
   return {
-    commands: Object.fromEntries(sent),
+    commands: Object.fromEntries(usedCommands),
     errors: { ...sumByName(errorNames, errorCounts), other: 0 },
     errorCodes: sumByName(errorCodes, errorCounts),
     hits: u64(1),

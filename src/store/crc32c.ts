@@ -14,17 +14,17 @@ const REFLECTED_POLYNOMIAL = 0x82f63b78;
 const tables = makeTables();
 
 function makeTables(): Int32Array {
-  const made = new Int32Array(16 * 256);
+  const table = new Int32Array(16 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ REFLECTED_POLYNOMIAL : crc >>> 1;
-    made[byte] = crc;
+    table[byte] = crc;
   }
-  for (let at = 256; at < made.length; at++) {
-    const before = made[at - 256]!;
-    made[at] = (before >>> 8) ^ made[before & 0xff]!;
+  for (let at = 256; at < table.length; at++) {
+    const before = table[at - 256]!;
+    table[at] = (before >>> 8) ^ table[before & 0xff]!;
   }
-  return made;
+  return table;
 }
 
 /**

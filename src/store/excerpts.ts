@@ -15,7 +15,7 @@ const withMoreBytes = (start: string, length: number): string =>
 /**
  * Collects up to `size.args` arguments by calling `next`. If there are more, the last slot says how many are omitted.
  */
-function firstOf(count: number, size: ExcerptSize, next: (at: number) => string): string[] {
+function collectArgs(count: number, size: ExcerptSize, next: (at: number) => string): string[] {
   const args: string[] = [];
   while (args.length < Math.min(count, size.args)) args.push(next(args.length));
   if (count > size.args) args[size.args - 1] = `... (${count - size.args + 1} more arguments)`;
@@ -25,12 +25,12 @@ function firstOf(count: number, size: ExcerptSize, next: (at: number) => string)
 /** Truncates a command's arguments. Copies each string, because a slice would keep the whole argument in memory. */
 export function excerptOf(args: readonly string[], size: ExcerptSize, count = args.length): string[] {
   const copy = (arg: string): string => Buffer.from(arg.slice(0, size.bytes), 'latin1').toString('latin1');
-  return firstOf(count, size, (at) => withMoreBytes(copy(args[at]!), args[at]!.length));
+  return collectArgs(count, size, (at) => withMoreBytes(copy(args[at]!), args[at]!.length));
 }
 
 export function excerptOfPacked({ blocks, count }: Packed, size: ExcerptSize): string[] {
   const args = new PackedArgs(blocks);
-  return firstOf(count, size, () => withMoreBytes(args.take(1, size.bytes)[0]!, args.lastLength));
+  return collectArgs(count, size, () => withMoreBytes(args.take(1, size.bytes)[0]!, args.lastLength));
 }
 
 /** Truncation limits for MONITOR. Must match assembly/front/monitor.ts. */
@@ -44,12 +44,12 @@ export function readMonitored(commands: Buffer, visit: MonitorVisitor): void {
   const next = (): string => {
     const length = commands.readUInt32LE(at);
     const start = at + 4;
-    const kept = Math.min(length, monitoredSize.bytes);
-    at = start + pad4(kept);
-    return withMoreBytes(commands.toString('latin1', start, start + kept), length);
+    const keptBytes = Math.min(length, monitoredSize.bytes);
+    at = start + pad4(keptBytes);
+    return withMoreBytes(commands.toString('latin1', start, start + keptBytes), length);
   };
   while (at < commands.length) {
     at += 8;
-    visit(commands.readUInt32LE(at - 8), firstOf(commands.readUInt32LE(at - 4), monitoredSize, next));
+    visit(commands.readUInt32LE(at - 8), collectArgs(commands.readUInt32LE(at - 4), monitoredSize, next));
   }
 }

@@ -61,9 +61,9 @@ export class PackedArgs implements ArgStream {
   }
 
   skip(count: number): number {
-    let passed = 0;
-    for (; passed < count && !this.isDone; passed++) this.#advance();
-    return passed;
+    let skipCount = 0;
+    for (; skipCount < count && !this.isDone; skipCount++) this.#advance();
+    return skipCount;
   }
 
   /** The untruncated length of the argument read last. */
@@ -191,9 +191,9 @@ export class ListedArgs implements ArgStream {
   }
 
   skip(count: number): number {
-    const passed = Math.min(count, this.#args.length - this.#at);
-    this.#at += passed;
-    return passed;
+    const skipCount = Math.min(count, this.#args.length - this.#at);
+    this.#at += skipCount;
+    return skipCount;
   }
 }
 

@@ -45,7 +45,7 @@ export interface PinnedRecord {
 const pageFlag = 1 << 28;
 const noValue = 0xffff_ffff;
 /** The result of a read that has succeeded (assembly/reader/read.ts). */
-const succeeded = 0;
+const successCode = 0;
 /**
  * Limit for read retries, 1 ms apart. The writer blocks reads only briefly, so reaching it means the pin was released.
  */
@@ -134,7 +134,7 @@ export class PinnedReader {
   }
 
   #run(read: KernelExports[string], count: number): void {
-    for (let tries = 1; read(this.#slot, count) !== succeeded; tries++) {
+    for (let tries = 1; read(this.#slot, count) !== successCode; tries++) {
       if (tries === maxTries) throw new Error('the state that the script reads is gone');
       Atomics.wait(this.#sleep, 0, 0, 1);
     }

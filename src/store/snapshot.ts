@@ -129,9 +129,9 @@ export class SnapshotGuard {
     return this.load !== 'none';
   }
 
-  /** Throws when a load is in progress or has failed. `what` is the method that was called. */
-  requireNoLoad(what: string): void {
-    if (this.load !== 'none') throw new Error(`store: ${what} cannot be called; snapshot load: ${this.load}`);
+  /** Throws when a load is in progress or has failed. `method` is the method that was called. */
+  requireNoLoad(method: string): void {
+    if (this.load !== 'none') throw new Error(`store: ${method} cannot be called; snapshot load: ${this.load}`);
   }
 
   beginSnapshot(): void {
@@ -140,8 +140,8 @@ export class SnapshotGuard {
     this.snapshot = true;
   }
 
-  requireSnapshot(what: string): void {
-    if (!this.snapshot) throw new Error(`store: ${what} was called without snapshotBegin`);
+  requireSnapshot(method: string): void {
+    if (!this.snapshot) throw new Error(`store: ${method} was called without snapshotBegin`);
   }
 
   endSnapshot(): void {
@@ -156,14 +156,14 @@ export class SnapshotGuard {
     this.load = 'under way';
   }
 
-  requireLoad(what: string): void {
-    if (this.load === 'none') throw new Error(`store: ${what} was called without loadBegin`);
+  requireLoad(method: string): void {
+    if (this.load === 'none') throw new Error(`store: ${method} was called without loadBegin`);
   }
 
   /** Records that a chunk could not be loaded. The store ignores later chunks. */
-  failLoad(why: LoadFailure): void {
+  failLoad(failureReason: LoadFailure): void {
     this.load = 'failed';
-    this.why ??= why;
+    this.why ??= failureReason;
   }
 
   /** Why the load has failed; undefined if it has not. */

@@ -86,8 +86,8 @@ function buildBlob(limits: StoreLimits): Uint8Array {
   const texts = new Texts(end);
   const head = new DataView(new ArrayBuffer(end));
   const [help, helpLength] = texts.add(helpReply());
-  const inOrder = [...commands].sort((a, b) => a.code - b.code);
-  inOrder.forEach((command, i) => {
+  const sortedCommands = [...commands].sort((a, b) => a.code - b.code);
+  sortedCommands.forEach((command, i) => {
     putCommand(head, BlobOffset.table + i * COMMAND_BYTES, command, texts);
   });
   messageNames.forEach((name, i) => {
@@ -142,8 +142,8 @@ function putRedisCommand(head: DataView, at: number, command: RedisCommand, text
   head.setUint8(at + 29, command.flags.includes('write') ? 1 : 0);
   head.setUint8(at + 30, runOf(command));
   head.setUint8(at + 31, subcommands.length > 0 ? 1 : 0);
-  const onLine = redisLineCommands.get(name);
-  if (!onLine) return;
-  putText(head, at + 32, texts.add(usageError(onLine)));
-  putText(head, at + 40, texts.add(helpReply(onLine)));
+  const lineCommand = redisLineCommands.get(name);
+  if (!lineCommand) return;
+  putText(head, at + 32, texts.add(usageError(lineCommand)));
+  putText(head, at + 40, texts.add(helpReply(lineCommand)));
 }

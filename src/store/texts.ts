@@ -17,11 +17,11 @@ export class Texts {
 
   constructor(limits: StoreLimits) {
     const numbers: Readonly<Record<string, number>> = { ...limits };
-    const filled = messageNames.map((name) => [
+    const entries = messageNames.map((name) => [
       name,
       messages[name].replace(/\{(\w+)\}/g, (_, limit: string) => String(numbers[limit])),
     ]);
-    this.fixed = Object.fromEntries(filled) as Record<MessageName, string>;
+    this.fixed = Object.fromEntries(entries) as Record<MessageName, string>;
   }
 
   arg(name: MessageName, arg: string): string {

@@ -69,11 +69,11 @@ export class WasmKeys {
     const args = this.argsAt / 4;
     const keys: string[] = [];
     let isAfter = from.length > MAX_STORED_KEY_BYTES;
-    let skipped = 0;
-    for (let start = from, least = MIN_EXAMINED; keys.length < limit; least *= 2, isAfter = true) {
-      const examined = Math.min(Math.max(limit - keys.length, least), MAX_EXAMINED);
-      const found = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, examined, timeMs);
-      for (let i = 1; i <= found && keys.length < limit; i++) {
+    let skippedCount = 0;
+    for (let start = from, minBatchSize = MIN_EXAMINED; keys.length < limit; minBatchSize *= 2, isAfter = true) {
+      const batchSize = Math.min(Math.max(limit - keys.length, minBatchSize), MAX_EXAMINED);
+      const foundCount = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, batchSize, timeMs);
+      for (let i = 1; i <= foundCount && keys.length < limit; i++) {
         const key = this.text(u32[args + 2 * i]!, u32[args + 2 * i + 1]!);
         if (to !== '' && key >= to) return keys;
         keys.push(key);
@@ -81,10 +81,10 @@ export class WasmKeys {
       if (u32[args] === 0) break;
       start = this.text(u32[args]!, u32[args + 1]!);
       if (to !== '' && start >= to) break;
-      skipped += examined - found;
-      if (skipped < SKIPPED_KEYS || keys.length === limit) continue;
+      skippedCount += batchSize - foundCount;
+      if (skippedCount < SKIPPED_KEYS || keys.length === limit) continue;
       if (onSkip?.(`${start}\0`)) break;
-      skipped = 0;
+      skippedCount = 0;
     }
     return keys;
   }
@@ -107,8 +107,8 @@ export class WasmKeys {
     /** Samples up to `length` adjacent keys at `position`. Returns how many lie before the end of the range. */
     const addRun = (from: string, to: string, position: number, length: number): number => {
       let beforeEnd = 0;
-      const found = kernel.exports.sampleKeys!(position, length, timeMs);
-      for (let at = argsAt; at < argsAt + 16 * found; at += 16, beforeEnd++) {
+      const foundCount = kernel.exports.sampleKeys!(position, length, timeMs);
+      for (let at = argsAt; at < argsAt + 16 * foundCount; at += 16, beforeEnd++) {
         const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
         if (to !== '' && key >= to) break;
         if (key >= from) sample.push({ key, revision: f64[at / 8 + 1]! });

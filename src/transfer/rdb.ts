@@ -2,7 +2,7 @@
 import { maxLimits } from '../commands/limits.js';
 import {
   BadRdb,
-  damaged,
+  corruptionError,
   Encoding,
   isKnownVersion,
   MAX_REDIS_VERSION,
@@ -113,7 +113,7 @@ class RdbFile {
       yield* code >= Opcode.ramIdleTime ? this.#operation(code) : this.#record(code);
     const expected = input.checksum();
     const checksum = this.#version < 5 ? expected : yield* input.bytes(8);
-    if (checksum.some(Boolean) && !checksum.equals(expected)) throw damaged('its checksum is wrong');
+    if (checksum.some(Boolean) && !checksum.equals(expected)) throw corruptionError('its checksum is wrong');
     yield* this.#trailer();
   }
 
@@ -130,7 +130,7 @@ class RdbFile {
 
   *#header(): Parser<void> {
     const digits = /^(?:REDIS|VALKEY)(\d+)$/.exec((yield* this.#input.bytes(9)).toString('latin1'))?.[1];
-    if (digits === undefined) throw damaged('it has no version');
+    if (digits === undefined) throw corruptionError('it has no version');
     this.#version = Number(digits);
     if (isKnownVersion(this.#version)) return;
     const known = `this program reads up to ${MAX_REDIS_VERSION}, and Valkey's ${VALKEY_VERSION}`;
@@ -204,7 +204,7 @@ class RdbFile {
 const unknownRecord = (code: number): BadRdb =>
   code in unskippableRecords
     ? new BadRdb(`it has ${unskippableRecords[code]}, which cannot be skipped; ${useServerAdvice}`)
-    : damaged(`a record has the unknown type ${code}`);
+    : corruptionError(`a record has the unknown type ${code}`);
 
 function* partsIn(
   input: Input,
@@ -251,7 +251,7 @@ function* skipModule(input: Input): Parser<string> {
     if (tag <= 2) yield* input.length();
     else if (tag <= 4) yield* input.bytes(tag === 3 ? 4 : 8);
     else if (tag === 5) yield* input.blob();
-    else throw damaged("a module's value has an unknown form");
+    else throw corruptionError("a module's value has an unknown form");
   }
   return id.toString('base64url').slice(0, 9);
 }

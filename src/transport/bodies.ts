@@ -14,7 +14,7 @@ import type { Forward } from './types.js';
 /** Messages up to this size share a slab, because a separate allocation would dominate the cost of handling them. */
 const SMALL_BYTES = 2048;
 const SLAB_BYTES = 16_384;
-const NONE: Entry[] = [];
+const NO_ENTRIES: Entry[] = [];
 let slab = new Uint8Array(0);
 let slabUsed = 0;
 
@@ -47,7 +47,7 @@ export class RecordsBody implements Body {
   readonly #count: number;
   readonly #deliver: (append: AppendRequest) => void;
   readonly #bytes: Uint8Array;
-  #entries: Entry[] = NONE;
+  #entries: Entry[] = NO_ENTRIES;
   #filledBytes = 0;
   /** All bytes before this position have been verified. */
   #verifiedBytes = 0;
@@ -79,7 +79,7 @@ export class RecordsBody implements Body {
         getU32(this.#bytes, this.#verifiedBytes + RecordOffset.payloadLength);
       if (end > this.#bytes.length) throw new FrameError('malformed', 'a record reaches beyond its message');
       if (end > this.#filledBytes) return;
-      this.#check(end);
+      this.#verifyNextRecord(end);
     }
   }
 
@@ -91,7 +91,7 @@ export class RecordsBody implements Body {
     this.#deliver(this.#append);
   }
 
-  #check(end: number): void {
+  #verifyNextRecord(end: number): void {
     const index = this.#append.prevIndex + 1 + this.#entries.length;
     const header = verifyRecord(this.#bytes, this.#verifiedBytes, this.#crc32c);
     if (header === undefined) throw new FrameError('malformed', `the record for index ${index} is damaged`);
@@ -105,8 +105,8 @@ export class RecordsBody implements Body {
       );
     }
     this.#term = header.term;
-    const whole = this.#verifiedBytes === 0 && end === this.#bytes.length;
-    const bytes = whole ? this.#bytes : this.#bytes.subarray(this.#verifiedBytes, end);
+    const isOnlyRecord = this.#verifiedBytes === 0 && end === this.#bytes.length;
+    const bytes = isOnlyRecord ? this.#bytes : this.#bytes.subarray(this.#verifiedBytes, end);
     const entry = { index, term: header.term, bytes };
     // `[entry]` has a capacity of one element; `push` on an empty array allocates seventeen.
     if (this.#entries.length === 0) this.#entries = [entry];
@@ -150,16 +150,16 @@ export class PayloadBody implements Body {
 /** Receives the raw bytes of a snapshot or peer message. They must be non-empty and match the announced CRC. */
 export class BytesBody implements Body {
   readonly #crc32c: Crc32c;
-  readonly #expected: number;
+  readonly #expectedCrc: number;
   readonly #deliver: (bytes: Uint8Array) => void;
   readonly #bytes: Uint8Array;
   #filledBytes = 0;
   #crc = 0;
 
-  constructor(crc32c: Crc32c, expected: number, total: number, deliver: (bytes: Uint8Array) => void) {
+  constructor(crc32c: Crc32c, expectedCrc: number, total: number, deliver: (bytes: Uint8Array) => void) {
     if (total === 0) throw new FrameError('malformed', 'a message whose raw part is without bytes');
     this.#crc32c = crc32c;
-    this.#expected = expected;
+    this.#expectedCrc = expectedCrc;
     this.#deliver = deliver;
     this.#bytes = new Uint8Array(total);
   }
@@ -171,7 +171,7 @@ export class BytesBody implements Body {
   }
 
   finish(): void {
-    if (this.#crc >>> 0 !== this.#expected) {
+    if (this.#crc >>> 0 !== this.#expectedCrc) {
       throw new FrameError('malformed', 'the raw part of a message does not match its CRC');
     }
     this.#deliver(this.#bytes);

@@ -167,28 +167,28 @@ const STRING_16 = 0xda;
 const ARRAY_16 = 0xdc;
 
 /** How many elements each enclosing array still lacks, by depth. */
-const missing = new Int32Array(MAX_DEPTH + 1);
+const remainingByDepth = new Int32Array(MAX_DEPTH + 1);
 
 /** Whether the bytes are exactly one value that consists only of the tokens used here. Allocates nothing. */
 function wellFormed(bytes: Uint8Array, from: number, to: number): boolean {
   let depth = 0;
-  missing[0] = 1;
+  remainingByDepth[0] = 1;
   let at = from;
   do {
     if (at >= to) return false;
     const token = bytes[at++]!;
     const count = arrayLength(bytes, token, at, to);
-    missing[depth]!--;
+    remainingByDepth[depth]!--;
     if (count >= 0) {
       if (token === ARRAY_16) at += 2;
       if (depth === MAX_DEPTH || count > to - at) return false;
-      missing[++depth] = count;
+      remainingByDepth[++depth] = count;
     } else {
       const size = scalarSize(bytes, token, at);
       if (size < 0) return false;
       at += size;
     }
-    while (depth > 0 && missing[depth] === 0) depth--;
+    while (depth > 0 && remainingByDepth[depth] === 0) depth--;
   } while (depth > 0);
   return at === to;
 }

@@ -99,7 +99,7 @@ const SLAB_BYTES = 65_536;
 export class FrameWriter {
   readonly #crc32c: Crc32c;
   #slab: Buffer = Buffer.alloc(0);
-  #to = 0;
+  #pendingBytes = 0;
 
   constructor(crc32c: Crc32c) {
     this.#crc32c = crc32c;
@@ -107,19 +107,19 @@ export class FrameWriter {
 
   /** Number of bytes that are written but not sent. */
   get pending(): number {
-    return this.#to;
+    return this.#pendingBytes;
   }
 
-  /** Writes the bytes from `from` to `to` unchanged. */
+  /** Writes the bytes from `from` to `pendingBytes` unchanged. */
   raw(bytes: Uint8Array, from = 0, to = bytes.length): void {
     this.#reserve(to - from);
-    this.#slab.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#to);
-    this.#to += to - from;
+    this.#slab.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#pendingBytes);
+    this.#pendingBytes += to - from;
   }
 
   /**
-   * Writes a frame's header and its control part, the bytes of `control` from `from` to `to`. The caller must write
-   * `rawBytes` raw bytes next.
+   * Writes a frame's header and its control part, the bytes of `control` from `from` to `pendingBytes`. The caller must
+   * write `rawBytes` raw bytes next.
    */
   frame(
     kind: FrameKind,
@@ -134,7 +134,7 @@ export class FrameWriter {
     const head = FRAME_HEADER_BYTES + controlBytes;
     this.#reserve(head + rawBytes);
     const slab = this.#slab;
-    const at = this.#to;
+    const at = this.#pendingBytes;
     putU32(slab, at + FrameOffset.body, controlBytes + rawBytes);
     putU32(slab, at + FrameOffset.total, total);
     slab[at + FrameOffset.control] = controlBytes & 0xff;
@@ -143,31 +143,34 @@ export class FrameWriter {
     slab[at + FrameOffset.flags] = flags;
     for (let i = 0; i < controlBytes; i++) slab[at + FRAME_HEADER_BYTES + i] = control[from + i]!;
     putU32(slab, at + FrameOffset.crc, this.#crc32c(slab, 0, at + FrameOffset.body, at + head));
-    this.#to = at + head;
+    this.#pendingBytes = at + head;
   }
 
   /** Sends everything that was written since the last call. */
   sendTo(socket: Pick<Socket, 'writeCopy'>): void {
-    const end = this.#to;
-    this.#to = 0;
+    const end = this.#pendingBytes;
+    this.#pendingBytes = 0;
     socket.writeCopy(this.#slab, 0, end);
   }
 
   /** Reserves capacity for more bytes. If there is none, moves the pending bytes to a larger buffer. */
   #reserve(bytes: number): void {
-    if (this.#to + bytes <= this.#slab.length) return;
+    if (this.#pendingBytes + bytes <= this.#slab.length) return;
     let length = Math.max(SLAB_BYTES, this.#slab.length);
     while (length < this.pending + bytes) length *= 2;
     // No need to zero the memory: every byte is written before it is sent.
     const slab = Buffer.allocUnsafeSlow(length);
-    slab.set(this.#slab.subarray(0, this.#to));
+    slab.set(this.#slab.subarray(0, this.#pendingBytes));
     this.#slab = slab;
   }
 }
 
 /** Receives the raw bytes of an incoming message. */
 export interface Body {
-  /** Consumes the next bytes, from `from` to `to`. Throws FrameError or ControlError if the message is damaged. */
+  /**
+   * Consumes the next bytes, from `from` to `pendingBytes`. Throws FrameError or ControlError if the message is
+   * damaged.
+   */
   push(bytes: Uint8Array, from: number, to: number): void;
   /** Called when all bytes have arrived. */
   finish(): void;
@@ -177,14 +180,14 @@ interface FrameReceiver {
   /** Whether a frame of this kind is allowed now. Called before any memory is allocated for the frame. */
   accepts(kind: number): boolean;
   /**
-   * Called when a message begins. Its control part is the bytes from `from` to `to`, valid only during the call.
-   * `total` is within the limit. Returns undefined if the message has no raw bytes; it has been handled then.
+   * Called when a message begins. Its control part is the bytes from `from` to `pendingBytes`, valid only during the
+   * call. `total` is within the limit. Returns undefined if the message has no raw bytes; it has been handled then.
    */
   begin(kind: FrameKind, bytes: Uint8Array, from: number, to: number, total: number): Body | undefined;
 }
 
 /** A message that is arriving. */
-interface Incoming {
+interface IncomingMessage {
   readonly kind: number;
   readonly body: Body;
   readonly total: number;
@@ -205,8 +208,8 @@ export class FrameReader {
   #head = new Uint8Array(FRAME_HEADER_BYTES);
   #headBytes = 0;
   /** The split message, if any, and the message whose frame is being read. */
-  #splitMessage: Incoming | undefined;
-  #current: Incoming | undefined;
+  #splitMessage: IncomingMessage | undefined;
+  #current: IncomingMessage | undefined;
   #isLastFrame = false;
   #rawLeft = 0;
 
@@ -220,10 +223,10 @@ export class FrameReader {
    * Takes the next bytes. Throws FrameError or ControlError: the caller must then close the link and drop this reader.
    */
   push(chunk: Uint8Array): void {
-    let at = this.#greetingBytesRead < GREETING_BYTES ? this.#greet(chunk) : 0;
+    let at = this.#greetingBytesRead < GREETING_BYTES ? this.#readGreeting(chunk) : 0;
     while (at < chunk.length) {
       if (this.#current !== undefined) at = this.#takeRaw(this.#current, chunk, at);
-      else if (this.#headBytes > 0 || !wholeHead(chunk, at)) at = this.#takeHead(chunk, at);
+      else if (this.#headBytes > 0 || !hasWholeHead(chunk, at)) at = this.#takeHead(chunk, at);
       else {
         const end = headEnd(chunk, at);
         this.#begin(chunk, at, end);
@@ -232,7 +235,7 @@ export class FrameReader {
     }
   }
 
-  #greet(chunk: Uint8Array): number {
+  #readGreeting(chunk: Uint8Array): number {
     let at = 0;
     while (at < chunk.length && this.#greetingBytesRead < GREETING_BYTES) {
       const byte = chunk[at++]!;
@@ -253,14 +256,14 @@ export class FrameReader {
   /** Buffers a frame header and control part that span several chunks. Returns the new offset in `chunk`. */
   #takeHead(chunk: Uint8Array, at: number): number {
     const head = this.#head;
-    const missing = head.length - this.#headBytes;
-    const end = Math.min(at + missing, chunk.length);
+    const missingBytes = head.length - this.#headBytes;
+    const end = Math.min(at + missingBytes, chunk.length);
     head.set(chunk.subarray(at, end), this.#headBytes);
     this.#headBytes += end - at;
     if (this.#headBytes < head.length) return end;
-    const whole = headEnd(head, 0);
-    if (whole > head.length) {
-      this.#head = new Uint8Array(whole);
+    const headLength = headEnd(head, 0);
+    if (headLength > head.length) {
+      this.#head = new Uint8Array(headLength);
       this.#head.set(head);
       return end;
     }
@@ -287,13 +290,13 @@ export class FrameReader {
     const total = getU32(bytes, from + FrameOffset.total);
     const message =
       (flags & FrameFlag.first) !== 0
-        ? this.#first(kind, bytes, from + FRAME_HEADER_BYTES, to, total)
-        : this.#next(kind, controlBytes, total);
+        ? this.#beginMessage(kind, bytes, from + FRAME_HEADER_BYTES, to, total)
+        : this.#continueMessage(kind, controlBytes, total);
     this.#current = message;
     if (message !== undefined && this.#rawLeft === 0) this.#frameDone(message);
   }
 
-  #first(kind: number, bytes: Uint8Array, from: number, to: number, total: number): Incoming | undefined {
+  #beginMessage(kind: number, bytes: Uint8Array, from: number, to: number, total: number): IncomingMessage | undefined {
     if (total > this.#maxMessageBytes) throw malformed(`message of ${total} bytes, more than ${this.#maxMessageBytes}`);
     if (!this.#isLastFrame && this.#splitMessage !== undefined) throw malformed('two messages in pieces');
     this.#checkLength(this.#rawLeft, total);
@@ -305,24 +308,25 @@ export class FrameReader {
   }
 
   /**
-   * Checks a frame against the message's announced length. `after` counts the raw bytes up to the end of this frame.
+   * Checks a frame against the message's announced length. `receivedBytes` counts the raw bytes up to the end of this
+   * frame.
    */
-  #checkLength(after: number, total: number): void {
-    if (after > total || this.#isLastFrame !== (after === total))
+  #checkLength(receivedBytes: number, total: number): void {
+    if (receivedBytes > total || this.#isLastFrame !== (receivedBytes === total))
       throw malformed('a message does not have the announced length');
   }
 
-  #next(kind: number, controlBytes: number, total: number): Incoming {
-    const open = this.#splitMessage;
-    if (open === undefined || open.kind !== kind || open.total !== total || controlBytes > 0) {
+  #continueMessage(kind: number, controlBytes: number, total: number): IncomingMessage {
+    const splitMessage = this.#splitMessage;
+    if (splitMessage === undefined || splitMessage.kind !== kind || splitMessage.total !== total || controlBytes > 0) {
       throw malformed('a piece that belongs to no message');
     }
     if (this.#rawLeft === 0) throw malformed('an empty piece');
-    this.#checkLength(open.received + this.#rawLeft, total);
-    return open;
+    this.#checkLength(splitMessage.received + this.#rawLeft, total);
+    return splitMessage;
   }
 
-  #takeRaw(message: Incoming, chunk: Uint8Array, at: number): number {
+  #takeRaw(message: IncomingMessage, chunk: Uint8Array, at: number): number {
     const end = Math.min(at + this.#rawLeft, chunk.length);
     message.body.push(chunk, at, end);
     message.received += end - at;
@@ -331,7 +335,7 @@ export class FrameReader {
     return end;
   }
 
-  #frameDone(message: Incoming): void {
+  #frameDone(message: IncomingMessage): void {
     this.#current = undefined;
     if (!this.#isLastFrame) return;
     if (message === this.#splitMessage) this.#splitMessage = undefined;
@@ -347,6 +351,6 @@ function headEnd(bytes: Uint8Array, at: number): number {
   return at + FRAME_HEADER_BYTES + (bytes[at + FrameOffset.control]! | (bytes[at + FrameOffset.control + 1]! << 8));
 }
 
-function wholeHead(chunk: Uint8Array, at: number): boolean {
+function hasWholeHead(chunk: Uint8Array, at: number): boolean {
   return at + FRAME_HEADER_BYTES <= chunk.length && headEnd(chunk, at) <= chunk.length;
 }

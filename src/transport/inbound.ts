@@ -27,7 +27,7 @@ interface InboundEvents {
 export class Inbound {
   /** 0 until this node has accepted the peer's hello. */
   peer: NodeId = 0;
-  readonly #shared: LinkContext;
+  readonly #context: LinkContext;
   readonly #events: InboundEvents;
   readonly #wire: Wire;
   readonly #timer: Timer;
@@ -36,20 +36,20 @@ export class Inbound {
   #hello: Hello | undefined;
   #isClosed = false;
 
-  constructor(shared: LinkContext, socket: Socket, events: InboundEvents) {
-    this.#shared = shared;
+  constructor(context: LinkContext, socket: Socket, events: InboundEvents) {
+    this.#context = context;
     this.#events = events;
-    this.#wire = new Wire(shared, socket, {
+    this.#wire = new Wire(context, socket, {
       accepts: (kind) => this.#accepts(kind),
       hello: (hello) => this.#onHello(hello),
       refusal: (refusal) => this.#onRefused(refusal),
       ping: () => this.#wire.pong(),
       pong: () => {},
-      message: (message) => shared.handlers.message(message),
+      message: (message) => context.handlers.message(message),
       fault: (error) => this.#onFault(error),
       gone: (why) => this.#onClosed(why),
     });
-    this.#timer = shared.env.timers.after(GREETING_TIMEOUT_MS, () => this.drop('no hello in time'));
+    this.#timer = context.env.timers.after(GREETING_TIMEOUT_MS, () => this.drop('no hello in time'));
   }
 
   receive(bytes: Uint8Array): void {
@@ -83,16 +83,16 @@ export class Inbound {
   /** Validates the peer's hello again, because the node may refuse that peer by now. */
   review(): void {
     if (this.#isClosed || this.#hello === undefined) return;
-    const refusal = this.#shared.handlers.validateHello(this.#hello, this.#wire.encryption);
+    const refusal = this.#context.handlers.validateHello(this.#hello, this.#wire.encryption);
     if (refusal === undefined) return;
     const text = `refused node ${this.peer}: ${refusal.reason}`;
-    this.#shared.complaints.about(`node ${this.peer} at ${this.#address}`, text, refusal.isTemporary);
+    this.#context.complaints.about(`node ${this.peer} at ${this.#address}`, text, refusal.isTemporary);
     this.#hello = undefined;
     this.#wire.refuse(refusal, false);
   }
 
   #onHello(hello: Hello): void {
-    const { handlers, complaints } = this.#shared;
+    const { handlers, complaints } = this.#context;
     const name = `node ${hello.id} at ${hello.address}`;
     const refusal = this.#validateHello(hello);
     // `validateHello` may have closed this transport: the node can bootstrap its cluster in there.
@@ -114,19 +114,19 @@ export class Inbound {
 
   #validateHello(hello: Hello): Refusal | undefined {
     if (hello.protocol !== PROTOCOL_VERSION) return refuse(`it speaks version ${hello.protocol} of the peer protocol`);
-    if (hello.id === this.#shared.id)
+    if (hello.id === this.#context.id)
       return refuse(`it has the id of the node that it dialled, ${hello.id}; ids must differ`);
-    return this.#shared.handlers.validateHello(hello, this.#wire.encryption);
+    return this.#context.handlers.validateHello(hello, this.#wire.encryption);
   }
 
   #onRefused(refusal: Refusal): void {
-    callHandler(this.#shared, 'refused', () => this.#shared.handlers.refused(this.peer, this.#address, refusal));
+    callHandler(this.#context, 'refused', () => this.#context.handlers.refused(this.peer, this.#address, refusal));
     this.drop(`it refused this node: ${refusal.reason}`);
   }
 
   #onFault(error: Error): void {
     const name = this.peer === 0 ? host(this.#wire.remote) : `node ${this.peer} at ${this.#address}`;
-    this.#shared.complaints.about(name, `closed the link from ${name}: ${describe(error)}`);
+    this.#context.complaints.about(name, `closed the link from ${name}: ${describe(error)}`);
     const refusal = refusalFor(error);
     if (refusal === undefined) {
       this.drop('fault');
@@ -141,7 +141,7 @@ export class Inbound {
     this.#isClosed = true;
     this.#timer.cancel();
     const name = this.peer === 0 ? this.#wire.remote : `node ${this.peer}`;
-    this.#shared.handlers.log('debug', `link from ${name} is down: ${why}`, { event: 'transport.inbound-down' });
+    this.#context.handlers.log('debug', `link from ${name} is down: ${why}`, { event: 'transport.inbound-down' });
     this.#events.down(this);
   }
 }

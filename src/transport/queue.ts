@@ -20,7 +20,7 @@ import type { PeerMessage } from './types.js';
 
 /** Maximum bytes that the socket may hold undrained, except for the last frame, which may exceed it. */
 const WINDOW_BYTES = 262_144;
-const BULK: ReadonlySet<PeerMessage['type']> = new Set([
+const BULK_TYPES: ReadonlySet<PeerMessage['type']> = new Set([
   'append',
   'forward',
   'snapshotChunk',
@@ -34,7 +34,7 @@ const MAX_URGENT_BYTES = 1_048_576;
 /** Overhead charged per message, in addition to its raw bytes. */
 const MESSAGE_BYTES = 64;
 
-const WHOLE = FrameFlag.first | FrameFlag.last;
+const SINGLE_FRAME = FrameFlag.first | FrameFlag.last;
 const NO_CONTROL = Object.assign(new Uint8Array(0), { start: 0, end: 0 });
 
 /** The waiting messages of one class, and their total size. */
@@ -63,8 +63,8 @@ export class SendQueue {
   readonly #bulk = new MessageClass();
   /** Progress of the first bulk message. The next byte to send is at `#offset` in its piece `#piece`. */
   #bulkStarted = false;
-  #total = 0;
-  #sent = 0;
+  #totalBytes = 0;
+  #sentBytes = 0;
   #piece = 0;
   #offset = 0;
   /** Number of bytes given to the socket so far. */
@@ -77,9 +77,9 @@ export class SendQueue {
   };
 
   /** `defer` calls the function once, after the current round of the event loop, if the link still exists then. */
-  constructor(socket: Socket, crc32c: Crc32c, later: (pump: () => void) => void) {
+  constructor(socket: Socket, crc32c: Crc32c, defer: (pump: () => void) => void) {
     this.#socket = socket;
-    this.#defer = later;
+    this.#defer = defer;
     this.#writer = new FrameWriter(crc32c);
   }
 
@@ -94,7 +94,7 @@ export class SendQueue {
 
   /** Queues a message. Returns false if its class is full; the message is dropped then. */
   push(message: PeerMessage): boolean {
-    const bulk = BULK.has(message.type);
+    const bulk = BULK_TYPES.has(message.type);
     const fifo = bulk ? this.#bulk : this.#urgent;
     if (fifo.bytes >= (bulk ? MAX_BULK_BYTES : MAX_URGENT_BYTES)) return false;
     fifo.push(message);
@@ -105,7 +105,7 @@ export class SendQueue {
    * Writes a frame of the link itself (hello, refusal, ping, pong). It leaves with the next `pump`, before any message.
    */
   control(kind: FrameKind, control: Uint8Array): void {
-    this.#writer.frame(kind, WHOLE, 0, 0, control);
+    this.#writer.frame(kind, SINGLE_FRAME, 0, 0, control);
   }
 
   greet(bytes: Uint8Array): void {
@@ -120,8 +120,8 @@ export class SendQueue {
     if (writer.pending === 0) return;
     this.#bytesGiven += writer.pending;
     writer.sendTo(this.#socket);
-    const waiting = this.#urgent.head !== undefined || this.#bulk.head !== undefined;
-    if (!waiting || this.#scheduled || this.#socket.queued > 0) return;
+    const hasMore = this.#urgent.head !== undefined || this.#bulk.head !== undefined;
+    if (!hasMore || this.#scheduled || this.#socket.queued > 0) return;
     this.#scheduled = true;
     this.#defer(this.#pumpAgain);
   }
@@ -132,7 +132,7 @@ export class SendQueue {
     if (message === undefined) return this.#stepBulk();
     assert(rawBytes(message) === 0, 'send queue: an urgent message would lose its raw bytes');
     const control = packMessage(message);
-    this.#writer.frame(FrameKind[message.type], WHOLE, 0, 0, control, control.start, control.end);
+    this.#writer.frame(FrameKind[message.type], SINGLE_FRAME, 0, 0, control, control.start, control.end);
     this.#urgent.shift();
     return true;
   }
@@ -144,10 +144,10 @@ export class SendQueue {
     if (first) this.#beginBulk(message);
     const kind = FrameKind[message.type];
     const control = first ? packMessage(message) : NO_CONTROL;
-    const length = Math.min(this.#total - this.#sent, MAX_BODY_BYTES - (control.end - control.start));
-    const last = this.#sent + length === this.#total;
+    const length = Math.min(this.#totalBytes - this.#sentBytes, MAX_BODY_BYTES - (control.end - control.start));
+    const last = this.#sentBytes + length === this.#totalBytes;
     const flags = (first ? FrameFlag.first : 0) | (last ? FrameFlag.last : 0);
-    this.#writer.frame(kind, flags, this.#total, length, control, control.start, control.end);
+    this.#writer.frame(kind, flags, this.#totalBytes, length, control, control.start, control.end);
     this.#writePieces(message, length);
     if (last) {
       this.#bulkStarted = false;
@@ -158,8 +158,8 @@ export class SendQueue {
 
   #beginBulk(message: PeerMessage): void {
     this.#bulkStarted = true;
-    this.#total = rawBytes(message);
-    this.#sent = 0;
+    this.#totalBytes = rawBytes(message);
+    this.#sentBytes = 0;
     this.#piece = 0;
     this.#offset = firstOffset(message);
   }
@@ -178,7 +178,7 @@ export class SendQueue {
         this.#offset = 0;
       }
     }
-    this.#sent += length;
+    this.#sentBytes += length;
   }
 }
 

@@ -74,12 +74,12 @@ export function commitSome(at: u32, budget: i32): i32 {
     } else if (pass == CHECKS_PASS) {
       if (state.checks == 0) endChecks(at, before);
       else {
-        const done = checkWindow(before);
-        if (done < 0) {
+        const checkCount = checkWindow(before);
+        if (checkCount < 0) {
           conflict(at, state.place);
           return left - 1;
         }
-        left -= done;
+        left -= checkCount;
       }
     } else if (before != state.end && isRange(before)) {
       const outcome = pass == SIZE_PASS ? compareRange(before) : RANGE_HOLDS;
@@ -170,10 +170,10 @@ function endCommit(at: u32): void {
   command.commandState.place = at + HEAD + asOperation(at).valueLength;
 }
 
-/** Ends the COMMIT at `at` with a conflict on the key of the check at `failed`. */
-function conflict(at: u32, failed: u32): void {
-  const key = failed + HEAD;
-  const length = load<u32>(failed);
+/** Ends the COMMIT at `at` with a conflict on the key of the check at `failedCheck`. */
+function conflict(at: u32, failedCheck: u32): void {
+  const key = failedCheck + HEAD;
+  const length = load<u32>(failedCheck);
   endCommit(at);
   command.endConflict(key, length);
 }

@@ -36,7 +36,7 @@ export function isRange(at: u32): bool {
 /** Compares the next batch of keys of the RANGE at `at` with the current state. */
 export function compareRange(at: u32): u32 {
   const data = at + HEAD + asOperation(at).keyLength;
-  const wanted = <u64>load<u32>(data, RANGE_NUMBER);
+  const expectedKeys = <u64>load<u32>(data, RANGE_NUMBER);
   let key = at + HEAD;
   let length = asOperation(at).keyLength;
   let start = FROM;
@@ -51,7 +51,7 @@ export function compareRange(at: u32): u32 {
   addWaiting();
   while (true) {
     const last = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);
-    if (state.keys > wanted) return RANGE_FAILS;
+    if (state.keys > expectedKeys) return RANGE_FAILS;
     if (!last) return digestMatches(data) ? RANGE_HOLDS : RANGE_FAILS;
     key = last.key;
     length = last.keyLength;

@@ -161,13 +161,13 @@ function notify(w: Watcher, revision: u64, endsWait: bool): void {
 /** Resumes the polls that have timed out. */
 export function expireWaits(): void {
   if (front.now < polls.nextDeadline) return;
-  let due: f64 = Infinity;
-  let checked: f64 = 0;
-  for (let w = polls.listeners; w; w = w.next, checked++) {
+  let earliest: f64 = Infinity;
+  let checkedCount: f64 = 0;
+  for (let w = polls.listeners; w; w = w.next, checkedCount++) {
     if (w.deadline <= front.now) resume(w);
-    else due = min(due, w.deadline);
+    else earliest = min(earliest, w.deadline);
   }
-  polls.nextDeadline = max(due, front.now + checked / CHECKS_PER_MS);
+  polls.nextDeadline = max(earliest, front.now + checkedCount / CHECKS_PER_MS);
 }
 
 /** The time from which `ingest` may end a wait, in ms; infinite when no poll waits. */

@@ -56,9 +56,9 @@ const ENTRY_QUOTA: u32 = 8192;
  * first.
  */
 export function reserveInput(bytes: u32): u32 {
-  const staged = front.stagedBytes;
-  if (bytes > F_STAGING_SIZE - 32 || staged + pad4(bytes) > F_STAGING_SIZE - 32) return 0;
-  return <u32>(OWN + F_STAGING) + staged + 8;
+  const stagedBytes = front.stagedBytes;
+  if (bytes > F_STAGING_SIZE - 32 || stagedBytes + pad4(bytes) > F_STAGING_SIZE - 32) return 0;
+  return <u32>(OWN + F_STAGING) + stagedBytes + 8;
 }
 
 /** Stages a chunk of `bytes` bytes, which the host has copied to the address from `reserveInput`. */
@@ -255,9 +255,9 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
 function parseLine(c: Connection, p: usize, end: usize): u32 {
   if (c.txn != null) touchTxn(openTxn(c));
   setCurrentCommand(0);
-  let bad = inline.always(splitLine(p, end));
-  if (bad == 0 && argCount() == 0) bad = Msg.EMPTY_LINE;
-  const cause = bad == 0 ? inline.always(runCommand(c)) : replyWith(c, bad);
+  let error = inline.always(splitLine(p, end));
+  if (error == 0 && argCount() == 0) error = Msg.EMPTY_LINE;
+  const cause = error == 0 ? inline.always(runCommand(c)) : replyWith(c, error);
   if (cause == Cause.NONE) monitorCommand(c);
   endArgs();
   return cause;

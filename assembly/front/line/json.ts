@@ -29,13 +29,13 @@ export function putJsonString(p: usize, length: u32): void {
   const first = min(length, PIECE_BYTES);
   const at = reserve(first + 2);
   store<u8>(at, QUOTE);
-  const plain = copyPlain(at + 1, p, p + first);
-  if (plain == length) {
-    store<u8>(at + 1 + plain, QUOTE);
-    advanceOutput(at + 2 + plain);
+  const plainBytes = copyPlain(at + 1, p, p + first);
+  if (plainBytes == length) {
+    store<u8>(at + 1 + plainBytes, QUOTE);
+    advanceOutput(at + 2 + plainBytes);
   } else {
-    advanceOutput(at + 1 + plain);
-    putRest(p + plain, p + length);
+    advanceOutput(at + 1 + plainBytes);
+    putRest(p + plainBytes, p + length);
   }
 }
 
@@ -61,8 +61,8 @@ function putRest(p: usize, end: usize): void {
 function copyPlain(at: usize, p: usize, stop: usize): u32 {
   let n: u32 = 0;
   for (; p + n + 16 <= stop; n += 16) {
-    const special = copyBlock(at + n, v128.load(p + n));
-    if (special != 0) return n + ctz(special);
+    const specialMask = copyBlock(at + n, v128.load(p + n));
+    if (specialMask != 0) return n + ctz(specialMask);
   }
   if (p + n == stop) return n;
   // `loadShort` pads with zeros, which count as special bytes and so end the plain text.
@@ -84,16 +84,16 @@ function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
   while (p < stop) {
     const byte: u32 = load<u8>(p);
     if (!isSpecial(byte)) {
-      const plain = copyPlain(at, p, stop);
-      at += plain;
-      p += plain;
+      const plainBytes = copyPlain(at, p, stop);
+      at += plainBytes;
+      p += plainBytes;
     } else if (byte < 0x80) {
       at = putEscape(at, byte);
       p++;
     } else {
-      const read = sequenceAt(p, end);
-      at = putHigh(at, p, read);
-      p += max(read, 1);
+      const charBytes = sequenceAt(p, end);
+      at = putHigh(at, p, charBytes);
+      p += max(charBytes, 1);
     }
   }
   advanceOutput(at);
@@ -110,11 +110,11 @@ function putRawPiece(at: usize, p: usize, stop: usize): usize {
     v128.store(at, bytes);
     const quoting = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
     const ending = v128.or(i8x16.eq(bytes, i8x16.splat(10)), i8x16.eq(bytes, i8x16.splat(13)));
-    const special = <u32>i8x16.bitmask(v128.or(quoting, ending));
-    const plain = special == 0 ? min(left, 16) : ctz(special);
-    at += plain;
-    p += plain;
-    if (special != 0) at = putEscape(at, load<u8>(p++));
+    const specialMask = <u32>i8x16.bitmask(v128.or(quoting, ending));
+    const plainBytes = specialMask == 0 ? min(left, 16) : ctz(specialMask);
+    at += plainBytes;
+    p += plainBytes;
+    if (specialMask != 0) at = putEscape(at, load<u8>(p++));
   }
   advanceOutput(at);
   return stop;
@@ -146,18 +146,20 @@ function isSpecial(byte: u32): bool {
   return byte < 32 || byte == 34 || byte == 92 || byte >= 0x80;
 }
 
-/** Copies the sequence of `read` bytes at `p`. If `read` is 0, writes the escape for the single byte there. */
-function putHigh(at: usize, p: usize, read: u32): usize {
-  if (read == 0) return putDigits(at, HIGH_ESCAPE, load<u8>(p));
-  for (let i: u32 = 0; i < read; i++) store<u8>(at + i, load<u8>(p + i));
-  return at + read;
+/**
+ * Copies the sequence of `charBytes` bytes at `p`. If `charBytes` is 0, writes the escape for the single byte there.
+ */
+function putHigh(at: usize, p: usize, charBytes: u32): usize {
+  if (charBytes == 0) return putDigits(at, HIGH_ESCAPE, load<u8>(p));
+  for (let i: u32 = 0; i < charBytes; i++) store<u8>(at + i, load<u8>(p + i));
+  return at + charBytes;
 }
 
 /** Writes the escape for a byte below 0x80. */
 function putEscape(at: usize, byte: u32): usize {
-  const short = shortEscape(byte);
-  if (short == 0) return putDigits(at, LOW_ESCAPE, byte);
-  store<u16>(at, 0x5c | (short << 8));
+  const letter = shortEscape(byte);
+  if (letter == 0) return putDigits(at, LOW_ESCAPE, byte);
+  store<u16>(at, 0x5c | (letter << 8));
   return at + 2;
 }
 

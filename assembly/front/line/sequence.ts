@@ -21,17 +21,17 @@ export function numberAt(w: Arg): u64 {
 export function parseSequence(): u32 {
   const number = numberAt(argAt(1));
   if (number == 0) return 1;
-  let before: u32 = 2;
+  let prefixArgs: u32 = 2;
   let lowest: u64 = 0;
   if (isFrom(argAt(2))) {
     if (argCount() < 5) return NO_COMMAND;
     lowest = numberAt(argAt(3));
     if (lowest == 0 || lowest > number) return 3;
-    before = 4;
+    prefixArgs = 4;
   }
-  const isOrdered = isOption(argAt(before), ascii('ORDERED'));
-  if (isOrdered && ++before == argCount()) return NO_COMMAND;
-  skipArgs(before);
+  const isOrdered = isOption(argAt(prefixArgs), ascii('ORDERED'));
+  if (isOrdered && ++prefixArgs == argCount()) return NO_COMMAND;
+  skipArgs(prefixArgs);
   front.seqFlags = isOrdered ? OpFlag.ORDERED : 0;
   front.seq = number;
   front.seqFrom = lowest;

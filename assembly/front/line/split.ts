@@ -96,10 +96,10 @@ function escapedArg(start: usize, q: usize, end: usize): usize {
     to += q - start;
     if (load<u8>(q) == QUOTE) break;
     if (q + 1 == end) return Msg.UNTERMINATED_QUOTE;
-    const read = escapeAt(q, end);
-    if (read == 0) return Msg.BAD_ESCAPE;
-    to = putCharacter(to, escapedCharacter(q, read));
-    start = q + read;
+    const escapeBytes = escapeAt(q, end);
+    if (escapeBytes == 0) return Msg.BAD_ESCAPE;
+    to = putCharacter(to, escapedCharacter(q, escapeBytes));
+    start = q + escapeBytes;
     q = findQuoteOrEscape(start, end);
     if (q == end) return Msg.UNTERMINATED_QUOTE;
   }
@@ -162,13 +162,13 @@ function hexDigit(byte: u32): i32 {
 }
 
 /**
- * The character of a valid escape of `read` bytes at `p`. The single escapes \udc80 … \udcff give the bytes 0x80 …
- * 0xff, with bit 31 set.
+ * The character of a valid escape of `escapeBytes` bytes at `p`. The single escapes \udc80 … \udcff give the bytes 0x80
+ * … 0xff, with bit 31 set.
  */
-function escapedCharacter(p: usize, read: u32): u32 {
-  if (read == 2) return simpleEscape(load<u8>(p + 1));
+function escapedCharacter(p: usize, escapeBytes: u32): u32 {
+  if (escapeBytes == 2) return simpleEscape(load<u8>(p + 1));
   const unit = <u32>hexUnit(p + 2, p + 6);
-  if (read == 12) return 0x10000 + ((unit - 0xd800) << 10) + (<u32>hexUnit(p + 8, p + 12) - 0xdc00);
+  if (escapeBytes == 12) return 0x10000 + ((unit - 0xd800) << 10) + (<u32>hexUnit(p + 8, p + 12) - 0xdc00);
   return unit >= 0xdc80 && unit <= 0xdcff ? 0x80000000 | (unit & 0xff) : unit;
 }
 

@@ -129,13 +129,13 @@ function resumeSome(): u32 {
     if (left <= 0 || sliceFull()) return READS_LEFT;
     const c = conn(front.deferredFirst - 1);
     const flags = c.flags;
-    const answers = (flags & (Flag.CLOSED | Flag.PAUSED | Flag.DEFERRED)) == Flag.DEFERRED;
-    if (answers && needsRevision(c) && !mayHold(front.deferredCount)) return ASK;
+    const canAnswer = (flags & (Flag.CLOSED | Flag.PAUSED | Flag.DEFERRED)) == Flag.DEFERRED;
+    if (canAnswer && needsRevision(c) && !mayHold(front.deferredCount)) return ASK;
     front.deferredFirst = c.nextDeferred;
     c.flags &= ~Flag.IN_READ_QUEUE;
     if ((flags & Flag.CLOSED) != 0) connRetire(c);
     else if ((flags & Flag.PAUSED) != 0) dropWalkOf(c);
-    else if (answers) left -= answerDeferred(c);
+    else if (canAnswer) left -= answerDeferred(c);
   }
   return ALL;
 }

@@ -104,10 +104,10 @@ function emitStringRead(c: Connection, request: usize): void {
 /** Writes the stored keys of a request as arguments without their prefixes. */
 function putClientKeys(to: usize, first: usize, end: usize): void {
   for (let key = first; key < end; key += asPackedArg(key).size) {
-    const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
-    const length = asPackedArg(key).length - skipped;
+    const prefixBytes = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
+    const length = asPackedArg(key).length - prefixBytes;
     asPackedArg(to).length = length;
-    memory.copy(to + 4, asPackedArg(key).start + skipped, length);
+    memory.copy(to + 4, asPackedArg(key).start + prefixBytes, length);
     to += 4 + pad4(length);
   }
 }

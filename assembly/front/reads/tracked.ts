@@ -25,6 +25,6 @@ export function reportKeys(request: usize): void {
 
 /** Reports the length-prefixed key at `key` to the host, without its database prefix. */
 function reportKey(slot: u32, key: usize): void {
-  const skipped = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
-  tracks(slot, asPackedArg(key).start + skipped, asPackedArg(key).length - skipped);
+  const prefixBytes = prefixLength(asPackedArg(key).start, asPackedArg(key).length);
+  tracks(slot, asPackedArg(key).start + prefixBytes, asPackedArg(key).length - prefixBytes);
 }

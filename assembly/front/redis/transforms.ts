@@ -162,16 +162,16 @@ export function assignCurrentTransform(c: Connection): void {
 }
 
 function assignCurrent(c: Connection): void {
-  const before = listEndOf(c);
+  const oldEnd = listEndOf(c);
   appendTransform(c.transformsHolder);
-  numberTransform(c, before);
+  numberTransform(c, oldEnd);
 }
 
 /** Assigns a transform to the connection's next request. Returns its data's address. Requires `reserveTransform`. */
 export function assignTransform(c: Connection, kind: u32, elements: u32, bytes: u32): usize {
-  const before = listEndOf(c);
+  const oldEnd = listEndOf(c);
   addTransform(c.transformsHolder, kind, elements, bytes);
-  numberTransform(c, before);
+  numberTransform(c, oldEnd);
   // The list may have been packed, but the transform is still the last one.
   return listEnd(c.transforms) - bytes;
 }
@@ -205,8 +205,8 @@ function firstTransform(c: Connection): Transform {
 
 /** The kind of transform of the connection's next reply. */
 export function nextTransform(c: Connection): u32 {
-  const hasOne = (c.flags & Flag.HAS_TRANSFORMS) != 0 && firstTransform(c).request == c.answered;
-  return hasOne ? firstTransform(c).kind : PLAIN;
+  const hasTransform = (c.flags & Flag.HAS_TRANSFORMS) != 0 && firstTransform(c).request == c.answered;
+  return hasTransform ? firstTransform(c).kind : PLAIN;
 }
 
 /** The start (`which` 0) or end (`which` 1) offset of the connection's next transform, which must be a RANGE. */
@@ -295,12 +295,12 @@ function putArray(elements: u32, at: usize, isResp3: bool): usize {
 }
 
 function putPresent(elements: u32, at: usize): usize {
-  let present = 0;
+  let presentCount = 0;
   for (let left = elements; left > 0; left--) {
-    if (asOutcome(at).integer != ABSENT) present++;
+    if (asOutcome(at).integer != ABSENT) presentCount++;
     at = outcomes.afterOutcome(at);
   }
-  resp.putHead(resp.COLON, present);
+  resp.putHead(resp.COLON, presentCount);
   return at;
 }
 

@@ -84,12 +84,12 @@ function search(c: Connection, key: usize, length: u32): u32 {
 export function addWatchedKeys(request: usize): u32 {
   const c = conn(requestSlot(request));
   const end = asRequest(request).data + asRequest(request).length;
-  let compared: u32 = 0;
+  let comparedBytes: u32 = 0;
   for (let key = asRequest(request).data; key < end; key += asPackedArg(key).size) {
     const length = asPackedArg(key).length;
-    const found = compared < MAX_COMPARED ? search(c, asPackedArg(key).start, length) : 0;
-    compared += (found >> 1) * length;
-    if ((found & 1) != 0) continue;
+    const searchResult = comparedBytes < MAX_COMPARED ? search(c, asPackedArg(key).start, length) : 0;
+    comparedBytes += (searchResult >> 1) * length;
+    if ((searchResult & 1) != 0) continue;
     const bytes = CHECK_HEAD + pad4(length);
     const at = listReserve(c.watchedHolder, bytes);
     if (at == 0) return Err.REQUESTS_FULL;

@@ -34,10 +34,10 @@ function addCurrentCommand(c: Connection): void {
 
 /** Appends to the connection's command list. If memory runs out, errors are attributed to a later command. */
 function addCommand(c: Connection, command: u32): void {
-  const needed = c.unanswered << 1;
-  if (listBytes(c.commandsHolder) > 2 * needed) {
-    memory.copy(c.commands + LIST_HEADER, listEnd(c.commands) - needed, needed);
-    asList(c.commands).end = LIST_HEADER + needed;
+  const neededBytes = c.unanswered << 1;
+  if (listBytes(c.commandsHolder) > 2 * neededBytes) {
+    memory.copy(c.commands + LIST_HEADER, listEnd(c.commands) - neededBytes, neededBytes);
+    asList(c.commands).end = LIST_HEADER + neededBytes;
   }
   const at = listReserve(c.commandsHolder, 2);
   if (at == 0) return dropCommands(c);

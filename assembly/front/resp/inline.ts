@@ -16,8 +16,8 @@ import { addArg, textSpace, textEnd } from '../input/arg-list';
 import { Err } from '../../apply/errors';
 import { LONGEST_LINE, MORE, PartialRequest, skip } from './request';
 
-const DOUBLE: u32 = 34;
-const SINGLE: u32 = 39;
+const DOUBLE_QUOTE: u32 = 34;
+const SINGLE_QUOTE: u32 = 39;
 const BACKSLASH: u32 = 92;
 
 /** Splits an inline command; returns the same as `splitRequest`. In an incomplete line, only new bytes are scanned. */
@@ -45,7 +45,7 @@ function splitArg(r: PartialRequest, p: usize, stop: usize): usize {
   const start = p;
   for (; p < stop && !isBlank(load<u8>(p)); p++) {
     const byte: u32 = load<u8>(p);
-    if (byte == DOUBLE || byte == SINGLE) return quotedArg(r, start, p, stop);
+    if (byte == DOUBLE_QUOTE || byte == SINGLE_QUOTE) return quotedArg(r, start, p, stop);
   }
   if (!addArg(start, <u32>(p - start))) skip(r, Err.REQUESTS_FULL, 0);
   return p;
@@ -63,9 +63,9 @@ function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usiz
   let to = text + (q - start);
   let p = q + 1;
   for (; p < stop && load<u8>(p) != quote; to++) {
-    const read = escapeAt(p, stop, quote);
-    store<u8>(to, read == 0 ? load<u8>(p) : escapedByte(p, read));
-    p += max(read, 1);
+    const escapeBytes = escapeAt(p, stop, quote);
+    store<u8>(to, escapeBytes == 0 ? load<u8>(p) : escapedByte(p, escapeBytes));
+    p += max(escapeBytes, 1);
   }
   if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return RespMsg.BAD_QUOTES;
   textEnd(to);
@@ -77,13 +77,13 @@ function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usiz
 function escapeAt(p: usize, stop: usize, quote: u32): u32 {
   if (load<u8>(p) != BACKSLASH || p + 1 == stop) return 0;
   const kind: u32 = load<u8>(p + 1);
-  if (quote == SINGLE) return kind == SINGLE ? 2 : 0;
+  if (quote == SINGLE_QUOTE) return kind == SINGLE_QUOTE ? 2 : 0;
   return kind == 120 && p + 3 < stop && hexDigit(load<u8>(p + 2)) < 16 && hexDigit(load<u8>(p + 3)) < 16 ? 4 : 2;
 }
 
-/** The byte for which the escape of `read` bytes at `p` stands. */
-function escapedByte(p: usize, read: u32): u32 {
-  if (read == 4) return (hexDigit(load<u8>(p + 2)) << 4) | hexDigit(load<u8>(p + 3));
+/** The byte for which the escape of `escapeBytes` bytes at `p` stands. */
+function escapedByte(p: usize, escapeBytes: u32): u32 {
+  if (escapeBytes == 4) return (hexDigit(load<u8>(p + 2)) << 4) | hexDigit(load<u8>(p + 3));
   const kind: u32 = load<u8>(p + 1);
   switch (kind) {
     case 110:

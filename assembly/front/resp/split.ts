@@ -47,9 +47,9 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   clearArgs();
   if (p == end) return MORE;
   const rest = r.rest;
-  const skipped = r.skipped != 0;
-  if (!skipped && load<u8>(p) != STAR) return splitInline(r, p, end);
-  if (rest == 0 && !skipped) return inline.always(splitArray(r, p, end));
+  const isSkipped = r.skipped != 0;
+  if (!isSkipped && load<u8>(p) != STAR) return splitInline(r, p, end);
+  if (rest == 0 && !isSkipped) return inline.always(splitArray(r, p, end));
   if (rest > <u32>(end - p)) return MORE;
   const after = splitArgs(r, p, p + rest, end, r.args);
   return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
@@ -143,10 +143,10 @@ function pause(r: PartialRequest, rest: usize, args: u32): usize {
   return MORE;
 }
 
-/** Adds an argument, or starts skipping the request if it is too large. `whole` is the request's size so far. */
-function keepArg(r: PartialRequest, at: usize, bytes: u32, whole: u32): void {
+/** Adds an argument, or starts skipping the request if it is too large. `requestBytes` is the request's size so far. */
+function keepArg(r: PartialRequest, at: usize, bytes: u32, requestBytes: u32): void {
   if (bytes > front.maxValue) skip(r, Msg.VALUE_TOO_LONG, bytes);
-  else if (whole > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);
+  else if (requestBytes > front.maxLine) skip(r, RespMsg.REQUEST_TOO_LONG, 0);
   else if (!inline.always(addArg(at, bytes))) skip(r, Err.REQUESTS_FULL, 0);
 }
 

@@ -8,14 +8,14 @@
  */
 import { TEXT_BASE } from '../../layout';
 
-function entry(id: u32): usize {
+function textEntry(id: u32): usize {
   return TEXT_BASE + load<u32>(TEXT_BASE, 24) + (id << 3);
 }
 
 export function respText(id: u32): usize {
-  return TEXT_BASE + load<u32>(entry(id));
+  return TEXT_BASE + load<u32>(textEntry(id));
 }
 
 export function respTextLength(id: u32): u32 {
-  return load<u32>(entry(id), 4);
+  return load<u32>(textEntry(id), 4);
 }

@@ -71,17 +71,17 @@ function isLess(txn: Transaction, a: TxnKey, b: TxnKey): bool {
  * `orderWrites` must have finished.
  */
 export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): TxnKey | null {
-  let found: TxnKey | null = null;
+  let nearest: TxnKey | null = null;
   let at = txn.treeRoot;
   while (at != 0) {
     const e = entry(txn, at - 1);
-    const own = <u32>entryKey(txn, e);
+    const writeKey = <u32>entryKey(txn, e);
     const bytes = e.keyBytes;
     let isFound: bool;
-    if (start == BEFORE) isFound = length == LAST_KEY || isBefore(own, bytes, key, length);
-    else isFound = start == AFTER ? isBefore(key, length, own, bytes) : !isBefore(own, bytes, key, length);
-    if (isFound) found = e;
+    if (start == BEFORE) isFound = length == LAST_KEY || isBefore(writeKey, bytes, key, length);
+    else isFound = start == AFTER ? isBefore(key, length, writeKey, bytes) : !isBefore(writeKey, bytes, key, length);
+    if (isFound) nearest = e;
     at = isFound == (start == BEFORE) ? e.right : e.left;
   }
-  return found;
+  return nearest;
 }

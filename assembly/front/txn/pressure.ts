@@ -8,7 +8,7 @@
  *   quarter of the heap, they lose their old snapshots, and stay open (txn.ts). A small transaction keeps its snapshot
  *   until the next entry would ask for it anyway.
  *
- * Invariants: connections wait only while `front.overdrawing` is set. COMMIT and ROLLBACK never wait here.
+ * Invariants: connections wait only while `front.overdraftTxn` is set. COMMIT and ROLLBACK never wait here.
  */
 import { Cause, conn } from '../conn';
 import { front } from '../front';
@@ -31,8 +31,8 @@ const SEARCH_BYTES: u64 = 1 << 20;
 export function admitGrowth(txn: Transaction): bool {
   releaseOldSnapshots(heapBytes() / 4);
   if (txn.mayOverdraw || fronts.clientBytes <= clientBudget()) return true;
-  if (front.overdrawing != null) return false;
-  front.overdrawing = txn;
+  if (front.overdraftTxn != null) return false;
+  front.overdraftTxn = txn;
   front.overdrawingSince = front.now;
   txn.mayOverdraw = true;
   return true;
@@ -67,12 +67,12 @@ function isLarge(txn: Transaction): bool {
 
 /** Ends the over-budget transaction's turn if it has been idle or admitted for too long. */
 export function checkOverdraft(): void {
-  const txn = front.overdrawing;
+  const txn = front.overdraftTxn;
   if (txn == null) return;
   if (txn.usedAt < front.now - MAX_IDLE_MS || front.overdrawingSince < front.now - MAX_TURN_MS) endOverdraft();
 }
 
 /** Whether transactions may wait for a time limit, so that the host must call `ingest` even without input. */
 export function transactionsWait(): bool {
-  return activeGateCount() != 0 || front.overdrawing != null;
+  return activeGateCount() != 0 || front.overdraftTxn != null;
 }

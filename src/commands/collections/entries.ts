@@ -74,13 +74,13 @@ export function countOf(page: string, isLeaf: boolean, end = page.length): numbe
  */
 export function candidatesIn(page: string, value: string): (readonly [index: number, at: number])[] {
   const found: (readonly [number, number])[] = [];
-  const wanted = value.length > maxShortBytes ? largeMark : value.length;
+  const wantedLength = value.length > maxShortBytes ? largeMark : value.length;
   // An entry with an empty value ends with its length byte.
-  const last = wanted === 0 ? 0 : value.charCodeAt(value.length - 1);
+  const last = wantedLength === 0 ? 0 : value.charCodeAt(value.length - 1);
   for (let index = 0, at = 0; at < page.length; index++) {
     const length = page.charCodeAt(at + 1);
     const end = at + 2 + (length === largeMark ? referenceBytes : length);
-    if (length === wanted && (length === largeMark || page.charCodeAt(end - 1) === last)) found.push([index, at]);
+    if (length === wantedLength && (length === largeMark || page.charCodeAt(end - 1) === last)) found.push([index, at]);
     at = end;
   }
   return found;
@@ -95,8 +95,8 @@ export function entryBefore(page: string, end: number): number {
 
 /** The offset of an inner page's last entry. An empty second key means a list, whose entries have a fixed size. */
 export function lastChild(page: string): number {
-  const keyless = 2 + childBytes;
-  return page.length === keyless || page.charCodeAt(keyless) === 0
-    ? page.length - keyless
+  const keylessEntryBytes = 2 + childBytes;
+  return page.length === keylessEntryBytes || page.charCodeAt(keylessEntryBytes) === 0
+    ? page.length - keylessEntryBytes
     : entryBefore(page, page.length);
 }

@@ -79,9 +79,9 @@ type Edge = 'first' | 'last' | 'inside';
 
 function edgeOf(leaf: PagePosition): Edge {
   let [isFirst, isLast] = [leaf.at === 0, leaf.at === leaf.page.length];
-  for (let place = leaf.parent; place; place = place.parent) {
-    isFirst &&= place.at === 0;
-    isLast &&= entryEnd(place.page, place.at) === place.page.length;
+  for (let position = leaf.parent; position; position = position.parent) {
+    isFirst &&= position.at === 0;
+    isLast &&= entryEnd(position.page, position.at) === position.page.length;
   }
   return isFirst ? 'first' : isLast ? 'last' : 'inside';
 }
@@ -180,15 +180,15 @@ export class Tree {
    * duplicates keep their order.
    */
   addAll<T extends TreeItem>(items: T[]): T[] {
-    const others: T[] = [];
+    const existingItems: T[] = [];
     if (items.length > 1) addCost(items.reduce((steps, { key }) => steps + 20 + (read(key).length >> 5), 0));
     items.sort((a, b) => (a.key < b.key ? -1 : a.key === b.key ? 0 : 1));
     for (let i = 0; i < items.length; ) {
       const leaf = this.#seekKey(items[i]!.key);
-      if (this.#isFound) others.push(items[i++]!);
+      if (this.#isFound) existingItems.push(items[i++]!);
       else i = this.#insertFrom(leaf, items, i);
     }
-    return others;
+    return existingItems;
   }
 
   /** Adds an entry at the end without a search. The key must be greater than all existing keys. */
@@ -211,7 +211,7 @@ export class Tree {
 
   /** Deletes those of the keys that exist, with one edit of each leaf, and returns their entries. It sorts `keys`. */
   deleteAll(keys: string[], readsValues = true): TreeItem[] {
-    const deleted: TreeItem[] = [];
+    const deletedItems: TreeItem[] = [];
     if (keys.length > 1) addCost(keys.reduce((steps, key) => steps + 12 + (read(key).length >> 5), 0));
     keys.sort();
     let i = 0;
@@ -220,7 +220,7 @@ export class Tree {
         const order = this.#pages.compare(page, at, keys[i]!);
         if (order < 0) return false;
         if (order > 0) continue;
-        deleted.push({ key: keys[i++]!, value: readsValues ? this.#pages.value(page, at) : '' });
+        deletedItems.push({ key: keys[i++]!, value: readsValues ? this.#pages.value(page, at) : '' });
         return true;
       }
       return undefined;
@@ -230,7 +230,7 @@ export class Tree {
       if (this.#isFound) this.#filter(leaf, isDeleted);
       else i++;
     }
-    return deleted;
+    return deletedItems;
   }
 
   /** Deletes the entries that pass a test, with one edit of each leaf. */
@@ -243,8 +243,8 @@ export class Tree {
   rank(key: string): number {
     const leaf = this.#seekKey(key);
     let rank = 0;
-    for (let place: PagePosition | undefined = leaf; place; place = place.parent)
-      rank += countOf(place.page, place === leaf, place.at);
+    for (let position: PagePosition | undefined = leaf; position; position = position.parent)
+      rank += countOf(position.page, position === leaf, position.at);
     return rank;
   }
 
@@ -354,8 +354,8 @@ export class Tree {
     const starts: number[] = [];
     for (let at = 0; at < page.length; at = entryEnd(page, at)) starts.push(at);
     addCost(starts.length);
-    const own = starts.reduce((sum, at) => sum + this.#pages.largeBytes(page, at), 0);
-    if (height === 0) return own;
+    const ownBytes = starts.reduce((sum, at) => sum + this.#pages.largeBytes(page, at), 0);
+    if (height === 0) return ownBytes;
     const stride = Math.max(1, starts.length / samples);
     let [bytes, count] = [0, 0];
     for (let i = stride / 2; i < starts.length; i += stride) {
@@ -364,7 +364,7 @@ export class Tree {
       bytes += sizeOf(child.length) + this.estimateBytes(samples, child, height - 1);
       count += countAt(page, at);
     }
-    return own + Math.round(bytes * (countOf(page, false) / count));
+    return ownBytes + Math.round(bytes * (countOf(page, false) / count));
   }
 
   // Searching
@@ -401,20 +401,20 @@ export class Tree {
   /** The place of the key in its leaf, or of the next greater one. */
   #seekKey(key: string): PagePosition {
     if (this.#lastLeaf && key === this.#lastKey) return this.#lastLeaf;
-    let place: PagePosition = {
+    let position: PagePosition = {
       parent: undefined,
       number: 0,
       page: this.root,
       at: this.#search(this.root, key, this.height),
     };
     for (let height = this.height - 1; height >= 0; height--) {
-      const number = childAt(place.page, place.at);
+      const number = childAt(position.page, position.at);
       const page = this.#pages.read(number);
-      place = { parent: place, number, page, at: this.#search(page, key, height) };
+      position = { parent: position, number, page, at: this.#search(page, key, height) };
     }
     this.#lastKey = key;
-    this.#lastLeaf = place;
-    return place;
+    this.#lastLeaf = position;
+    return position;
   }
 
   /**
@@ -501,29 +501,29 @@ export class Tree {
   #insertFrom(leaf: PagePosition, items: readonly TreeItem[], first: number): number {
     const pages = this.#pages;
     const { page } = leaf;
-    let copied = leaf.at;
-    let contents = page.slice(0, copied) + pages.entry(items[first]!.key, items[first]!.value);
+    let copiedUpTo = leaf.at;
+    let contents = page.slice(0, copiedUpTo) + pages.entry(items[first]!.key, items[first]!.value);
     let i = first + 1;
     for (; i < items.length; i++) {
       const { key, value } = items[i]!;
-      if (contents.length + entryBytes(key, value) + page.length - copied > capacityOf(leaf)) break;
+      if (contents.length + entryBytes(key, value) + page.length - copiedUpTo > capacityOf(leaf)) break;
       if (key === items[i - 1]!.key || this.#isBeyond(leaf, key)) break;
-      let at = copied;
+      let at = copiedUpTo;
       while (at < page.length && pages.compare(page, at, key) < 0) at = entryEnd(page, at);
-      addCost(8 + ((at - copied) >> 4));
+      addCost(8 + ((at - copiedUpTo) >> 4));
       if (at < page.length && pages.compare(page, at, key) === 0) break;
-      contents += page.slice(copied, at) + pages.entry(key, value);
-      copied = at;
+      contents += page.slice(copiedUpTo, at) + pages.entry(key, value);
+      copiedUpTo = at;
     }
-    this.#write(leaf, contents + page.slice(copied), i - first);
+    this.#write(leaf, contents + page.slice(copiedUpTo), i - first);
     return i;
   }
 
   /** Whether a key belongs to a later leaf. */
   #isBeyond(leaf: PagePosition, key: string): boolean {
-    for (let place = leaf.parent; place; place = place.parent) {
-      const next = entryEnd(place.page, place.at);
-      if (next < place.page.length) return this.#pages.compare(place.page, next, key) <= 0;
+    for (let position = leaf.parent; position; position = position.parent) {
+      const next = entryEnd(position.page, position.at);
+      if (next < position.page.length) return this.#pages.compare(position.page, next, key) <= 0;
     }
     return false;
   }
@@ -553,20 +553,20 @@ export class Tree {
   /** Deletes matching entries from a leaf position on, until `isDeleted` returns undefined. Returns the number kept. */
   #filter(leaf: PagePosition, isDeleted: (page: string, at: number) => boolean | undefined): number {
     const { page } = leaf;
-    let [kept, keptFrom, keptCount, removed] = ['', 0, 0, 0];
+    let [keptBytes, keptFrom, keptCount, removedCount] = ['', 0, 0, 0];
     for (let at = leaf.at; at < page.length; at = entryEnd(page, at)) {
       const verdict = isDeleted(page, at);
       if (verdict === undefined) break;
       if (verdict) {
         this.#pages.freeKey(page, at);
         this.#pages.freeValue(page, at);
-        kept += page.slice(keptFrom, at);
+        keptBytes += page.slice(keptFrom, at);
         keptFrom = entryEnd(page, at);
-        removed++;
+        removedCount++;
       } else keptCount++;
     }
-    addCost(removed + (keptCount >> 1));
-    if (removed > 0) this.#write(leaf, kept + page.slice(keptFrom), -removed);
+    addCost(removedCount + (keptCount >> 1));
+    if (removedCount > 0) this.#write(leaf, keptBytes + page.slice(keptFrom), -removedCount);
     return keptCount;
   }
 
@@ -576,20 +576,20 @@ export class Tree {
    */
   #cut(edge: number, from: number, to: number): number {
     const path: PagePosition[] = [];
-    for (let place = this.#seekRank(edge, edge).parent; place; place = place.parent) path.unshift(place);
+    for (let position = this.#seekRank(edge, edge).parent; position; position = position.parent) path.unshift(position);
     let base = 0;
-    for (const [depth, place] of path.entries()) {
-      const { page } = place;
+    for (const [depth, position] of path.entries()) {
+      const { page } = position;
       let [start, rank] = [0, base];
       for (; start < page.length && rank < from; start = entryEnd(page, start)) rank += countAt(page, start);
       let [end, count] = [start, 0];
       for (; end < page.length && rank + count + countAt(page, end) <= to; end = entryEnd(page, end))
         count += countAt(page, end);
       addCost(page.length >> 5);
-      base += countOf(page, false, place.at);
+      base += countOf(page, false, position.at);
       if (count === 0) continue;
       this.#pages.cut(this.#asPage(page.slice(start, end)), this.height - depth);
-      this.#write(place, this.#asPage(spliced(page, start, end, '')), -count, false);
+      this.#write(position, this.#asPage(spliced(page, start, end, '')), -count, false);
       return count;
     }
     return 0;
@@ -610,17 +610,17 @@ export class Tree {
     addCost(12);
     const shrinks = contents.length < first.page.length;
     let page = contents;
-    for (let place = first; place.parent; place = place.parent) {
-      const { parent } = place;
+    for (let position = first; position.parent; position = position.parent) {
+      const { parent } = position;
       const count = countAt(parent.page, parent.at) + added;
       assert(page === '' ? count === 0 : count > 0, 'collection: the count of a page disagrees with its entries');
       let parentPage: string | undefined;
-      if (page === '') parentPage = this.#drop(place, parent);
-      else if (page.length > maxPageBytes) parentPage = this.#split(place, parent, page, count, first);
+      if (page === '') parentPage = this.#drop(position, parent);
+      else if (page.length > maxPageBytes) parentPage = this.#split(position, parent, page, count, first);
       else if (shrinks && page.length < minPageBytes)
-        parentPage = this.#merge(place, parent, page, count, isLeaf && place === first);
+        parentPage = this.#merge(position, parent, page, count, isLeaf && position === first);
       if (parentPage === undefined) {
-        this.#pages.write(place.number, page, place.page.length);
+        this.#pages.write(position.number, page, position.page.length);
         if (added === 0) return;
         const end = entryEnd(parent.page, parent.at);
         parentPage = spliced(parent.page, end - 4, end, u32(count));
@@ -654,22 +654,22 @@ export class Tree {
 
   // Each method below returns the parent's new contents. `count` is the number of leaf entries under `page`.
 
-  #drop(place: PagePosition, { page: parentPage, at }: PagePosition): string {
-    this.#pages.write(place.number, null, place.page.length);
+  #drop(position: PagePosition, { page: parentPage, at }: PagePosition): string {
+    this.#pages.write(position.number, null, position.page.length);
     this.#pages.freeKey(parentPage, at);
     const rest = spliced(parentPage, at, entryEnd(parentPage, at), '');
     return at > 0 ? rest : this.#asPage(rest);
   }
 
   #split(
-    place: PagePosition,
+    position: PagePosition,
     { page: parentPage, at }: PagePosition,
     page: string,
     count: number,
     leaf: PagePosition,
   ): string {
     const pages = this.#pages;
-    const isLeaf = place === leaf;
+    const isLeaf = position === leaf;
     const cut = splitOffset(page, edgeOf(leaf));
     assert(cut > 0 && cut < page.length, 'collection: a split leaves an empty page');
     const left = page.slice(0, cut);
@@ -679,19 +679,19 @@ export class Tree {
       : keyField(page, cut);
     // The larger half keeps the page number, so only the smaller half is logged in full.
     const keepsLeft = left.length >= right.length;
-    pages.write(place.number, keepsLeft ? left : right, place.page.length);
+    pages.write(position.number, keepsLeft ? left : right, position.page.length);
     const added = pages.add(keepsLeft ? right : left);
     const leftCount = countOf(left, isLeaf);
     assert(leftCount + countOf(right, isLeaf) === count, 'collection: a split changes the number of entries');
     const entries =
-      childEntry(keyField(parentPage, at), keepsLeft ? place.number : added, leftCount) +
-      childEntry(key, keepsLeft ? added : place.number, count - leftCount);
+      childEntry(keyField(parentPage, at), keepsLeft ? position.number : added, leftCount) +
+      childEntry(key, keepsLeft ? added : position.number, count - leftCount);
     return spliced(parentPage, at, entryEnd(parentPage, at), entries);
   }
 
   /** Merges a page into a neighbour. Returns undefined if neither neighbour has space. */
   #merge(
-    place: PagePosition,
+    position: PagePosition,
     { page: parentPage, at }: PagePosition,
     page: string,
     count: number,
@@ -703,12 +703,15 @@ export class Tree {
       const number = childAt(parentPage, otherAt);
       const other = pages.read(number);
       const [leftAt, rightAt, left, right] = otherAt < at ? [otherAt, at, other, page] : [at, otherAt, page, other];
-      const merged = left + (isLeaf ? right : withFirstKey(right, keyField(parentPage, rightAt)));
-      if (merged.length > maxMergedBytes) continue;
-      assert(countOf(merged, isLeaf) - count === countAt(parentPage, otherAt), 'collection: a merge changes the count');
+      const mergedPage = left + (isLeaf ? right : withFirstKey(right, keyField(parentPage, rightAt)));
+      if (mergedPage.length > maxMergedBytes) continue;
+      assert(
+        countOf(mergedPage, isLeaf) - count === countAt(parentPage, otherAt),
+        'collection: a merge changes the count',
+      );
       if (isLeaf) pages.freeKey(parentPage, rightAt);
-      pages.write(place.number, null, place.page.length);
-      pages.write(number, merged, other.length);
+      pages.write(position.number, null, position.page.length);
+      pages.write(number, mergedPage, other.length);
       const entry = childEntry(keyField(parentPage, leftAt), number, count + countAt(parentPage, otherAt));
       return spliced(parentPage, leftAt, entryEnd(parentPage, rightAt), entry);
     }

@@ -2,8 +2,8 @@
  * How a hash is stored. The main tree maps each field to its value, and the side tree has deadlines (deadlines.ts).
  *
  * Programs rely on Redis listing a small hash in the order of insertion. So `meta` has a byte for each field, by rank:
- * the field's place in that order. A hash that outgrows `maxOrdered` drops `meta` for good, and is listed by field.
- * Invariant: `meta` is empty or a permutation of the ranks.
+ * the field's place in that order. A hash that outgrows `maxOrderedFields` drops `meta` for good, and is listed by
+ * field. Invariant: `meta` is empty or a permutation of the ranks.
  *
  * Invariant: a field disappears only through a write; otherwise WATCH, optimistic commits, tracking and watches would
  * miss it. So a command, even a read, first deletes the expired fields that it would touch. The leader deletes the
@@ -17,7 +17,7 @@ import type { Keyspace } from '../keyspace.js';
 import type { Reply } from '../replies/reply.js';
 import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from './deadlines.js';
 
-export const maxOrdered = 128;
+export const maxOrderedFields = 128;
 /** Expired fields are deleted in batches, to share leaf edits. */
 const [groupFields, groupBytes] = [64, 16 * 1024];
 
@@ -55,17 +55,17 @@ export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readon
 
 /** Deletes expired fields until about `maxPages` pages have changed, and returns the count. Closes the hash. */
 export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = Number.POSITIVE_INFINITY): number {
-  const expired = expiredCount(hash, keyspace.logTime);
-  if (expired === 0) return 0;
+  const expiredTotal = expiredCount(hash, keyspace.logTime);
+  if (expiredTotal === 0) return 0;
   keyspace.noteExpiredFields(hash.key);
-  if (expired === hash.main.size) {
+  if (expiredTotal === hash.main.size) {
     hash.drop('hexpired');
-    return expired;
+    return expiredTotal;
   }
   let count = 0;
   // Each batch also counts towards `maxPages`, which bounds the work on dense or long fields.
-  for (let work = 0; count < expired && work + hash.pages.changedCount < maxPages; ) {
-    const fields = takeEarliest(hash, Math.min(expired - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
+  for (let work = 0; count < expiredTotal && work + hash.pages.changedCount < maxPages; ) {
+    const fields = takeEarliest(hash, Math.min(expiredTotal - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
     if (hash.meta === '') hash.main.deleteAll(fields, false);
     else for (const field of fields) remove(hash, field);
     count += fields.length;
@@ -78,7 +78,7 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
 /** Sets a field and returns whether it is new. An existing field keeps its deadline. */
 export function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
-  const needsPlace = main.size === meta.length && main.size < maxOrdered && main.lengthOf(field) === undefined;
+  const needsPlace = main.size === meta.length && main.size < maxOrderedFields && main.lengthOf(field) === undefined;
   const rank = needsPlace ? main.rank(field) : undefined;
   if (!main.set(field, value)) return false;
   hash.keyspace.noteFieldData();

@@ -49,13 +49,13 @@ function levelFor({ isBox, halfWidth, halfHeight }: Shape, latitude: number): nu
 /** The columns or rows for `middle` ± `reach` degrees. A neighbour that the search does not touch is undefined. */
 function bandOf(middle: number, reach: number, max: number, level: number) {
   const count = 2 ** level;
-  const own = indexAt(middle, max, level);
-  const [before, after] = [(own + count - 1) % count, (own + 1) % count];
+  const centreIndex = indexAt(middle, max, level);
+  const [before, after] = [(centreIndex + count - 1) % count, (centreIndex + 1) % count];
   const edge = (index: number): number => edgeOf(index, max, level);
   return {
-    own,
-    before: level > 1 && edge(own) < middle - reach ? undefined : before,
-    after: level > 1 && edge(own + 1) > middle + reach ? undefined : after,
+    own: centreIndex,
+    before: level > 1 && edge(centreIndex) < middle - reach ? undefined : before,
+    after: level > 1 && edge(centreIndex + 1) > middle + reach ? undefined : after,
     isTooNarrow: edge(before) > middle - reach || edge(after + 1) < middle + reach,
   };
 }

@@ -32,12 +32,12 @@ const geoadd: Command = (keyspace, args, isReplyUsed) => {
   let at = 2;
   while (/^(NX|XX|CH)$/i.test(args[at] ?? '')) options.add(args[at++]!.toUpperCase());
   if ((args.length - at) % 3 !== 0 || (options.has('NX') && options.has('XX'))) return syntaxError;
-  const scored = ['zadd', args[1]!, ...options];
+  const zaddArgs = ['zadd', args[1]!, ...options];
   for (; at < args.length; at += 3) {
     addCost(pointCost);
-    scored.push(String(scoreAt(parsePoint(args, at))), args[at + 2]!);
+    zaddArgs.push(String(scoreAt(parsePoint(args, at))), args[at + 2]!);
   }
-  return sortedSetCommands.zadd!(keyspace, scored, isReplyUsed);
+  return sortedSetCommands.zadd!(keyspace, zaddArgs, isReplyUsed);
 };
 
 /** Implements GEOPOS and GEOHASH. */
@@ -102,12 +102,12 @@ function select(set: Collection, { given, shape, centre, order, count = Number.P
 function showMatches(matches: readonly Match[], { given }: Query): Reply {
   const limit = new ReplyLimit('use COUNT, or a smaller area', matches.length);
   return matches.map(({ member, score, distance }) => {
-    const shown: Reply[] = [limit.add(member)];
-    if (given.has('WITHDIST')) shown.push(limit.add(showFixed(distance, 4)));
-    if (given.has('WITHHASH')) shown.push(Math.trunc(score));
-    if (given.has('WITHCOORD')) shown.push(showPoint(pointOf(score), limit));
-    addCost(pointCost * (shown.length - 1));
-    return shown.length === 1 ? member : shown;
+    const replyItems: Reply[] = [limit.add(member)];
+    if (given.has('WITHDIST')) replyItems.push(limit.add(showFixed(distance, 4)));
+    if (given.has('WITHHASH')) replyItems.push(Math.trunc(score));
+    if (given.has('WITHCOORD')) replyItems.push(showPoint(pointOf(score), limit));
+    addCost(pointCost * (replyItems.length - 1));
+    return replyItems.length === 1 ? member : replyItems;
   });
 }
 

@@ -73,9 +73,9 @@ export class Cursors {
   /** Returns a cursor that resumes after `key`. Clients parse it as a number, so it must be a safe integer. */
   add(name: string, key: string, random: Pick<Random, 'float'>): string {
     // Always draw a random number, so that a script's later random numbers do not depend on other scans.
-    const drawn = String(1 + Math.floor(random.float() * 2 ** 52));
+    const randomCursor = String(1 + Math.floor(random.float() * 2 ** 52));
     const scope = this.#scopes.get(name);
-    const cursor = scope?.openByKey.get(key) ?? drawn;
+    const cursor = scope?.openByKey.get(key) ?? randomCursor;
     const holders = (scope?.find(cursor)?.holders ?? 0) + 1;
     this.#set(name, cursor, { key, holders, isShareable: key.length <= maxSharedKeyBytes });
     return cursor;

@@ -86,8 +86,10 @@ export function compileGlob(pattern: string, meter?: Meter): Glob | Failure {
     if (part !== '' || at === 0 || end >= pattern.length) parts.push(part);
     at = end + 1;
   }
-  const searched = parts.slice(1, -1).reduce((sum, part) => sum + (typeof part === 'string' ? 0 : part.length), 0);
-  return searched > maxSearchedItems ? tooComplex : new Glob(pattern, parts);
+  const searchedItemCount = parts
+    .slice(1, -1)
+    .reduce((sum, part) => sum + (typeof part === 'string' ? 0 : part.length), 0);
+  return searchedItemCount > maxSearchedItems ? tooComplex : new Glob(pattern, parts);
 }
 
 // Matching
@@ -186,8 +188,8 @@ export class Glob {
       const part = parts[i]!;
       const isString = typeof part === 'string';
       const next = isString ? findString(part, name, at) : findItems(part, name, at, meter);
-      const passed = (next < 0 ? name.length : next) - at;
-      meter?.spend(workPerMatch + passed * (workPerByte + (isString ? 0 : part.length >> 4)));
+      const skippedBytes = (next < 0 ? name.length : next) - at;
+      meter?.spend(workPerMatch + skippedBytes * (workPerByte + (isString ? 0 : part.length >> 4)));
       if (next < 0 || next > end) return false;
       at = next;
     }

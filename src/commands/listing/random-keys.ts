@@ -2,8 +2,8 @@
 import type { Random } from '../../env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 
-const growth = 16;
-const maxDrawn = 65_536;
+const batchGrowthFactor = 16;
+const maxSampledKeys = 65_536;
 
 export interface Population {
   has(key: string): boolean;
@@ -13,16 +13,17 @@ export interface Population {
 }
 
 export class RandomKeys {
-  #drawn: string[] = [];
+  #sampledKeys: string[] = [];
   #batchSize = 1;
 
   /** Returns a random existing key. Keys written since the last walk become eligible in the next one. */
   next(population: Population, random: Pick<Random, 'float'>): string | undefined {
-    for (let key = this.#drawn.pop(); key !== undefined; key = this.#drawn.pop()) if (population.has(key)) return key;
+    for (let key = this.#sampledKeys.pop(); key !== undefined; key = this.#sampledKeys.pop())
+      if (population.has(key)) return key;
     const count = population.count();
     if (count === 0) return undefined;
     const length = Math.min(this.#batchSize, count);
-    this.#batchSize = Math.min(growth * length, maxDrawn);
+    this.#batchSize = Math.min(batchGrowthFactor * length, maxSampledKeys);
     addCost(8 * length);
     const ranks = Array.from({ length }, () => Math.floor(random.float() * count));
     const last = ranks.reduce((a, b) => Math.max(a, b));
@@ -32,7 +33,7 @@ export class RandomKeys {
       if (keys.has(rank)) keys.set(rank, key);
       if (rank++ === last) break;
     }
-    this.#drawn = ranks.flatMap((at) => keys.get(at) ?? []);
-    return this.#drawn.pop();
+    this.#sampledKeys = ranks.flatMap((at) => keys.get(at) ?? []);
+    return this.#sampledKeys.pop();
   }
 }

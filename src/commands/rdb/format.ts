@@ -61,7 +61,7 @@ export const EntryFlag = { deleted: 1, sameFields: 2 } as const;
 /** The only error thrown for invalid RDB input. Its message states the cause. */
 export class BadRdb extends Error {}
 
-export const damaged = (cause: string): BadRdb => new BadRdb(`it is damaged: ${cause}; make a new dump`);
+export const corruptionError = (cause: string): BadRdb => new BadRdb(`it is damaged: ${cause}; make a new dump`);
 
 const [lows, highs] = [new Int32Array(256), new Int32Array(256)];
 for (let byte = 0; byte < 256; byte++) {

@@ -4,7 +4,7 @@
  *
  * Invariant: a length alone allocates nothing. Its bytes must have arrived, and it must be within the limit.
  */
-import { BadRdb, Crc64, damaged } from './format.js';
+import { BadRdb, Crc64, corruptionError } from './format.js';
 
 export type Parser<Result, Yielded = never> = Generator<Yielded | undefined, Result, void>;
 
@@ -103,11 +103,11 @@ export class Input {
       const width = 1 << (first - firstInteger);
       return Buffer.from(String((yield* this.bytes(width)).readIntLE(0, width)));
     }
-    const stored = Number(yield* this.#lengthAfter(first === compressed ? yield* this.byte() : first));
-    const length = first === compressed ? yield* this.length() : stored;
-    if (length > stored * maxExpansion) throw damaged('a compressed string has an impossible length');
-    if (Math.max(length, stored) > this.#maxBytes) return yield* this.#skip(stored);
-    const bytes = yield* this.bytes(stored);
+    const storedLength = Number(yield* this.#lengthAfter(first === compressed ? yield* this.byte() : first));
+    const length = first === compressed ? yield* this.length() : storedLength;
+    if (length > storedLength * maxExpansion) throw corruptionError('a compressed string has an impossible length');
+    if (Math.max(length, storedLength) > this.#maxBytes) return yield* this.#skip(storedLength);
+    const bytes = yield* this.bytes(storedLength);
     this.#charge(length);
     return first === compressed ? decompress(bytes, length) : bytes;
   }
@@ -117,7 +117,7 @@ export class Input {
     if (first < length32) return ((first & 63) << 8) | (yield* this.byte());
     if (first === length32) return (yield* this.bytes(4)).readUInt32BE();
     if (first === length64) return (yield* this.bytes(8)).readBigUInt64BE();
-    throw damaged('a length has an unknown form');
+    throw corruptionError('a length has an unknown form');
   }
 
   *#skip(count: number): Parser<Buffer> {
@@ -155,7 +155,7 @@ export class Input {
 
 /** LZF. A control byte below 32 precedes literal bytes; any other begins the length and distance of a repetition. */
 function decompress(packed: Buffer, length: number): Buffer {
-  const corrupt = () => damaged('a compressed string does not unpack');
+  const corrupt = () => corruptionError('a compressed string does not unpack');
   const bytes = Buffer.allocUnsafe(length);
   let to = 0;
   for (let at = 0; at < packed.length; ) {

@@ -1,5 +1,5 @@
 /** The forms in which Redis packs small collections into one string. Each yields its elements one by one, as text. */
-import { damaged } from './format.js';
+import { corruptionError } from './format.js';
 
 export type Unpack = (bytes: Buffer) => Generator<string, undefined>;
 
@@ -18,7 +18,7 @@ class Cursor {
   }
 
   check(condition: boolean): void {
-    if (!condition) throw damaged(`${this.#name} is malformed`);
+    if (!condition) throw corruptionError(`${this.#name} is malformed`);
   }
 
   /** Skips `count` bytes and returns their start offset. */

@@ -8,7 +8,7 @@
  * entries without a consumer.
  */
 import { integerOf } from '../arguments.js';
-import { damaged, EntryFlag } from './format.js';
+import { corruptionError, EntryFlag } from './format.js';
 import type { Input, Parser } from './input.js';
 import { listpack } from './packed.js';
 
@@ -30,7 +30,7 @@ const idOf = (ms: bigint, sequence: bigint): bigint => (BigInt.asUintN(64, ms) <
 const textOf = (id: bigint): string => `${id >> 64n}-${BigInt.asUintN(64, id)}`;
 
 function check(condition: boolean, what: string): asserts condition {
-  if (!condition) throw damaged(`a stream has inconsistent ${what}`);
+  if (!condition) throw corruptionError(`a stream has inconsistent ${what}`);
 }
 
 function* readId(input: Input): Parser<bigint> {
@@ -90,13 +90,13 @@ function* entriesIn(base: Buffer, node: Buffer): Generator<readonly [id: bigint,
     return count;
   };
   const entries = integer() + integer();
-  const shared = Array.from({ length: fieldCount() }, text);
+  const sharedFields = Array.from({ length: fieldCount() }, text);
   text();
   for (let i = 0; i < entries; i++) {
     const flags = Number(integer());
     const id = idOf(base.readBigUInt64BE() + integer(), base.readBigUInt64BE(8) + integer());
     const row = [textOf(id)];
-    if (flags & EntryFlag.sameFields) for (const field of shared) row.push(field, text());
+    if (flags & EntryFlag.sameFields) for (const field of sharedFields) row.push(field, text());
     else for (let left = fieldCount(); left > 0; left--) row.push(text(), text());
     text();
     if (!(flags & EntryFlag.deleted)) yield [id, row];
@@ -123,19 +123,19 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
   const entriesRead = revision < 2 ? entriesUpTo(lastId, extent) : BigInt.asIntN(64, yield* input.u64());
   check(entriesRead >= -1n, 'groups');
   yield { section: 'groups', row: [group, textOf(lastId), `${entriesRead}`] };
-  const unowned = new Map<string, readonly [timeMs: number, deliveries: bigint]>();
+  const unownedEntries = new Map<string, readonly [timeMs: number, deliveries: bigint]>();
   for (let left = yield* input.length(); left > 0; left--) {
     const id = yield* readRawId(input);
-    check(!unowned.has(id), 'pending entries');
-    unowned.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
+    check(!unownedEntries.has(id), 'pending entries');
+    unownedEntries.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
   }
   function* readConsumer(consumer: string, seenMs: number, activeMs: number, count: number): Parser<void, Element> {
     yield { section: 'consumers', row: [group, consumer, timeText(seenMs), activeMs < 0 ? '-1' : timeText(activeMs)] };
     for (let left = count; left > 0; left--) {
       const id = yield* readRawId(input);
-      const pending = unowned.get(id);
+      const pending = unownedEntries.get(id);
       check(pending !== undefined, 'pending entries');
-      unowned.delete(id);
+      unownedEntries.delete(id);
       yield { section: 'pending', row: [group, consumer, id, timeText(pending[0]), `${pending[1]}`] };
     }
   }
@@ -145,9 +145,9 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
     yield* readConsumer(name, seenMs, activeMs, yield* input.length());
   }
   // Assign entries released by XNACK to a consumer with an empty name, which is how Redis' XPENDING shows them.
-  const released = revision >= 5 ? yield* input.length() : 0;
-  if (released > 0) yield* readConsumer('', 0, -1, released);
-  check(unowned.size === 0, 'pending entries');
+  const releasedCount = revision >= 5 ? yield* input.length() : 0;
+  if (releasedCount > 0) yield* readConsumer('', 0, -1, releasedCount);
+  check(unownedEntries.size === 0, 'pending entries');
 }
 
 const timeText = (ms: number): string => String(Math.min(Math.max(ms, 0), Number.MAX_SAFE_INTEGER));

@@ -1,6 +1,6 @@
 /** Reads the collections of RDB in all their encodings, element by element. */
 import { scoreOf } from '../numbers/scores.js';
-import { damaged, VALKEY_VERSION } from './format.js';
+import { corruptionError, VALKEY_VERSION } from './format.js';
 import type { Input, Parser } from './input.js';
 import { intset, listpack, type Unpack, ziplist, zipmap } from './packed.js';
 import { type Element, readStream } from './streams.js';
@@ -11,7 +11,7 @@ export type CollectionFormat = readonly [type: 'hash' | 'list' | 'set' | 'zset' 
 const element = (row: readonly string[], expiresMs?: number): Element => ({ section: 'value', row, expiresMs });
 
 function scored(member: string, score: number): Element {
-  if (Number.isNaN(score)) throw damaged('a score is not a number');
+  if (Number.isNaN(score)) throw corruptionError('a score is not a number');
   return element([member, String(score).replace('Infinity', 'inf')]);
 }
 
@@ -33,7 +33,7 @@ const packed = (unpack: Unpack, width: number, convert: (row: readonly string[])
       yield convert(row);
       row = [];
     }
-    if (row.length > 0) throw damaged('a packed collection lacks its last value');
+    if (row.length > 0) throw corruptionError('a packed collection lacks its last value');
   };
 
 function* single(input: Input): ReturnType<Read> {
@@ -58,7 +58,7 @@ const packedSingles = packed(listpack, 1);
 
 function* listNode(input: Input): ReturnType<Read> {
   const read = [undefined, single, packedSingles][yield* input.length()];
-  if (!read) throw damaged('a node of a list has an unknown form');
+  if (!read) throw corruptionError('a node of a list has an unknown form');
   yield* read(input);
 }
 

@@ -144,15 +144,15 @@ type Packable = string | number | bigint;
 
 function packNode(node: readonly TreeItem[]): string {
   const base = node[0]!;
-  const shared = unpackFields(base.value).filter((_, i) => i % 2 === 0);
+  const sharedFields = unpackFields(base.value).filter((_, i) => i % 2 === 0);
   const entries = node.flatMap(({ key, value }): Packable[] => {
     const words = unpackFields(value);
-    const isSame = words.length === 2 * shared.length && shared.every((field, i) => field === words[2 * i]);
+    const isSame = words.length === 2 * sharedFields.length && sharedFields.every((field, i) => field === words[2 * i]);
     const rest = isSame ? words.filter((_, i) => i % 2 === 1) : [words.length / 2, ...words];
     const distances = [0, 8].map((at) => i64At(key, at) - i64At(base.key, at));
     return [isSame ? EntryFlag.sameFields : 0, ...distances, ...rest, rest.length + 3];
   });
-  const all = [node.length, 0, shared.length, ...shared, 0, ...entries];
+  const all = [node.length, 0, sharedFields.length, ...sharedFields, 0, ...entries];
   addCost(4 * all.length);
   const body = all.map(packElement).join('');
   return `${littleEndian(body.length + 7, 4)}${littleEndian(Math.min(all.length, unknownCount), 2)}${body}\xff`;

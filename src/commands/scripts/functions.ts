@@ -21,7 +21,7 @@ import type { FunctionIndex, Library } from './library-records.js';
 import { type Registration, registerFunction, splitLibrary } from './registration.js';
 import { isOverrun, overrun, type Script, writeFlagError } from './run.js';
 
-const chunk = 'user_function';
+const chunkName = 'user_function';
 /** Every FCALL reruns the top level, so the top level must leave most of a round's budget to the function. */
 const maxLoadSteps = 1_000_000;
 /** The compile steps that are not charged: about 60,000 tokens, as one library may hold a whole package's code. */
@@ -30,12 +30,12 @@ const freeCompileSteps = 4_000_000;
 const notFound = new Failure('ERR Function not found');
 
 /** The functions registered by the library top level that is currently running. */
-let registered: Map<string, Registration> | undefined;
+let registeredFunctions: Map<string, Registration> | undefined;
 let interpreter: Interpreter | undefined;
 
 const redisAtTopLevel = seal(
   loadingLibrary((args) => {
-    registerFunction(registered, args);
+    registerFunction(registeredFunctions, args);
     return [];
   }),
 );
@@ -43,12 +43,12 @@ const redisAtTopLevel = seal(
 function runTopLevel(main: LuaFunction, machine: Machine): ReadonlyMap<string, Registration> {
   const redis = machine.globals.get('redis') as LuaTable;
   setServerApi(machine, redisAtTopLevel);
-  registered = new Map();
+  registeredFunctions = new Map();
   try {
     main([]);
-    return registered;
+    return registeredFunctions;
   } finally {
-    registered = undefined;
+    registeredFunctions = undefined;
     setServerApi(machine, redis);
   }
 }
@@ -62,23 +62,26 @@ export function libraryOf(source: string, budget: Budget): Library | Failure {
   // Needed for method calls on strings.
   addLibrary(machine, 'string', stringLibrary(machine));
   seal(machine.globals);
-  const loading = new Budget(maxLoadSteps, budget.thread, budget.isLate);
-  const refused = (why: string) => new Failure(`ERR Error registering functions: ${why}`);
+  const loadBudget = new Budget(maxLoadSteps, budget.thread, budget.isLate);
+  const registrationFailure = (why: string) => new Failure(`ERR Error registering functions: ${why}`);
   let main: LuaFunction | undefined;
   try {
-    main = compile(parts.code, machine, chunk);
-    machine.reset(loading);
-    machine.addChunk(chunk);
-    const all = paidBy(loading, () => runTopLevel(main!, machine));
+    main = compile(parts.code, machine, chunkName);
+    machine.reset(loadBudget);
+    machine.addChunk(chunkName);
+    const all = paidBy(loadBudget, () => runTopLevel(main!, machine));
     machine.chargeDeferredCost();
     const functions = [...all.values()].map(({ callback: _, ...info }) => info);
     return functions.length > 0 ? { ...parts, functions } : new Failure('ERR No functions registered');
   } catch (error) {
     if (error instanceof LuaError)
-      return main ? refused(errorText(error)) : new Failure(`ERR Error compiling function: ${String(error.value)}`);
-    if (error instanceof Overrun && loading.steps > maxLoadSteps) return refused('ERR FUNCTION LOAD timeout');
+      return main
+        ? registrationFailure(errorText(error))
+        : new Failure(`ERR Error compiling function: ${String(error.value)}`);
+    if (error instanceof Overrun && loadBudget.steps > maxLoadSteps)
+      return registrationFailure('ERR FUNCTION LOAD timeout');
     if (isOverrun(error, budget)) return overrun;
-    if (error instanceof ScriptEnd || error instanceof RangeError) return refused(`ERR ${error.message}`);
+    if (error instanceof ScriptEnd || error instanceof RangeError) return registrationFailure(`ERR ${error.message}`);
     throw error;
   }
 }
@@ -92,7 +95,7 @@ export function runFunction(call: Script, index: FunctionIndex | undefined, host
   const isReadOnly = flags.includes('no-writes');
   if (call.isReadOnly && !isReadOnly) return writeFlagError;
   if (flags.includes('allow-oom')) host.grant(Quarters.consumers);
-  interpreter ??= new Interpreter(chunk, [], freeCompileSteps);
+  interpreter ??= new Interpreter(chunkName, [], freeCompileSteps);
   const enter = (main: LuaFunction, machine: Machine) => {
     const callback = runTopLevel(main, machine).get(key)?.callback;
     return machine.call(callback, [LuaTable.of(call.keys), LuaTable.of(call.args)], 0);

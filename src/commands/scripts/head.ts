@@ -27,8 +27,12 @@ export function parseShebang(source: string): Shebang | Failure {
   if (engine !== '#!lua') return new Failure(`ERR Unexpected engine in script shebang: ${engine}`);
   const other = options.find((option) => !option.startsWith('flags='));
   if (other !== undefined) return new Failure(`ERR Unknown lua shebang option: ${other}`);
-  const given = options.flatMap((option) => option.slice('flags='.length).split(','));
-  const unknown = given.find((flag) => flag !== '' && !scriptFlags.includes(flag));
+  const givenFlags = options.flatMap((option) => option.slice('flags='.length).split(','));
+  const unknown = givenFlags.find((flag) => flag !== '' && !scriptFlags.includes(flag));
   if (unknown !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknown}`);
-  return { code: source.slice(end), isReadOnly: given.includes('no-writes'), allowsOom: given.includes('allow-oom') };
+  return {
+    code: source.slice(end),
+    isReadOnly: givenFlags.includes('no-writes'),
+    allowsOom: givenFlags.includes('allow-oom'),
+  };
 }

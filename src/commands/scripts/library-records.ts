@@ -37,27 +37,31 @@ export const noLibraries: LibraryState = { generation: 0, changes: [], libraries
  * The numbers of the library records, which follow the script records. There are 15, because a config entry holds 16
  * records and the member list needs one.
  */
-const places = Array.from({ length: 15 }, (_, i) => 16 + i);
+const recordNumbers = Array.from({ length: 15 }, (_, i) => 16 + i);
 /** Maximum size of the libraries' JSON. The remaining record space holds the change ids. */
 export const MAX_LIBRARY_BYTES = 950 * 1024;
 
 type ReadSystemRecord = (key: string) => Uint8Array | undefined;
 
-const valueAt = (system: ReadSystemRecord, place: number): Uint8Array => system(scriptKey(place)) ?? new Uint8Array(0);
+const valueAt = (system: ReadSystemRecord, recordNumber: number): Uint8Array =>
+  system(scriptKey(recordNumber)) ?? new Uint8Array(0);
 
-/** Reads the library state from the records, reusing `known` if it is still current. */
-export function libraryStateIn(system: ReadSystemRecord, known = noLibraries): LibraryState {
-  const start = Buffer.from(valueAt(system, places[0]!).subarray(0, 64)).toString('latin1');
+/** Reads the library state from the records, reusing `cachedState` if it is still current. */
+export function libraryStateIn(system: ReadSystemRecord, cachedState = noLibraries): LibraryState {
+  const start = Buffer.from(valueAt(system, recordNumbers[0]!).subarray(0, 64)).toString('latin1');
   if (start === '') return noLibraries;
-  if (start.startsWith(`{"generation":${known.generation},"changes":[${known.changes[0]}`)) return known;
-  return JSON.parse(Buffer.concat(places.map((place) => valueAt(system, place))).toString('latin1')) as LibraryState;
+  if (start.startsWith(`{"generation":${cachedState.generation},"changes":[${cachedState.changes[0]}`))
+    return cachedState;
+  return JSON.parse(
+    Buffer.concat(recordNumbers.map((recordNumber) => valueAt(system, recordNumber))).toString('latin1'),
+  ) as LibraryState;
 }
 
 /** Returns the records that must be rewritten to store this JSON. */
 export function changedRecords(system: ReadSystemRecord, json: string): ScriptRecord[] {
-  return places.flatMap((place, i) => {
+  return recordNumbers.flatMap((recordNumber, i) => {
     const value = Buffer.from(json.slice(i * MAX_MEMBERS_BYTES, (i + 1) * MAX_MEMBERS_BYTES), 'latin1');
-    return value.equals(valueAt(system, place)) ? [] : { place, value };
+    return value.equals(valueAt(system, recordNumber)) ? [] : { place: recordNumber, value };
   });
 }
 

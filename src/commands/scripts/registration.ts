@@ -73,9 +73,12 @@ function byNamedArguments(table: Value): Registration {
   return { name, description, flags, callback: callback ?? refuse(`${register} must get a callback argument`) };
 }
 
-/** Implements `redis.register_function`. `registered` is keyed by lower-case name. */
-export function registerFunction(registered: Map<string, Registration> | undefined, args: readonly Value[]): void {
-  if (!registered) refuse(`${register} can only be called on FUNCTION LOAD command`);
+/** Implements `redis.register_function`. `registeredFunctions` is keyed by lower-case name. */
+export function registerFunction(
+  registeredFunctions: Map<string, Registration> | undefined,
+  args: readonly Value[],
+): void {
+  if (!registeredFunctions) refuse(`${register} can only be called on FUNCTION LOAD command`);
   if (args.length < 1 || args.length > 2) refuse(`wrong number of arguments to ${register}`);
   const one =
     args.length === 1
@@ -89,6 +92,6 @@ export function registerFunction(registered: Map<string, Registration> | undefin
   addCost(20 + one.name.length + (one.description?.length ?? 0));
   if (!isName(one.name)) refuse(badName);
   const key = one.name.toLowerCase();
-  if (registered.has(key)) refuse('Function already exists in the library');
-  registered.set(key, one);
+  if (registeredFunctions.has(key)) refuse('Function already exists in the library');
+  registeredFunctions.set(key, one);
 }

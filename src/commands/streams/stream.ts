@@ -93,7 +93,7 @@ export class Stream {
   /** Defers the `xgroup-createconsumer` event until `save`, because the command may still fail. */
   hasNewConsumer = false;
   /** The number of entries ever added, kept as bytes so that XADD needs no bigint. */
-  #added: string;
+  #addedCountBytes: string;
   readonly #collection: Collection;
 
   /** Opens a key's stream. Throws `wrongType` if the key holds another type. */
@@ -105,7 +105,7 @@ export class Stream {
     const meta = this.#collection.meta || emptyMeta;
     this.lastId = meta.slice(0, idBytes);
     this.maxDeletedId = meta.slice(idBytes, 2 * idBytes);
-    this.#added = meta.slice(2 * idBytes);
+    this.#addedCountBytes = meta.slice(2 * idBytes);
   }
 
   get side(): Tree {
@@ -113,16 +113,16 @@ export class Stream {
   }
 
   get added(): bigint {
-    return i64At(this.#added, 0);
+    return i64At(this.#addedCountBytes, 0);
   }
 
   set added(count: bigint) {
-    this.#added = u64(count);
+    this.#addedCountBytes = u64(count);
   }
 
   /** How many entries were trimmed or deleted. */
   get removed(): number {
-    return Number(u64At(this.#added, 0)) - this.entries.size;
+    return Number(u64At(this.#addedCountBytes, 0)) - this.entries.size;
   }
 
   /** The first entry's id, or `minId` if the stream is empty. */
@@ -133,7 +133,7 @@ export class Stream {
   append(id: Id, packed: string): void {
     this.entries.append(id, packed);
     this.lastId = id;
-    this.#added = increment(this.#added);
+    this.#addedCountBytes = increment(this.#addedCountBytes);
   }
 
   /** Deletes an entry, and returns whether it existed. */
@@ -154,7 +154,7 @@ export class Stream {
 
   /** Saves the stream, creating its key if needed. Emits `event` even if nothing has changed. */
   save(event?: string): void {
-    this.#collection.meta = this.lastId + this.maxDeletedId + this.#added;
+    this.#collection.meta = this.lastId + this.maxDeletedId + this.#addedCountBytes;
     this.#collection.save();
     if (this.hasNewConsumer) this.#collection.notify('xgroup-createconsumer');
     if (event) this.#collection.notify(event);

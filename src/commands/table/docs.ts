@@ -13,8 +13,8 @@ export function fields(values: Readonly<Record<string, Reply | undefined>>): Rep
 
 /** Builds the COMMAND DOCS reply. Skips unknown names, and duplicates, which could make the reply huge. */
 export function docsOf(names: readonly string[]): Reply {
-  const known = [...new Set(names.filter((name) => redisRows.has(name)))];
-  return new Fields(known.map((name) => [name, commandDocs(redisRows.get(name)!)]));
+  const knownNames = [...new Set(names.filter((name) => redisRows.has(name)))];
+  return new Fields(knownNames.map((name) => [name, commandDocs(redisRows.get(name)!)]));
 }
 
 function commandDocs(row: RedisCommand): Reply {

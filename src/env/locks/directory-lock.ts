@@ -111,9 +111,9 @@ function isSameFile(file: string, fd: number): boolean {
   // On Windows no process can remove or replace a file that is open exclusively. Also, some versions of libuv report
   // the volume's number with 64 bits for a name and with 32 bits for an open file (libuv pull request 4698).
   if (process.platform === 'win32') return true;
-  const named = statSync(file, { bigint: true, throwIfNoEntry: false });
+  const pathStats = statSync(file, { bigint: true, throwIfNoEntry: false });
   const open = fstatSync(fd, { bigint: true });
-  return named?.ino === open.ino && named.dev === open.dev;
+  return pathStats?.ino === open.ino && pathStats.dev === open.dev;
 }
 
 /** Opens and locks the file in one call, on systems where open(2) can lock. */
@@ -228,9 +228,9 @@ export async function lockByProcessId(_path: string, fd: number): Promise<{ rele
   const content = readFileSync(fd, 'latin1');
   const pid = content.endsWith('\n') ? 0 : Number(content);
   if (pid > 0 && pid !== process.pid && isAlive(pid)) return undefined;
-  const own = `${process.pid}\n`;
-  writeSync(fd, own, 0);
-  ftruncateSync(fd, own.length);
+  const pidLine = `${process.pid}\n`;
+  writeSync(fd, pidLine, 0);
+  ftruncateSync(fd, pidLine.length);
   return { release: () => ftruncateSync(fd, 0) };
 }
 

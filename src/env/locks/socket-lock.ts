@@ -76,10 +76,10 @@ export async function lockBySocket(path: string): Promise<{ release(): void } | 
     }
   }
   if (number === undefined) return undefined;
-  const [owner, own] = [server, number];
+  const [owner, ownNumber] = [server, number];
   return {
     release: () => {
-      release(directory, own);
+      release(directory, ownNumber);
       owner.close();
       closeSync(fd);
     },
@@ -100,16 +100,16 @@ async function takeNumber(directory: string, socketPath: string): Promise<number
     for (;;) {
       const last = highestLockNumber(directory);
       if (last > 0 && (await isListening(`${directory}/lock-${last}`))) return undefined;
-      const own = last + 1;
-      const linked = tryLink(socketPath, `${directory}/lock-${own}`);
+      const ownNumber = last + 1;
+      const linkResult = tryLink(socketPath, `${directory}/lock-${ownNumber}`);
       // If our socket file is gone, another process holds the lock, because only the holder removes such files.
-      if (linked === 'missing') return undefined;
-      if (linked === 'exists') continue;
-      if (highestLockNumber(directory) === own) {
-        for (const name of readdirSync(directory)) if (numberOf(name) < own) remove(`${directory}/${name}`);
-        return own;
+      if (linkResult === 'missing') return undefined;
+      if (linkResult === 'exists') continue;
+      if (highestLockNumber(directory) === ownNumber) {
+        for (const name of readdirSync(directory)) if (numberOf(name) < ownNumber) remove(`${directory}/${name}`);
+        return ownNumber;
       }
-      remove(`${directory}/lock-${own}`);
+      remove(`${directory}/lock-${ownNumber}`);
     }
   } finally {
     remove(socketPath);

@@ -52,12 +52,12 @@ export class Credentials {
   readonly #warn: (text: string) => void;
   readonly #inform: (text: string) => void;
   #validatePeer: PeerValidator = ({ fault }) => fault && `the certificate ${fault}`;
-  #loaded: LoadedCredentials;
+  #loadedCredentials: LoadedCredentials;
   /** Fingerprint of the files, to detect a change. */
   #filesStamp: string;
-  #checkedMs = performance.now();
+  #checkedAtMs = performance.now();
   /** Wall-clock time at which to retry rejected files, because a certificate becomes valid or expires. */
-  #retryMs = Number.POSITIVE_INFINITY;
+  #retryAtMs = Number.POSITIVE_INFINITY;
   #isChecking = false;
   /** Incremented by each reload. */
   version = 1;
@@ -69,41 +69,41 @@ export class Credentials {
     this.#warn = warn;
     for (const path of Object.values(files)) checkName(path ?? '');
     this.#filesStamp = stampOf(files);
-    this.#loaded = read(files);
+    this.#loadedCredentials = read(files);
   }
 
   /** The current credentials. If the files have changed, this starts a reload that takes effect a few ms later. */
   get current(): LoadedCredentials {
     const now = performance.now();
-    if (this.#isChecking || now - this.#checkedMs < CHECK_MS) return this.#loaded;
-    this.#checkedMs = now;
+    if (this.#isChecking || now - this.#checkedAtMs < CHECK_MS) return this.#loadedCredentials;
+    this.#checkedAtMs = now;
     const stamp = stampOf(this.#files);
-    if (stamp === this.#filesStamp && Date.now() < this.#retryMs) return this.#loaded;
+    if (stamp === this.#filesStamp && Date.now() < this.#retryAtMs) return this.#loadedCredentials;
     this.#filesStamp = stamp;
-    this.#retryMs = Number.POSITIVE_INFINITY;
+    this.#retryAtMs = Number.POSITIVE_INFINITY;
     void this.#reload();
-    return this.#loaded;
+    return this.#loadedCredentials;
   }
 
   /** Sets the rule by which peers validate this node, and warns if the files in use fail it. */
   async checkWith(validatePeer: PeerValidator): Promise<void> {
     this.#validatePeer = validatePeer;
-    this.#warnOf(await this.#faultsOf(this.#loaded));
+    this.#warnOf(await this.#faultsOf(this.#loadedCredentials));
   }
 
   async #reload(): Promise<void> {
     this.#isChecking = true;
     try {
       const next = read(this.#files);
-      const began = Date.now();
-      const [before, faults] = await Promise.all([this.#faultsOf(this.#loaded), this.#faultsOf(next)]);
+      const startedAt = Date.now();
+      const [before, faults] = await Promise.all([this.#faultsOf(this.#loadedCredentials), this.#faultsOf(next)]);
       const worse = faults.find((fault, end) => fault !== undefined && before[end] === undefined);
       if (worse !== undefined) {
-        const changes = [next.begins, this.#loaded.expires].map((ms) => ms + CHECK_MS);
-        this.#retryMs = Math.min(...changes.filter((ms) => ms > began));
+        const changes = [next.begins, this.#loadedCredentials.expires].map((ms) => ms + CHECK_MS);
+        this.#retryAtMs = Math.min(...changes.filter((ms) => ms > startedAt));
         throw new CredentialError(this.#refusal(worse));
       }
-      this.#loaded = next;
+      this.#loadedCredentials = next;
       this.version++;
       this.#inform(`reloaded the certificate in ${this.#files.cert}; it expires on ${dateText(next.expires)}`);
       this.#warnOf(faults);
@@ -131,11 +131,11 @@ export class Credentials {
 
 /** Fingerprints the files. It uses ctime, which also changes when a file becomes readable. */
 function stampOf(files: CredentialFiles): string {
-  return [files.cert, files.key, files.ca, files.peerCa ?? files.ca].map(stampOfOne).join(' ');
+  return [files.cert, files.key, files.ca, files.peerCa ?? files.ca].map(stampOfFile).join(' ');
 }
 
 /** Fingerprints one file. A stat error counts as a change, so the reload reports it once. */
-function stampOfOne(path: string): string {
+function stampOfFile(path: string): string {
   try {
     const { ino, size, ctimeMs } = statSync(path);
     return `${ino}:${size}:${ctimeMs}`;
@@ -146,27 +146,27 @@ function stampOfOne(path: string): string {
 
 /** As in OpenSSL, a certificate must begin at the start of a line. Other text in the file is ignored. */
 const beginPattern = /^-----BEGIN CERTIFICATE-----/gm;
-const certificates = new RegExp(`${beginPattern.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
+const certificatePattern = new RegExp(`${beginPattern.source}[\\s\\S]+?-----END CERTIFICATE-----`, 'gm');
 
 function read(paths: CredentialFiles): LoadedCredentials {
   const peerCa = paths.peerCa === undefined ? undefined : readCaCertificates(paths.peerCa);
   const files = { ...readCertAndKey(paths), ca: `${readCaCertificates(paths.ca)}\n${peerCa ?? ''}` };
-  const own = new X509Certificate(files.cert);
-  const chain = chainOf(own, certificatesIn(files.ca), certificatesIn(files.cert));
+  const ownCertificate = new X509Certificate(files.cert);
+  const chain = chainOf(ownCertificate, certificatesIn(files.ca), certificatesIn(files.cert));
   const first = chain.reduce((a, b) => (expiryOf(b) < expiryOf(a) ? b : a));
   return {
     ...files,
     nodeCas: peerCa === undefined ? undefined : certificatesIn(peerCa),
     context: createSecureContext({ ...files, secureOptions }),
-    fingerprint: own.fingerprint256,
+    fingerprint: ownCertificate.fingerprint256,
     begins: Math.max(...chain.map(({ validFrom }) => Date.parse(validFrom))),
     expires: expiryOf(first),
-    expiringAuthority: first === own ? undefined : holderOf(first),
+    expiringAuthority: first === ownCertificate ? undefined : holderOf(first),
   };
 }
 
 const certificatesIn = (pem: string): X509Certificate[] =>
-  pem.match(certificates)?.map((text) => new X509Certificate(text)) ?? [];
+  pem.match(certificatePattern)?.map((text) => new X509Certificate(text)) ?? [];
 
 const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
 
@@ -174,10 +174,14 @@ const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
  * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. If a CA was
  * renewed with the same key, its latest-expiring certificate is used.
  */
-function chainOf(own: X509Certificate, trusted: X509Certificate[], sent: X509Certificate[]): X509Certificate[] {
+function chainOf(
+  ownCertificate: X509Certificate,
+  trusted: X509Certificate[],
+  sent: X509Certificate[],
+): X509Certificate[] {
   const issuers = [trusted, sent].flatMap((some) => some.sort((a, b) => expiryOf(b) - expiryOf(a)));
   // Iterating over a Set also visits the issuers that are added during the loop.
-  const chain = new Set([own]);
+  const chain = new Set([ownCertificate]);
   for (const signed of chain) {
     const issuer = issuers.find((one) => isIssuedBy(signed, one));
     if (issuer && !isIssuedBy(signed, signed)) chain.add(issuer);

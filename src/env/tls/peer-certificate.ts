@@ -22,16 +22,17 @@ export const serverOptions = { secureOptions, requestCert: true, rejectUnauthori
  * This avoids `getPeerX509Certificate()`: in Node.js 20 and 22 it leaks each further certificate that was sent.
  */
 export function encryptionOf(socket: TLSSocket, nodeCas: readonly X509Certificate[] | undefined): Encryption {
-  const shown = socket.getPeerCertificate(socket.authorized && nodeCas !== undefined);
-  if (!shown?.raw) return { certificate: undefined, fault: undefined };
+  const peerCertificate = socket.getPeerCertificate(socket.authorized && nodeCas !== undefined);
+  if (!peerCertificate?.raw) return { certificate: undefined, fault: undefined };
   if (!socket.authorized) return { certificate: undefined, fault: faultOfCode(socket.authorizationError) };
-  const found = new X509Certificate(shown.raw);
+  const found = new X509Certificate(peerCertificate.raw);
   const certificate: Certificate = {
     holder: holderOf(found),
     uris: urisIn(found.subjectAltName ?? ''),
     begins: Date.parse(found.validFrom),
     expires: Date.parse(found.validTo),
-    isOfNodes: nodeCas === undefined || chainsTo(nodeCas, found, issuersOf(shown as DetailedPeerCertificate), socket),
+    isOfNodes:
+      nodeCas === undefined || chainsTo(nodeCas, found, issuersOf(peerCertificate as DetailedPeerCertificate), socket),
     isFor: (host) => (isIP(host) ? found.checkIP(host) : found.checkHost(host, { subject: 'never' })) !== undefined,
   };
   return { certificate, fault: undefined };
@@ -46,7 +47,7 @@ function issuersOf<T extends { readonly issuerCertificate?: T | undefined }>(cer
 }
 
 /** Cached results for certificates whose chain was sent out of order, by CA list and then by fingerprint. */
-const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>();
+const unorderedChainResults = new WeakMap<readonly X509Certificate[], Map<string, boolean>>();
 
 /**
  * Whether a verified certificate comes from these CAs. If its chain was sent out of order, Node.js may list it
@@ -56,17 +57,17 @@ const outOfOrder = new WeakMap<readonly X509Certificate[], Map<string, boolean>>
 function chainsTo(
   caCertificates: readonly X509Certificate[],
   found: X509Certificate,
-  listed: readonly DetailedPeerCertificate[],
+  listedIssuers: readonly DetailedPeerCertificate[],
   socket: TLSSocket,
 ): boolean {
-  const parsed = listed.slice(0, MAX_CHAIN_LENGTH).map(({ raw }) => new X509Certificate(raw));
+  const parsed = listedIssuers.slice(0, MAX_CHAIN_LENGTH).map(({ raw }) => new X509Certificate(raw));
   if (isSignedBy(caCertificates, found, parsed)) return true;
-  if (listed.at(-1)?.issuerCertificate) return false;
-  const verdicts = outOfOrder.get(caCertificates) ?? new Map<string, boolean>();
+  if (listedIssuers.at(-1)?.issuerCertificate) return false;
+  const verdicts = unorderedChainResults.get(caCertificates) ?? new Map<string, boolean>();
   const verdict =
     verdicts.get(found.fingerprint256) ??
     isSignedBy(caCertificates, found, issuersOf(socket.getPeerX509Certificate()).slice(0, MAX_CHAIN_LENGTH));
-  outOfOrder.set(caCertificates, verdicts.set(found.fingerprint256, verdict));
+  unorderedChainResults.set(caCertificates, verdicts.set(found.fingerprint256, verdict));
   return verdict;
 }
 
@@ -78,20 +79,20 @@ export const holderOf = ({ subject, subjectAltName }: X509Certificate): string =
   /^CN=(.*)$/m.exec(subject ?? '')?.[1] ?? subjectAltName ?? 'without a name';
 
 /**
- * Whether one of the CAs signed the certificate, directly or through intermediates. The peer may have `sent` arbitrary
- * certificates, so each link must be signed by a CA certificate.
+ * Whether one of the CAs signed the certificate, directly or through intermediates. The peer may have
+ * `sentCertificates` arbitrary certificates, so each link must be signed by a CA certificate.
  */
 function isSignedBy(
   caCertificates: readonly X509Certificate[],
   certificate: X509Certificate,
-  sent: readonly X509Certificate[],
+  sentCertificates: readonly X509Certificate[],
 ): boolean {
   // Iterating over a Set also visits the issuers that are added during the loop.
-  const reached = new Set([certificate]);
-  for (const signed of reached) {
+  const reachedCertificates = new Set([certificate]);
+  for (const signed of reachedCertificates) {
     const signs = (signer: X509Certificate) => isIssuedBy(signed, signer);
     if (caCertificates.some(signs)) return true;
-    for (const signer of sent) if (signer.ca && signs(signer)) reached.add(signer);
+    for (const signer of sentCertificates) if (signer.ca && signs(signer)) reachedCertificates.add(signer);
   }
   return false;
 }

@@ -105,9 +105,9 @@ export class RealTls implements Tls {
     }
     handshake.isOver = true;
     socket.allowHalfOpen = true;
-    const encrypted = new RealSocket(socket, handshake.remote, this.#encryptionOf(socket));
-    this.onAccept?.(encrypted);
-    handshake.ready(encrypted);
+    const encryptedSocket = new RealSocket(socket, handshake.remote, this.#encryptionOf(socket));
+    this.onAccept?.(encryptedSocket);
+    handshake.ready(encryptedSocket);
   }
 
   #encryptionOf(socket: TLSSocket): Encryption {
@@ -134,12 +134,12 @@ export class RealTls implements Tls {
       checkServerIdentity: () => undefined,
     });
     socket.once('connect', () => socket.setNoDelay(true).setKeepAlive(true, options.keepAliveInitialDelay));
-    const dialled = new RealSocket(socket, remote);
+    const outgoingSocket = new RealSocket(socket, remote);
     socket.once('secureConnect', () => {
-      dialled.encryption = this.#encryptionOf(socket);
+      outgoingSocket.encryption = this.#encryptionOf(socket);
       connected();
     });
-    return dialled;
+    return outgoingSocket;
   }
 }
 

@@ -83,11 +83,11 @@ export class Audit {
     const { program, sequenced } = call;
     if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;
     // Omit the log index for session requests: a retry is answered by a later entry than the one that flushed.
-    for (const [command, outcome] of this.#unreported(call, outcomeOf(reply)))
+    for (const [command, outcome] of this.#unreportedFlushes(call, outcomeOf(reply)))
       this.log(client, command, outcome, outcome === 'ok' && !sequenced ? index : undefined);
   }
 
-  #unreported(call: Call, outcome: Outcome): Map<string, Outcome> {
+  #unreportedFlushes(call: Call, outcome: Outcome): Map<string, Outcome> {
     const outcomes = new Map<string, Outcome>();
     let database = call.database ?? 0;
     for (const args of partsOf(call.program)) {

@@ -12,7 +12,7 @@ import type { Call } from '../request.js';
 import type { Part } from '../run-request.js';
 
 /** Limits on the arguments that a slow log entry shows, as in Redis. */
-const size: ExcerptSize = { args: 32, bytes: 128 };
+const excerptSize: ExcerptSize = { args: 32, bytes: 128 };
 
 export type SlowEntry = readonly [
   id: number,
@@ -36,10 +36,10 @@ function argsOf({ program, sent, bulk }: Call): readonly string[] {
   if ('operations' in program) return ['COMMIT'];
   if ('parts' in program) {
     const count = bulk?.isPart?.reduce((sum, isPart) => sum + isPart, 0) ?? program.parts.length;
-    return excerptOf(['EXEC', ...program.parts.slice(0, size.args).map(summaryOf)], size, 1 + count);
+    return excerptOf(['EXEC', ...program.parts.slice(0, excerptSize.args).map(summaryOf)], excerptSize, 1 + count);
   }
-  if (sent?.packed) return excerptOfPacked(sent.packed, size);
-  return excerptOf(sent?.args ?? ('source' in program ? [summaryOf(program)] : program), size);
+  if (sent?.packed) return excerptOfPacked(sent.packed, excerptSize);
+  return excerptOf(sent?.args ?? ('source' in program ? [summaryOf(program)] : program), excerptSize);
 }
 
 export class SlowLog {
@@ -64,7 +64,7 @@ export class SlowLog {
   }
 
   add({ remote, name }: Client, call: Call, micros: number, wallMs: number): void {
-    const [shownName] = excerptOf([name], size);
+    const [shownName] = excerptOf([name], excerptSize);
     this.entries.push([this.#nextId++, Math.floor(wallMs / 1_000), micros, argsOf(call), remote, shownName!]);
     if (this.entries.length > this.#maxLength) this.entries.shift();
   }

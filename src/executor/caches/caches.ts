@@ -19,7 +19,7 @@ import { EffectCode, EffectFlag, EffectReader, isConfig, isRound, readRound } fr
 import type { KeyRange, KeyTest, Store } from '../../store/store.js';
 
 /** The number of keys sampled to measure all caches, which takes a few milliseconds. */
-const sampledKeys = 8_192;
+const sampleKeyCount = 8_192;
 
 export class Caches {
   /** Sorted by prefix, as of the last applied entry. */
@@ -31,19 +31,19 @@ export class Caches {
   /** A lower memory limit that takes effect once enough keys have been evicted. */
   nextLimit: number | undefined;
   readonly #store: Store;
-  readonly #declaredAt: number;
-  #measuredAt = 0;
+  readonly #declarationIndex: number;
+  #measuredIndex = 0;
 
-  /** `declaredAt` is the log index of a cache declaration that the node must replay, or 0 if there is none. */
-  constructor(store: Store, declaredAt: number) {
-    this.#declaredAt = declaredAt;
+  /** `declarationIndex` is the log index of a cache declaration that the node must replay, or 0 if there is none. */
+  constructor(store: Store, declarationIndex: number) {
+    this.#declarationIndex = declarationIndex;
     this.#store = store;
     this.refresh();
   }
 
   /** Whether the node has restarted, and has not replayed the declarations yet. */
   get arePending(): boolean {
-    return this.#declaredAt > 0 && this.#store.applied < this.#declaredAt;
+    return this.#declarationIndex > 0 && this.#store.applied < this.#declarationIndex;
   }
 
   /** Reloads the cache declarations from the settings. */
@@ -60,14 +60,14 @@ export class Caches {
   /** Returns the caches with up-to-date sizes. */
   measured(): readonly Cache[] {
     const store = this.#store;
-    if (store.loading || !store.measureKeys || this.#measuredAt === store.applied) return this.list;
-    this.#measuredAt = store.applied;
+    if (store.loading || !store.measureKeys || this.#measuredIndex === store.applied) return this.list;
+    this.#measuredIndex = store.applied;
     for (const cache of this.list) cache.keys = cache.bytes = 0;
     const bounds = [...new Set(this.list.flatMap(({ prefix }) => [prefix, endOf(prefix)]))].sort();
     for (const [i, from] of bounds.entries()) {
       const cache = this.cacheOf(from);
       if (!cache) continue;
-      const { keys, bytes } = store.measureKeys([from, bounds[i + 1] ?? ''], sampledKeys / this.list.length);
+      const { keys, bytes } = store.measureKeys([from, bounds[i + 1] ?? ''], sampleKeyCount / this.list.length);
       cache.keys! += keys;
       cache.bytes! += bytes;
     }

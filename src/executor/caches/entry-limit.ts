@@ -25,7 +25,7 @@ const maxScannedKeys = 1_024;
 export class EntryLimit {
   readonly #executor: Dependencies;
   #checkedAt = Number.NEGATIVE_INFINITY;
-  #applied = 0;
+  #checkedIndex = 0;
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
@@ -35,9 +35,9 @@ export class EntryLimit {
   tick(): void {
     const { caches, replica } = this.#executor;
     const { store } = replica;
-    if ((caches.list.length === 0 && this.#applied === 0) || store.loading) return;
-    if (this.#applied === store.applied || replica.now() - this.#checkedAt < checkMs) return;
-    [this.#checkedAt, this.#applied] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
+    if ((caches.list.length === 0 && this.#checkedIndex === 0) || store.loading) return;
+    if (this.#checkedIndex === store.applied || replica.now() - this.#checkedAt < checkMs) return;
+    [this.#checkedAt, this.#checkedIndex] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
     store.limitEntries?.(Math.max(this.#availableBytes() / maxExpansion, minEntryBytes));
   }
 

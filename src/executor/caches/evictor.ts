@@ -94,7 +94,7 @@ export class Evictor {
   readonly #executor: Dependencies;
   readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
   /** The applied index at which the next four fields were measured. */
-  #measuredAt = -1;
+  #measuredIndex = -1;
   #usedBytes = 0;
   #levels = levelsOf(0);
   /** Added to resident bytes to make them comparable with the logical limit. */
@@ -134,7 +134,7 @@ export class Evictor {
   /** Updates the memory usage and the levels. Returns false if there is no memory limit. */
   #measure(): boolean {
     const { replica, caches } = this.#executor;
-    if (this.#measuredAt !== replica.store.applied || this.#lowering?.targetLimit !== caches.nextLimit) {
+    if (this.#measuredIndex !== replica.store.applied || this.#lowering?.targetLimit !== caches.nextLimit) {
       const { applied, logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();
       const { nextLimit } = caches;
       if (this.#lowering?.targetLimit !== nextLimit) {
@@ -145,7 +145,7 @@ export class Evictor {
       const allowedBytes = Math.min(this.#lowering?.allowedBytes ?? limitBytes, limitBytes);
       this.#levels = { ...levelsOf(allowedBytes, residentLimitBytes), mark, target };
       this.#residentOffset = (nextLimit ?? limitBytes) - (residentLimitBytes || Number.POSITIVE_INFINITY);
-      [this.#measuredAt, this.#usedBytes] = [applied, this.#effectiveBytes(logicalBytes, residentBytes)];
+      [this.#measuredIndex, this.#usedBytes] = [applied, this.#effectiveBytes(logicalBytes, residentBytes)];
       this.#isResidentNearer = this.#usedBytes > logicalBytes;
     }
     return this.#levels.limit > 0;
@@ -159,7 +159,7 @@ export class Evictor {
   settleLimit(): void {
     const { replica, caches, reservations } = this.#executor;
     if (!replica.raft?.acceptsProposals || replica.snapshots.loading)
-      [this.#lowering, this.#measuredAt] = [undefined, -1];
+      [this.#lowering, this.#measuredIndex] = [undefined, -1];
     else if (caches.nextLimit && this.#measure() && this.#lowering) {
       const { targetLimit, allowedBytes } = this.#lowering;
       const isStuck = !this.isActive || (this.#round?.isExhausted && !reservations.keys);
@@ -200,7 +200,7 @@ export class Evictor {
    */
   beginRound(logTime: number, maxBytes: number) {
     const { replica } = this.#executor;
-    assert(this.#measuredAt === replica.raft!.lastIndex, 'evictor: victims are chosen on an old state');
+    assert(this.#measuredIndex === replica.raft!.lastIndex, 'evictor: victims are chosen on an old state');
     if (!this.#scan?.resume()) this.#scan = undefined;
     const round = { evictedBytes: 0, trashBytes: trashBytesIn(replica.store), addedBytes: 0, isExhausted: false };
     this.#round = round;

@@ -20,7 +20,7 @@ export class EvictionHeadroom {
   readonly #executor: Dependencies;
   #scan: EvictableScan | undefined;
   /** The applied index at which the last scan began. */
-  #scannedAt = 0;
+  #scannedIndex = 0;
   #isTooSmall = false;
 
   constructor(executor: Dependencies) {
@@ -34,8 +34,9 @@ export class EvictionHeadroom {
   tick(): void {
     const { caches, replica } = this.#executor;
     const { store } = replica;
-    if (caches.list.length === 0 || store.loading || (!this.#scan && this.#scannedAt === store.applied)) return;
-    if (!this.#scan?.resume()) [this.#scan, this.#scannedAt] = [new EvictableScan(store, caches.ranges), store.applied];
+    if (caches.list.length === 0 || store.loading || (!this.#scan && this.#scannedIndex === store.applied)) return;
+    if (!this.#scan?.resume())
+      [this.#scan, this.#scannedIndex] = [new EvictableScan(store, caches.ranges), store.applied];
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = store.stats();
     const isEnough = this.#scan.hasAtLeast(
       surplus(logicalBytes, limitBytes),

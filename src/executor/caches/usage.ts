@@ -51,9 +51,9 @@ export class Usage {
   add(hashes: Iterable<number>, now: number, limitBytes: number): void {
     this.#grow(limitBytes);
     for (const hash of hashes) {
-      const known = this.#find(hash);
-      const at = known < 0 ? this.#slotToReplace(hash, now) : known;
-      this.#slots[at] = (hash << 3) | (known < 0 ? 1 : Math.min(this.#readsAt(at) + 1, maxReads));
+      const existingSlot = this.#find(hash);
+      const at = existingSlot < 0 ? this.#slotToReplace(hash, now) : existingSlot;
+      this.#slots[at] = (hash << 3) | (existingSlot < 0 ? 1 : Math.min(this.#readsAt(at) + 1, maxReads));
       this.#slots[at + 1] = now;
     }
   }

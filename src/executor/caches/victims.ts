@@ -52,25 +52,25 @@ export interface Demand {
 export function victims(executor: Dependencies, logTime: number, demand: Demand): Victim[] {
   const { replica, hits, reservations } = executor;
   const now = replica.store.stats().revision;
-  const reserved = reservations.keys;
-  const chosen = new Map<string, Victim>();
+  const reservedKeys = reservations.keys;
+  const chosenVictims = new Map<string, Victim>();
   let bytes = 0;
-  const isEnough = (): boolean => bytes >= demand.bytes || chosen.size >= demand.maxKeys;
+  const isEnough = (): boolean => bytes >= demand.bytes || chosenVictims.size >= demand.maxKeys;
   while (!isEnough()) {
-    const sample = sampleOf(executor, logTime, chosen);
-    const free = reserved ? sample.filter(({ key }) => !reserved.hasKey(key)) : sample;
+    const sample = sampleOf(executor, logTime, chosenVictims);
+    const free = reservedKeys ? sample.filter(({ key }) => !reservedKeys.hasKey(key)) : sample;
     const candidates = free.length === 0 && demand.isUrgent ? sample : free;
     if (candidates.length === 0) break;
     const idleness = candidates.map(({ key, revision }) => hits.usage.idleness(key, revision, now));
-    for (const at of highest(idleness, Math.ceil(candidates.length / selectivity))) {
+    for (const at of indexesOfHighest(idleness, Math.ceil(candidates.length / selectivity))) {
       const { key } = candidates[at]!;
-      if (isEnough() || chosen.has(key)) continue;
+      if (isEnough() || chosenVictims.has(key)) continue;
       const victim = victimOf(key, idleness[at]!, replica.store.read(key, logTime));
-      chosen.set(key, victim);
+      chosenVictims.set(key, victim);
       bytes += victim.bytes;
     }
   }
-  return [...chosen.values()].sort((a, b) => b.idleness - a.idleness);
+  return [...chosenVictims.values()].sort((a, b) => b.idleness - a.idleness);
 }
 
 function victimOf(key: string, idleness: number, found: LiveRecord | undefined): Victim {
@@ -81,7 +81,7 @@ function victimOf(key: string, idleness: number, found: LiveRecord | undefined):
 }
 
 /** The positions of the `count` highest numbers, from the highest. */
-function highest(numbers: readonly number[], count: number): number[] {
+function indexesOfHighest(numbers: readonly number[], count: number): number[] {
   const positions: number[] = [];
   // Insertion sort: most numbers are below the last one, and cost one comparison.
   for (let at = 0; at < numbers.length; at++) {
@@ -97,14 +97,14 @@ function highest(numbers: readonly number[], count: number): number[] {
 function sampleOf(
   { replica, caches }: Dependencies,
   logTime: number,
-  chosen: ReadonlyMap<string, Victim>,
+  chosenVictims: ReadonlyMap<string, Victim>,
 ): SampledKey[] {
   const { store, env } = replica;
-  const drawn = store.sampleKeys(caches.ranges, sampleSize, logTime, () => env.random.float());
-  const sample = drawn.filter(({ key }) => !isLockKey(key) && !chosen.has(key));
+  const sampledKeys = store.sampleKeys(caches.ranges, sampleSize, logTime, () => env.random.float());
+  const sample = sampledKeys.filter(({ key }) => !isLockKey(key) && !chosenVictims.has(key));
   if (sample.length > 0) return sample;
   for (const key of evictableKeys(store, caches.ranges)) {
-    const revision = chosen.has(key) ? 0 : store.revisionOf(key, logTime);
+    const revision = chosenVictims.has(key) ? 0 : store.revisionOf(key, logTime);
     if (revision !== 0 && sample.push({ key, revision }) === sampleSize) break;
   }
   return sample;

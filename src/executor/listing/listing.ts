@@ -48,12 +48,12 @@ type Listing = (
   database?: number,
 ) => Promise<Reply | undefined>;
 
-function listing(list: (args: readonly string[], tools: ListingContext) => Promise<Reply | undefined>): Listing {
+function listing(list: (args: readonly string[], context: ListingContext) => Promise<Reply | undefined>): Listing {
   return async (args, executor, permissions, timed, database = 0) => {
     await executor.reading.behindBarrier(() => {}, false);
-    const began = executor.replica.now();
+    const startedAt = executor.replica.now();
     const reply = await list(args, { executor, permissions, database });
-    if (reply !== undefined) timed?.(Math.round(1_000 * (executor.replica.now() - began)));
+    if (reply !== undefined) timed?.(Math.round(1_000 * (executor.replica.now() - startedAt)));
     return reply;
   };
 }
@@ -87,10 +87,10 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
   const readSome = (): Page | undefined => {
     const isMapped = executor.limits.databases !== 'off';
     while (keys.length < limit && bytes < targetPageBytes) {
-      const wanted = Math.min(keysAtOnce, limit - keys.length);
+      const wantedKeys = Math.min(keysAtOnce, limit - keys.length);
       let isPaused = false;
       const [start, end] = isMapped ? storedRange(database, from, to) : [from, to];
-      const some = store.keys(start, end, wanted, store.logTime, (next) => {
+      const some = store.keys(start, end, wantedKeys, store.logTime, (next) => {
         from = isMapped ? clientKey(next) : next;
         isPaused = true;
         return true;
@@ -98,7 +98,7 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
       for (const key of some) bytes += key.length;
       keys.push(...(isMapped ? some.map(clientKey) : some));
       if (isPaused) return undefined;
-      if (some.length < wanted) return { keys, isLast: true };
+      if (some.length < wantedKeys) return { keys, isLast: true };
       from = `${keys.at(-1)}\0`;
     }
     return { keys, isLast: false };
@@ -110,9 +110,9 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
 }
 
 /** All keys of a range, page by page. */
-async function* allKeys(tools: ListingContext, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
+async function* allKeys(context: ListingContext, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
   for (let from = start; ; ) {
-    const page = await nextKeys(tools, [from, end], pageKeys);
+    const page = await nextKeys(context, [from, end], pageKeys);
     yield page.keys;
     if (page.isLast) return;
     from = `${page.keys.at(-1)}\0`;
@@ -120,17 +120,17 @@ async function* allKeys(tools: ListingContext, [start, end]: KeyRange): AsyncGen
 }
 
 /** All keys with a prefix that the client may read, page by page. */
-async function* visibleKeys(tools: ListingContext, prefix: string): AsyncGenerator<readonly string[]> {
-  for (const part of visibleRanges(scopeOf(tools.permissions), prefix)) yield* allKeys(tools, part);
+async function* visibleKeys(context: ListingContext, prefix: string): AsyncGenerator<readonly string[]> {
+  for (const part of visibleRanges(scopeOf(context.permissions), prefix)) yield* allKeys(context, part);
 }
 
-async function keys([, pattern]: readonly string[], tools: ListingContext): Promise<Reply | undefined> {
-  const glob = compileGlob(pattern!, tools.executor.matcher);
+async function keys([, pattern]: readonly string[], context: ListingContext): Promise<Reply | undefined> {
+  const glob = compileGlob(pattern!, context.executor.matcher);
   if (glob instanceof Failure) return glob;
   const found: string[] = [];
   let bytes = 0;
-  for await (const page of visibleKeys(tools, glob.prefix)) {
-    for (const key of await tools.executor.matcher.matchingNames(glob, page)) {
+  for await (const page of visibleKeys(context, glob.prefix)) {
+    for (const key of await context.executor.matcher.matchingNames(glob, page)) {
       bytes += key.length;
       found.push(key);
     }
@@ -140,9 +140,9 @@ async function keys([, pattern]: readonly string[], tools: ListingContext): Prom
 }
 
 /** DBSIZE for a client that may read only some keys. The kernel answers DBSIZE for unrestricted clients. */
-async function dbsize(_: readonly string[], tools: ListingContext): Promise<Reply> {
+async function dbsize(_: readonly string[], context: ListingContext): Promise<Reply> {
   let count = 0;
-  for await (const page of visibleKeys(tools, '')) count += page.length;
+  for await (const page of visibleKeys(context, '')) count += page.length;
   return count;
 }
 
@@ -157,12 +157,12 @@ function drawKey({ executor, database }: ListingContext): string | undefined {
 }
 
 /** Implements RANDOMKEY. A client that may not read all keys gets one of its first thousand readable keys. */
-async function randomKey(_: readonly string[], tools: ListingContext): Promise<Reply> {
-  const { reading } = tools.executor;
-  const { env } = tools.executor.replica;
-  const key = tools.permissions === 'all' ? await reading.again(() => drawKey(tools)) : undefined;
+async function randomKey(_: readonly string[], context: ListingContext): Promise<Reply> {
+  const { reading } = context.executor;
+  const { env } = context.executor.replica;
+  const key = context.permissions === 'all' ? await reading.again(() => drawKey(context)) : undefined;
   if (key !== undefined) return key;
-  for await (const page of visibleKeys(tools, ''))
+  for await (const page of visibleKeys(context, ''))
     if (page.length > 0) return page[Math.floor(env.random.float() * page.length)]!;
   return null;
 }
@@ -170,12 +170,12 @@ async function randomKey(_: readonly string[], tools: ListingContext): Promise<R
 // SCAN
 
 /** Up to `count` keys from these ranges. */
-async function pageOf(tools: ListingContext, parts: readonly KeyRange[], count: number): Promise<Page> {
+async function pageOf(context: ListingContext, parts: readonly KeyRange[], count: number): Promise<Page> {
   let keys: readonly string[] = [];
   let bytes = 0;
   for (const part of parts) {
     if (bytes > maxPageBytes) return { keys, isLast: false };
-    const page = await nextKeys(tools, part, count - keys.length);
+    const page = await nextKeys(context, part, count - keys.length);
     keys = keys.concat(page.keys);
     if (!page.isLast) return { keys, isLast: false };
     for (const key of page.keys) bytes += key.length;
@@ -189,22 +189,22 @@ function filterByType(
   name: string,
 ): Promise<string[]> {
   const { store } = executor.replica;
-  const stored = (key: string) => (executor.limits.databases === 'off' ? key : storedKey(database, key));
+  const toStoredKey = (key: string) => (executor.limits.databases === 'off' ? key : storedKey(database, key));
   return executor.reading.again(() =>
-    keys.filter((key) => typeName(store.typeOf(stored(key), store.logTime)) === name),
+    keys.filter((key) => typeName(store.typeOf(toStoredKey(key), store.logTime)) === name),
   );
 }
 
-async function scan(args: readonly string[], tools: ListingContext): Promise<Reply> {
-  const what = parseScanArgs(args, tools.executor.matcher);
+async function scan(args: readonly string[], context: ListingContext): Promise<Reply> {
+  const what = parseScanArgs(args, context.executor.matcher);
   if (what instanceof Failure) return what;
   const { cursor, count, glob, type } = what;
-  const scope = scopeName(tools.permissions, tools.database);
-  const after = cursor === undefined ? undefined : await tools.executor.cursors.find(scope, cursor);
+  const scope = scopeName(context.permissions, context.database);
+  const after = cursor === undefined ? undefined : await context.executor.cursors.find(scope, cursor);
   const from = after === undefined ? '' : `${after}\0`;
-  const page = await pageOf(tools, visibleRanges(scopeOf(tools.permissions), glob.prefix, from), count);
-  const names = await tools.executor.matcher.matchingNames(glob, page.keys);
-  const found = type === undefined ? names : await filterByType(tools, names, type);
-  const { cursors, replica } = tools.executor;
+  const page = await pageOf(context, visibleRanges(scopeOf(context.permissions), glob.prefix, from), count);
+  const names = await context.executor.matcher.matchingNames(glob, page.keys);
+  const found = type === undefined ? names : await filterByType(context, names, type);
+  const { cursors, replica } = context.executor;
   return [page.isLast ? '0' : cursors.add(scope, page.keys.at(-1)!, replica.env.random), found];
 }

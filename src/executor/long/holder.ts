@@ -13,7 +13,7 @@ import { refusedFor } from '../errors.js';
 import { pause } from '../pause.js';
 import type { Piece } from './commit.js';
 import type { Footprint } from './footprint.js';
-import { type Reservations, refused, renewMs, sleep } from './reservations.js';
+import { type Reservations, refusedCode, renewMs, sleep } from './reservations.js';
 
 interface Dependencies {
   readonly replica: ReplicaApi;
@@ -37,7 +37,7 @@ export class ReservationHolder {
   readonly footprints = new Set<Footprint>();
   /** The log time at which the leader will pause its clock (0 if none), and the local time when that will happen. */
   heldTime = 0;
-  #heldFrom = 0;
+  #heldTimeReachedAt = 0;
   readonly #replica: ReplicaApi;
   readonly #reservations: Reservations;
   readonly #trace: Trace;
@@ -66,7 +66,7 @@ export class ReservationHolder {
       if (replica.now() - answeredAt > replica.options.requestTimeoutMs) throw refusedFor('no-leader');
       [this.#leader, this.#term] = [replica.consensus.leader, replica.raft?.term ?? 0];
       answer = await this.#ask(this.#leader, 'take');
-      if (answer === refused) await sleep(replica, retryMs);
+      if (answer === refusedCode) await sleep(replica, retryMs);
       else answeredAt = replica.now();
     }
     this.#renewalTimer = replica.env.timers.every(renewMs, () => this.#broadcast('keep'));
@@ -76,12 +76,12 @@ export class ReservationHolder {
   async add(footprint: Footprint): Promise<boolean> {
     if (this.footprints.has(footprint)) return !this.isLost;
     const replica = this.#replica;
-    const began = replica.now();
+    const startedAt = replica.now();
     let index = await this.#send(this.#leader, footprint);
     if (!this.#checkAnswer(index)) return false;
     this.footprints.add(footprint);
     this.#trace.onReserved(footprint.hashes.length);
-    const timeoutMs = 2 * (replica.now() - began) + followerTimeoutMs;
+    const timeoutMs = 2 * (replica.now() - startedAt) + followerTimeoutMs;
     let pending = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
       pending++;
@@ -104,19 +104,19 @@ export class ReservationHolder {
       const part = textOf(hashes.subarray(first, first + hashesInPart));
       const bounds = isLast ? args : [];
       const answer = await this.#ask(member, 'keys', `${seed}`, `${hashes.length}`, `${first}`, part, ...bounds);
-      if (isLast || answer === refused) return answer;
+      if (isLast || answer === refusedCode) return answer;
     }
   }
 
   /** Asks the leader to pause the log time `leadMs` from now. */
   async holdTime(leadMs: number): Promise<void> {
     const logTime = await this.#ask(this.#leader, 'time', `${leadMs}`);
-    if (this.#checkAnswer(logTime)) [this.heldTime, this.#heldFrom] = [logTime, this.#replica.now() + leadMs];
+    if (this.#checkAnswer(logTime)) [this.heldTime, this.#heldTimeReachedAt] = [logTime, this.#replica.now() + leadMs];
   }
 
   /** Waits until the leader's log time has probably reached `heldTime`. */
   async reachTime(): Promise<void> {
-    const left = () => this.#heldFrom - this.#replica.now();
+    const left = () => this.#heldTimeReachedAt - this.#replica.now();
     while (left() > 0 && !this.isLost && !this.#reservations.isStopped)
       await sleep(this.#replica, Math.min(left() + 1, renewMs));
   }
@@ -150,7 +150,7 @@ export class ReservationHolder {
   }
 
   #checkAnswer(answer: number): boolean {
-    this.#isRefused ||= answer === refused;
+    this.#isRefused ||= answer === refusedCode;
     return !this.#isRefused;
   }
 
@@ -161,12 +161,12 @@ export class ReservationHolder {
   ): Promise<number> {
     const replica = this.#replica;
     const commandArgs = [verb, this.id, this.#term, ...args].map(String) as ArgsOf<'reserve'>;
-    if (replica.isStopped) return refused;
+    if (replica.isStopped) return refusedCode;
     if (member === replica.id) {
       await pause(replica);
       return this.#reservations.answer(commandArgs);
     }
     const answer = await replica.peers.askOne(member, ['reserve', ...commandArgs]);
-    return typeof answer === 'number' ? answer : refused;
+    return typeof answer === 'number' ? answer : refusedCode;
   }
 }

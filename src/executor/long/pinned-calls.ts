@@ -9,7 +9,7 @@ import type { Client } from '../client.js';
 import type { InternalErrors } from '../internal-errors.js';
 import type { ClusterCursors } from '../listing/cluster-cursors.js';
 import type { Attempt, AttemptResult } from './attempt.js';
-import type { AttemptInput, Output, Pinned } from './task.js';
+import type { AttemptInput, Output, PinnedInput } from './task.js';
 import { outOfMemory, type Worker } from './worker-pool.js';
 
 interface Dependencies {
@@ -19,15 +19,15 @@ interface Dependencies {
 }
 
 /** The store dropped the pinned state during the call, so the output is invalid. */
-const lost = { kind: 'lost' } as const;
+const pinLost = { kind: 'lost' } as const;
 
-/** Calls the thread on a pinned state. Without `order`, the thread rechecks the reads of its last attempt. */
+/** Calls the thread on a pinned state. Without `attemptInput`, the thread rechecks the reads of its last attempt. */
 export async function callPinned(
   { replica }: Dependencies,
   worker: Worker,
   logTime: number,
-  order?: Omit<AttemptInput, keyof Pinned>,
-): Promise<Output | typeof lost> {
+  attemptInput?: Omit<AttemptInput, keyof PinnedInput>,
+): Promise<Output | typeof pinLost> {
   // The cast is safe: only the Wasm kernel passes requests to the executor.
   const store = replica.store as WasmStore;
   worker.slot ||= store.newReaderSlot();
@@ -35,8 +35,8 @@ export async function callPinned(
   const count = store.count(logTime);
   const pin = store.pin(logTime);
   try {
-    const output = await worker.call({ ...order, state: pin.state, slot: worker.slot, count });
-    return pin.release() ? output : lost;
+    const output = await worker.call({ ...attemptInput, state: pin.state, slot: worker.slot, count });
+    return pin.release() ? output : pinLost;
   } finally {
     pin.release();
   }
@@ -47,7 +47,7 @@ export async function attemptOnThread(
   worker: Worker,
   { protocol, version, isRaw }: Client,
   attempt: Attempt,
-): Promise<AttemptResult | typeof lost> {
+): Promise<AttemptResult | typeof pinLost> {
   const { answers = new Map<string, Reply>(), ...request } = attempt.request;
   const output = await callPinned(executor, worker, attempt.logTime, {
     attempt: { ...attempt, request },

@@ -32,7 +32,7 @@ import { anyKey, KeySet, type Range } from './footprint.js';
 import { Upload } from './upload.js';
 
 /** The answer to a holder whose reservation this member does not have. */
-export const refused = -1;
+export const refusedCode = -1;
 /** A holder repeats `take` and `keep` at this interval. */
 export const renewMs = 500;
 const renewalTimeoutMs = 6 * renewMs;
@@ -69,10 +69,10 @@ interface Reservation extends Claim {
 export class Reservations {
   readonly #replica: ReplicaApi;
   #current: Reservation | undefined;
-  #waiting: (() => void)[] = [];
+  #endWaiters: (() => void)[] = [];
   /** On the leader: the requests that wait for a reservation. */
   #queue: Claim[] = [];
-  #pause: Timer | undefined;
+  #pauseTimer: Timer | undefined;
   #isStopped = false;
 
   constructor(replica: ReplicaApi) {
@@ -97,7 +97,7 @@ export class Reservations {
   /** Resolves when a request that a round has returned may be sent again. Rejects with a Failure. */
   async waitForEnd(): Promise<void> {
     if (this.#isStopped) throw refusedFor('stopping');
-    if (this.#current) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (this.#current) await new Promise<void>((resolve) => this.#endWaiters.push(resolve));
     else await sleep(this.#replica, retryMs);
   }
 
@@ -139,7 +139,7 @@ export class Reservations {
   stop(): void {
     this.#isStopped = true;
     this.end();
-    this.#pause?.cancel();
+    this.#pauseTimer?.cancel();
     for (const { granted } of this.#queue.splice(0)) granted?.();
   }
 
@@ -150,12 +150,12 @@ export class Reservations {
     this.#current = undefined;
     store.holdWrites?.(undefined);
     consensus.logTime.holdAt(current.term, Number.POSITIVE_INFINITY);
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    for (const resolve of this.#endWaiters.splice(0)) resolve();
     wake();
     const pauseMs = Math.min(Math.max((this.#replica.now() - current.since) / 2, minPauseMs), maxPauseMs);
-    this.#pause?.cancel();
-    this.#pause = env.timers.after(pauseMs, () => {
-      this.#pause = undefined;
+    this.#pauseTimer?.cancel();
+    this.#pauseTimer = env.timers.after(pauseMs, () => {
+      this.#pauseTimer = undefined;
       guard(() => this.#grantNext());
     });
   }
@@ -170,13 +170,13 @@ export class Reservations {
     const [verb, idText, termText] = request;
     const [id, term] = [Number(idText), Number(termText)];
     this.tick();
-    if (this.#isStopped || term !== this.#replica.raft?.term) return refused;
-    if (verb === 'take') return this.#isLeader ? this.#take(id) : refused;
+    if (this.#isStopped || term !== this.#replica.raft?.term) return refusedCode;
+    if (verb === 'take') return this.#isLeader ? this.#take(id) : refusedCode;
     if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);
     // A follower can start the reservation here, because the leader always accepts a footprint first.
     if (verb === 'keys' && !this.#isLeader && this.#current?.id !== id) this.#begin(id);
     const current = this.#current;
-    if (current?.id !== id) return refused;
+    if (current?.id !== id) return refusedCode;
     current.renewedAt = this.#replica.now();
     if (this.#isLeader) this.#replica.options.observer?.reserved?.(verb);
     if (request[0] === 'keys') return this.#addKeys(current, verbArgs(request));
@@ -212,7 +212,7 @@ export class Reservations {
   }
 
   #grantNext(): void {
-    const next = this.#current || this.#pause || !this.#isLeader ? undefined : this.#queue.shift();
+    const next = this.#current || this.#pauseTimer || !this.#isLeader ? undefined : this.#queue.shift();
     if (!next) return;
     this.#begin(next.id);
     next.granted?.();
@@ -228,7 +228,7 @@ export class Reservations {
     if (first === '0') current.incomingHashes = new Float64Array(Number(count));
     const hashes = current.incomingHashes;
     const end = 8 * Number(first) + part.length;
-    if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refused;
+    if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refusedCode;
     part.copy(new Uint8Array(hashes.buffer), end - part.length);
     if (end < hashes.byteLength) return 0;
     const patterns = bounds.length % 2 === 1 ? (JSON.parse(bounds.at(-1)!) as string[]) : [];
@@ -255,7 +255,7 @@ export class Reservations {
   #holdTime(leadMs: number): number {
     const { consensus } = this.#replica;
     const leading = consensus.leading();
-    if (!leading) return refused;
+    if (!leading) return refusedCode;
     consensus.logTime.holdAt(leading.term, leading.logTime + leadMs);
     return leading.logTime + leadMs;
   }
@@ -265,7 +265,7 @@ export class Reservations {
     const { store, consensus } = this.#replica;
     if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));
     const record = Buffer.from(text, 'latin1');
-    if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refused;
+    if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refusedCode;
     current.upload.add({ record, ttls });
     return 0;
   }

@@ -224,9 +224,9 @@ export class StreamedReads {
     const { replica, reading, server } = this.#executor;
     const { connections } = server;
     const turn = (now: ExecutionContext): boolean => {
-      const began = replica.now();
+      const startedAt = replica.now();
       const goesOn = !connections.isGone(client) && stream.turn(now);
-      stream.cost.micros += Math.round(1_000 * (replica.now() - began));
+      stream.cost.micros += Math.round(1_000 * (replica.now() - startedAt));
       return goesOn;
     };
     let lagMs = 0;

@@ -19,7 +19,7 @@ export class Upload {
   readonly #runTime: number;
   readonly #entries: { readonly record: Uint8Array; payloadCrc: number }[] = [];
   /** The entries whose TTLs have not started yet. They have no checksum. */
-  readonly #pending: { readonly number: number; readonly ttls: string }[] = [];
+  readonly #entriesAwaitingTtls: { readonly number: number; readonly ttls: string }[] = [];
   #startTime: number | undefined;
 
   constructor(crc32c: Store['crc32c'], runTime: number) {
@@ -33,18 +33,18 @@ export class Upload {
 
   add({ record, ttls }: Piece): void {
     const number = this.#entries.push({ record, payloadCrc: 0 }) - 1;
-    if (ttls.includes('1')) this.#pending.push({ number, ttls });
+    if (ttls.includes('1')) this.#entriesAwaitingTtls.push({ number, ttls });
     else this.#seal(number);
   }
 
   /** Returns the entries for a round at `logTime`, or undefined if preparing them needs another round. */
   entriesAt(logTime: number): readonly Proposal[] | undefined {
     this.#startTime ??= logTime;
-    for (const { number, ttls } of this.#pending.splice(0, piecesInRound)) {
+    for (const { number, ttls } of this.#entriesAwaitingTtls.splice(0, piecesInRound)) {
       delayTtls(readRound(this.#entries[number]!.record)!.effects, ttls, this.#startTime - this.#runTime);
       this.#seal(number);
     }
-    return this.#pending.length === 0 ? this.#entries : undefined;
+    return this.#entriesAwaitingTtls.length === 0 ? this.#entries : undefined;
   }
 
   #seal(number: number): void {

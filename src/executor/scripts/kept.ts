@@ -22,7 +22,7 @@ interface Scripts {
   readonly scripts: readonly string[];
 }
 
-const none: Scripts = { number: 0, first: 0, scripts: [] };
+const emptyRecord: Scripts = { number: 0, first: 0, scripts: [] };
 
 interface ParsedRecord {
   readonly value: Uint8Array;
@@ -49,16 +49,16 @@ export class KeptScripts {
     this.#sources = new Map(current.flatMap((found) => [...found!.sources]));
   }
 
-  get #newest(): Scripts {
+  get #newestRecord(): Scripts {
     return this.#records.reduce(
       (newest, found) => (found && found.content.number >= newest.number ? found.content : newest),
-      none,
+      emptyRecord,
     );
   }
 
   /** The number of the first valid record. It changes with each SCRIPT FLUSH. */
   get first(): number {
-    return this.#newest.first;
+    return this.#newestRecord.first;
   }
 
   source(digest: string): string | undefined {
@@ -67,7 +67,7 @@ export class KeptScripts {
 
   /** Returns the record to write in order to add a script, or undefined if the script is too long for a record. */
   with(source: string): ScriptRecord | undefined {
-    const { number, first, scripts } = this.#newest;
+    const { number, first, scripts } = this.#newestRecord;
     return (
       recordOf({ number, first, scripts: [...scripts, source] }) ??
       recordOf({ number: number + 1, first, scripts: [source] })
@@ -76,7 +76,7 @@ export class KeptScripts {
 
   /** Returns the record to write for SCRIPT FLUSH, which invalidates all stored scripts. */
   without(): ScriptRecord {
-    const number = this.#newest.number + 1;
+    const number = this.#newestRecord.number + 1;
     return recordOf({ number, first: number, scripts: [] })!;
   }
 }

@@ -25,7 +25,7 @@ interface Dependencies {
 
 const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
 
-const maxShared = 10_000;
+const maxSharedDigests = 10_000;
 
 export class Scripts {
   readonly #executor: Dependencies;
@@ -56,7 +56,7 @@ export class Scripts {
     this.#kept.read((key) => store.system(key));
     if (store.applied >= index) this.#cachedAtIndex = index;
     // A SCRIPT FLUSH has run on some node.
-    if (this.#kept.first !== first) this.#forgetSent();
+    if (this.#kept.first !== first) this.#clearLocalSources();
   }
 
   /** Remembers a source on this node alone. */
@@ -71,10 +71,10 @@ export class Scripts {
   /** Looks up a script by lower-case digest. A locally cached source is checked first, as it may not compile. */
   source(digest: string): string | undefined {
     const kept = this.kept.source(digest);
-    const sent = kept === undefined ? this.#localSources.get(digest) : undefined;
-    if (sent === undefined || this.#sharedDigests.has(digest)) return kept ?? sent;
-    const problem = compileError(sent, shortBudget(this.#executor.replica.workClock));
-    return problem === undefined || problem === overrun ? sent : undefined;
+    const localSource = kept === undefined ? this.#localSources.get(digest) : undefined;
+    if (localSource === undefined || this.#sharedDigests.has(digest)) return kept ?? localSource;
+    const problem = compileError(localSource, shortBudget(this.#executor.replica.workClock));
+    return problem === undefined || problem === overrun ? localSource : undefined;
   }
 
   /** Waits until this node has applied all scripts that have been replicated so far. Rejects with a Failure. */
@@ -82,7 +82,7 @@ export class Scripts {
     return this.#executor.reading.behindBarrier(() => {}, false);
   }
 
-  #forgetSent(): void {
+  #clearLocalSources(): void {
     this.#localSources.clear();
     this.#sharedDigests.clear();
     this.#lastSource = undefined;
@@ -91,7 +91,7 @@ export class Scripts {
   /** Replicates a script that a client runs by digest, because the client will do so on other nodes too. */
   share(digest: string, source: string): void {
     if (this.#sharedDigests.has(digest)) return;
-    if (this.#sharedDigests.size >= maxShared) this.#sharedDigests.clear();
+    if (this.#sharedDigests.size >= maxSharedDigests) this.#sharedDigests.clear();
     this.#sharedDigests.add(digest);
     this.keep(source).catch((error) => {
       this.#executor.internalErrors.ignoreFailure(error);
@@ -108,7 +108,7 @@ export class Scripts {
     if (again) throw notKept;
     if (index > 0) await this.#executor.replica.users.waitUntilApplied(index);
     // Fall back to a local change. The leader rejects oversized scripts, and all changes while a member is outdated.
-    else if (source === undefined) this.#forgetSent();
+    else if (source === undefined) this.#clearLocalSources();
     else this.add(source);
   }
 }

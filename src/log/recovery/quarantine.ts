@@ -6,7 +6,7 @@
 import { type Disk, DiskError } from '../../env/env.js';
 import { join } from '../files.js';
 
-const QUARANTINED = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;
+const QUARANTINE_NAME_PATTERN = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
 /**
@@ -40,10 +40,10 @@ function sizeOfAll(disk: Disk, path: string): number {
 /** A sentence for disk-full messages that lists the quarantined files; empty if there are none. */
 export function describeKeptFiles(disk: Disk, directory: string): string {
   try {
-    const found = disk.list(directory).filter((name) => QUARANTINED.test(name));
-    if (found.length === 0) return '';
-    const each = found.map((name) => `${name} (${readableSize(sizeOfAll(disk, join(directory, name)))})`);
-    const what = `the quarantined files in ${directory}: ${each.join(', ')}`;
+    const names = disk.list(directory).filter((name) => QUARANTINE_NAME_PATTERN.test(name));
+    if (names.length === 0) return '';
+    const descriptions = names.map((name) => `${name} (${readableSize(sizeOfAll(disk, join(directory, name)))})`);
+    const what = `the quarantined files in ${directory}: ${descriptions.join(', ')}`;
     return `. No node reads ${what}. Inspect them, then move them to another disk or delete them`;
   } catch (error) {
     if (error instanceof DiskError) return '';

@@ -133,10 +133,10 @@ interface SegmentListing {
   /** Segments of the log: the newest ones of its generation, in order and without a gap. */
   readonly log: readonly SegmentId[];
   /** The older segments of that generation, in order. */
-  readonly below: readonly SegmentId[];
+  readonly olderSegments: readonly SegmentId[];
   readonly obsoletePaths: string[];
   /** Segments of higher generations. */
-  readonly higher: readonly SegmentId[];
+  readonly laterGenerations: readonly SegmentId[];
 }
 
 function listSegments({ disk, directory, identity, generation, stop }: ScanOptions): SegmentListing {
@@ -149,14 +149,14 @@ function listSegments({ disk, directory, identity, generation, stop }: ScanOptio
     else if (parsed) places.push({ identity, ...parsed });
   }
   const end = stop ? stop.segment + (stop.offset > 0 ? 1 : 0) : Number.POSITIVE_INFINITY;
-  const own = places
+  const ownSegments = places
     .filter((place) => place.generation === generation && place.segment < end)
     .sort((a, b) => a.segment - b.segment);
-  let from = Math.max(0, own.length - 1);
-  while (from > 0 && own[from - 1]!.segment === own[from]!.segment - 1) from--;
-  obsoletePaths.push(...own.slice(0, from).map(({ segment }) => path(segment)));
-  const higher = stop ? [] : places.filter((place) => place.generation > generation);
-  return { log: own.slice(from), below: own.slice(0, from), obsoletePaths, higher };
+  let from = Math.max(0, ownSegments.length - 1);
+  while (from > 0 && ownSegments[from - 1]!.segment === ownSegments[from]!.segment - 1) from--;
+  obsoletePaths.push(...ownSegments.slice(0, from).map(({ segment }) => path(segment)));
+  const laterGenerations = stop ? [] : places.filter((place) => place.generation > generation);
+  return { log: ownSegments.slice(from), olderSegments: ownSegments.slice(0, from), obsoletePaths, laterGenerations };
 }
 
 /** The segment that the scan is reading. */
@@ -171,7 +171,7 @@ export class Scan {
   /** Number of the next batch; 0 if it is not known yet. */
   #nextBatch = 1;
   #end: LogEnd | undefined;
-  #torn: string | undefined;
+  #tornBatch: string | undefined;
   /** The scan has found the torn last batch, so no valid header may follow. */
   #foundTorn = false;
   #emptySegments: string[] = [];
@@ -188,8 +188,8 @@ export class Scan {
 
   /** Scans all segments. Throws LogError `corrupt`. */
   run(): ScanResult {
-    const { log, below, obsoletePaths, higher } = listSegments(this.#options);
-    this.#checkStart(log[0], below);
+    const { log, olderSegments, obsoletePaths, laterGenerations } = listSegments(this.#options);
+    this.#checkStart(log[0], olderSegments);
     for (const place of log) {
       this.at = { segment: place.segment, offset: 0 };
       this.#scanSegment(this.#read(place));
@@ -197,7 +197,7 @@ export class Scan {
     }
     this.at = undefined;
     this.#checkSnapshot();
-    for (const place of higher) obsoletePaths.push(this.#checkEmpty(place));
+    for (const place of laterGenerations) obsoletePaths.push(this.#checkEmpty(place));
     return {
       end: this.#end,
       nextBatch: this.#nextBatch,
@@ -205,16 +205,16 @@ export class Scan {
       obsoletePaths,
       rows: this.#rows.slice(0, this.#rows.length - this.#emptySegments.length),
       configs: [...this.#configs].sort((a, b) => a - b),
-      torn: this.#torn,
+      torn: this.#tornBatch,
     };
   }
 
   /** Determines what recovery knows about the start of the log. Throws if the first segment is missing. */
-  #checkStart(first: SegmentId | undefined, below: readonly SegmentId[]): void {
+  #checkStart(first: SegmentId | undefined, olderSegments: readonly SegmentId[]): void {
     const { snapshot, generation, table, directory } = this.#options;
     if (first && first.segment > 1 && (!snapshot || snapshot.begins)) {
       let segment = 1;
-      while (below[segment - 1]?.segment === segment) segment++;
+      while (olderSegments[segment - 1]?.segment === segment) segment++;
       if (segment > 1) this.at = { segment, offset: 0 };
       throw corrupt(join(directory, segmentName(generation, segment)), 0, 'the segment is missing');
     }
@@ -265,11 +265,13 @@ export class Scan {
     return { place, path, file };
   }
 
-  #scanSegment(reading: ScannedSegment): void {
-    const { path, place, file } = reading;
+  #scanSegment(segmentFile: ScannedSegment): void {
+    const { path, place, file } = segmentFile;
     const size = file.length;
     this.#rows.push({ segment: place.segment, path, size, highest: 0, end: SEGMENT_HEADER_BYTES });
-    const end = this.#foundTorn ? this.#checkNoBatchAfter(reading, SEGMENT_HEADER_BYTES) : this.#readBatches(reading);
+    const end = this.#foundTorn
+      ? this.#checkNoBatchAfter(segmentFile, SEGMENT_HEADER_BYTES)
+      : this.#readBatches(segmentFile);
     if (end) {
       this.#end = end;
       this.#emptySegments = [];
@@ -280,25 +282,25 @@ export class Scan {
    * Reads the batches of a segment up to their end, and checks that nothing follows there. Returns undefined if the
    * segment adds nothing to the log.
    */
-  #readBatches(reading: ScannedSegment): LogEnd | undefined {
-    const { place, path, file } = reading;
+  #readBatches(segmentFile: ScannedSegment): LogEnd | undefined {
+    const { place, path, file } = segmentFile;
     let offset = SEGMENT_HEADER_BYTES;
     let last: number | undefined;
     const { stop } = this.#options;
     while (offset + BATCH_HEADER_BYTES <= file.length) {
       if (stop && stop.segment === place.segment && stop.offset <= offset) break;
       this.at = { segment: place.segment, offset };
-      const header = this.#header(reading, offset);
+      const header = this.#header(segmentFile, offset);
       if (!header) {
-        this.#checkNoBatchAfter(reading, offset + SECTOR);
+        this.#checkNoBatchAfter(segmentFile, offset + SECTOR);
         break;
       }
       const end = offset + batchBytes(header.length);
-      if (!verifyBody(reading, header, offset, this.#options.crc32c)) {
-        this.#acceptTorn(reading, offset, end);
+      if (!verifyBody(segmentFile, header, offset, this.#options.crc32c)) {
+        this.#acceptTorn(segmentFile, offset, end);
         break;
       }
-      this.#readRecords(reading, offset, header);
+      this.#readRecords(segmentFile, offset, header);
       this.#nextBatch++;
       last = offset;
       offset = end;
@@ -311,9 +313,9 @@ export class Scan {
   /**
    * Reads the batch header at `offset`. Returns undefined if the sector is unwritten (still holds the fill pattern).
    */
-  #header(reading: ScannedSegment, offset: number): BatchHeader | undefined {
-    const { place, path, file } = reading;
-    const header = readBatchHeader(reading, offset, this.#options.crc32c);
+  #header(segmentFile: ScannedSegment, offset: number): BatchHeader | undefined {
+    const { place, path, file } = segmentFile;
+    const header = readBatchHeader(segmentFile, offset, this.#options.crc32c);
     if (!header) {
       if (isPattern(place, file, offset)) return undefined;
       throw corrupt(path, offset, 'neither a batch nor unwritten space');
@@ -329,33 +331,34 @@ export class Scan {
   }
 
   /** Accepts a batch with an invalid body as the torn last one. Throws if it is corrupt. */
-  #acceptTorn(reading: ScannedSegment, offset: number, end: number): void {
-    let unwritten = false;
+  #acceptTorn(segmentFile: ScannedSegment, offset: number, end: number): void {
+    let hasUnwrittenSector = false;
     for (let at = offset + BATCH_HEADER_BYTES; at < end; at += SECTOR) {
-      unwritten ||= isPattern(reading.place, reading.file, at);
+      hasUnwrittenSector ||= isPattern(segmentFile.place, segmentFile.file, at);
     }
-    if (!unwritten) throw corrupt(reading.path, offset, `batch ${this.#nextBatch} was written and has changed`);
-    this.#checkNoBatchAfter(reading, end);
+    if (!hasUnwrittenSector)
+      throw corrupt(segmentFile.path, offset, `batch ${this.#nextBatch} was written and has changed`);
+    this.#checkNoBatchAfter(segmentFile, end);
     this.#foundTorn = true;
-    this.#torn = `batch ${this.#nextBatch} at offset ${offset} of ${reading.path}`;
+    this.#tornBatch = `batch ${this.#nextBatch} at offset ${offset} of ${segmentFile.path}`;
   }
 
   /** Throws if there is a valid header in this segment at offset `from` or later. */
-  #checkNoBatchAfter(reading: ScannedSegment, from: number): undefined {
-    const { path, file } = reading;
+  #checkNoBatchAfter(segmentFile: ScannedSegment, from: number): undefined {
+    const { path, file } = segmentFile;
     for (let at = from; at + BATCH_HEADER_BYTES <= file.length; at += SECTOR) {
-      const header = readBatchHeader(reading, at, this.#options.crc32c);
+      const header = readBatchHeader(segmentFile, at, this.#options.crc32c);
       if (header) throw corrupt(path, at, `batch ${header.number} follows a gap: batch ${this.#nextBatch} is lost`);
     }
   }
 
-  #readRecords(reading: ScannedSegment, offset: number, header: BatchHeader): void {
-    const { path, file, place } = reading;
+  #readRecords(segmentFile: ScannedSegment, offset: number, header: BatchHeader): void {
+    const { path, file, place } = segmentFile;
     const { table, crc32c } = this.#options;
     const row = this.#rows.at(-1)!;
     const end = offset + BATCH_HEADER_BYTES + header.length;
     const body = file.subarray(0, end);
-    const verify = payloadCrcsMatch(reading, header, offset, crc32c) ? verifyHeader : verifyRecord;
+    const verify = payloadCrcsMatch(segmentFile, header, offset, crc32c) ? verifyHeader : verifyRecord;
     let at = offset + BATCH_HEADER_BYTES;
     let count = 0;
     for (; at < end; count++) {

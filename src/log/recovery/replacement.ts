@@ -14,22 +14,22 @@ import type { Disk } from '../../env/env.js';
 import { join, readWhole, TEMP_SUFFIX, writeAtomically } from '../files.js';
 import { META_FILE } from '../meta.js';
 
-const STAGING = 'restoring';
+const STAGING_DIRECTORY = 'restoring';
 /** This marker file contains the name of the directory that receives the old files. */
-const REPLACING = 'replacing';
-const INSTALLING = 'installing';
+const REPLACING_FILE = 'replacing';
+const INSTALLING_FILE = 'installing';
 
-export const stagingOf = (directory: string): string => join(directory, STAGING);
+export const stagingOf = (directory: string): string => join(directory, STAGING_DIRECTORY);
 
 /** Lists the directory, omitting lock files, `lost+found` and the files of an unfinished replacement. */
 export function contentOf(disk: Disk, directory: string): string[] {
-  const others = [STAGING, REPLACING, REPLACING + TEMP_SUFFIX, INSTALLING, 'lost+found'];
-  return disk.list(directory).filter((name) => !others.includes(name) && !/^lock(-|$)/.test(name));
+  const ignoredNames = [STAGING_DIRECTORY, REPLACING_FILE, REPLACING_FILE + TEMP_SUFFIX, INSTALLING_FILE, 'lost+found'];
+  return disk.list(directory).filter((name) => !ignoredNames.includes(name) && !/^lock(-|$)/.test(name));
 }
 
 /** Whether a replacement is committed but its files are not all in place yet. */
 export function isBeingReplaced(disk: Disk, directory: string): boolean {
-  return [REPLACING, INSTALLING].some((mark) => disk.exists(join(directory, mark)));
+  return [REPLACING_FILE, INSTALLING_FILE].some((mark) => disk.exists(join(directory, mark)));
 }
 
 /** Removes the staging directory and its contents. No committed replacement may be pending. */
@@ -45,26 +45,26 @@ export function clearStaging(disk: Disk, directory: string): void {
 export function commitReplacement(disk: Disk, directory: string): string {
   let number = 1;
   while (disk.exists(join(directory, `before-recovery-${number}`))) number++;
-  const kept = `before-recovery-${number}`;
-  writeAtomically(disk, directory, REPLACING, Buffer.from(kept));
-  return join(directory, kept);
+  const backupName = `before-recovery-${number}`;
+  writeAtomically(disk, directory, REPLACING_FILE, Buffer.from(backupName));
+  return join(directory, backupName);
 }
 
 /** Completes the remaining moves of a committed replacement, if any. The caller holds the lock. */
 export function finishReplacement(disk: Disk, directory: string): void {
-  const kept = readWhole(disk, join(directory, REPLACING));
-  if (kept) {
+  const backupName = readWhole(disk, join(directory, REPLACING_FILE));
+  if (backupName) {
     const isFile = (name: string): boolean => catchDiskError(() => disk.list(join(directory, name))) !== undefined;
-    const old = metaFirst(contentOf(disk, directory).filter(isFile));
-    move(disk, old, directory, join(directory, Buffer.from(kept).toString()));
-    disk.rename(join(directory, REPLACING), join(directory, INSTALLING));
+    const oldFiles = metaFirst(contentOf(disk, directory).filter(isFile));
+    move(disk, oldFiles, directory, join(directory, Buffer.from(backupName).toString()));
+    disk.rename(join(directory, REPLACING_FILE), join(directory, INSTALLING_FILE));
     disk.syncDir(directory);
   }
-  if (!disk.exists(join(directory, INSTALLING))) return;
+  if (!disk.exists(join(directory, INSTALLING_FILE))) return;
   const staging = stagingOf(directory);
   if (disk.exists(staging)) move(disk, metaFirst(contentOf(disk, staging)).reverse(), staging, directory);
   clearStaging(disk, directory);
-  disk.unlink(join(directory, INSTALLING));
+  disk.unlink(join(directory, INSTALLING_FILE));
   disk.syncDir(directory);
 }
 

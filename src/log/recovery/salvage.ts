@@ -43,7 +43,9 @@ import { type FoundSnapshots, readSnapshots, type StoredSnapshot } from '../snap
 import { encodeVote, readVotes, VOTE_FILES, type VoteCopy } from '../vote.js';
 import { Scan, type ScanPosition } from './recovery.js';
 
-/** The marker file of a damaged directory. Its text is for the operator; code reads only the `FORGOTTEN` prefix. */
+/**
+ * The marker file of a damaged directory. Its text is for the operator; code reads only the `FORGOTTEN_PREFIX` prefix.
+ */
 export const DAMAGED_FILE = 'damaged';
 const KEPT_DIRECTORIES = 3;
 const DAMAGED_DIRECTORY = /^damaged-(\d+)$/;
@@ -68,16 +70,16 @@ export function markDamaged(disk: Disk, directory: string, why: string): void {
 }
 
 /** Prefix of the marker file's text if the term and vote were lost too. */
-const FORGOTTEN = 'forgotten: ';
+const FORGOTTEN_PREFIX = 'forgotten: ';
 
 /** Marks a directory that is intact but may lack acknowledged entries and votes, as after a restore from a backup. */
 export function markForgotten(disk: Disk, directory: string, why: string): void {
-  writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN}${why}\n`));
+  writeAtomically(disk, directory, DAMAGED_FILE, new TextEncoder().encode(`${FORGOTTEN_PREFIX}${why}\n`));
 }
 
 export function isMarkedForgotten(disk: Disk, directory: string): boolean {
   const mark = readWhole(disk, join(directory, DAMAGED_FILE));
-  return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN);
+  return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN_PREFIX);
 }
 
 /** Durably removes the `damaged` marker file. Throws DiskError. */
@@ -154,8 +156,8 @@ export class Salvage {
   }
 
   /** Salvages the snapshots, log and votes. The directory must already be marked as damaged. Rejects with DiskError. */
-  async run(verified: string | undefined): Promise<void> {
-    const snapshots = readSnapshots(this.#options, verified);
+  async run(verifiedSnapshotPath: string | undefined): Promise<void> {
+    const snapshots = readSnapshots(this.#options, verifiedSnapshotPath);
     for (const { path } of snapshots.bad) this.#quarantine.move(nameOf(path));
     const table = new EntryTable();
     const term = await this.#salvageLog(snapshots, table);
@@ -173,9 +175,9 @@ export class Salvage {
       return newest?.info.term ?? 0;
     }
     for (const { name, generation: of, segment } of this.#segments()) {
-      const behind =
+      const isAfterStop =
         stop && of === generation && (segment > stop.segment || (segment === stop.segment && stop.offset === 0));
-      if (of > generation || behind) this.#quarantine.move(name);
+      if (of > generation || isAfterStop) this.#quarantine.move(name);
     }
     if (stop && stop.offset > 0) await this.#truncateSegment(generation, stop);
     return table.term(table.last);
@@ -205,9 +207,9 @@ export class Salvage {
       const result = unlessCorrupt(() => scan.run());
       if (result) return result.end ? stop : 'nothing';
       const at = scan.at;
-      const earlier =
+      const isEarlier =
         at && (!stop || at.segment < stop.segment || (at.segment === stop.segment && at.offset < stop.offset));
-      if (!earlier) return 'nothing';
+      if (!isEarlier) return 'nothing';
       stop = at;
     }
   }
@@ -226,10 +228,10 @@ export class Salvage {
   /** Quarantines all segments and creates an empty log. If a snapshot exists, the new log starts a new generation. */
   async #replaceLog(newest: StoredSnapshot | undefined): Promise<void> {
     const { identity, segmentBytes } = this.#options;
-    const all = this.#segments();
-    for (const { name } of all) this.#quarantine.move(name);
-    const highest = Math.max(0, newest?.generation ?? 0, ...all.map((each) => each.generation));
-    const generation = newest ? highest + 1 : FIRST_GENERATION;
+    const segments = this.#segments();
+    for (const { name } of segments) this.#quarantine.move(name);
+    const highestGeneration = Math.max(0, newest?.generation ?? 0, ...segments.map((each) => each.generation));
+    const generation = newest ? highestGeneration + 1 : FIRST_GENERATION;
     const size = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
     const place = { identity, generation, segment: 1 };
     await makeSegment({ ...this.#options, place, size, background: false });

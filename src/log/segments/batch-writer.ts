@@ -32,12 +32,12 @@ interface WriterOptions {
   /** Measures how long writes take. */
   readonly times: { begin(): void; end(): void };
   /** Receives the place of each record in the current batch, before the write begins. */
-  readonly placed: (entry: Entry, segment: number, offset: number) => void;
+  readonly onPlaced: (entry: Entry, segment: number, offset: number) => void;
   /**
    * Receives the error when the disk had no space for the current batch; the owner must then call `retry`. Receives
    * undefined when a later attempt succeeds.
    */
-  readonly onDiskFull: (full: DiskError | undefined) => void;
+  readonly onDiskFull: (diskFullError: DiskError | undefined) => void;
 }
 
 export class BatchWriter {
@@ -47,10 +47,10 @@ export class BatchWriter {
   #nextBatchNumber: number;
   #staging = new Uint8Array(INITIAL_STAGING_BYTES);
   /** The callback of the current write; undefined when there is none. */
-  #done: ((error?: DiskError) => void) | undefined;
+  #onBatchDone: ((error?: DiskError) => void) | undefined;
   readonly #finish = (error?: DiskError): void => {
-    const done = this.#done!;
-    this.#done = undefined;
+    const done = this.#onBatchDone!;
+    this.#onBatchDone = undefined;
     if (this.#staging.length > MAX_KEPT_STAGING_BYTES) this.#staging = new Uint8Array(INITIAL_STAGING_BYTES);
     done(error);
   };
@@ -58,11 +58,11 @@ export class BatchWriter {
     assert(this.#writing, 'log: a write has ended twice');
     this.#options.times.end();
     this.#writing = false;
-    const full = error?.code === 'full' ? error : undefined;
-    const changed = this.#diskWasFull || full !== undefined;
-    this.#diskWasFull = full !== undefined;
-    if (changed) this.#options.onDiskFull(full);
-    if (!full) this.#finish(error);
+    const diskFullError = error?.code === 'full' ? error : undefined;
+    const changed = this.#diskWasFull || diskFullError !== undefined;
+    this.#diskWasFull = diskFullError !== undefined;
+    if (changed) this.#options.onDiskFull(diskFullError);
+    if (!diskFullError) this.#finish(error);
   };
   #waitingForSegment = false;
   /** The current batch as it is written, and its offset in the current segment. */
@@ -105,11 +105,14 @@ export class BatchWriter {
     if (this.#diskWasFull && !this.#writing) this.#submit();
   }
 
-  /** Writes `entries` (at least one) as one batch. `done` means that the batch is durable. Only one call at a time. */
+  /**
+   * Writes `entries` (at least one) as one batch. `onBatchDone` means that the batch is durable. Only one call at a
+   * time.
+   */
   write(entries: readonly Entry[], done: (error?: DiskError) => void): void {
-    assert(this.#done === undefined, 'log: two writes in flight');
+    assert(this.#onBatchDone === undefined, 'log: two writes in flight');
     assert(!this.#diskWasFull, 'log: a batch overtakes one that waits for disk space');
-    this.#done = done;
+    this.#onBatchDone = done;
     let length = 0;
     for (let i = 0; i < entries.length; i++) length += entries[i]!.bytes.length;
     if (this.#offset + batchBytes(length) <= this.#current.size) this.#writeHere(entries, length);
@@ -168,7 +171,7 @@ export class BatchWriter {
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       this.#staging.set(entry.bytes, at);
-      this.#options.placed(entry, segment, offset + at);
+      this.#options.onPlaced(entry, segment, offset + at);
       at += entry.bytes.length;
     }
     return this.#staging.subarray(0, total);

@@ -31,7 +31,7 @@ export const BATCH_HEADER_BYTES = SECTOR;
 export const BATCH_MAGIC = 0x31424c44;
 
 /** Average record length above which combining the records' stored CRCs is faster than recomputing them. */
-const LONG_BYTES = 8192;
+const LONG_RECORD_BYTES = 8192;
 
 /** Field offsets of the layout above. */
 export const BatchOffset = {
@@ -115,7 +115,7 @@ export function verifyBody(from: SegmentBytes, header: BatchHeader, offset: numb
  */
 export function payloadCrcsMatch(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
   const { file, place } = from;
-  if (header.length < LONG_BYTES * header.count) return false;
+  if (header.length < LONG_RECORD_BYTES * header.count) return false;
   const end = offset + BATCH_HEADER_BYTES + header.length;
   let crc = placeSeed(place, offset, crc32c);
   let at = offset + BATCH_HEADER_BYTES;

@@ -23,8 +23,8 @@ export class EntryCache {
   /** Adds an entry and removes all entries from its index on. */
   put(entry: Entry): void {
     const { index, bytes } = entry;
-    let later = Math.max(index, this.first);
-    while (this.#remove(later)) later++;
+    let staleIndex = Math.max(index, this.first);
+    while (this.#remove(staleIndex)) staleIndex++;
     this.first = Math.min(this.first, index);
     this.#entries.set(index, entry);
     this.#bytes += bytes.length + entryOverheadBytes;
@@ -36,10 +36,12 @@ export class EntryCache {
     while (this.first <= index && this.#remove(this.first)) this.first++;
   }
 
-  /** Removes the oldest entries until at most `bytes` are left, but keeps all entries from index `pinned` on. */
-  evict(bytes: number, pinned: number): void {
-    while (this.#bytes > bytes && this.first < pinned && this.#remove(this.first)) this.first++;
-    assert(this.first <= pinned, 'log: the cache lacks an entry that is not durable');
+  /**
+   * Removes the oldest entries until at most `bytes` are left, but keeps all entries from index `firstPinnedIndex` on.
+   */
+  evict(bytes: number, firstPinnedIndex: number): void {
+    while (this.#bytes > bytes && this.first < firstPinnedIndex && this.#remove(this.first)) this.first++;
+    assert(this.first <= firstPinnedIndex, 'log: the cache lacks an entry that is not durable');
   }
 
   /** Removes an entry. Returns false if it was not cached. */

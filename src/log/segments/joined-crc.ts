@@ -23,9 +23,9 @@ function multiply(a: number, b: number): number {
 const powers = makePowers();
 
 function makePowers(): number[] {
-  const made = [ONE >>> 8];
-  while (made.length < 32) made.push(multiply(made.at(-1)!, made.at(-1)!));
-  return made;
+  const table = [ONE >>> 8];
+  while (table.length < 32) table.push(multiply(table.at(-1)!, table.at(-1)!));
+  return table;
 }
 
 /** Combines the CRCs of two adjacent byte ranges. `length` is the size of the second range, below 2^32. */

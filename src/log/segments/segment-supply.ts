@@ -106,20 +106,20 @@ export class SegmentSupply {
   }
 
   /**
-   * Provides the next segment, which has space for a batch with `length` bytes of records. Calls `taken` at once if the
-   * spare is large enough, otherwise when a segment is ready.
+   * Provides the next segment, which has space for a batch with `length` bytes of records. Calls `onSegment` at once if
+   * the spare is large enough, otherwise when a segment is ready.
    */
-  take(length: number, taken: SegmentCallback): void {
+  take(length: number, onSegment: SegmentCallback): void {
     assert(this.#waiter === undefined, 'log: two takers of one segment');
-    const needed = SEGMENT_HEADER_BYTES + batchBytes(length);
-    if (this.spareBytes >= needed) {
-      this.#handOut(taken);
+    const neededBytes = SEGMENT_HEADER_BYTES + batchBytes(length);
+    if (this.spareBytes >= neededBytes) {
+      this.#handOut(onSegment);
       return;
     }
-    this.#waiter = taken;
-    this.#waiterBytes = needed;
+    this.#waiter = onSegment;
+    this.#waiterBytes = neededBytes;
     if (!this.#creation) this.#createForWaiter();
-    else if (this.#creationBytes < needed) this.#stopCreation(this.#creation, () => this.#createForWaiter());
+    else if (this.#creationBytes < neededBytes) this.#stopCreation(this.#creation, () => this.#createForWaiter());
     else this.#creation.hurry();
   }
 
@@ -148,10 +148,10 @@ export class SegmentSupply {
     else done();
   }
 
-  #stopCreation(creation: SegmentCreation, then: () => void): void {
+  #stopCreation(creation: SegmentCreation, onStopped: () => void): void {
     creation.stop(() => {
       this.#creation = undefined;
-      then();
+      onStopped();
     });
   }
 
@@ -179,17 +179,17 @@ export class SegmentSupply {
       return;
     }
     this.#maxBytes *= 2;
-    const taker = this.#waiter;
+    const waiter = this.#waiter;
     this.#waiter = undefined;
     if (!error) this.spareBytes = this.#creationBytes;
     if (!error) this.#options.onChange(undefined, 0);
-    if (taker) {
-      if (error) taker(error);
-      else this.#handOut(taker);
+    if (waiter) {
+      if (error) waiter(error);
+      else this.#handOut(waiter);
     } else if (error) this.#options.onError(error);
   }
 
-  #handOut(taken: SegmentCallback): void {
+  #handOut(onSegment: SegmentCallback): void {
     const { disk, directory, identity, generation } = this.#options;
     const place = { identity, generation, segment: this.#nextSegment };
     let file: DiskFile;
@@ -197,13 +197,13 @@ export class SegmentSupply {
       file = disk.open(join(directory, segmentName(generation, this.#nextSegment)), { dsync: true });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      taken(error);
+      onSegment(error);
       return;
     }
     const size = this.spareBytes;
     this.spareBytes = 0;
     this.#nextSegment++;
     this.#options.onChange(undefined, 0);
-    taken(undefined, { place, size, file });
+    onSegment(undefined, { place, size, file });
   }
 }

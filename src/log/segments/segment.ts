@@ -51,12 +51,12 @@ export const SegmentOffset = {
  */
 export const FIRST_SEGMENT_BYTES = 4 * 1024 * 1024;
 /** Bytes per write when prefilling a segment. Kept small so that log writes are not delayed for long. */
-const CHUNK = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 /**
  * Bytes per prefill write while a batch waits for the segment. Larger, because every write is costly on a slow disk.
  */
-const URGENT_CHUNK = 4 * 1024 * 1024;
-const NAME = /^wal-(\d{10})-(\d{10})\.seg$/;
+const URGENT_CHUNK_BYTES = 4 * 1024 * 1024;
+const NAME_PATTERN = /^wal-(\d{10})-(\d{10})\.seg$/;
 
 export function segmentName(generation: number, segment: number): string {
   return `wal-${String(generation).padStart(10, '0')}-${String(segment).padStart(10, '0')}.seg`;
@@ -64,7 +64,7 @@ export function segmentName(generation: number, segment: number): string {
 
 /** Reads generation and number from the name of a segment. Returns undefined for every other name. */
 export function parseSegmentName(name: string): { generation: number; segment: number } | undefined {
-  const match = NAME.exec(name);
+  const match = NAME_PATTERN.exec(name);
   return match ? { generation: Number(match[1]), segment: Number(match[2]) } : undefined;
 }
 
@@ -112,22 +112,22 @@ interface FillOptions {
 }
 
 /** Fills part of a file (at least one sector) with its pattern, chunk by chunk. Chunks are aligned to their size. */
-function fillFile(file: DiskFile, filling: FillOptions, done: (error?: DiskError) => void): void {
-  const { place, to } = filling;
+function fillFile(file: DiskFile, fillOptions: FillOptions, done: (error?: DiskError) => void): void {
+  const { place, to } = fillOptions;
   let chunk = new Uint8Array(0);
   const next = (at: number): void => {
-    const size = filling.isUrgent() ? URGENT_CHUNK : CHUNK;
+    const size = fillOptions.isUrgent() ? URGENT_CHUNK_BYTES : CHUNK_BYTES;
     const length = Math.min(size - (at % size), to - at);
     if (chunk.length < length) chunk = new Uint8Array(length);
     const part = chunk.subarray(0, length);
     fillPattern(place, at, part);
     file.write(part, at, (error) => {
       const end = at + part.length;
-      if (error || filling.stopped(end) || end >= to) done(error);
+      if (error || fillOptions.stopped(end) || end >= to) done(error);
       else next(end);
     });
   };
-  next(filling.from);
+  next(fillOptions.from);
 }
 
 /**
@@ -185,35 +185,35 @@ export class SegmentCreation {
    * Cancels the creation. Calls `onEnded` instead of `done`, after the current write has ended and the unfinished file
    * is removed.
    */
-  stop(ended: () => void): void {
+  stop(onStopped: () => void): void {
     this.#stopped = true;
-    this.#onEnded = ended;
+    this.#onEnded = onStopped;
   }
 
   #begin(): void {
     const { disk, place, size, crc32c, background } = this.#spec;
-    const temporary = this.#path + TEMP_SUFFIX;
-    if (disk.exists(temporary)) disk.unlink(temporary);
-    const file = disk.open(temporary, { create: true, exclusive: true, dsync: background });
-    file.write(encodeSegmentHeader(place, size, crc32c), 0, (failed) => {
+    const tempPath = this.#path + TEMP_SUFFIX;
+    if (disk.exists(tempPath)) disk.unlink(tempPath);
+    const file = disk.open(tempPath, { create: true, exclusive: true, dsync: background });
+    file.write(encodeSegmentHeader(place, size, crc32c), 0, (writeError) => {
       const stopped = (end: number): boolean => {
         this.unwrittenBytes = size - end;
         return this.#stopped;
       };
-      const filling = { place, from: SEGMENT_HEADER_BYTES, to: size, stopped, isUrgent: () => this.#isUrgent };
-      if (failed || this.#stopped) this.#end(file, failed);
-      else fillFile(file, filling, (error) => this.#end(file, error));
+      const fillOptions = { place, from: SEGMENT_HEADER_BYTES, to: size, stopped, isUrgent: () => this.#isUrgent };
+      if (writeError || this.#stopped) this.#end(file, writeError);
+      else fillFile(file, fillOptions, (error) => this.#end(file, error));
     });
   }
 
-  #end(file: DiskFile, failed: DiskError | undefined): void {
-    const failedNow = catchDiskError(() => {
-      if (!failed && !this.#stopped && !this.#spec.background) file.syncSync();
+  #end(file: DiskFile, writeError: DiskError | undefined): void {
+    const finishError = catchDiskError(() => {
+      if (!writeError && !this.#stopped && !this.#spec.background) file.syncSync();
       file.close();
-      if (failed || this.#stopped) this.#spec.disk.unlink(this.#path + TEMP_SUFFIX);
+      if (writeError || this.#stopped) this.#spec.disk.unlink(this.#path + TEMP_SUFFIX);
       else this.#publish();
     });
-    this.#onEnded(failed ?? failedNow);
+    this.#onEnded(writeError ?? finishError);
   }
 
   #publish(): void {

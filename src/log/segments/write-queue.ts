@@ -43,9 +43,9 @@ export class WriteQueue {
   #files: WriteFiles;
   /** First entry that is not part of any write yet; the one after the last if there is none. */
   #firstUnwritten: number;
-  /** First index and last entry of the write in flight. `#inFlight` is undefined if there is none. */
+  /** First index and last entry of the write in flight. `#inFlightLast` is undefined if there is none. */
   #inFlightFirst = 0;
-  #inFlight: Entry | undefined;
+  #inFlightLast: Entry | undefined;
   #inFlightBytes = 0;
   /** Bytes of entries that are not yet durable. Includes overwritten entries until the queue has drained. */
   pendingBytes = 0;
@@ -80,17 +80,17 @@ export class WriteQueue {
   flush(): void {
     if (this.#firstUnwritten > this.#host.table.last) return;
     this.#flushRequested = true;
-    if (!this.#inFlight) this.#start();
+    if (!this.#inFlightLast) this.#start();
   }
 
   /** Starts the next write if one was requested. The caller makes sure that no write is in flight. */
   #start(): void {
     if (!this.#flushRequested || this.#host.hasFailed()) return;
-    assert(this.#inFlight === undefined, 'log: a write begins before the last one has ended');
+    assert(this.#inFlightLast === undefined, 'log: a write begins before the last one has ended');
     const batch = this.#nextBatch();
     const last = batch[batch.length - 1]!;
     this.#inFlightFirst = batch[0]!.index;
-    this.#inFlight = last;
+    this.#inFlightLast = last;
     this.#inFlightBytes = 0;
     for (let i = 0; i < batch.length; i++) this.#inFlightBytes += batch[i]!.bytes.length;
     this.#firstUnwritten = last.index + 1;
@@ -120,8 +120,8 @@ export class WriteQueue {
   }
 
   readonly #onWriteEnded = (error: DiskError | undefined): void => {
-    const last = this.#inFlight!;
-    this.#inFlight = undefined;
+    const last = this.#inFlightLast!;
+    this.#inFlightLast = undefined;
     this.pendingBytes = this.#firstUnwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
     this.#host.written(error);
     this.#start();
@@ -132,12 +132,12 @@ export class WriteQueue {
       this.#host.persisted(last.index, last.term);
       this.#wake(this.lastDurable);
     }
-    if (!this.#inFlight) this.#onIdle?.();
+    if (!this.#inFlightLast) this.#onIdle?.();
   };
 
   /** First entry that must stay in memory. All entries before it are durable. */
   get #firstPinned(): number {
-    return this.#inFlight ? Math.min(this.#inFlightFirst, this.#firstUnwritten) : this.#firstUnwritten;
+    return this.#inFlightLast ? Math.min(this.#inFlightFirst, this.#firstUnwritten) : this.#firstUnwritten;
   }
 
   get lastDurable(): number {
@@ -179,14 +179,14 @@ export class WriteQueue {
 
   /** Resolves when no write is in flight. Abandons a write that waits for disk space. */
   async idle(): Promise<void> {
-    while (this.#inFlight && !this.#files.writer.stalled)
+    while (this.#inFlightLast && !this.#files.writer.stalled)
       await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    this.#inFlight = undefined;
+    this.#inFlightLast = undefined;
   }
 
   /** Starts a new generation whose first entry has index `first`. */
   restart(files: WriteFiles, first: number): void {
-    assert(this.#inFlight === undefined, 'log: a generation begins during a write');
+    assert(this.#inFlightLast === undefined, 'log: a generation begins during a write');
     this.#files = files;
     this.#firstUnwritten = first;
     this.pendingBytes = 0;

@@ -36,11 +36,11 @@ export class WriteTimes {
 
   now(): WriteLatency {
     const now = this.#clock.monotonic();
-    const recent = this.#durations.filter((_, i) => this.#endTimes[i]! >= now - WINDOW_MS).sort();
+    const recentDurations = this.#durations.filter((_, i) => this.#endTimes[i]! >= now - WINDOW_MS).sort();
     return {
-      writes: recent.length,
-      medianMs: recent[recent.length >> 1] ?? 0,
-      slowestMs: recent.at(-1) ?? 0,
+      writes: recentDurations.length,
+      medianMs: recentDurations[recentDurations.length >> 1] ?? 0,
+      slowestMs: recentDurations.at(-1) ?? 0,
       inFlightMs: this.#startedAt === undefined ? 0 : now - this.#startedAt,
     };
   }

@@ -246,7 +246,7 @@ export function decodeTrailer(bytes: Uint8Array, seed: number, crc32c: Crc32c): 
   };
 }
 
-const NAME = /^snapshot-(\d{10})-(\d{16})\.snap$/;
+const NAME_PATTERN = /^snapshot-(\d{10})-(\d{16})\.snap$/;
 
 export function snapshotName(generation: number, index: number): string {
   return `snapshot-${String(generation).padStart(10, '0')}-${String(index).padStart(16, '0')}.snap`;
@@ -254,22 +254,22 @@ export function snapshotName(generation: number, index: number): string {
 
 /** Reads generation and index from the name of a snapshot. Returns undefined for every other name. */
 export function parseSnapshotName(name: string): { generation: number; index: number } | undefined {
-  const match = NAME.exec(name);
+  const match = NAME_PATTERN.exec(name);
   return match ? { generation: Number(match[1]), index: Number(match[2]) } : undefined;
 }
 
 /** Suffix of a snapshot that the node is receiving. Such a file survives a restart. */
-export const PARTIAL = '.part';
+export const PARTIAL_SUFFIX = '.part';
 
 /** The name contains everything that identifies the snapshot, so that the node can resume the transfer. */
 export function partialName({ index, term, stateHash, size, meta }: SnapshotInfo, crc32c: Crc32c): string {
   const crc = (crc32c(meta) >>> 0).toString(16).padStart(8, '0');
-  return `incoming-${index}-${term}-${stateHash}-${size}-${crc}${PARTIAL}`;
+  return `incoming-${index}-${term}-${stateHash}-${size}-${crc}${PARTIAL_SUFFIX}`;
 }
 
 /** The index in a name that `partialName` has made; undefined for any other name. */
 export function partialIndex(name: string): number | undefined {
-  const digits = name.endsWith(PARTIAL) ? /^incoming-(\d+)-/.exec(name)?.[1] : undefined;
+  const digits = name.endsWith(PARTIAL_SUFFIX) ? /^incoming-(\d+)-/.exec(name)?.[1] : undefined;
   return digits === undefined ? undefined : Number(digits);
 }
 
@@ -296,14 +296,17 @@ export class SnapshotBody {
   size: number;
   #busy = false;
 
-  /** `file` is open with O_DSYNC and already holds `done` bytes of content: whole blocks, or all of the content. */
-  constructor(dataDir: DataDir, file: DiskFile, info: NewSnapshot, done = 0) {
+  /**
+   * `file` is open with O_DSYNC and already holds `existingBytes` bytes of content: whole blocks, or all of the
+   * content.
+   */
+  constructor(dataDir: DataDir, file: DiskFile, info: NewSnapshot, existingBytes = 0) {
     this.#file = file;
     this.#dataDir = dataDir;
     this.#seed = snapshotSeed(dataDir.identity, info, dataDir.crc32c);
     this.#firstBlock = headerBytes(info.meta);
-    this.#blockNumber = Math.ceil(done / BLOCK_CONTENT);
-    this.size = done;
+    this.#blockNumber = Math.ceil(existingBytes / BLOCK_CONTENT);
+    this.size = existingBytes;
   }
 
   /** Appends content. The caller must not change `bytes` before the promise resolves. Rejects with DiskError. */
@@ -346,9 +349,9 @@ export class SnapshotBody {
 
   #reserve(blocks: number): void {
     if (this.#buffer.length >= blocks * BLOCK_BYTES) return;
-    const begun = this.#buffer.subarray(0, BLOCK_HEADER_BYTES + this.#filledBytes);
+    const partialBlock = this.#buffer.subarray(0, BLOCK_HEADER_BYTES + this.#filledBytes);
     this.#buffer = new Uint8Array(blocks * BLOCK_BYTES);
-    this.#buffer.set(begun);
+    this.#buffer.set(partialBlock);
   }
 
   /** Ends the block that is being filled. Returns its end in the buffer. */
@@ -525,30 +528,30 @@ function tryReadAt(file: DiskFile, position: number, length: number): Uint8Array
  * Counts the bytes of content that an unfinished snapshot already holds in complete, valid blocks from the first one
  * on.
  *
- * The first `durable` bytes of content are known to be durable. The remaining bytes may exist only in the page cache,
- * where a failed write has left them. So each of these blocks is written again through O_DSYNC before it counts.
+ * The first `durableBytes` bytes of content are known to be durable. The remaining bytes may exist only in the page
+ * cache, where a failed write has left them. So each of these blocks is written again through O_DSYNC before it counts.
  *
  * After each block the function awaits `pause`, so that a large file does not block the event loop, and ends early with
- * 0 if `stopped` returns true. Rejects with DiskError.
+ * 0 if `isStopped` returns true. Rejects with DiskError.
  */
 export async function verifiedBytes(
   file: DiskFile,
   { meta, size }: SnapshotInfo,
   seed: number,
   crc32c: Crc32c,
-  durable: number,
+  durableBytes: number,
   pause: () => Promise<void>,
-  stopped: () => boolean,
+  isStopped: () => boolean,
 ): Promise<number> {
   const body = headerBytes(meta);
   for (let number = 0; number < blockCount(size); number++) {
     const length = blockContentBytes(size, number);
     const position = body + number * BLOCK_BYTES;
-    const good = tryReadAt(file, position, blockBytes(length));
-    if (!good || !verifyBlock(good, number, length, seed, crc32c)) return number * BLOCK_CONTENT;
-    if (number * BLOCK_CONTENT + length > durable) await write(file, good, position);
+    const block = tryReadAt(file, position, blockBytes(length));
+    if (!block || !verifyBlock(block, number, length, seed, crc32c)) return number * BLOCK_CONTENT;
+    if (number * BLOCK_CONTENT + length > durableBytes) await write(file, block, position);
     await pause();
-    if (stopped()) return 0;
+    if (isStopped()) return 0;
   }
   return size;
 }

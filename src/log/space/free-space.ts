@@ -37,7 +37,7 @@ const MAX_WAITING_CHECKS = 3;
  * A directory may try to grow to this multiple of its inferred size limit. The excess is smaller than the minimum space
  * of a log, so the space for a snapshot stays free nevertheless.
  */
-const GROWTH = 1.02;
+const LIMIT_GROWTH_FACTOR = 1.02;
 
 interface SpaceHost {
   readonly disk: Disk;
@@ -92,7 +92,7 @@ export class DiskFreeSpace {
   /** Whether a spare segment is being created to test if `#limit` still applies. */
   #isTrial = false;
   /** Size in bytes of the last segment that a batch asked for. */
-  #segmentWanted = 0;
+  #requestedSegmentBytes = 0;
   /** Number of checks in a row that found a batch waiting. */
   #checksWithWaitingBatch = 0;
   /** The largest entry with client data that may be appended now, in bytes: a power of two, or 0 if none may. */
@@ -102,7 +102,7 @@ export class DiskFreeSpace {
    * snapshot, because it makes the snapshot smaller.
    */
   deletionBytes = 0;
-  #wasPressed = false;
+  #neededSnapshot = false;
 
   /** `reserve` is the size in bytes of one more snapshot. */
   constructor(host: SpaceHost, reserve: number) {
@@ -135,14 +135,14 @@ export class DiskFreeSpace {
   /** Describes for the operator why there is no space for client data. */
   describe(): string {
     const reserve = this.#remainingReserve;
-    const waiting = this.#host.batchWaits() ? this.#segmentWanted : 0;
-    const forLog = Math.max(this.space.neededBytes - reserve, waiting);
-    const missing = reserve + forLog - this.#freeBytes;
-    if (missing <= 0 || this.#freeBytes < this.#reportedFreeBytes)
+    const waitingBytes = this.#host.batchWaits() ? this.#requestedSegmentBytes : 0;
+    const forLog = Math.max(this.space.neededBytes - reserve, waitingBytes);
+    const missingBytes = reserve + forLog - this.#freeBytes;
+    if (missingBytes <= 0 || this.#freeBytes < this.#reportedFreeBytes)
       return `a write found no space, although the disk reports ${readableSize(this.#reportedFreeBytes)} free`;
     const snapshot = reserve > 0 ? [`${readableSize(reserve)} for the next snapshot`] : [];
     const uses = forLog > 0 ? [...snapshot, `${readableSize(forLog)} for the log`] : snapshot;
-    return `${readableSize(this.#freeBytes)} are free, and ${readableSize(missing)} more are needed: ${uses.join(' and ')}`;
+    return `${readableSize(this.#freeBytes)} are free, and ${readableSize(missingBytes)} more are needed: ${uses.join(' and ')}`;
   }
 
   reserve(bytes: number): void {
@@ -175,11 +175,11 @@ export class DiskFreeSpace {
    */
   hasSegment(bytes: number): boolean {
     this.space = this.#measure();
-    this.#segmentWanted = bytes;
+    this.#requestedSegmentBytes = bytes;
     this.#isTrial = false;
     if (this.#freeBytes >= bytes + this.#remainingReserve) return true;
-    const waitsInVain = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
-    return waitsInVain || this.space.entryBytes === 0 || !this.#host.canShorten();
+    const isDeadlocked = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
+    return isDeadlocked || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
 
   /** Reports whether the disk had space for a new segment. The parameters are those of `reportWrite`. */
@@ -222,12 +222,12 @@ export class DiskFreeSpace {
 
   /** Measures again, and calls `onChange` if that changes a result. */
   update(): void {
-    const [entryBytes, deletionBytes, pressed] = [this.entryBytes, this.deletionBytes, this.#wasPressed];
+    const [entryBytes, deletionBytes, pressed] = [this.entryBytes, this.deletionBytes, this.#neededSnapshot];
     this.space = this.#measure();
     if ((this.#host.batchWaits() || this.#lastWrite === 'full') && this.#host.reclaim()) this.space = this.#measure();
     this.#setLimits();
     const isSame = entryBytes === this.entryBytes && deletionBytes === this.deletionBytes;
-    if (!isSame || pressed !== this.#wasPressed) this.#host.onChange();
+    if (!isSame || pressed !== this.#neededSnapshot) this.#host.onChange();
   }
 
   get #usedBytes(): number {
@@ -243,20 +243,20 @@ export class DiskFreeSpace {
     const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
     this.entryBytes = isFull ? 0 : floorToPowerOfTwo(this.space.entryBytes);
     // Keep the last bytes for entries without commands: a new leader must append one before it can commit anything.
-    const kept = Math.min(MIN_SEGMENT, segmentBytes);
+    const reservedBytes = Math.min(MIN_SEGMENT, segmentBytes);
     this.deletionBytes = floorToPowerOfTwo(
-      unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#freeBytes) - kept,
+      unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#freeBytes) - reservedBytes,
     );
-    this.#wasPressed = this.pressed;
+    this.#neededSnapshot = this.pressed;
   }
 
   #measure(): Space {
     const { disk, directory, removalBytes } = this.#host;
     const error = catchDiskError(() => {
-      const own = this.#usedBytes;
-      if (this.#limit !== Number.POSITIVE_INFINITY) this.#limit = Math.max(this.#limit, own);
+      const usedBytes = this.#usedBytes;
+      if (this.#limit !== Number.POSITIVE_INFINITY) this.#limit = Math.max(this.#limit, usedBytes);
       this.#reportedFreeBytes = disk.free(directory) + removalBytes();
-      this.#freeBytes = Math.max(0, Math.min(this.#reportedFreeBytes, this.#limit * GROWTH - own));
+      this.#freeBytes = Math.max(0, Math.min(this.#reportedFreeBytes, this.#limit * LIMIT_GROWTH_FACTOR - usedBytes));
     });
     if (error) {
       this.#reportedFreeBytes = 0;

@@ -72,15 +72,15 @@ export class SegmentLedger {
    * Removes the segments that are obsolete, and returns them, oldest first.
    *
    * A snapshot must hold all entries up to `index`, and `mark` is the position of the snapshot's last entry. `tail`
-   * bytes before that position stay for slow followers. Segments from number `durable` on always stay.
+   * bytes before that position stay for slow followers. Segments from number `durableSegment` on always stay.
    */
-  drop(index: number, mark: Position, tail: number, durable: number): LedgerRow[] {
-    const whole = this.bytesFrom(this.start) - this.bytesFrom(mark);
-    let before = 0;
+  drop(index: number, mark: Position, tail: number, durableSegment: number): LedgerRow[] {
+    const bytesBeforeMark = this.bytesFrom(this.start) - this.bytesFrom(mark);
+    let droppedBytes = 0;
     let count = 0;
     for (const [i, row] of this.rows.entries()) {
-      before += row.end - SEGMENT_HEADER_BYTES;
-      if (row.segment >= durable || row.highest > index || whole - before < tail) break;
+      droppedBytes += row.end - SEGMENT_HEADER_BYTES;
+      if (row.segment >= durableSegment || row.highest > index || bytesBeforeMark - droppedBytes < tail) break;
       // An empty segment is dropped only together with a later segment that holds records. A generation that an
       // installed snapshot began keeps its first segment until then, because recovery expects it.
       if (row.highest > 0) count = i + 1;

@@ -22,9 +22,9 @@ export class FileRemover {
   closed = false;
 
   /** Calls `onRemoved` after each file, because there is free space again. */
-  constructor(options: RemovalOptions, removed: () => void) {
+  constructor(options: RemovalOptions, onRemoved: () => void) {
     this.#options = options;
-    this.#onRemoved = removed;
+    this.#onRemoved = onRemoved;
   }
 
   /** Bytes that the pending removals will free. */
@@ -37,18 +37,19 @@ export class FileRemover {
   add(paths: readonly string[]): void {
     this.#paths.push(...paths);
     for (const path of paths) this.#sizes.set(path, sizeOf(this.#options.disk, path));
-    if (!this.#running && this.#paths.length > 0) this.#next();
+    if (!this.#running && this.#paths.length > 0) this.#removeNext();
   }
 
-  #next(): void {
+  #removeNext(): void {
     this.#running = true;
     this.#options.defer(() => {
       const path = this.#paths.shift();
-      if (!this.closed && path !== undefined) this.#options.disk.remove(path, (error) => this.#done(path, error));
+      if (!this.closed && path !== undefined)
+        this.#options.disk.remove(path, (error) => this.#finishRemoval(path, error));
     });
   }
 
-  #done(path: string, error: DiskError | undefined): void {
+  #finishRemoval(path: string, error: DiskError | undefined): void {
     this.#running = false;
     this.#sizes.delete(path);
     if (this.closed) return;
@@ -58,6 +59,6 @@ export class FileRemover {
         path,
       });
     this.#onRemoved();
-    if (this.#paths.length > 0) this.#next();
+    if (this.#paths.length > 0) this.#removeNext();
   }
 }

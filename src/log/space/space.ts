@@ -17,7 +17,7 @@ import { SECTOR } from '../segments/sector.js';
 /** The smallest segment in bytes, unless the configured size is smaller. */
 export const MIN_SEGMENT = 65_536;
 /** A segment takes at most 1 / SEGMENTS of the space, so that the log shrinks in small steps. */
-const SEGMENTS = 16;
+const TARGET_SEGMENT_COUNT = 16;
 /** Number of segments' worth of space kept free beside a spare segment, because the state may grow in the meantime. */
 const SEGMENTS_FREE = 4;
 /** The minimum useful space for a log: in bytes or segments, whichever is less, and as a share of the reserve. */
@@ -60,7 +60,7 @@ export interface Space {
 
 export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: SpaceMeasurement): Space {
   const total = Math.max(0, free + held - reserve);
-  const share = Math.min(total / SEGMENTS, maxSegment);
+  const share = Math.min(total / TARGET_SEGMENT_COUNT, maxSegment);
   const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maxSegment));
   const minBytes = Math.max(minSpace(maxSegment), reserve * MIN_SHARE);
   // Without space for a snapshot, the log can never drop any of its segments.

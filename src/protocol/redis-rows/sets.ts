@@ -1,6 +1,6 @@
 /** The rows of the commands for sets. */
 import { allKeys, countedKeys, keyRange, oneKey, secondKey } from '../redis-keys.js';
-import { cost, groupOf, unordered, varying } from '../redis-row.js';
+import { cost, groupOf, unorderedOutputTip, varyingOutputTip } from '../redis-row.js';
 
 const set = groupOf('set', 'set');
 
@@ -17,7 +17,7 @@ export const setRows = [
   set('spop', -2, 'write fast', 'update')
     .with({ reserve: 'consumers' })
     .keys(oneKey, 'RW access delete')
-    .tips(varying)
+    .tips(varyingOutputTip)
     .history(['3.2.0', 'Takes a count'])
     .docs('1.0.0', cost.elements, 'key [count@3.2.0]', 'Removes and answers random members'),
   set('smove', 4, 'write fast', 'move')
@@ -34,16 +34,16 @@ export const setRows = [
     .docs('6.2.0', cost.elements, 'key member...', 'Returns which of the members a set has'),
   set('smembers', 2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .tips(unordered)
+    .tips(unorderedOutputTip)
     .docs('1.0.0', cost.elements, 'key', 'Returns all members'),
   set('srandmember', -2, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .tips(varying)
+    .tips(varyingOutputTip)
     .history(['2.6.0', 'Takes a count'])
     .docs('1.0.0', cost.elements, 'key [count@2.6.0]', 'Returns random members'),
   set('sscan', -3, 'readonly', 'read')
     .keys(oneKey, 'RO access')
-    .tips(varying)
+    .tips(varyingOutputTip)
     .docs(
       '2.8.0',
       cost.elements,
@@ -52,15 +52,15 @@ export const setRows = [
     ),
   set('sunion', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
-    .tips(unordered)
+    .tips(unorderedOutputTip)
     .docs('1.0.0', cost.elements, 'key...', 'Returns the union of sets'),
   set('sinter', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
-    .tips(unordered)
+    .tips(unorderedOutputTip)
     .docs('1.0.0', cost.elements, 'key...', 'Returns the intersection of sets'),
   set('sdiff', -2, 'readonly', 'read')
     .keys(allKeys, 'RO access')
-    .tips(unordered)
+    .tips(unorderedOutputTip)
     .docs('1.0.0', cost.elements, 'key...', 'Returns the members that only the first set has'),
   set('sintercard', -3, 'readonly movablekeys', 'read')
     .keys(countedKeys(1), 'RO access')

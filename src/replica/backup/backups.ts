@@ -55,15 +55,15 @@ export class Backups {
 
   /** Takes over a connection that has asked for a backup. */
   serve(receiver: Receiver): void {
-    this.#start(this.#transfers, (closed) => new Transfer(this.#replica, receiver, closed));
+    this.#start(this.#transfers, (onClosed) => new Transfer(this.#replica, receiver, onClosed));
   }
 
   /** Takes over a connection that has asked for the log. */
   feed(receiver: Receiver, request: LogRequest): void {
-    this.#start(this.#feeds, (closed) => new Feed(this.#replica, receiver, closed, request));
+    this.#start(this.#feeds, (onClosed) => new Feed(this.#replica, receiver, onClosed, request));
   }
 
-  #start<T extends FrameSender>(open: Set<T>, create: (closed: () => void) => T): void {
+  #start<T extends FrameSender>(open: Set<T>, create: (onClosed: () => void) => T): void {
     if (open.size >= maxTransfers) [...open].sort((a, b) => a.lastProgressAt - b.lastProgressAt)[0]!.close();
     const sending: T = create(() => void open.delete(sending));
     open.add(sending);
@@ -92,7 +92,7 @@ export class Backups {
 class Transfer extends FrameSender {
   protected readonly subject = 'backup';
   #reader: SnapshotReader | undefined;
-  #pinned: PinnedState | undefined;
+  #pinnedState: PinnedState | undefined;
   /** The beginning of what the client has sent after its request. */
   #receivedText = '';
 
@@ -110,7 +110,7 @@ class Transfer extends FrameSender {
   protected release(): void {
     this.#reader?.close();
     this.#reader = undefined;
-    this.#pinned?.close();
+    this.#pinnedState?.close();
   }
 
   protected *run(): Steps {
@@ -120,7 +120,7 @@ class Transfer extends FrameSender {
     const barrier = yield* this.catchUp((index) => store.applied >= index);
     yield this.accept({ databases });
     yield* this.#awaitState(barrier.index);
-    yield* this.#pinned ? this.#fromMemory(this.#pinned, barrier) : this.#fromDisk(barrier);
+    yield* this.#pinnedState ? this.#fromMemory(this.#pinnedState, barrier) : this.#fromDisk(barrier);
     const end = this.encoder.frame(FrameKind.end);
     // Write the end frame directly instead of yielding it, because the client may report success as soon as it arrives.
     this.receiver.socket.write(end);
@@ -139,21 +139,21 @@ class Transfer extends FrameSender {
         hasTried = snapshots.isTaking;
       }
       const isStuck = snapshots.stalledMs > snapshotTimeoutMs;
-      if (!snapshots.isTaking || isStuck) this.#pinned = snapshots.pin();
-      if (this.#pinned) return;
+      if (!snapshots.isTaking || isStuck) this.#pinnedState = snapshots.pin();
+      if (this.#pinnedState) return;
       if (isStuck) throw new NodeError(`its disk has written nothing of a snapshot for ${snapshotTimeoutMs / 1_000} s`);
       yield replica.now() - this.lastProgressAt >= keepAliveMs ? this.encoder.frame(FrameKind.alive) : undefined;
     }
   }
 
-  #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs, askedMs }: Barrier): Uint8Array {
+  #header(state: SnapshotState, dataVersion: number, { wallMs, logTimeMs, requestedAtMs }: Barrier): Uint8Array {
     const { env, log, consensus } = this.replica;
     const nowMs = env.clock.wall();
     // Log time stands still between entries, so the state of an idle cluster has the date of its last entry.
     const dateMs = Math.floor(Math.min(wallMs + state.logTimeMs - logTimeMs, nowMs));
     // Date the backup by the later of the request time and the last entry's timestamp (or `dateMs` if that entry is
     // unreadable). The state has all writes acknowledged before that time, and none sent after it.
-    const savedMs = Math.max(askedMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
+    const savedMs = Math.max(requestedAtMs, Math.min(consensus.logTime.stampedAt(state.applied) ?? dateMs, nowMs));
     const cluster = toHex(log.bootstrap!.clusterId);
     return this.encoder.header({ dataVersion, dateMs, savedMs, cluster, state });
   }

@@ -23,12 +23,12 @@ export interface StoredRecord {
 /** The records of a chunk of whole entries. */
 export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
   for (let start = 0; start < chunk.length; ) {
-    const flagged = getU32(chunk, start + SnapshotEntry.keyLength);
+    const keyLengthAndFlags = getU32(chunk, start + SnapshotEntry.keyLength);
     const record = {
       at: start + SnapshotEntry.data,
-      keyLength: keyLengthIn(flagged),
+      keyLength: keyLengthIn(keyLengthAndFlags),
       valueLength: getU32(chunk, start + SnapshotEntry.valueLength),
-      kind: kindIn(flagged),
+      kind: kindIn(keyLengthAndFlags),
       revision: getU64(chunk, start + SnapshotEntry.revision),
       deadline: getU64(chunk, start + SnapshotEntry.deadline),
     };
@@ -47,13 +47,13 @@ export const isLiveKey = ({ kind, deadline }: StoredRecord, { logTimeMs }: Snaps
  */
 export function withStateCheck({ header, chunks }: Backup, name: string): Backup {
   const { state } = header;
-  const wrong = (what: string) => new NodeError(`${name} is damaged: ${what}; use another backup`);
+  const damagedError = (what: string) => new NodeError(`${name} is damaged: ${what}; use another backup`);
   async function* check(): AsyncGenerator<Uint8Array> {
     const hasher = new StateHasher();
     const sum = new HashSum();
     let keys = 0;
     for await (const chunk of chunks) {
-      if (wholeEntries(chunk, chunk.length) !== chunk.length) throw wrong('a record is incomplete');
+      if (wholeEntries(chunk, chunk.length) !== chunk.length) throw damagedError('a record is incomplete');
       const words = new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length / 4);
       for (const record of recordsIn(chunk)) {
         const { at, keyLength, valueLength, kind, revision, deadline } = record;
@@ -63,8 +63,8 @@ export function withStateCheck({ header, chunks }: Backup, name: string): Backup
       }
       yield chunk;
     }
-    if (keys !== state.keys) throw wrong(`it has ${keys} keys, and its header says ${state.keys}`);
-    if (sum.toString() !== state.stateHash) throw wrong('its records do not have the state hash of its header');
+    if (keys !== state.keys) throw damagedError(`it has ${keys} keys, and its header says ${state.keys}`);
+    if (sum.toString() !== state.stateHash) throw damagedError('its records do not have the state hash of its header');
   }
   return { header, chunks: check() };
 }

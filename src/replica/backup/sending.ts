@@ -31,14 +31,14 @@ export interface Barrier {
   readonly wallMs: number;
   readonly logTimeMs: number;
   /** The wall-clock time just before the read index was requested. The index covers all writes acknowledged by then. */
-  readonly askedMs: number;
+  readonly requestedAtMs: number;
 }
 
 /** The steps of a transfer. Each yields bytes to send, a pause in ms, or undefined to be polled again. */
 export type Steps<Result = void> = Generator<Uint8Array | number | undefined, Result>;
 
 /** A transfer error for which retrying on this node is pointless. */
-export class Unavailable extends NodeError {
+export class UnavailableError extends NodeError {
   /** A machine-readable code, sent in the answer's `code` field. */
   readonly kind: string;
 
@@ -63,7 +63,7 @@ export abstract class FrameSender {
   readonly #steps = this.run();
   /** The number of the open request for a read index. */
   #readId: number | undefined;
-  #askedMs = 0;
+  #requestedAtMs = 0;
   #barrier: Barrier | undefined;
   #timer: Timer | undefined;
   #awaitsDrain = false;
@@ -103,7 +103,7 @@ export abstract class FrameSender {
     if (index < 0) return;
     const { env, store } = this.replica;
     const wallMs = Math.floor(env.clock.wall());
-    this.#barrier = { index, wallMs, logTimeMs: logTime ?? store.logTime, askedMs: this.#askedMs };
+    this.#barrier = { index, wallMs, logTimeMs: logTime ?? store.logTime, requestedAtMs: this.#requestedAtMs };
   }
 
   close(): void {
@@ -128,7 +128,7 @@ export abstract class FrameSender {
         throw new NodeError(this.#barrier ? 'it is behind the other members' : 'it reaches no leader with a majority');
       if (!this.#barrier && this.#readId === undefined && replica.raft) {
         this.#readId = replica.reads.newId();
-        this.#askedMs = Math.floor(replica.env.clock.wall());
+        this.#requestedAtMs = Math.floor(replica.env.clock.wall());
         replica.consensus.raftForInput()?.readIndex(this.#readId);
         replica.wake();
       }
@@ -169,7 +169,7 @@ export abstract class FrameSender {
       if (!(error instanceof NodeError || error instanceof LogError)) throw error;
       // Take a new snapshot, so that a retry does not read the same corrupt file.
       if (error instanceof LogError && error.code === 'corrupt') this.replica.snapshots.take();
-      if (error instanceof Unavailable) this.#fail(error.message, false, error.kind);
+      if (error instanceof UnavailableError) this.#fail(error.message, false, error.kind);
       else this.#fail(error.message, true);
     }
   }

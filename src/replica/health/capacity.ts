@@ -166,8 +166,8 @@ export class Capacity {
   /** A member's capacity, or 0 if unknown. Arenas take precedence, as a report may predate the resident limit. */
   #capacityOf(id: NodeId): number {
     const report = this.#reports.get(id);
-    const reported = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
-    const holds = id === this.#replica.id ? this.ownCapacityBytes : reported;
+    const reportedBytes = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
+    const holds = id === this.#replica.id ? this.ownCapacityBytes : reportedBytes;
     const withArenas = this.#arenaLimitOf(id);
     if (withArenas === undefined || this.#replica.store.stats().residentLimitBytes === 0) return holds;
     return withArenas || holds || HEAP_LIMIT_BYTES;

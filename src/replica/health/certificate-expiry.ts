@@ -13,7 +13,7 @@ export class CertificateExpiry {
   readonly #env: Pick<Env, 'clock' | 'network'>;
   readonly #log: NodeLog;
   /** When the node warned last, by the monotonic clock. */
-  #warnedMs = Number.NEGATIVE_INFINITY;
+  #warnedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Pick<Env, 'clock' | 'network'>, log: NodeLog) {
     this.#env = env;
@@ -26,8 +26,8 @@ export class CertificateExpiry {
     if (!network.tls) return;
     const { expires, expiringAuthority } = network.tls;
     const left = expires - clock.wall();
-    if (left > warningPeriodMs || clock.monotonic() - this.#warnedMs < dayMs) return;
-    this.#warnedMs = clock.monotonic();
+    if (left > warningPeriodMs || clock.monotonic() - this.#warnedAtMs < dayMs) return;
+    this.#warnedAtMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
     const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
     this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {

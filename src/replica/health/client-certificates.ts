@@ -19,17 +19,17 @@ export class ClientCertificates {
   readonly #clock: Clock;
   readonly #log: NodeLog;
   /** The expiring certificates that were in use during the last day. Times are of the monotonic clock. */
-  readonly #expiring = new Map<string, { readonly warnedMs: number; readonly seenMs: number }>();
-  #scannedMs: number;
+  readonly #expiringCertificates = new Map<string, { readonly warnedMs: number; readonly seenMs: number }>();
+  #scannedAtMs: number;
 
   constructor(clock: Clock, log: NodeLog) {
     this.#clock = clock;
     this.#log = log;
-    this.#scannedMs = clock.monotonic();
+    this.#scannedAtMs = clock.monotonic();
   }
 
   get expiring(): number {
-    return this.#expiring.size;
+    return this.#expiringCertificates.size;
   }
 
   /** Warns, at most daily, if a client's certificate expires soon. Skips node certificates, which their nodes check. */
@@ -41,10 +41,10 @@ export class ClientCertificates {
     if (leftMs > Math.min(warningPeriodMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX)))
       return;
     const [name, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];
-    const known = this.#expiring.get(name);
-    if (!known && this.#expiring.size >= maxCertificates) return;
+    const known = this.#expiringCertificates.get(name);
+    if (!known && this.#expiringCertificates.size >= maxCertificates) return;
     const isWarned = known !== undefined && seenMs - known.warnedMs < dayMs;
-    this.#expiring.set(name, { warnedMs: isWarned ? known.warnedMs : seenMs, seenMs });
+    this.#expiringCertificates.set(name, { warnedMs: isWarned ? known.warnedMs : seenMs, seenMs });
     if (isWarned) return;
     const when = `${leftMs > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
     const remedy = 'give the client a new one, or it cannot connect afterwards';
@@ -59,9 +59,10 @@ export class ClientCertificates {
   /** To be called every second. Checks the open connections once an hour. */
   tick(connections: Iterable<{ readonly socket: Peer }>): void {
     const now = this.#clock.monotonic();
-    if (now - this.#scannedMs < scanEveryMs) return;
-    this.#scannedMs = now;
-    for (const [name, { seenMs }] of this.#expiring) if (now - seenMs > dayMs) this.#expiring.delete(name);
+    if (now - this.#scannedAtMs < scanEveryMs) return;
+    this.#scannedAtMs = now;
+    for (const [name, { seenMs }] of this.#expiringCertificates)
+      if (now - seenMs > dayMs) this.#expiringCertificates.delete(name);
     for (const { socket } of connections) this.check(socket);
   }
 }

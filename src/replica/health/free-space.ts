@@ -35,7 +35,7 @@ import type { Replica } from '../replica.js';
 
 /** Size of the largest chain, which counts as one entry here. */
 const maxBytes = 1024 ** 3;
-const unlimited: EntrySpace = { entryBytes: maxBytes, deletionBytes: maxBytes };
+const unlimitedSpace: EntrySpace = { entryBytes: maxBytes, deletionBytes: maxBytes };
 const noSpace: EntrySpace = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with free space after its own disk has been full for this long. */
@@ -53,13 +53,13 @@ export class ClusterSpace {
   readonly #downPeers = new Set<NodeId>();
   #leader: NodeId = 0;
   /** What a majority has space for, according to the leader. */
-  #leaderReport = unlimited;
+  #leaderReport = unlimitedSpace;
   /** The entry sizes that this node currently accepts: those that a majority has space for. */
-  #accepted = unlimited;
+  #acceptedSizes = unlimitedSpace;
   /** This node will not apply anything new until its disk has free space. */
   isCutOff = false;
   /** The last applied index that `#checkCutOff` saw, and when it last advanced. */
-  #applied = 0;
+  #lastAppliedIndex = 0;
   #lastProgressAt = 0;
   #ownFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
@@ -72,20 +72,20 @@ export class ClusterSpace {
   accepts(record: Uint8Array): boolean {
     if (!hasCommands(record)) return true;
     if (this.isCutOff) return false;
-    const { entryBytes, deletionBytes } = this.#accepted;
+    const { entryBytes, deletionBytes } = this.#acceptedSizes;
     return record.length <= entryBytes || (record.length <= deletionBytes && onlyDeletes(record));
   }
 
   /** How large an entry a majority has space for. */
   get accepted(): EntrySpace {
-    return this.#accepted;
+    return this.#acceptedSizes;
   }
 
   /** What this node refuses: `all` writes, or `data`, which means all except deletions. */
   get refuses(): 'all' | 'data' | undefined {
     if (this.isCutOff) return 'all';
-    if (this.#accepted.entryBytes > 0) return undefined;
-    return this.#accepted.deletionBytes > 0 ? 'data' : 'all';
+    if (this.#acceptedSizes.entryBytes > 0) return undefined;
+    return this.#acceptedSizes.deletionBytes > 0 ? 'data' : 'all';
   }
 
   /** Sends this node's report to the leader, if another node leads. */
@@ -109,7 +109,7 @@ export class ClusterSpace {
     const { leader } = this.#replica.consensus;
     if (leader !== this.#leader) {
       this.#leader = leader;
-      this.#leaderReport = unlimited;
+      this.#leaderReport = unlimitedSpace;
       this.#ownFullSince = undefined;
       if (leader === this.#replica.id) this.#endCutOff('this node leads now, and accepts writes');
       this.reportToLeader();
@@ -130,7 +130,7 @@ export class ClusterSpace {
    */
   onSpaceNotice({ from, term, own, majority, freeSpace }: SpaceNotice): void {
     const isLeader = from === this.#leader;
-    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimited : noSpace);
+    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimitedSpace : noSpace);
     if (isLeader) this.#leaderReport = report;
     else this.#reports.set(from, report);
     this.#update();
@@ -142,7 +142,7 @@ export class ClusterSpace {
   tick(now: number): void {
     const { id, consensus, log } = this.#replica;
     const hasOwn = this.#hasOwnSpace;
-    const isShort = Math.min(this.#accepted.entryBytes, log.freeSpace.entryBytes) < maxBytes;
+    const isShort = Math.min(this.#acceptedSizes.entryBytes, log.freeSpace.entryBytes) < maxBytes;
     if (isShort) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
     this.#checkCutOff(now);
     this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
@@ -166,8 +166,8 @@ export class ClusterSpace {
 
   #checkCutOff(now: number): void {
     const { id, store, outbox, reads } = this.#replica;
-    if (store.applied !== this.#applied) {
-      this.#applied = store.applied;
+    if (store.applied !== this.#lastAppliedIndex) {
+      this.#lastAppliedIndex = store.applied;
       this.#lastProgressAt = now;
       this.#endCutOff('this node receives new entries again, and accepts writes');
     }
@@ -210,7 +210,7 @@ export class ClusterSpace {
     const { id, log, consensus, capacity } = this.#replica;
     const isLeader = this.#leader === id;
     if (peer === 0 || peer === id || (peer !== this.#leader && !isLeader)) return;
-    const freeSpace = isLeader ? this.#accepted : log.freeSpace;
+    const freeSpace = isLeader ? this.#acceptedSizes : log.freeSpace;
     const majority = !isLeader || freeSpace.entryBytes > 0;
     const { ownCapacityBytes: holds, arenaLimit } = capacity;
     consensus.sendToPeer(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
@@ -219,15 +219,15 @@ export class ClusterSpace {
   #update(): void {
     const isLeader = this.#leader === this.#replica.id;
     const freeSpace = isLeader ? this.#majoritySpace() : this.#leaderReport;
-    const before = this.#accepted;
+    const before = this.#acceptedSizes;
     if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
-    this.#accepted = freeSpace;
+    this.#acceptedSizes = freeSpace;
     if (isLeader) for (const peer of memberIds(this.#replica.consensus.membership)) this.#sendReport(peer);
     this.#onAcceptanceChanged();
   }
 
   #spaceOf(peer: NodeId): EntrySpace {
-    return peer === this.#replica.id ? this.#replica.log.freeSpace : (this.#reports.get(peer) ?? unlimited);
+    return peer === this.#replica.id ? this.#replica.log.freeSpace : (this.#reports.get(peer) ?? unlimitedSpace);
   }
 
   #majoritySpace(): EntrySpace {

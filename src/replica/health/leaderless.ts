@@ -28,7 +28,7 @@ export class LeaderlessWarning {
   }
 
   /** To be called every second. `isUp`: whether there is a link to a peer. */
-  tick(now: number, raft: Follower | undefined, own: NodeId, isUp: (peer: NodeId) => boolean): void {
+  tick(now: number, raft: Follower | undefined, ownId: NodeId, isUp: (peer: NodeId) => boolean): void {
     if (raft?.leader !== 0) {
       this.#leaderlessSince = undefined;
       this.#hasWarned = false;
@@ -36,7 +36,7 @@ export class LeaderlessWarning {
       return;
     }
     this.#leaderlessSince ??= now;
-    const isReachable = (id: NodeId): boolean => id === own || isUp(id);
+    const isReachable = (id: NodeId): boolean => id === ownId || isUp(id);
     if (!this.#hasAdvised && now - this.#leaderlessSince >= adviseAfterMs && lacksMajority(raft, isReachable)) {
       this.#hasAdvised = true;
       const how = 'stop this node, and run: distributed recover --data-dir FOLDER';
@@ -64,11 +64,11 @@ function explainNoLeader(raft: Follower, isReachable: (id: NodeId) => boolean): 
   // A joint change also needs a majority of the voters from before it.
   const isShort = outgoing.length > 0 && outgoing.filter(isReachable).length < majorityOf(outgoing);
   const voters = isShort ? outgoing : incoming;
-  const here = voters.filter(isReachable).length;
+  const reachableCount = voters.filter(isReachable).length;
   const away = voters.filter((id) => !isReachable(id));
-  const needed = majorityOf(voters);
-  if (here < needed)
-    return `${here} of ${voters.length} voters are here, and ${needed} are needed; not here: node ${away.join(', ')}`;
+  const quorumSize = majorityOf(voters);
+  if (reachableCount < quorumSize)
+    return `${reachableCount} of ${voters.length} voters are here, and ${quorumSize} are needed; not here: node ${away.join(', ')}`;
   if (raft.abstaining) return 'this node repairs its log, and does not vote until that is done';
   if (away.length === 0)
     return `all ${voters.length} voters are here, but none has won an election; one that repairs its log does not vote`;

@@ -123,15 +123,15 @@ export function fittingLimit(memoryBytes: number | undefined): number | undefine
 
 /** The memory limit of a new cluster: the one in the options, or less if that might not fit into this node's memory. */
 export function bootstrapLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions, maxBytes: number): number {
-  const fits = fittingLimit(memoryBytes) ?? maxBytes;
-  if (fits >= memoryLimitBytes) return memoryLimitBytes;
-  const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fits;
+  const fittingBytes = fittingLimit(memoryBytes) ?? maxBytes;
+  if (fittingBytes >= memoryLimitBytes) return memoryLimitBytes;
+  const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fittingBytes;
   const has = isSmall ? `this process may use ${inMiB(memoryBytes)}` : 'a founder has no arenas for more';
-  log('warn', `the memory limit of the new cluster is ${inMiB(fits)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
+  log('warn', `the memory limit of the new cluster is ${inMiB(fittingBytes)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
     event: 'memory.founding-limit-lowered',
-    limitBytes: fits,
+    limitBytes: fittingBytes,
   });
-  return fits;
+  return fittingBytes;
 }
 
 /** The error of a node that cannot hold the data. `what` names the part that does not fit. */

@@ -15,7 +15,7 @@ import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../replica.js';
 
 /** Entries between two comparisons. */
-const interval = 1_024;
+const checkpointInterval = 1_024;
 /** The number of checkpoints whose hashes are kept, so that lagging nodes can still be compared. */
 const maxIndexes = 64;
 
@@ -24,7 +24,7 @@ export class SelfCheck {
   /** Index of an entry → each member's hash of the state after it. */
   readonly #hashes = new Map<number, Map<NodeId, string>>();
   /** The checkpoint indexes for which a hash mismatch has already been logged. */
-  readonly #reported = new Set<number>();
+  readonly #reportedIndexes = new Set<number>();
   #lastCheckedIndex = 0;
 
   constructor(replica: Replica) {
@@ -33,7 +33,7 @@ export class SelfCheck {
 
   /** Whether the store, now at `applied`, has passed a new entry to compare. */
   hasNewCheckpoint(applied: number): boolean {
-    return applied - (applied % interval) > this.#lastCheckedIndex;
+    return applied - (applied % checkpointInterval) > this.#lastCheckedIndex;
   }
 
   /** Sends and compares this node's own hash. */
@@ -72,23 +72,23 @@ export class SelfCheck {
 
   #forget(index: number): void {
     this.#hashes.delete(index);
-    this.#reported.delete(index);
+    this.#reportedIndexes.delete(index);
   }
 
   #compareHashes(index: number, hashes: Map<NodeId, string>): void {
     const voters = this.#replica.consensus.membership?.voters ?? [];
     const own = hashes.get(this.#replica.id);
     // A diverged node stops applying, so it has no new hash. It uses its peers' hashes to pick a snapshot source.
-    const wrong = this.#replica.snapshots.hasDiverged;
-    if (!wrong && !this.#differs(hashes)) return;
+    const hasDiverged = this.#replica.snapshots.hasDiverged;
+    if (!hasDiverged && !this.#differs(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
     const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);
     if (majority && hashes.get(majority[0]!) !== own) {
       this.#replica.snapshots.diverged(index, majority);
       return;
     }
-    if (wrong || this.#reported.has(index)) return;
-    this.#reported.add(index);
+    if (hasDiverged || this.#reportedIndexes.has(index)) return;
+    this.#reportedIndexes.add(index);
     const each = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
     const then = majority ? 'a majority agrees with this node' : 'there is no majority';
     const what = `the state after entry ${index} is not the same everywhere: ${each.join(', ')}; ${then}`;

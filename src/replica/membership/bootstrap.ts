@@ -110,11 +110,11 @@ export class FirstStart {
     const ids = new Set(bootstrap.members.map((m) => m.id));
     if (ids.size !== bootstrap.members.length || ids.has(0))
       return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${formatPeers(bootstrap.members)}`);
-    const listed = bootstrap.members.find((m) => m.id === id);
-    if (listed && equalBytes(listed.identity, log.dataDir.identity)) {
+    const listedMember = bootstrap.members.find((m) => m.id === id);
+    if (listedMember && equalBytes(listedMember.identity, log.dataDir.identity)) {
       return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the founding record`);
     }
-    if (listed?.address === address || bootstrap.members.some((m) => m.address === address)) {
+    if (listedMember?.address === address || bootstrap.members.some((m) => m.address === address)) {
       const members = [hello.address, ...bootstrap.members.map((m) => m.address)];
       this.#choice.clusterDiscovery.claimed(hello.address, members, toHex(bootstrap.clusterId));
     } else this.#choice.onMemberSeen(hello.address);
@@ -192,6 +192,6 @@ export function formatPeers(peers: readonly PeerAddress[]): string {
 }
 
 export function samePeers(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
-  const sorted = (peers: readonly PeerAddress[]) => formatPeers([...peers].sort((x, y) => x.id - y.id));
-  return sorted(a) === sorted(b);
+  const formatSorted = (peers: readonly PeerAddress[]) => formatPeers([...peers].sort((x, y) => x.id - y.id));
+  return formatSorted(a) === formatSorted(b);
 }

@@ -39,8 +39,8 @@ function certificateProblem({ certificate, fault }: Encryption, uri: string, add
   const nodeUris = certificate.uris.filter((found) => found.startsWith(NODE_PREFIX));
   const isRight = nodeUris.length > 0 ? nodeUris.some((found) => matchesUri(found, uri)) : certificate.isFor(host);
   if (isRight) return undefined;
-  const wanted = uri === NODE_PREFIX ? 'a node' : node;
-  return `the certificate of ${certificate.holder} is not for ${wanted} at ${host}`;
+  const expectedHolder = uri === NODE_PREFIX ? 'a node' : node;
+  return `the certificate of ${certificate.holder} is not for ${expectedHolder} at ${host}`;
 }
 
 const matchesUri = (found: string, uri: string): boolean =>

@@ -67,7 +67,7 @@ export class ClusterChoice {
   readonly #host: ReplicaHost;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
-  #newTimer: Timer | undefined;
+  #newPeriodTimer: Timer | undefined;
   #warnedOfStray = false;
 
   constructor(host: ReplicaHost) {
@@ -104,10 +104,10 @@ export class ClusterChoice {
       return;
     }
     const { dataDir, join, log, peers } = this.#host.options;
-    const asked = addressesToAsk(this.#host.options);
+    const defaultAddresses = addressesToAsk(this.#host.options);
     const notes = this.claim.read();
     const claim = (peers && peers.length > 1) || join ? [] : notes.filter(isAddress);
-    if (!asked) this.#settle();
+    if (!defaultAddresses) this.#settle();
     if (claim.length > 0) {
       const hint = `for a new cluster, start it with another data folder than ${dataDir}`;
       log('info', `a cluster knows this node, and has not let it in yet; ${hint}`, { event: 'join.pending' });
@@ -115,9 +115,9 @@ export class ClusterChoice {
       const cluster = notes.find((line) => !isAddress(line));
       this.join(claim, cluster);
     } else if (join) this.join(join);
-    else if (asked)
+    else if (defaultAddresses)
       this.#host.env.timers.after(implicitJoinAfterMs, () =>
-        this.clusterDiscovery.unlessClaimed(() => this.#joinByDefault(asked)),
+        this.clusterDiscovery.unlessClaimed(() => this.#joinByDefault(defaultAddresses)),
       );
     else if (peers && peers.length > 1) this.#waitForInitialMembers(peers);
     else
@@ -150,15 +150,15 @@ export class ClusterChoice {
   /** Deletes the `began` note once the node has run for `newClusterPeriodMs` without a restart. */
   #scheduleEndOfNewPeriod(): void {
     if (this.#beganNote.read().length === 0) return;
-    this.#newTimer = this.#host.env.timers.after(newClusterPeriodMs, () => this.#beganNote.write([]));
+    this.#newPeriodTimer = this.#host.env.timers.after(newClusterPeriodMs, () => this.#beganNote.write([]));
   }
 
-  #joinByDefault(asked: readonly string[]): void {
+  #joinByDefault(defaultAddresses: readonly string[]): void {
     const { id, log } = this.#host.options;
-    log('info', `node ${id} was not told where it belongs: it asks ${asked.join(', ')}, as with --join`, {
+    log('info', `node ${id} was not told where it belongs: it asks ${defaultAddresses.join(', ')}, as with --join`, {
       event: 'join.by-default',
     });
-    this.join(asked, undefined, implicitJoinMs);
+    this.join(defaultAddresses, undefined, implicitJoinMs);
   }
 
   /** Asks these members of a cluster to admit this node. For `cluster` and `giveUpMs` see JoinOptions. */
@@ -239,29 +239,29 @@ export class ClusterChoice {
     const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());
     // A restored node that does not serve yet stops by itself, and leaves no note.
     if (!isReady || log.damaged || this.rejoining.refusesClients) return;
-    const known = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
+    const conflictText = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
     const isIntentional = ignoredConflicts(env.disk, dataDir).includes(cluster);
     if (isAlone && !isIntentional && !originIn(store, log.dataDir.identity)) {
-      this.#giveUpOwnCluster(known, address, cluster);
+      this.#giveUpOwnCluster(conflictText, address, cluster);
       return;
     }
     const isNew = this.#beganNote.read().length > 0;
     // With other nodes in `--peers`, the operator did not want a cluster of one.
     if (!isIntentional && (isNew || (isAlone && peers && peers.length > 1))) {
       const back = `to go back to that cluster, start node ${id} with the folder that it had there, or with a new --data-dir if that is lost`;
-      const reason = `${known}. What was written since this one began alone is in ${dataDir}: ${back}`;
+      const reason = `${conflictText}. What was written since this one began alone is in ${dataDir}: ${back}`;
       this.fail(new NodeError(writeStray(env.disk, dataDir, [cluster], reason, 'to keep this one,')));
     } else if (!this.#warnedOfStray) {
       const own = toHex(log.bootstrap!.clusterId);
       const advice = 'Find out which of the two is meant before anything is deleted';
-      options.log('warn', `${known}; this one (${own}) goes on with ${dataDir}. ${advice}`, {
+      options.log('warn', `${conflictText}; this one (${own}) goes on with ${dataDir}. ${advice}`, {
         event: 'cluster.other-found',
       });
     }
     this.#warnedOfStray = true;
   }
 
-  #giveUpOwnCluster(known: string, address: string, cluster: string): void {
+  #giveUpOwnCluster(conflictText: string, address: string, cluster: string): void {
     const { dataDir } = this.#host.options;
     try {
       this.claim.write([cluster, address]);
@@ -271,7 +271,7 @@ export class ClusterChoice {
       return;
     }
     const then = 'it gives up its own cluster, and asks to join that one';
-    this.fail(new StrayClusterError(`${known}, and nothing was written to this one: ${then}`));
+    this.fail(new StrayClusterError(`${conflictText}, and nothing was written to this one: ${then}`));
   }
 
   /** Stops this node after `source` reported its removal. `taken` is true if another data directory replaced it. */
@@ -286,7 +286,7 @@ export class ClusterChoice {
 
   stop(): void {
     this.#joining?.stop();
-    this.#newTimer?.cancel();
+    this.#newPeriodTimer?.cancel();
     this.rejoining.stop();
   }
 }

@@ -134,18 +134,18 @@ export class ClusterDiscovery {
    * 127.0.0.1). If this node itself answers there, it has lost its data directory.
    */
   #checkAddressAlias(address: string, known: string, goOn: () => void): void {
-    this.#ask(known, (there) => {
+    this.#ask(known, (statusAtAlias) => {
       if (!this.#hasNoCluster) return;
-      if (there?.folder === this.#identity) this.#failForOtherAddress(address, known);
+      if (statusAtAlias?.folder === this.#identity) this.#failForOtherAddress(address, known);
       else goOn();
     });
   }
 
   /** The address that the cluster has for this node's id, if it lists no member at this node's own address. */
   #otherAddress({ cluster, members }: ClusterStatus): string | undefined {
-    const here = members.filter(({ kind }) => kind !== 'removed');
-    if (!cluster || here.some(({ address }) => address === this.#host.address)) return undefined;
-    return here.find(({ id }) => id === this.#host.options.id)?.address;
+    const activeMembers = members.filter(({ kind }) => kind !== 'removed');
+    if (!cluster || activeMembers.some(({ address }) => address === this.#host.address)) return undefined;
+    return activeMembers.find(({ id }) => id === this.#host.options.id)?.address;
   }
 
   #failForOtherAddress(address: string, known: string): void {
@@ -165,11 +165,13 @@ export class ClusterDiscovery {
    */
   #claimOf({ cluster, members }: ClusterStatus): 'none' | 'initial' | 'member' {
     const { options, address, log } = this.#host;
-    const listed = members.find((member) => member.id === options.id && member.address === address);
-    if (!cluster || !listed || listed.kind === 'removed') return 'none';
+    const listedMember = members.find((member) => member.id === options.id && member.address === address);
+    if (!cluster || !listedMember || listedMember.kind === 'removed') return 'none';
     // A voter with a damaged directory had the bootstrap record and lost it. That record may be older than the voter
     // and not list it, so the voter must ask to join.
-    return listed.identity === this.#identity && listed.kind === 'voter' && !log.damaged ? 'initial' : 'member';
+    return listedMember.identity === this.#identity && listedMember.kind === 'voter' && !log.damaged
+      ? 'initial'
+      : 'member';
   }
 
   /** Asks to join the cluster of the node at `address`, which lists this node but has not admitted it yet. */
@@ -289,17 +291,17 @@ export class ClusterDiscovery {
 
   #checkRemoved(address: string, { members }: ClusterStatus): void {
     const { id } = this.#host.options;
-    const listed = members.find((member) => member.id === id);
-    const takesPart = listed !== undefined && listed.kind !== 'removed' && listed.kind !== 'invited';
-    if (takesPart && listed.identity === this.#identity) {
+    const listedMember = members.find((member) => member.id === id);
+    const takesPart = listedMember !== undefined && listedMember.kind !== 'removed' && listedMember.kind !== 'invited';
+    if (takesPart && listedMember.identity === this.#identity) {
       const { options, roster } = this.#host;
-      if (options.moved || [this.#host.address, roster.own?.address].includes(listed.address)) return;
-      const fact = `it has moved to ${listed.address}, as the node at ${address} says, so ${options.dataDir} is an old copy`;
+      if (options.moved || [this.#host.address, roster.own?.address].includes(listedMember.address)) return;
+      const fact = `it has moved to ${listedMember.address}, as the node at ${address} says, so ${options.dataDir} is an old copy`;
       const advice = 'if that process is gone, start this one with --moved';
       this.#choice.fail(new NodeError(`node ${id} stops: ${fact}; ${advice}`, 'no-place'));
       return;
     }
-    const back = listed?.kind === 'invited' ? '; it is invited to come back with an empty data folder' : '';
+    const back = listedMember?.kind === 'invited' ? '; it is invited to come back with an empty data folder' : '';
     this.#choice.onRemoved(takesPart, `, as the node at ${address} says${back}`);
   }
 
@@ -311,14 +313,14 @@ export class ClusterDiscovery {
     const { roster, log, moves } = this.#host;
     const peers = moves.locate(roster.peers);
     const cluster = toHex(log.bootstrap!.clusterId);
-    let unanswered = peers.length;
+    let unansweredCount = peers.length;
     let newest: ClusterStatus | undefined;
-    if (unanswered === 0) done(0);
+    if (unansweredCount === 0) done(0);
     for (const { address } of peers)
       this.#ask(address, (status) => {
         const counts = status?.cluster === cluster && status.leader && status.committed;
         if (counts && status.asOf >= (newest?.asOf ?? 0)) newest = status;
-        if (--unanswered === 0) done(newest?.members.filter(({ kind }) => kind === 'voter').length ?? 0);
+        if (--unansweredCount === 0) done(newest?.members.filter(({ kind }) => kind === 'voter').length ?? 0);
       });
   }
 

@@ -33,7 +33,7 @@ export function originIn(store: Pick<Store, 'system'>, identity: Uint8Array): In
 
 export class Incarnations {
   readonly #host: BaseHost;
-  readonly #seen = new Map<string, Incarnation>();
+  readonly #incarnationByIdentity = new Map<string, Incarnation>();
 
   constructor(host: BaseHost) {
     this.#host = host;
@@ -42,15 +42,15 @@ export class Incarnations {
 
   /** Returns the newest known incarnation of the data directory with this hexadecimal identity. */
   get(identity: string): Incarnation | undefined {
-    return this.#seen.get(identity);
+    return this.#incarnationByIdentity.get(identity);
   }
 
   /** Records an incarnation. It is durable when this returns, unless the disk fails. */
   set(identity: string, incarnation: Incarnation): void {
-    this.#seen.set(identity, incarnation);
-    for (const first of this.#seen.keys()) {
-      if (this.#seen.size <= maxDataDirs) break;
-      this.#seen.delete(first);
+    this.#incarnationByIdentity.set(identity, incarnation);
+    for (const first of this.#incarnationByIdentity.keys()) {
+      if (this.#incarnationByIdentity.size <= maxDataDirs) break;
+      this.#incarnationByIdentity.delete(first);
     }
     this.#warnOnDiskError(() => this.#write());
   }
@@ -71,12 +71,14 @@ export class Incarnations {
     }
     for (const line of lines) {
       const [identity, starts, nonce] = line.split(' ');
-      if (identity) this.#seen.set(identity, { starts: Number(starts), nonce: Number(nonce) });
+      if (identity) this.#incarnationByIdentity.set(identity, { starts: Number(starts), nonce: Number(nonce) });
     }
   }
 
   #write(): void {
-    const lines = [...this.#seen].map(([identity, { starts, nonce }]) => `${identity} ${starts} ${nonce >>> 0}`);
+    const lines = [...this.#incarnationByIdentity].map(
+      ([identity, { starts, nonce }]) => `${identity} ${starts} ${nonce >>> 0}`,
+    );
     const text = [checksumOf(lines), ...lines].join('\n');
     writeAtomically(this.#host.env.disk, this.#host.options.dataDir, FILE, new TextEncoder().encode(text));
   }

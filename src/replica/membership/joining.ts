@@ -50,21 +50,21 @@ export class Joining {
   #remainingAddresses: string[];
   #redirects = 0;
   /** At least one node has answered, even if with an error. */
-  #answered = false;
+  #hasAnyAnswer = false;
   #lastReason = '';
-  readonly #logged = new Set<string>();
+  readonly #loggedWarnings = new Set<string>();
   #cancel: () => void = () => {};
 
   /** Begins to ask the addresses, in turn. */
-  constructor(host: BaseHost, order: JoinOptions) {
+  constructor(host: BaseHost, joinOptions: JoinOptions) {
     this.#host = host;
-    this.#joinOptions = order;
+    this.#joinOptions = joinOptions;
     const { env, options, address } = host;
-    this.#addresses = [...new Set(order.addresses)].filter((other) => other !== address);
+    this.#addresses = [...new Set(joinOptions.addresses)].filter((other) => other !== address);
     this.#remainingAddresses = [...this.#addresses];
     this.#startedAt = env.clock.monotonic();
-    const asked = this.#addresses.join(', ');
-    options.log('info', `asks ${asked} to join the cluster as node ${options.id} at ${address}`, {
+    const addressList = this.#addresses.join(', ');
+    options.log('info', `asks ${addressList} to join the cluster as node ${options.id} at ${address}`, {
       event: 'join.asking',
       address,
     });
@@ -81,7 +81,7 @@ export class Joining {
 
   /** Logs a hint if a cluster that lists this node dials it from `address`, while no `--join` address answers. */
   onDialledBy(address: string): void {
-    if (this.#lastReason === '' || this.#answered) return;
+    if (this.#lastReason === '' || this.#hasAnyAnswer) return;
     const hint = 'to take its place there, start it with that address in --join';
     this.#warnOnce(
       `no node in --join answers, but the node at ${address} knows node ${this.#host.options.id}: ${hint}`,
@@ -102,7 +102,7 @@ export class Joining {
     const { env } = this.#host;
     const { giveUpMs, refused } = this.#joinOptions;
     const late = giveUpMs !== undefined && env.clock.monotonic() - this.#startedAt >= giveUpMs;
-    if (late && !this.#answered) {
+    if (late && !this.#hasAnyAnswer) {
       refused(this.#lastReason, 'other');
       return;
     }
@@ -161,7 +161,7 @@ export class Joining {
       this.#askNext();
       return;
     }
-    this.#answered = true;
+    this.#hasAnyAnswer = true;
     if (answer.kind === 'answer') {
       this.#accept(answer.fields);
       return;
@@ -179,8 +179,9 @@ export class Joining {
 
   /** Logs each reason once. */
   #warnOnce(text: string): void {
-    if (!this.#logged.has(text)) this.#host.options.log('warn', `cannot join yet: ${text}`, { event: 'join.delayed' });
-    this.#logged.add(text);
+    if (!this.#loggedWarnings.has(text))
+      this.#host.options.log('warn', `cannot join yet: ${text}`, { event: 'join.delayed' });
+    this.#loggedWarnings.add(text);
     this.#lastReason = text;
   }
 

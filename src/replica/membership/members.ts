@@ -85,7 +85,7 @@ export function takesPart(member: Member): boolean {
 
 /** The first members of a cluster: all are voters. */
 export function toInitialMembers(members: readonly (PeerAddress & { readonly identity: Uint8Array })[]): Members {
-  return sorted(members.map(({ id, address, identity }) => ({ id, address, identity, kind: Kind.voter })));
+  return sortedById(members.map(({ id, address, identity }) => ({ id, address, identity, kind: Kind.voter })));
 }
 
 export function formatMembers(members: Members): Uint8Array {
@@ -161,8 +161,8 @@ export function membershipFor(members: Members, id: number, identity: Uint8Array
 
 /** Voters and learners, as the node's log messages list them. */
 export function describeMembers(members: Members): string {
-  const here = members.filter((member) => isVoter(member) || member.kind === Kind.learner);
-  return here.map((one) => `${one.id}=${one.address}${isVoter(one) ? '' : ' (learner)'}`).join(', ');
+  const activeMembers = members.filter((member) => isVoter(member) || member.kind === Kind.learner);
+  return activeMembers.map((one) => `${one.id}=${one.address}${isVoter(one) ? '' : ' (learner)'}`).join(', ');
 }
 
 export function findMember(members: Members, id: number): Member | undefined {
@@ -176,7 +176,7 @@ export function memberAtAddress(members: Members, address: string): Member | und
 
 /** Adds a member, or replaces the one with the same id. */
 export function withMember(members: Members, member: Member): Members {
-  return sorted([...members.filter(({ id }) => id !== member.id), member]);
+  return sortedById([...members.filter(({ id }) => id !== member.id), member]);
 }
 
 export function withLearner(members: Members, id: number, address: string, identity: Uint8Array): Members {
@@ -240,20 +240,21 @@ export function afterJointChange(members: Members): Members {
 }
 
 /**
- * Drops the oldest removed members until the record fits. The record has no dates, so `recent` lists the removals that
- * this node has seen, in order. All other removed members count as older, and are dropped lowest id first.
+ * Drops the oldest removed members until the record fits. The record has no dates, so `recentRemovals` lists the
+ * removals that this node has seen, in order. All other removed members count as older, and are dropped lowest id
+ * first.
  */
-export function trimmedToFit(members: Members, recent: readonly number[]): Members {
+export function trimmedToFit(members: Members, recentRemovals: readonly number[]): Members {
   let excess = formatMembers(members).length - maxRecordBytes;
   if (excess <= 0) return members;
   const removed = members.filter(({ kind }) => kind === Kind.removed);
-  const dropped = new Set<Member>();
-  for (const member of removed.sort((a, b) => recent.indexOf(a.id) - recent.indexOf(b.id))) {
+  const droppedMembers = new Set<Member>();
+  for (const member of removed.sort((a, b) => recentRemovals.indexOf(a.id) - recentRemovals.indexOf(b.id))) {
     if (excess <= 0) break;
-    dropped.add(member);
+    droppedMembers.add(member);
     excess -= MemberOffset.address + Buffer.byteLength(member.address);
   }
-  return members.filter((member) => !dropped.has(member));
+  return members.filter((member) => !droppedMembers.has(member));
 }
 
 /**
@@ -262,6 +263,6 @@ export function trimmedToFit(members: Members, recent: readonly number[]): Membe
  */
 export const listsAllFormer = (members: Members): boolean => members.length <= 60;
 
-function sorted(members: readonly Member[]): Members {
+function sortedById(members: readonly Member[]): Members {
   return [...members].sort((a, b) => a.id - b.id);
 }

@@ -121,21 +121,24 @@ export class Moves {
   /** Returns the addresses at which to dial these peers. Omits a peer whose address another member has taken over. */
   locate(peers: readonly PeerAddress[]): PeerAddress[] {
     const { options, roster, address: own } = this.#host;
-    const seen = new Map<number, string>();
+    const sightedAddresses = new Map<number, string>();
     for (const [id, { address, recorded }] of this.#sightings)
-      if (recorded === findMember(roster.members, id)?.address) seen.set(id, address);
-    const taken = new Set([...(options.moved ? [own] : []), ...peers.map(({ id }) => seen.get(id))]);
+      if (recorded === findMember(roster.members, id)?.address) sightedAddresses.set(id, address);
+    const takenAddresses = new Set([
+      ...(options.moved ? [own] : []),
+      ...peers.map(({ id }) => sightedAddresses.get(id)),
+    ]);
     return peers.flatMap(({ id, address }) => {
-      if (seen.has(id)) return [{ id, address: seen.get(id)! }];
-      return taken.has(address) || (options.moved && !this.hasFound(id)) ? [] : [{ id, address }];
+      if (sightedAddresses.has(id)) return [{ id, address: sightedAddresses.get(id)! }];
+      return takenAddresses.has(address) || (options.moved && !this.hasFound(id)) ? [] : [{ id, address }];
     });
   }
 
   /** The reachable moved members, including this node, whose new addresses are not yet in the members record. */
   get unrecorded(): PeerAddress[] {
     const { options, address, links, roster } = this.#host;
-    const moved: PeerAddress[] = links.up.filter((hello) => isMoved(hello) && this.#memberOf(hello));
-    if (options.moved && roster.own) moved.push({ id: options.id, address });
-    return moved.filter((one) => findMember(roster.members, one.id)!.address !== one.address);
+    const movedPeers: PeerAddress[] = links.up.filter((hello) => isMoved(hello) && this.#memberOf(hello));
+    if (options.moved && roster.own) movedPeers.push({ id: options.id, address });
+    return movedPeers.filter((one) => findMember(roster.members, one.id)!.address !== one.address);
   }
 }

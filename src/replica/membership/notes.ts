@@ -57,7 +57,7 @@ interface NoteHost {
 export class RetriedNote {
   readonly #host: NoteHost;
   readonly #name: NoteName;
-  #pending: readonly string[] | undefined;
+  #unwrittenLines: readonly string[] | undefined;
 
   constructor(host: NoteHost, name: NoteName) {
     this.#host = host;
@@ -65,21 +65,21 @@ export class RetriedNote {
   }
 
   get isPending(): boolean {
-    return this.#pending !== undefined;
+    return this.#unwrittenLines !== undefined;
   }
 
   /** The latest lines, even if the disk does not have them yet. */
   read(): readonly string[] {
-    return this.#pending ?? readNote(this.#host.env.disk, this.#host.options.dataDir, this.#name);
+    return this.#unwrittenLines ?? readNote(this.#host.env.disk, this.#host.options.dataDir, this.#name);
   }
 
   write(lines: readonly string[]): void {
     const { env, options } = this.#host;
     // Copy the lines, so that the retry can tell by array identity whether a later write has superseded it.
     const pending = writeNote(env.disk, options.dataDir, this.#name, lines) ? undefined : [...lines];
-    this.#pending = pending;
+    this.#unwrittenLines = pending;
     if (pending)
-      env.timers.after(retryMs, () => !this.#host.stopping && this.#pending === pending && this.write(pending));
+      env.timers.after(retryMs, () => !this.#host.stopping && this.#unwrittenLines === pending && this.write(pending));
   }
 }
 
@@ -99,8 +99,9 @@ export function writeStray(
   reason: string,
   overrideHint: string,
 ): string {
-  const whole = `${reason}; ${overrideHint} rename ${directory}/stray to ${directory}/alone, and start it again`;
-  if (writeNote(disk, directory, 'stray', [whole, ...conflicts, ...ignoredConflicts(disk, directory)])) return whole;
+  const fullMessage = `${reason}; ${overrideHint} rename ${directory}/stray to ${directory}/alone, and start it again`;
+  if (writeNote(disk, directory, 'stray', [fullMessage, ...conflicts, ...ignoredConflicts(disk, directory)]))
+    return fullMessage;
   const risk = 'so a restart with this folder may serve clients until it meets the other nodes again';
   return `${reason}; cannot write ${directory}/stray, ${risk}: free or repair the disk first`;
 }

@@ -80,7 +80,10 @@ function declaresCaches({ bytes }: Entry): boolean {
 }
 
 /** Whether the record lists a node with this directory as a voter, an outgoing voter or a learner. */
-function lists(members: Members, { id, identity }: { readonly id: number; readonly identity: Uint8Array }): boolean {
+function listsNode(
+  members: Members,
+  { id, identity }: { readonly id: number; readonly identity: Uint8Array },
+): boolean {
   const member = findMember(members, id);
   return member !== undefined && takesPart(member) && equalBytes(member.identity, identity);
 }
@@ -120,7 +123,7 @@ function membersIn(store: Store): Members | undefined {
 
 export class Roster {
   readonly #host: ReplicaHost;
-  readonly #settings: readonly MembersEntry[];
+  readonly #membersEntries: readonly MembersEntry[];
   /** The current member list, including invited and removed nodes. */
   members: Members;
   /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
@@ -138,12 +141,12 @@ export class Roster {
   readonly #leavers = new Map<Member, Timer>();
   readonly #strangers = new Map<NodeId, Hello>();
   /** Members that have moved: their address comes from a newer record than this node has. */
-  readonly #moved = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
+  readonly #movedMembers = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
-  /** `settings`: what `scanMembers` found in the log. */
+  /** `membersEntries`: what `scanMembers` found in the log. */
   constructor(host: ReplicaHost, settings: readonly MembersEntry[]) {
     this.#host = host;
-    this.#settings = settings;
+    this.#membersEntries = settings;
     this.members = settings.at(-1)?.members ?? this.applied;
     this.index = settings.at(-1)?.index ?? 0;
     this.#settledIndex = settings.at(-2)?.index ?? 0;
@@ -192,7 +195,7 @@ export class Roster {
   /** Whether these members include this node with its directory. */
   #listsSelf(members: Members): boolean {
     const { options, log } = this.#host;
-    return lists(members, { id: options.id, identity: log.dataDir.identity });
+    return listsNode(members, { id: options.id, identity: log.dataDir.identity });
   }
 
   /** Called when a received snapshot replaces the log up to `index`. Returns the membership that Raft must use. */
@@ -204,7 +207,10 @@ export class Roster {
   /** The membership that Raft starts with. The bootstrap record may have become durable after the constructor ran. */
   begin(): { readonly membership: Membership; readonly changes: readonly MembershipAt[] } {
     this.#setMembers(this.index, this.index === 0 ? this.applied : this.members);
-    const changes = this.#settings.map(({ index, members }) => ({ index, membership: this.#membershipOf(members) }));
+    const changes = this.#membersEntries.map(({ index, members }) => ({
+      index,
+      membership: this.#membershipOf(members),
+    }));
     return { membership: this.#membershipOf(this.applied), changes };
   }
 
@@ -257,7 +263,7 @@ export class Roster {
   }
 
   #setMembers(index: number, members: Members): void {
-    const gone = this.members.filter((member) => takesPart(member) && !lists(members, member));
+    const gone = this.members.filter((member) => takesPart(member) && !listsNode(members, member));
     this.members = members;
     this.index = index;
     this.hasLearners = members.some(({ kind }) => kind === Kind.learner);
@@ -268,7 +274,7 @@ export class Roster {
     }
     this.#host.links.review();
     for (const [id, hello] of this.#strangers) if (!this.#mayHaveNewerRecord(hello)) this.#strangers.delete(id);
-    for (const [id, { members }] of this.#moved) if (members <= this.asOf) this.#moved.delete(id);
+    for (const [id, { members }] of this.#movedMembers) if (members <= this.asOf) this.#movedMembers.delete(id);
     this.#host.links.connectSoon();
   }
 
@@ -286,7 +292,7 @@ export class Roster {
     const byId = new Map<number, string>();
     for (const { id, address } of this.#leavers.keys()) byId.set(id, address);
     for (const member of this.members) if (takesPart(member)) byId.set(member.id, member.address);
-    for (const [id, { address }] of [...this.#strangers, ...this.#moved]) byId.set(id, address);
+    for (const [id, { address }] of [...this.#strangers, ...this.#movedMembers]) byId.set(id, address);
     byId.delete(this.#host.options.id);
     return [...byId].flatMap(([id, address]) => (address === pendingAddress ? [] : { id, address }));
   }
@@ -301,7 +307,7 @@ export class Roster {
     const { id, bootstrap } = hello;
     if (bootstrap && this.#bootstrap && !equalBytes(bootstrap.clusterId, this.#bootstrap.clusterId))
       return refuse(`node ${id} at ${hello.address} belongs to another cluster`);
-    if (lists(this.members, hello)) {
+    if (listsNode(this.members, hello)) {
       this.#strangers.delete(id);
       this.#noteAddress(hello);
       return undefined;
@@ -354,9 +360,9 @@ export class Roster {
    * learner has an old record at first, and must still reach the leader.
    */
   #noteAddress({ id, address, members }: Hello): void {
-    const known = this.#moved.get(id)?.address ?? findMember(this.members, id)?.address;
+    const known = this.#movedMembers.get(id)?.address ?? findMember(this.members, id)?.address;
     if (members <= this.asOf || address === known) return;
-    this.#moved.set(id, { address, members });
+    this.#movedMembers.set(id, { address, members });
     this.#host.links.connectSoon();
   }
 

@@ -117,8 +117,8 @@ export class Meters {
     const kind = errorKind(reply);
     if (kind === undefined) return;
     this.errors.set(kind, (this.errors.get(kind) ?? 0) + 1);
-    const given = errorCode(reply);
-    const code = this.errorCodes.has(given) || this.errorCodes.size < maxErrorCodes ? given : 'ERR';
+    const replyCode = errorCode(reply);
+    const code = this.errorCodes.has(replyCode) || this.errorCodes.size < maxErrorCodes ? replyCode : 'ERR';
     this.errorCodes.set(code, (this.errorCodes.get(code) ?? 0) + 1);
   };
 }

@@ -44,7 +44,7 @@ const metric = (name: string, help: string, read: Read<number>): MetricRow => ({
   help,
   read,
 });
-const labelled = (name: string, label: string, help: string, read: Read<Record<string, number>>): MetricRow => ({
+const labelledMetric = (name: string, label: string, help: string, read: Read<Record<string, number>>): MetricRow => ({
   ...metric(name, help, () => undefined),
   label,
   read,
@@ -57,13 +57,15 @@ const histogram = (name: string, help: string, read: Read<Distribution>): Metric
 });
 
 const perPool = (name: string, figure: 'bytes' | 'limitBytes' | 'waiters', help: string): MetricRow =>
-  labelled(`client_memory_${name}`, 'pool', help, ({ application }) => application.connections.memory.report(figure));
+  labelledMetric(`client_memory_${name}`, 'pool', help, ({ application }) =>
+    application.connections.memory.report(figure),
+  );
 
 const cacheLabel = (prefix: string): string =>
   prefix === '' ? '*' : `${databaseOf(prefix)}:${Buffer.from(clientKey(prefix), 'latin1')}`;
 
 const perCache = (name: string, field: Exclude<keyof Cache, 'prefix'>, help: string): MetricRow =>
-  labelled(`cache_${name}`, 'cache', help, ({ application }) => {
+  labelledMetric(`cache_${name}`, 'cache', help, ({ application }) => {
     const caches = application.caches.measured().filter((cache) => field in cache);
     return Object.fromEntries(caches.map((cache) => [cacheLabel(cache.prefix), cache[field]!]));
   });
@@ -105,8 +107,8 @@ export const metricTable: readonly MetricRow[] = [
   metric('commit_index', 'The last entry that this node knows to be committed.', ({ raft }) => raft?.commit ?? 0),
   metric('applied_index', 'The last entry that this node has applied.', (_, { stats }) => stats.applied),
   metric('revision', 'The revision of the last applied write.', (_, { stats }) => stats.revision),
-  labelled('peer_up', 'peer', '1 if this node has a link to that member.', peersUp),
-  labelled('peer_lag_entries', 'peer', "Entries that a member's disk lacks. Only on the leader.", ({ raft }) =>
+  labelledMetric('peer_up', 'peer', '1 if this node has a link to that member.', peersUp),
+  labelledMetric('peer_lag_entries', 'peer', "Entries that a member's disk lacks. Only on the leader.", ({ raft }) =>
     Object.fromEntries(raft?.peers().map(({ id, match }) => [id, raft.lastIndex - match]) ?? []),
   ),
 
@@ -119,13 +121,13 @@ export const metricTable: readonly MetricRow[] = [
   histogram('disk_write', 'Durable writes to the log.', ({ meters }) => meters.diskWrites.read()),
   histogram('event_loop_delay', "How late the timer for Raft's ticks fires.", ({ meters }) => meters.loopDelays.read()),
 
-  labelled(
+  labelledMetric(
     'commands_total',
     'command',
     'Commands of clients, in both protocols.',
     (_, { commandStats }) => commandStats?.commands,
   ),
-  labelled('errors_total', 'kind', 'Errors in replies.', errors),
+  labelledMetric('errors_total', 'kind', 'Errors in replies.', errors),
   metric(
     'internal_errors_total',
     'Bugs that ended a request; the log has them.',

@@ -31,7 +31,7 @@ export interface RestoreOptions extends SuccessorOptions {
   readonly id: number;
 }
 
-export interface Restored {
+export interface RestoreResult {
   readonly header: BackupHeader;
   /** The new cluster's memory limit. It is lower than the backup's if this machine has too little memory. */
   readonly limitBytes: number;
@@ -40,7 +40,7 @@ export interface Restored {
 }
 
 /** Restores a backup, verifying all of it before touching the directory. Rejects with NodeError or `open`'s error. */
-export async function restoreBackup(env: Env, options: RestoreOptions): Promise<Restored> {
+export async function restoreBackup(env: Env, options: RestoreOptions): Promise<RestoreResult> {
   const { disk } = env;
   const { dataDir, id } = options;
   try {
@@ -105,6 +105,9 @@ async function load(env: Env, options: RestoreOptions): Promise<{ header: Backup
  * In that case the running node adjusts it later (capacity.ts).
  */
 function limitFor({ state }: BackupHeader, { memoryBytes }: RestoreOptions): number {
-  const fits = fittingLimit(memoryBytes) ?? (memoryBytes && (arenaLimit(arenaBytes(memoryBytes)) || HEAP_LIMIT_BYTES));
-  return fits !== undefined && fits < state.limitBytes && state.logicalBytes < fits ? fits : state.limitBytes;
+  const fittingBytes =
+    fittingLimit(memoryBytes) ?? (memoryBytes && (arenaLimit(arenaBytes(memoryBytes)) || HEAP_LIMIT_BYTES));
+  return fittingBytes !== undefined && fittingBytes < state.limitBytes && state.logicalBytes < fittingBytes
+    ? fittingBytes
+    : state.limitBytes;
 }

@@ -30,7 +30,7 @@ interface Changes extends Pick<SnapshotState, 'revision' | 'logTimeMs' | 'limitB
   readonly adds: readonly AddedRecord[];
 }
 
-interface Rewritten {
+interface RewrittenSnapshot {
   readonly state: SnapshotState;
   /** Bytes of all chunks. */
   readonly size: number;
@@ -38,28 +38,33 @@ interface Rewritten {
 }
 
 /** Returns the store's snapshot with `changes` applied. The store must not change until `chunks` has been read. */
-export function rewrite(store: Store, changes: Changes): Rewritten {
+export function rewrite(store: Store, changes: Changes): RewrittenSnapshot {
   const { revision, logTimeMs, limitBytes } = changes;
   const old = store.snapshotBegin();
   store.snapshotEnd();
-  const added = changes.adds.map((record) => entryOf(record, revision));
+  const addedEntries = changes.adds.map((record) => entryOf(record, revision));
   let [hash, logicalBytes, keys, size] = [BigInt(`0x${old.stateHash}`), old.logicalBytes, 0, 0];
   const count = (entry: Uint8Array, sign: 1 | -1): void => {
     hash += BigInt(sign) * hashOf(entry);
     logicalBytes += sign * logicalSize(keyLengthAt(entry, 0), getU32(entry, SnapshotEntry.valueLength));
   };
-  for (const entry of added) count(entry, 1);
-  for (const chunk of chunksOf(store, changes, added, (entry) => count(entry, -1))) {
+  for (const entry of addedEntries) count(entry, 1);
+  for (const chunk of chunksOf(store, changes, addedEntries, (entry) => count(entry, -1))) {
     size += chunk.length;
     keys += liveKeys(chunk, logTimeMs);
   }
   const stateHash = BigInt.asUintN(64, hash).toString(16).padStart(16, '0');
   const state = { ...old, revision, logTimeMs, limitBytes, stateHash, logicalBytes, keys };
-  return { state, size, chunks: chunksOf(store, changes, added, () => {}) };
+  return { state, size, chunks: chunksOf(store, changes, addedEntries, () => {}) };
 }
 
-function* chunksOf(store: Store, changes: Changes, added: readonly Uint8Array[], dropped: (entry: Uint8Array) => void) {
-  yield* added;
+function* chunksOf(
+  store: Store,
+  changes: Changes,
+  addedEntries: readonly Uint8Array[],
+  dropped: (entry: Uint8Array) => void,
+) {
+  yield* addedEntries;
   store.snapshotBegin();
   try {
     for (let chunk = store.snapshotNext(LARGEST_CHUNK); chunk; chunk = store.snapshotNext(LARGEST_CHUNK)) {

@@ -190,15 +190,15 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
   const meta = encodeSnapshotMeta({ state, members, version }, identity, random.bytes(NONCE_BYTES));
   const { applied: index, logTimeMs: logTime, stateHash, keys: count } = state;
   const receiver = await log.receiveSnapshot({ index, term, logTime, stateHash, meta, size, count });
-  let written = 0;
+  let writtenBytes = 0;
   for (const chunk of chunks) {
-    await finished((done) => receiver.write(chunk, done));
-    written += chunk.length;
-    progress.report('folder', written / size);
+    await awaitStep((done) => receiver.write(chunk, done));
+    writtenBytes += chunk.length;
+    progress.report('folder', writtenBytes / size);
   }
-  await finished((done) => receiver.install(done));
+  await awaitStep((done) => receiver.install(done));
   return state;
 }
 
-const finished = (step: (done: Done) => void): Promise<void> =>
+const awaitStep = (step: (done: Done) => void): Promise<void> =>
   new Promise((resolve, reject) => step((error) => (error ? reject(error) : resolve())));

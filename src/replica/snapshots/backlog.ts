@@ -11,16 +11,16 @@ const coolDownMs = 60_000;
 
 export class Backlog {
   readonly #replica: Replica;
-  /** The entries to replay have indexes in (`#from`, `#to`]. */
-  readonly #from: number;
-  readonly #to: number;
+  /** The entries to replay have indexes in (`#replayStartIndex`, `#replayEndIndex`]. */
+  readonly #replayStartIndex: number;
+  readonly #replayEndIndex: number;
   #progress: LoadProgress | undefined;
   #coolDownUntil = 0;
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#from = replica.store.applied;
-    this.#to = replica.log.lastIndex();
+    this.#replayStartIndex = replica.store.applied;
+    this.#replayEndIndex = replica.log.lastIndex();
   }
 
   /** `restore` is the snapshot load in progress, if any. */
@@ -33,7 +33,10 @@ export class Backlog {
     this.#progress ??= new LoadProgress(env.clock, options.log);
     const isLong = restore
       ? this.#progress.report('snapshot', restore.share)
-      : this.#progress.report('replay', (store.applied - this.#from) / (this.#to - this.#from));
+      : this.#progress.report(
+          'replay',
+          (store.applied - this.#replayStartIndex) / (this.#replayEndIndex - this.#replayStartIndex),
+        );
     if (!isLong || raft?.role !== 'leader' || now < this.#coolDownUntil) return;
     const to = raft.chooseSuccessor();
     if (to === 0 || consensus.transfer(to) !== undefined) return;
@@ -48,6 +51,6 @@ export class Backlog {
   get #isReplaying(): boolean {
     const { store, raft, log, applier, snapshots } = this.#replica;
     if (applier.awaitsChain || snapshots.loading) return false;
-    return store.applied < Math.min(this.#to, raft?.commit ?? 0, log.lastApplicable);
+    return store.applied < Math.min(this.#replayEndIndex, raft?.commit ?? 0, log.lastApplicable);
   }
 }

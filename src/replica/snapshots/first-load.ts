@@ -23,8 +23,8 @@ export class FirstLoad {
   readonly #timers: Timers;
   readonly #progress: LoadProgress;
   /** The empty store's state, saved before the first load so that the store can be reset. */
-  #empty: SnapshotState | undefined;
-  #loaded: SnapshotInfo | undefined;
+  #emptyState: SnapshotState | undefined;
+  #loadedSnapshot: SnapshotInfo | undefined;
 
   constructor(store: Store, timers: Timers, progress: LoadProgress) {
     this.store = store;
@@ -36,8 +36,8 @@ export class FirstLoad {
    * Loads a snapshot and closes its reader. Rejects with LogError or NodeError; the latter leaves the store unusable.
    */
   async load(reader: SnapshotReader): Promise<void> {
-    if (!this.#empty) {
-      this.#empty = this.store.snapshotBegin();
+    if (!this.#emptyState) {
+      this.#emptyState = this.store.snapshotBegin();
       this.store.snapshotEnd();
     }
     const restore = new Restore(this.store, reader);
@@ -49,15 +49,16 @@ export class FirstLoad {
     } finally {
       restore.close();
     }
-    this.#loaded = reader.info;
+    this.#loadedSnapshot = reader.info;
   }
 
   async finish(log: Pick<Log, 'snapshot' | 'openSnapshot'>): Promise<void> {
     if (log.snapshot) {
-      if (!this.#loaded || !equalBytes(this.#loaded.meta, log.snapshot.meta)) await this.load(log.openSnapshot()!);
-    } else if (this.#empty) {
+      if (!this.#loadedSnapshot || !equalBytes(this.#loadedSnapshot.meta, log.snapshot.meta))
+        await this.load(log.openSnapshot()!);
+    } else if (this.#emptyState) {
       this.store.loadBegin();
-      const outcome = this.store.loadEnd(this.#empty);
+      const outcome = this.store.loadEnd(this.#emptyState);
       assert(outcome === 'ok', 'snapshots: the store cannot be emptied');
     }
   }

@@ -24,9 +24,9 @@ export class Restore {
   readonly #store: Store;
   readonly #reader: SnapshotReader;
   readonly #state: SnapshotState;
-  /** Content that was read from the file; the first `#filled` bytes are not loaded yet. */
+  /** Content that was read from the file; the first `#filledBytes` bytes are not loaded yet. */
   #bytes = new Uint8Array(2 * sliceBytes);
-  #filled = 0;
+  #filledBytes = 0;
   #offset = 0;
 
   /** Takes over the reader. Throws NodeError. */
@@ -52,7 +52,7 @@ export class Restore {
   /** Loads one slice. Returns true once the snapshot is complete. Throws NodeError, or LogError `corrupt` or `disk`. */
   step(): boolean {
     if (this.#offset < this.#reader.size) this.#read();
-    if (this.#filled > 0) this.#load();
+    if (this.#filledBytes > 0) this.#load();
     if (this.#offset < this.#reader.size || this.#store.loadIndex() === 'more') return false;
     this.close();
     const outcome = this.#store.loadEnd(this.#state);
@@ -70,25 +70,25 @@ export class Restore {
   }
 
   #read(): void {
-    const freeSpace = this.#bytes.subarray(this.#filled, this.#filled + sliceBytes);
+    const freeSpace = this.#bytes.subarray(this.#filledBytes, this.#filledBytes + sliceBytes);
     const read = this.#reader.read(this.#offset, freeSpace);
     this.#offset += read;
-    this.#filled += read;
+    this.#filledBytes += read;
   }
 
   /** Loads all complete entries, and keeps the beginning of an incomplete one for the next slice. */
   #load(): void {
-    const last = this.#offset === this.#reader.size;
-    const whole = last ? this.#filled : wholeEntries(this.#bytes, this.#filled);
-    if (whole > 0 && !this.#store.loadChunk(this.#bytes.subarray(0, whole))) {
+    const isLastSlice = this.#offset === this.#reader.size;
+    const completeBytes = isLastSlice ? this.#filledBytes : wholeEntries(this.#bytes, this.#filledBytes);
+    if (completeBytes > 0 && !this.#store.loadChunk(this.#bytes.subarray(0, completeBytes))) {
       // The chunk was rejected. `loadEnd` returns the reason.
       throw loadError(this.index, this.#store.loadEnd(this.#state));
     }
-    const left = this.#filled - whole;
-    const larger = left + sliceBytes > this.#bytes.length ? new Uint8Array(2 * (left + sliceBytes)) : this.#bytes;
-    larger.set(this.#bytes.subarray(whole, this.#filled));
-    this.#bytes = larger;
-    this.#filled = left;
+    const left = this.#filledBytes - completeBytes;
+    const nextBuffer = left + sliceBytes > this.#bytes.length ? new Uint8Array(2 * (left + sliceBytes)) : this.#bytes;
+    nextBuffer.set(this.#bytes.subarray(completeBytes, this.#filledBytes));
+    this.#bytes = nextBuffer;
+    this.#filledBytes = left;
   }
 }
 

@@ -51,9 +51,9 @@ class IncomingSnapshot {
   /** Writes the snapshot to disk. Undefined until the log has verified any part left by an earlier transfer. */
   receiver: SnapshotReceiver | undefined;
   /** Offsets up to which the follower has asked for content, has received it, and has written it. */
-  asked = 0;
-  received = 0;
-  written = 0;
+  requestedBytes = 0;
+  receivedBytes = 0;
+  writtenBytes = 0;
   readonly queue: Uint8Array[] = [];
   writing = false;
   lastMessageAt: number;
@@ -150,9 +150,9 @@ export class SnapshotReceiving {
   #open(incoming: IncomingSnapshot, receiver: SnapshotReceiver): void {
     const { verified } = receiver;
     incoming.receiver = receiver;
-    incoming.asked = verified;
-    incoming.received = verified;
-    incoming.written = verified;
+    incoming.requestedBytes = verified;
+    incoming.receivedBytes = verified;
+    incoming.writtenBytes = verified;
     const { info, from } = incoming;
     const begins = verified > 0 ? `goes on with byte ${verified} of` : 'gets';
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'info';
@@ -169,9 +169,9 @@ export class SnapshotReceiving {
     if (incoming?.from !== from || incoming.key !== key || incoming.info.index !== index) return;
     if (!incoming.receiver || this.installing) return;
     // Ignore an out-of-order chunk: it is a duplicate, or an earlier chunk was lost.
-    if (offset !== incoming.received || offset + bytes.length > incoming.info.size) return;
+    if (offset !== incoming.receivedBytes || offset + bytes.length > incoming.info.size) return;
     const now = this.#replica.now();
-    incoming.received += bytes.length;
+    incoming.receivedBytes += bytes.length;
     incoming.lastMessageAt = now;
     incoming.pauseMs = firstPauseMs;
     incoming.askAgainAt = now + firstPauseMs;
@@ -186,7 +186,7 @@ export class SnapshotReceiving {
     if (incoming.writing) return;
     const bytes = incoming.queue.shift();
     if (bytes === undefined) {
-      if (incoming.written === info.size) this.#install(incoming);
+      if (incoming.writtenBytes === info.size) this.#install(incoming);
       return;
     }
     incoming.writing = true;
@@ -198,7 +198,7 @@ export class SnapshotReceiving {
           this.#onError(incoming, error);
           return;
         }
-        incoming.written += bytes.length;
+        incoming.writtenBytes += bytes.length;
         this.#advanceTransfer(incoming);
       });
     });
@@ -206,18 +206,18 @@ export class SnapshotReceiving {
 
   #requestChunks(incoming: IncomingSnapshot): void {
     const { from, info, key } = incoming;
-    const end = Math.min(info.size, incoming.written + windowBytes);
-    for (; incoming.asked < end; incoming.asked += chunkBytes)
+    const end = Math.min(info.size, incoming.writtenBytes + windowBytes);
+    for (; incoming.requestedBytes < end; incoming.requestedBytes += chunkBytes)
       this.#replica.consensus.sendToPeer(from, {
         type: 'snapshotRequest',
         index: info.index,
         key,
-        offset: incoming.asked,
+        offset: incoming.requestedBytes,
       });
   }
 
   #askAgain(incoming: IncomingSnapshot, now: number): void {
-    incoming.asked = incoming.received;
+    incoming.requestedBytes = incoming.receivedBytes;
     incoming.askAgainAt = now + incoming.pauseMs;
     incoming.pauseMs = Math.min(2 * incoming.pauseMs, longestPauseMs);
     this.#requestChunks(incoming);

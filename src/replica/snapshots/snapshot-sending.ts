@@ -57,11 +57,11 @@ interface OutgoingTransfer {
   /** True if Raft ordered the transfer and awaits the result; false if the member asked for it. */
   readonly ordered: boolean;
   /** The snapshot being sent. Undefined until there is one that is new enough. */
-  what: { readonly info: SnapshotInfo; readonly key: number; readonly reader: SnapshotReader } | undefined;
+  openSnapshot: { readonly info: SnapshotInfo; readonly key: number; readonly reader: SnapshotReader } | undefined;
   offerAt: number;
   pauseMs: number;
   /** Time of the last progress, and the offset that the member asked for last. */
-  movedAt: number;
+  lastProgressAt: number;
   offset: number;
 }
 
@@ -78,8 +78,8 @@ export class SnapshotSending {
   #term = 0;
   readonly #transfers = new Map<NodeId, OutgoingTransfer>();
   /** The snapshot index last logged for each member, so that repeated offers are logged only once. */
-  readonly #announced = new Map<NodeId, number>();
-  readonly #catchingUp = new Map<NodeId, CatchingUpMember>();
+  readonly #loggedSnapshotIndexes = new Map<NodeId, number>();
+  readonly #catchingUpMembers = new Map<NodeId, CatchingUpMember>();
 
   constructor(replica: Replica, snapshots: Owner) {
     this.#replica = replica;
@@ -93,8 +93,9 @@ export class SnapshotSending {
   get retainAfterIndex(): number {
     const now = this.#replica.now();
     let oldest = Number.POSITIVE_INFINITY;
-    for (const { what } of this.#transfers.values()) oldest = Math.min(oldest, what?.info.index ?? oldest);
-    for (const { index, until } of this.#catchingUp.values()) if (now < until) oldest = Math.min(oldest, index);
+    for (const { openSnapshot } of this.#transfers.values())
+      oldest = Math.min(oldest, openSnapshot?.info.index ?? oldest);
+    for (const { index, until } of this.#catchingUpMembers.values()) if (now < until) oldest = Math.min(oldest, index);
     return oldest;
   }
 
@@ -114,32 +115,32 @@ export class SnapshotSending {
   order({ to, least }: SnapshotOrder, ordered = true): void {
     this.#drop(to);
     const now = this.#replica.now();
-    const sending = {
+    const transfer = {
       to,
       least,
       ordered,
-      what: undefined,
+      openSnapshot: undefined,
       offerAt: now,
       pauseMs: firstPauseMs,
-      movedAt: now,
+      lastProgressAt: now,
       offset: -1,
     };
-    this.#transfers.set(to, sending);
-    this.#offerOrTimeOut(sending, now);
+    this.#transfers.set(to, transfer);
+    this.#offerOrTimeOut(transfer, now);
   }
 
   /** Repeats offers, and fails orders without progress. */
   tick(now: number): void {
-    if (this.#catchingUp.size > 0) this.#trackCatchUp(now);
+    if (this.#catchingUpMembers.size > 0) this.#trackCatchUp(now);
     if (this.#transfers.size === 0) return;
-    for (const sending of [...this.#transfers.values()]) this.#offerOrTimeOut(sending, now);
+    for (const transfer of [...this.#transfers.values()]) this.#offerOrTimeOut(transfer, now);
   }
 
   #trackCatchUp(now: number): void {
     const peers = this.#replica.raft?.peers();
-    for (const [to, arrived] of this.#catchingUp) {
+    for (const [to, arrived] of this.#catchingUpMembers) {
       const match = peers?.find(({ id }) => id === to)?.match ?? 0;
-      if (now >= arrived.until) this.#catchingUp.delete(to);
+      if (now >= arrived.until) this.#catchingUpMembers.delete(to);
       else if (match > arrived.index) {
         arrived.index = match;
         arrived.until = Math.min(now + retainLogMs, arrived.deadline);
@@ -147,42 +148,42 @@ export class SnapshotSending {
     }
   }
 
-  #offerOrTimeOut(sending: OutgoingTransfer, now: number): void {
-    if (!sending.what && this.#snapshots.isTaking) sending.movedAt = now;
-    if (now - sending.movedAt >= timeoutMs) {
-      this.#replica.options.log('warn', `gave up sending node ${sending.to} a snapshot: no progress`, {
+  #offerOrTimeOut(transfer: OutgoingTransfer, now: number): void {
+    if (!transfer.openSnapshot && this.#snapshots.isTaking) transfer.lastProgressAt = now;
+    if (now - transfer.lastProgressAt >= timeoutMs) {
+      this.#replica.options.log('warn', `gave up sending node ${transfer.to} a snapshot: no progress`, {
         event: 'snapshot.sending-stalled',
-        peer: sending.to,
+        peer: transfer.to,
       });
-      this.#finishTransfer(sending, false);
+      this.#finishTransfer(transfer, false);
       return;
     }
-    if (now < sending.offerAt) return;
-    sending.offerAt = now + sending.pauseMs;
-    sending.pauseMs = Math.min(2 * sending.pauseMs, longestPauseMs);
-    if (sending.what === undefined && !this.#open(sending)) return;
-    const { info, key } = sending.what!;
-    this.#replica.consensus.sendToPeer(sending.to, { type: 'snapshotOffer', index: info.index, key, info });
+    if (now < transfer.offerAt) return;
+    transfer.offerAt = now + transfer.pauseMs;
+    transfer.pauseMs = Math.min(2 * transfer.pauseMs, longestPauseMs);
+    if (transfer.openSnapshot === undefined && !this.#open(transfer)) return;
+    const { info, key } = transfer.openSnapshot!;
+    this.#replica.consensus.sendToPeer(transfer.to, { type: 'snapshotOffer', index: info.index, key, info });
   }
 
   /** Opens the newest snapshot if it is new enough; otherwise takes a newer one first. */
-  #open(sending: OutgoingTransfer): boolean {
+  #open(transfer: OutgoingTransfer): boolean {
     const { log, store, options } = this.#replica;
     if (this.#snapshots.hasDiverged) return false;
     const newest = log.snapshot?.index ?? 0;
-    if (newest < Math.max(1, sending.least)) {
+    if (newest < Math.max(1, transfer.least)) {
       this.#snapshots.take();
       return false;
     }
-    const reader = this.#readOrFail(sending, () => log.openSnapshot());
+    const reader = this.#readOrFail(transfer, () => log.openSnapshot());
     if (!reader) return false;
     const { info } = reader;
-    sending.what = { info, key: store.crc32c(info.meta) >>> 0, reader };
-    const level = this.#announced.get(sending.to) === info.index ? 'debug' : 'info';
-    this.#announced.set(sending.to, info.index);
-    options.log(level, `node ${sending.to} gets the snapshot of entry ${info.index}: ${info.size} bytes`, {
+    transfer.openSnapshot = { info, key: store.crc32c(info.meta) >>> 0, reader };
+    const level = this.#loggedSnapshotIndexes.get(transfer.to) === info.index ? 'debug' : 'info';
+    this.#loggedSnapshotIndexes.set(transfer.to, info.index);
+    options.log(level, `node ${transfer.to} gets the snapshot of entry ${info.index}: ${info.size} bytes`, {
       event: 'snapshot.sending',
-      peer: sending.to,
+      peer: transfer.to,
       index: info.index,
       bytes: info.size,
     });
@@ -191,45 +192,45 @@ export class SnapshotSending {
 
   /** Answers a member's request for a chunk. */
   onChunkRequest(message: SnapshotRequest): void {
-    const sending = this.#sendingFor(message);
-    if (!sending) return;
+    const transfer = this.#sendingFor(message);
+    if (!transfer) return;
     const { offset } = message;
-    const { info, key, reader } = sending.what!;
+    const { info, key, reader } = transfer.openSnapshot!;
     const { consensus, store } = this.#replica;
     const now = this.#replica.now();
     if (offset >= info.size) {
       // This request is a keep-alive: the member is still verifying data from an earlier transfer.
-      sending.movedAt = now;
+      transfer.lastProgressAt = now;
       return;
     }
-    if (offset !== sending.offset) {
-      sending.offset = offset;
-      sending.movedAt = now;
-      sending.pauseMs = firstPauseMs;
+    if (offset !== transfer.offset) {
+      transfer.offset = offset;
+      transfer.lastProgressAt = now;
+      transfer.pauseMs = firstPauseMs;
     }
     // Postpone repeating the offer, since the member has evidently received it.
-    sending.offerAt = now + longestPauseMs;
+    transfer.offerAt = now + longestPauseMs;
     const bytes = new Uint8Array(Math.min(chunkBytes, info.size - offset));
-    if (this.#readOrFail(sending, () => reader.read(offset, bytes)) === undefined) return;
+    if (this.#readOrFail(transfer, () => reader.read(offset, bytes)) === undefined) return;
     const crc = store.crc32c(bytes) >>> 0;
-    consensus.sendToPeer(sending.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
+    consensus.sendToPeer(transfer.to, { type: 'snapshotChunk', index: info.index, key, offset, crc, bytes });
   }
 
   /** Handles a member's report that it has the snapshot, or cannot take it. */
   done(message: SnapshotDone): void {
-    const sending = this.#sendingFor(message);
-    if (sending) this.#finishTransfer(sending, message.ok);
+    const transfer = this.#sendingFor(message);
+    if (transfer) this.#finishTransfer(transfer, message.ok);
   }
 
   /** Fails the transfer to a member whose link broke. */
   onLinkDown(peer: NodeId): void {
-    const sending = this.#transfers.get(peer);
-    if (sending) this.#finishTransfer(sending, false);
+    const transfer = this.#transfers.get(peer);
+    if (transfer) this.#finishTransfer(transfer, false);
   }
 
   /** Fails all transfers, because this node's state has diverged. */
   fail(): void {
-    for (const sending of [...this.#transfers.values()]) this.#finishTransfer(sending, false);
+    for (const transfer of [...this.#transfers.values()]) this.#finishTransfer(transfer, false);
   }
 
   /** Forgets all orders. */
@@ -238,28 +239,32 @@ export class SnapshotSending {
   }
 
   #sendingFor({ from, index, key }: SnapshotRequest | SnapshotDone): OutgoingTransfer | undefined {
-    const sending = this.#transfers.get(from);
-    return sending?.what?.key === key && sending.what.info.index === index ? sending : undefined;
+    const transfer = this.#transfers.get(from);
+    return transfer?.openSnapshot?.key === key && transfer.openSnapshot.info.index === index ? transfer : undefined;
   }
 
-  #finishTransfer(sending: OutgoingTransfer, ok: boolean): void {
-    const index = sending.what?.info.index ?? 0;
+  #finishTransfer(transfer: OutgoingTransfer, ok: boolean): void {
+    const index = transfer.openSnapshot?.info.index ?? 0;
     const until = this.#replica.now() + retainLogMs;
-    if (sending.what)
-      this.#catchingUp.set(sending.to, { index, until, deadline: until + catchUpMsPerByte * sending.what.info.size });
-    this.#drop(sending.to);
-    if (!sending.ordered) return;
-    this.#replica.consensus.raftForInput()?.snapshotSent(sending.to, ok, index);
+    if (transfer.openSnapshot)
+      this.#catchingUpMembers.set(transfer.to, {
+        index,
+        until,
+        deadline: until + catchUpMsPerByte * transfer.openSnapshot.info.size,
+      });
+    this.#drop(transfer.to);
+    if (!transfer.ordered) return;
+    this.#replica.consensus.raftForInput()?.snapshotSent(transfer.to, ok, index);
     this.#replica.wake();
   }
 
   #drop(to: NodeId): void {
-    this.#transfers.get(to)?.what?.reader.close();
+    this.#transfers.get(to)?.openSnapshot?.reader.close();
     this.#transfers.delete(to);
   }
 
   /** Reads a snapshot. If that is impossible, the order fails. If the snapshot is corrupt, the node takes a new one. */
-  #readOrFail<T>(sending: OutgoingTransfer, read: () => T): T | undefined {
+  #readOrFail<T>(transfer: OutgoingTransfer, read: () => T): T | undefined {
     try {
       return read();
     } catch (error) {
@@ -268,16 +273,16 @@ export class SnapshotSending {
       if (error.code === 'superseded') {
         log(
           'info',
-          `node ${sending.to} gets a newer snapshot, because the disk has no space for the old one any more`,
-          { event: 'snapshot.sending-restarted', peer: sending.to },
+          `node ${transfer.to} gets a newer snapshot, because the disk has no space for the old one any more`,
+          { event: 'snapshot.sending-restarted', peer: transfer.to },
         );
-        this.#finishTransfer(sending, false);
+        this.#finishTransfer(transfer, false);
         return undefined;
       }
       log('warn', `takes another snapshot, because the newest one is corrupt: ${error.message}`, {
         event: 'snapshot.corrupt',
       });
-      this.#finishTransfer(sending, false);
+      this.#finishTransfer(transfer, false);
       this.#snapshots.take();
       return undefined;
     }

@@ -15,7 +15,7 @@ const longestMs = 3_600_000;
 
 export class ExpiryClock {
   readonly #replica: Replica;
-  #inFlight: { readonly term: number; readonly index: number } | undefined;
+  #entryInFlight: { readonly term: number; readonly index: number } | undefined;
   #timer: { readonly handle: Timer; readonly deadline: number } | undefined;
 
   constructor(replica: Replica) {
@@ -36,9 +36,9 @@ export class ExpiryClock {
       return;
     }
     const { term } = leading;
-    if (this.#inFlight?.term === term && store.applied < this.#inFlight.index) return;
+    if (this.#entryInFlight?.term === term && store.applied < this.#entryInFlight.index) return;
     const index = consensus.proposeEmpty();
-    this.#inFlight = index === undefined ? undefined : { term, index };
+    this.#entryInFlight = index === undefined ? undefined : { term, index };
   }
 
   /** Sets the timer for `deadline`, unless an earlier timer is pending. After that one fires, `tick` sets the next. */

@@ -17,15 +17,15 @@ import type { Clock } from '../../env/env.js';
 const clockNoiseMs = 5;
 
 export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => number {
-  let slept = 0;
+  let sleptMs = 0;
   /** Wall clock minus monotonic clock, ms. */
-  let ahead = clock.wall() - clock.monotonic();
+  let wallOffsetMs = clock.wall() - clock.monotonic();
   return () => {
     const monotonic = clock.monotonic();
     const now = clock.wall() - monotonic;
-    if (now > ahead + clockNoiseMs) slept += now - ahead;
+    if (now > wallOffsetMs + clockNoiseMs) sleptMs += now - wallOffsetMs;
     // A small gain leaves `ahead` as it is, so that several of them add up and count.
-    if (now > ahead + clockNoiseMs || now < ahead) ahead = now;
-    return monotonic + slept;
+    if (now > wallOffsetMs + clockNoiseMs || now < wallOffsetMs) wallOffsetMs = now;
+    return monotonic + sleptMs;
   };
 }

@@ -50,9 +50,9 @@ export class LogTime {
   /** The present log time, ms, of this node as the leader of `term`. No later entry of the term has a lower stamp. */
   now(term: number): number {
     if (term !== this.#term) this.#begin(term);
-    const real = this.#clock.monotonic();
-    this.#offset = Math.min(this.#offset, this.#heldAt - real + 0.5);
-    this.#now = Math.max(this.#now, Math.floor(real + this.#offset));
+    const monotonicMs = this.#clock.monotonic();
+    this.#offset = Math.min(this.#offset, this.#heldAt - monotonicMs + 0.5);
+    this.#now = Math.max(this.#now, Math.floor(monotonicMs + this.#offset));
     return this.#now;
   }
 
@@ -133,14 +133,14 @@ export class LogTime {
 
   /** Records contact with a leader, which may be this node. Called with each heartbeat. */
   recordLeaderContact(): void {
-    const followed = this.#leaderContact;
+    const contact = this.#leaderContact;
     const now = this.#clock.monotonic();
     if (!this.#isLogUnchanged()) {
-      followed.index = this.#log.lastIndex();
-      followed.term = this.#log.term(followed.index);
-      followed.since = now;
+      contact.index = this.#log.lastIndex();
+      contact.term = this.#log.term(contact.index);
+      contact.since = now;
     }
-    followed.heardAt = now;
+    contact.heardAt = now;
   }
 
   /** The log still ends with the entry that was the last one at the last contact with a leader. */

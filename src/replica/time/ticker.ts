@@ -48,9 +48,9 @@ export class Ticker {
 
   /** Adjusts the interval to the node's new role. */
   adaptToRole(role: Role): void {
-    const atOnce = role === 'leader' ? ticksPerHeartbeat : 1;
-    if (atOnce === this.#ticksPerCall) return;
-    this.#ticksPerCall = atOnce;
+    const ticksPerCall = role === 'leader' ? ticksPerHeartbeat : 1;
+    if (ticksPerCall === this.#ticksPerCall) return;
+    this.#ticksPerCall = ticksPerCall;
     this.#timer.cancel();
     this.#timer = this.#startTimer();
   }

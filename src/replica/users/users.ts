@@ -53,17 +53,17 @@ export class Users {
   #loggedUsers: LoggedUsers | undefined;
   #isStale = false;
   #wasUnknown: boolean;
-  #waiting: { readonly index: number; readonly resolve: () => void }[] = [];
-  #value: Uint8Array | undefined;
+  #applyWaiters: { readonly index: number; readonly resolve: () => void }[] = [];
+  #recordBytes: Uint8Array | undefined;
   #list: UserList = [];
   /** Interned permissions. Equal permissions share one object, so unchanged users are recognized by identity. */
   #permissions = new Map<string, Permissions | 'all'>();
   /** Permissions cached by user, because every executor request looks them up. */
   #permissionsByUser = new WeakMap<User, Permissions | 'all'>();
 
-  constructor(replica: Replica, logged: LoggedUsers | undefined) {
+  constructor(replica: Replica, loggedUsers: LoggedUsers | undefined) {
     this.#replica = replica;
-    this.#loggedUsers = logged;
+    this.#loggedUsers = loggedUsers;
     this.#read();
     this.#wasUnknown = this.#isUnknown;
   }
@@ -86,17 +86,17 @@ export class Users {
       this.#wasUnknown = false;
       this.#replica.application.connections.authorizeAll();
     }
-    if (this.#waiting.length === 0) return;
+    if (this.#applyWaiters.length === 0) return;
     const { applied } = this.#replica.store;
-    const reached = this.#waiting.filter(({ index }) => index <= applied);
-    this.#waiting = this.#waiting.filter(({ index }) => index > applied);
-    for (const { resolve } of reached) resolve();
+    const readyWaiters = this.#applyWaiters.filter(({ index }) => index <= applied);
+    this.#applyWaiters = this.#applyWaiters.filter(({ index }) => index > applied);
+    for (const { resolve } of readyWaiters) resolve();
   }
 
   /** Resolves when this node has applied entry `index`. */
   waitUntilApplied(index: number): Promise<void> {
     if (index <= this.#replica.store.applied) return Promise.resolve();
-    return new Promise((resolve) => void this.#waiting.push({ index, resolve }));
+    return new Promise((resolve) => void this.#applyWaiters.push({ index, resolve }));
   }
 
   /** Reloads the users, and reauthorizes all connections if they have changed. */
@@ -120,8 +120,9 @@ export class Users {
     const { store } = this.#replica;
     if (this.#hasPassedLogged) this.#loggedUsers = undefined;
     const value = this.#loggedUsers?.value ?? store.system(USERS_KEY);
-    const isSame = this.#value === undefined ? value === undefined : value && Buffer.compare(value, this.#value) === 0;
-    this.#value = value;
+    const isSame =
+      this.#recordBytes === undefined ? value === undefined : value && Buffer.compare(value, this.#recordBytes) === 0;
+    this.#recordBytes = value;
     if (isSame) return false;
     this.#list = value ? parseUsers(value) : [];
     const before = this.#permissions;
@@ -138,7 +139,9 @@ export class Users {
   get #isUnknown(): boolean {
     const { env, store, log } = this.#replica;
     return (
-      this.#value === undefined && env.network.tls?.asksClients === true && (!log.bootstrap || store.applied === 0)
+      this.#recordBytes === undefined &&
+      env.network.tls?.asksClients === true &&
+      (!log.bootstrap || store.applied === 0)
     );
   }
 

@@ -25,8 +25,8 @@ export class Backlog {
   #blocks: Buffer[] = [];
   /** Bytes in use of the last block. */
   #lastBlockBytes = blockBytes;
-  #queued = 0;
-  #inFlight: number | undefined;
+  #lastUnsentBytes = 0;
+  #lastInFlightBytes: number | undefined;
 
   constructor({ pools }: ClientMemory) {
     this.#lease = new Lease(pools.backlogs);
@@ -81,9 +81,9 @@ export class Backlog {
 
   /** Notes whether the client has read any output. To be called every second. */
   checkStall({ queued, inFlight }: Socket): void {
-    const isStalled = queued > 0 && queued >= this.#queued && inFlight === this.#inFlight;
+    const isStalled = queued > 0 && queued >= this.#lastUnsentBytes && inFlight === this.#lastInFlightBytes;
     this.stallSeconds = isStalled ? this.stallSeconds + 1 : 0;
-    this.#queued = queued;
-    this.#inFlight = inFlight;
+    this.#lastUnsentBytes = queued;
+    this.#lastInFlightBytes = inFlight;
   }
 }

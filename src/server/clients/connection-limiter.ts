@@ -35,9 +35,9 @@ export class ConnectionLimiter {
   /** Clients turned away since the start. */
   rejected = 0;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'memoryBytes' | 'log'>;
-  readonly #turnedAway = new EventCounter();
-  readonly #cutOff = new EventCounter();
-  readonly #subscribersCutOff = new EventCounter();
+  readonly #rejectionCounter = new EventCounter();
+  readonly #cutOffCounter = new EventCounter();
+  readonly #subscriberCutOffCounter = new EventCounter();
 
   constructor(options: Pick<NodeOptions, 'maxConnections' | 'maxFiles' | 'memoryBytes' | 'log'>) {
     this.maxConnections = options.maxConnections;
@@ -47,17 +47,17 @@ export class ConnectionLimiter {
   /** Counts a rejected client. */
   turnAway(): void {
     this.rejected++;
-    this.#turnedAway.add();
+    this.#rejectionCounter.add();
   }
 
   /** Counts a stalled or slow client that was disconnected because others needed its memory. */
   cutOff(): void {
-    this.#cutOff.add();
+    this.#cutOffCounter.add();
   }
 
   /** Counts a subscriber that was disconnected for not reading its messages. */
   cutOffSubscriber(): void {
-    this.#subscribersCutOff.add();
+    this.#subscriberCutOffCounter.add();
   }
 
   /** Logs the closing of a deadlocked connection. No rate limit is needed, as each takes `maxStallSeconds` to occur. */
@@ -84,7 +84,7 @@ export class ConnectionLimiter {
   /** Logs the pending warnings. To be called every second. */
   tick(now: number): void {
     const { maxFiles, log } = this.#options;
-    const turnedAway = this.#turnedAway.takeCountToLog(now);
+    const turnedAway = this.#rejectionCounter.takeCountToLog(now);
     if (turnedAway > 0) {
       const advice =
         maxFiles === undefined
@@ -95,14 +95,14 @@ export class ConnectionLimiter {
         count: turnedAway,
       });
     }
-    const subscribers = this.#subscribersCutOff.takeCountToLog(now);
+    const subscribers = this.#subscriberCutOffCounter.takeCountToLog(now);
     if (subscribers > 0)
       log(
         'warn',
         `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`,
         { event: 'client.subscribers-closed', count: subscribers },
       );
-    const cutOff = this.#cutOff.takeCountToLog(now);
+    const cutOff = this.#cutOffCounter.takeCountToLog(now);
     if (cutOff === 0) return;
     const cause = 'their clients did not read replies fast enough while other requests waited for that memory';
     log('warn', `connections closed: ${cutOff}; ${cause}`, {

@@ -37,9 +37,9 @@ export class Input {
   readonly throttle: Throttle;
   readonly #replica: ReplicaApi;
   readonly #node: Dependencies;
-  readonly #withBacklog = new Set<Connection>();
+  readonly #connectionsWithBacklog = new Set<Connection>();
   /** Connections from whose backlog the store may get the next block. */
-  readonly #toReplay = new Set<Connection>();
+  readonly #connectionsToReplay = new Set<Connection>();
 
   constructor(node: Dependencies, memory: ClientMemory) {
     this.#node = node;
@@ -57,7 +57,7 @@ export class Input {
     if (bytes.length === 0) return;
     connection.backlog ??= new Backlog(this.#node.connections.memory);
     connection.backlog.push(bytes);
-    this.#withBacklog.add(connection);
+    this.#connectionsWithBacklog.add(connection);
     this.updateReading(connection);
   }
 
@@ -73,9 +73,9 @@ export class Input {
 
   /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
   replay(): void {
-    if (this.#toReplay.size === 0) return;
-    const connections = [...this.#toReplay];
-    this.#toReplay.clear();
+    if (this.#connectionsToReplay.size === 0) return;
+    const connections = [...this.#connectionsToReplay];
+    this.#connectionsToReplay.clear();
     for (const connection of connections) {
       const { backlog } = connection;
       if (!backlog || !this.#wantsInput(connection)) continue;
@@ -91,13 +91,13 @@ export class Input {
   dropBacklog(connection: Connection): void {
     connection.backlog?.clear();
     connection.backlog = undefined;
-    this.#withBacklog.delete(connection);
+    this.#connectionsWithBacklog.delete(connection);
   }
 
   /** Closes deadlocked connections, and resumes reading where backlog memory is free again. Call it every second. */
   tick(): void {
     // The largest backlog comes first: the space that it frees may be enough for the others.
-    for (const connection of [...this.#withBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
+    for (const connection of [...this.#connectionsWithBacklog].sort((a, b) => b.backlog!.bytes - a.backlog!.bytes)) {
       const backlog = connection.backlog!;
       backlog.checkStall(connection.socket);
       if (backlog.stallSeconds > maxStallSeconds && backlog.isFull) this.#endDeadlock(connection);
@@ -127,7 +127,7 @@ export class Input {
     if (readsAhead || (wantsInput && !backlog)) socket.resume();
     else socket.pause();
     if (!wantsInput || !backlog) return;
-    this.#toReplay.add(connection);
+    this.#connectionsToReplay.add(connection);
     this.#replica.wake();
   }
 }

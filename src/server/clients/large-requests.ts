@@ -37,8 +37,8 @@ const argOverheadBytes = 64;
 /** Reserved ahead for arguments whose length is not known yet: one read of a socket. */
 const aheadBytes = 65_536;
 
-const tooSlow = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
-const queued = new Status('QUEUED');
+const tooSlowFailure = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
+const queuedReply = new Status('QUEUED');
 
 /** The result of a complete large request or EXEC: a reply, or a request that holds memory until `release`. */
 export type LargeRequestResult = Failure | Status | { readonly request: Submitted; readonly release: () => void };
@@ -57,12 +57,12 @@ export class LargeRequests {
   }
 
   #begin(connection: Connection, privateBytes = 0): LargeInputBuffer {
-    const gathered = new LargeInputBuffer(new ArgBlocks(privateBytes));
+    const inputBuffer = new LargeInputBuffer(new ArgBlocks(privateBytes));
     // A request's first piece has already been read and cannot wait, so reject it if the pool is far over its limit.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
-    if (isFull && !this.#leases.has(connection)) gathered.refusal = failure('requestsFull');
-    return gathered;
+    if (isFull && !this.#leases.has(connection)) inputBuffer.refusal = failure('requestsFull');
+    return inputBuffer;
   }
 
   /** Takes large input from the store. Returns a result once a request is complete. */
@@ -82,9 +82,9 @@ export class LargeRequests {
     const isReserved = !connection.awaitsMemory;
     for (let at = 0; at < bytes.length && !request.refusal; ) {
       if (request.remainingArgBytes > 0) {
-        const taken = Math.min(request.remainingArgBytes, bytes.length - at);
-        request.write(bytes, at, at + taken, isReserved && at === 0);
-        at += taken;
+        const takenBytes = Math.min(request.remainingArgBytes, bytes.length - at);
+        request.write(bytes, at, at + takenBytes, isReserved && at === 0);
+        at += takenBytes;
         continue;
       }
       const isArg = bytes[at++] === 0x24;
@@ -142,7 +142,7 @@ export class LargeRequests {
     }
     if (refusal && isQueued) connection.client!.abortsExec = true;
     this.#reserve(connection);
-    return refusal ?? queued;
+    return refusal ?? queuedReply;
   }
 
   /** Submits a complete large queue. `args` are the arguments of the EXEC itself. */
@@ -160,8 +160,8 @@ export class LargeRequests {
   /**
    * Builds the request to submit. Up to `roundBytes` it is unpacked for a round; otherwise a worker thread unpacks it.
    */
-  #submit(connection: Connection, gathered: LargeInputBuffer, roundBytes: number): LargeRequestResult {
-    const { packed, bytes } = gathered.args;
+  #submit(connection: Connection, inputBuffer: LargeInputBuffer, roundBytes: number): LargeRequestResult {
+    const { packed, bytes } = inputBuffer.args;
     const stream = new PackedArgs(packed.blocks);
     const name = stream.take(1);
     const isBulk = packed.count > maxArgs || (bytes > roundBytes && commandNamed(name[0]!)!.needs !== 'publish');
@@ -179,20 +179,20 @@ export class LargeRequests {
 
   /** Refuses both the request and its queue, because the rest of the request may never arrive. */
   #refuse(connection: Connection, refusal: Failure): void {
-    for (const gathered of incompleteInputOf(connection)) gathered.refuse(refusal);
+    for (const inputBuffer of incompleteInputOf(connection)) inputBuffer.refuse(refusal);
     this.#reserve(connection);
   }
 
   /** Counts what a connection has sent, and reserves what it will send next. */
   #reserve(connection: Connection): void {
-    const growing = incompleteInputOf(connection);
-    if (growing.length === 0) return void this.#detach(connection)?.release();
+    const incompleteInputs = incompleteInputOf(connection);
+    if (incompleteInputs.length === 0) return void this.#detach(connection)?.release();
     const lease = this.#leases.get(connection) ?? this.#newLease(connection);
-    const received = growing.reduce((sum, { bytes }) => sum + bytes, 0);
-    const wanted = received + (growing[0]!.remainingArgBytes || aheadBytes);
-    lease.resize(Math.max(lease.bytes, received));
-    const granted = (): void => this.#setWaiting(connection, false);
-    this.#setWaiting(connection, !this.#pool.reserve(lease, wanted, granted));
+    const receivedBytes = incompleteInputs.reduce((sum, { bytes }) => sum + bytes, 0);
+    const wantedBytes = receivedBytes + (incompleteInputs[0]!.remainingArgBytes || aheadBytes);
+    lease.resize(Math.max(lease.bytes, receivedBytes));
+    const onGranted = (): void => this.#setWaiting(connection, false);
+    this.#setWaiting(connection, !this.#pool.reserve(lease, wantedBytes, onGranted));
   }
 
   #newLease(connection: Connection): Lease {
@@ -201,7 +201,7 @@ export class LargeRequests {
     const lease: Lease = new Lease(this.#pool, {
       isAwaited: () => this.#leases.get(connection) === lease && isRead(),
       transferredBytes: () => connection.inputBytes,
-      evict: () => this.#refuse(connection, tooSlow),
+      evict: () => this.#refuse(connection, tooSlowFailure),
     });
     this.#leases.set(connection, lease);
     return lease;

@@ -19,13 +19,14 @@ const escapes: Readonly<Record<string, string>> = {
   '\x07': '\\a',
   '\b': '\\b',
 };
-const escaped = Array.from(
+const escapeByByte = Array.from(
   { length: 256 },
   (_, byte) => escapes[String.fromCharCode(byte)] ?? `\\x${byte.toString(16).padStart(2, '0')}`,
 );
 
 /** Quotes an argument as printable ASCII, as Redis does, so that it cannot inject terminal control codes. */
-const quoted = (arg: string): string => `"${arg.replace(/[^ !#-[\]-~]/g, (byte) => escaped[byte.charCodeAt(0)]!)}"`;
+const quoted = (arg: string): string =>
+  `"${arg.replace(/[^ !#-[\]-~]/g, (byte) => escapeByByte[byte.charCodeAt(0)]!)}"`;
 
 /** The number of leading arguments that are safe to show, even if the command is malformed. */
 function publicArgs(args: readonly string[]): number {
@@ -46,8 +47,8 @@ function publicArgs(args: readonly string[]): number {
 }
 
 function textOf(args: readonly string[]): string {
-  const shown = publicArgs(args);
-  return args.map((arg, at) => (at < shown ? quoted(arg) : '"(redacted)"')).join(' ');
+  const publicArgCount = publicArgs(args);
+  return args.map((arg, at) => (at < publicArgCount ? quoted(arg) : '"(redacted)"')).join(' ');
 }
 
 interface Clients {
@@ -58,7 +59,7 @@ interface Clients {
 export class Monitors {
   readonly #replica: ReplicaApi;
   readonly #clients: Clients;
-  readonly #all = new Set<Client>();
+  readonly #monitorClients = new Set<Client>();
   /** The pending lines, without their timestamps. */
   #lines: string[] = [];
 
@@ -71,26 +72,27 @@ export class Monitors {
   attach(client: Client): boolean {
     if (!this.#replica.store.setMonitoring?.(true)) return false;
     client.isMonitor = true;
-    this.#all.add(client);
+    this.#monitorClients.add(client);
     return true;
   }
 
   detach(client: Client): void {
     client.isMonitor = false;
-    if (this.#all.delete(client) && this.#all.size === 0) this.#replica.store.setMonitoring!(false);
+    if (this.#monitorClients.delete(client) && this.#monitorClients.size === 0)
+      this.#replica.store.setMonitoring!(false);
   }
 
   /** Fetches the monitored commands from the store. They refer to slots, so call this before freeing a slot. */
   collect(): void {
-    if (this.#all.size === 0) return;
-    const dropped = this.#replica.store.takeMonitored!(this.#add);
+    if (this.#monitorClients.size === 0) return;
+    const droppedCount = this.#replica.store.takeMonitored!(this.#add);
     // Use a dummy address, because clients such as redis-py expect a host and a port in every line.
-    if (dropped > 0) this.#lines.push(`[0 0.0.0.0:0] "(dropped)" "${dropped}"`);
+    if (droppedCount > 0) this.#lines.push(`[0 0.0.0.0:0] "(dropped)" "${droppedCount}"`);
   }
 
   /** Adds a command that was too large for the store. */
   addLarge(slot: number, args: readonly string[]): void {
-    if (this.#all.size > 0 && commandNamed(args[0]!)) this.#add(slot, args);
+    if (this.#monitorClients.size > 0 && commandNamed(args[0]!)) this.#add(slot, args);
   }
 
   readonly #add = (slot: number, args: readonly string[]): void => {
@@ -103,6 +105,6 @@ export class Monitors {
     const start = `+${(this.#replica.env.clock.wall() / 1_000).toFixed(3)}000 `;
     const bytes = `${start}${this.#lines.join(`\r\n${start}`)}\r\n`;
     this.#lines = [];
-    for (const client of this.#all) this.#clients.push(client, bytes);
+    for (const client of this.#monitorClients) this.#clients.push(client, bytes);
   }
 }

@@ -43,7 +43,7 @@ export class Output {
   readonly #node: Dependencies;
   readonly #pool: Pool;
   /** Connections whose long output goes on in the next loop iteration. */
-  readonly #toPump = new Set<Connection>();
+  readonly #connectionsToPump = new Set<Connection>();
   #holdsReads = false;
   #holdsWrites = false;
   /** The pool's `blockedMs` when the store last had no waiting reads, or writes. Each group waits as one request. */
@@ -82,8 +82,8 @@ export class Output {
     if (isText && reply.length < budgetedBytes) return void this.#writeShort(connection, reply);
     const bytes = isText ? reply.length : sizeOf(reply);
     const unread = this.#unreadOf(connection);
-    const own = unread.leaseOfReply(turnBytes ?? bytes);
-    const lease = own.pool.hasSpace() || turnBytes || bytes > shortReplyBytes ? own : unread.overflow;
+    const replyLease = unread.leaseOfReply(turnBytes ?? bytes);
+    const lease = replyLease.pool.hasSpace() || turnBytes || bytes > shortReplyBytes ? replyLease : unread.overflow;
     this.#writeLong(connection, isText ? [Buffer.from(reply, 'latin1')] : reply.chunks, lease);
   }
 
@@ -169,10 +169,10 @@ export class Output {
   }
 
   #pumpSoon(connection: Connection): void {
-    if (this.#toPump.has(connection)) return;
-    this.#toPump.add(connection);
+    if (this.#connectionsToPump.has(connection)) return;
+    this.#connectionsToPump.add(connection);
     this.#replica.env.timers.defer(() => {
-      this.#toPump.delete(connection);
+      this.#connectionsToPump.delete(connection);
       if (connection.paced!.isBusy) this.#replica.guard(() => this.onDrain(connection));
     });
   }

@@ -7,7 +7,7 @@ const pieceBytes = 128 * 1024;
 /** After this many bytes to one client, the node serves the others. */
 const bytesPerSlice = 4 * 1024 ** 2;
 
-interface Pending {
+interface PendingChunk {
   readonly bytes: Uint8Array;
   /** The chunk's memory lease. Undefined for short output, which counts as queued. */
   readonly lease: Lease | undefined;
@@ -16,9 +16,12 @@ interface Pending {
 export class PacedSocket implements Socket {
   readonly #socket: Socket;
   #shortBytes = 0;
-  /** The chunks by sequence number, starting at `#first`. `#writtenBytes` bytes of the first chunk are written. */
-  readonly #pending = new Map<number, Pending>();
-  #first = 0;
+  /**
+   * The chunks by sequence number, starting at `#firstChunkNumber`. `#writtenBytes` bytes of the first chunk are
+   * written.
+   */
+  readonly #pendingChunks = new Map<number, PendingChunk>();
+  #firstChunkNumber = 0;
   #writtenBytes = 0;
   #isEnded = false;
 
@@ -49,7 +52,7 @@ export class PacedSocket implements Socket {
   }
 
   get isBusy(): boolean {
-    return this.#pending.size > 0;
+    return this.#pendingChunks.size > 0;
   }
 
   /** Whether output waits for the client, and not for the node. */
@@ -58,7 +61,7 @@ export class PacedSocket implements Socket {
   }
 
   add(bytes: Uint8Array, lease?: Lease): void {
-    this.#pending.set(this.#first + this.#pending.size, { bytes, lease });
+    this.#pendingChunks.set(this.#firstChunkNumber + this.#pendingChunks.size, { bytes, lease });
     if (lease) lease.pool.share(lease, bytes, 1);
     else this.#shortBytes += bytes.length;
   }
@@ -82,7 +85,7 @@ export class PacedSocket implements Socket {
   pump(): boolean {
     for (let written = 0; this.isBusy && !this.isBlocked; ) {
       if (written >= bytesPerSlice) return false;
-      const { bytes } = this.#pending.get(this.#first)!;
+      const { bytes } = this.#pendingChunks.get(this.#firstChunkNumber)!;
       const piece = bytes.subarray(this.#writtenBytes, this.#writtenBytes + pieceBytes);
       this.#socket.write(piece);
       this.#writtenBytes += piece.length;
@@ -94,8 +97,8 @@ export class PacedSocket implements Socket {
   }
 
   #shift(): void {
-    const { bytes, lease } = this.#pending.get(this.#first)!;
-    this.#pending.delete(this.#first++);
+    const { bytes, lease } = this.#pendingChunks.get(this.#firstChunkNumber)!;
+    this.#pendingChunks.delete(this.#firstChunkNumber++);
     this.#writtenBytes = 0;
     if (lease) lease.pool.share(lease, bytes, -1);
     else this.#shortBytes -= bytes.length;

@@ -62,7 +62,7 @@ export class Throttle {
   readonly #lease: Lease;
   /** The maximum charge for one sender. */
   readonly #maxSenderBytes: number;
-  readonly #changed: (connection: Connection) => void;
+  readonly #onThrottleChanged: (connection: Connection) => void;
   /** The current senders, oldest first. */
   readonly #senders = new Map<Connection, Sender>();
   /** The connections whose latest command is plain. Commands are inspected only while the budget is used up. */
@@ -75,12 +75,12 @@ export class Throttle {
   #checkedAt = 0;
   #timer: Timer | undefined;
 
-  /** `changed` is called when the result of `isThrottled` changes for a connection. */
-  constructor(replica: ReplicaApi, pool: Pool, changed: (connection: Connection) => void) {
+  /** `onThrottleChanged` is called when the result of `isThrottled` changes for a connection. */
+  constructor(replica: ReplicaApi, pool: Pool, onThrottleChanged: (connection: Connection) => void) {
     this.#replica = replica;
     this.#lease = new Lease(pool);
     this.#maxSenderBytes = pool.limitBytes / 2;
-    this.#changed = changed;
+    this.#onThrottleChanged = onThrottleChanged;
   }
 
   isThrottled(connection: Connection): boolean {
@@ -227,7 +227,7 @@ export class Throttle {
     if (sender.waits === waits) return;
     sender.waits = waits;
     this.#lease.pool.throttledCount += waits ? 1 : -1;
-    this.#changed(connection);
+    this.#onThrottleChanged(connection);
   }
 }
 

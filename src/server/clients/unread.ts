@@ -25,43 +25,43 @@ export class UnreadOutput implements Holder {
   /** The lease for long replies that did not fit in their own pool. */
   readonly overflow: Lease;
   readonly evict: () => void;
-  readonly #medium: Lease;
-  readonly #long: Lease;
+  readonly #mediumLease: Lease;
+  readonly #longLease: Lease;
   readonly #connection: Traffic;
   /** The socket's queued bytes when last measured, and the estimated number of queued writes. */
-  #queued = 0;
+  #lastUnsentBytes = 0;
   #writes = 0;
   /** Progress within long writes, which a socket counts in full until they are complete. */
   #partialBytes = 0;
-  #inFlight = 0;
+  #lastInFlightBytes = 0;
 
   constructor(connection: Traffic, { pools }: ClientMemory, evict: () => void) {
     this.#connection = connection;
     this.short = new Lease(pools.replies, this);
-    this.#medium = new Lease(pools.medium_replies, this);
-    this.#long = new Lease(pools.long_replies, this);
+    this.#mediumLease = new Lease(pools.medium_replies, this);
+    this.#longLease = new Lease(pools.long_replies, this);
     this.messages = new Lease(pools.long_messages, this);
     this.overflow = new Lease(pools.replies, this);
     this.evict = evict;
   }
 
   get bytes(): number {
-    return this.#queued + this.#replyBytes + this.messages.bytes;
+    return this.#lastUnsentBytes + this.#replyBytes + this.messages.bytes;
   }
 
   get #replyBytes(): number {
-    return this.#medium.bytes + this.#long.bytes + this.overflow.bytes;
+    return this.#mediumLease.bytes + this.#longLease.bytes + this.overflow.bytes;
   }
 
   leaseOfReply(bytes: number): Lease {
-    return bytes > mediumBytes ? this.#long : this.#medium;
+    return bytes > mediumBytes ? this.#longLease : this.#mediumLease;
   }
 
   count(): void {
     const { queued } = this.#connection.socket;
-    if (queued > this.#queued) this.#writes++;
-    else if (queued < this.#queued) this.#writes = Math.ceil((this.#writes * queued) / this.#queued);
-    this.#queued = queued;
+    if (queued > this.#lastUnsentBytes) this.#writes++;
+    else if (queued < this.#lastUnsentBytes) this.#writes = Math.ceil((this.#writes * queued) / this.#lastUnsentBytes);
+    this.#lastUnsentBytes = queued;
     this.short.resize(queued + this.#writes * writeOverheadBytes);
   }
 
@@ -74,8 +74,8 @@ export class UnreadOutput implements Holder {
   transferredBytes(): number {
     const { socket, paced, inputBytes, outputBytes } = this.#connection;
     const inFlight = socket.inFlight ?? 0;
-    this.#partialBytes += Math.max(this.#inFlight - inFlight, 0);
-    this.#inFlight = inFlight;
+    this.#partialBytes += Math.max(this.#lastInFlightBytes - inFlight, 0);
+    this.#lastInFlightBytes = inFlight;
     this.count();
     return inputBytes + outputBytes - this.bytes + (paced?.startedBytes ?? 0) + this.#partialBytes;
   }

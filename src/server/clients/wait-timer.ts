@@ -6,7 +6,7 @@ import type { ReplicaApi } from '../../replica/api.js';
 export class WaitTimer {
   readonly #replica: ReplicaApi;
   #timer: Timer | undefined;
-  #due = Number.POSITIVE_INFINITY;
+  #dueAtMs = Number.POSITIVE_INFINITY;
 
   constructor(replica: ReplicaApi) {
     this.#replica = replica;
@@ -15,12 +15,12 @@ export class WaitTimer {
   /** Called at the end of each loop iteration. Sets the timer, unless an earlier one is pending. */
   tick(): void {
     const replica = this.#replica;
-    const due = replica.store.nextWaitDeadline;
-    if (due >= this.#due) return;
+    const dueAtMs = replica.store.nextWaitDeadline;
+    if (dueAtMs >= this.#dueAtMs) return;
     this.stop();
-    this.#due = due;
-    this.#timer = replica.env.timers.after(Math.max(0, Math.ceil(due - replica.now())), () => {
-      this.#due = Number.POSITIVE_INFINITY;
+    this.#dueAtMs = dueAtMs;
+    this.#timer = replica.env.timers.after(Math.max(0, Math.ceil(dueAtMs - replica.now())), () => {
+      this.#dueAtMs = Number.POSITIVE_INFINITY;
       replica.wake();
     });
   }

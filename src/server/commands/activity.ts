@@ -10,11 +10,11 @@ import type { CommandHost, Request, Subcommands } from './handler.js';
 /** Maximum requests listed per node. The oldest come first, and they are the ones that have threads. */
 const maxRunning = 100;
 
-type Running = Readonly<Record<string, string | number>>;
+type RunningRequest = Readonly<Record<string, string | number>>;
 
 /** The long requests of this node, as JSON of Latin-1 texts. */
 export function localLongRequests({ executor, replica }: CommandHost): string {
-  const running = [...executor.activity.longRequests].slice(0, maxRunning).map((trace): Running => {
+  const running = [...executor.activity.longRequests].slice(0, maxRunning).map((trace): RunningRequest => {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
     return {
       node: replica.id,
@@ -34,7 +34,7 @@ export function localLongRequests({ executor, replica }: CommandHost): string {
 
 async function running({ node }: Request): Promise<Reply> {
   const lists = [localLongRequests(node), ...(await askOthers(node, ['running', 'requests']))];
-  return lists.flatMap((list) => JSON.parse(list) as Running[]).map((one) => new Fields(Object.entries(one)));
+  return lists.flatMap((list) => JSON.parse(list) as RunningRequest[]).map((one) => new Fields(Object.entries(one)));
 }
 
 function slowEntries({ node, args }: Request): Reply {

@@ -28,8 +28,8 @@ export function audited(request: Request, answer: Reply | Promise<Reply>): Reply
   const select = publicArgs[name];
   if (!select || (answer instanceof Failure && answer.code === 'NOPERM')) return answer;
   const log = (reply: Reply): Reply => {
-    const shown = reply instanceof Failure ? [] : select(args.slice(2), reply);
-    const command = [...name.toUpperCase().split('|'), ...shown.map(quoted)].join(' ');
+    const loggedArgs = reply instanceof Failure ? [] : select(args.slice(2), reply);
+    const command = [...name.toUpperCase().split('|'), ...loggedArgs.map(quoted)].join(' ');
     node.executor.audit.log(client, command, outcomeOf(reply), entryIndexes.get(request));
     return reply;
   };

@@ -19,12 +19,12 @@ const sourceOf = ({ head, code }: Library): string => head + code;
 
 /** Compiles libraries, skipping sources that the cluster already has, since many clients load the same at startup. */
 async function compileLibraries({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
-  const known = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
+  const librariesBySource = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
   const libraries: Library[] = [];
   for (const source of sources) {
     if (source.length > MAX_LIBRARY_BYTES) throw librariesTooLarge;
     await pause(replica);
-    const same = known.get(source.slice(0, source.indexOf('\n')));
+    const same = librariesBySource.get(source.slice(0, source.indexOf('\n')));
     const early = same && sourceOf(same) === source ? same : libraryOf(source, shortBudget(replica.workClock));
     const library = early === overrun ? await executor.longRequests.libraryOf(source) : early;
     if (library instanceof Failure) throw library;
@@ -34,9 +34,14 @@ async function compileLibraries({ executor, replica }: CommandHost, sources: rea
 }
 
 /** Merges libraries; a replaced one keeps its position. `quote` surrounds the name in the error, as in Redis. */
-function mergeLibraries(old: readonly Library[], added: readonly Library[], replaces: boolean, quote = "'"): Library[] {
+function mergeLibraries(
+  old: readonly Library[],
+  addedLibraries: readonly Library[],
+  replaces: boolean,
+  quote = "'",
+): Library[] {
   const byName = new Map(old.map((library) => [library.name, library]));
-  for (const library of added) {
+  for (const library of addedLibraries) {
     if (!replaces && byName.has(library.name))
       throw new Failure(`ERR Library ${quote}${library.name}${quote} already exists`);
     byName.set(library.name, library);
@@ -52,9 +57,9 @@ async function load(request: Request): Promise<Reply> {
   const { node, args } = request;
   const unknown = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
   if (unknown !== undefined) throw new Failure(`ERR Unknown option given: ${unknown}`);
-  const added = await compileLibraries(node, args.slice(-1));
-  await change(request, (old) => mergeLibraries(old, added, args.length > 3));
-  return added[0]!.name;
+  const addedLibraries = await compileLibraries(node, args.slice(-1));
+  await change(request, (old) => mergeLibraries(old, addedLibraries, args.length > 3));
+  return addedLibraries[0]!.name;
 }
 
 async function restore(request: Request): Promise<Reply> {
@@ -65,8 +70,10 @@ async function restore(request: Request): Promise<Reply> {
     throw new Failure('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   const sources = sourcesIn(args[2]!);
   if (!sources) throw librariesTooLarge;
-  const added = mergeLibraries([], await compileLibraries(node, sources), false);
-  await change(request, (old) => mergeLibraries(policy === 'flush' ? [] : old, added, policy === 'replace', ''));
+  const addedLibraries = mergeLibraries([], await compileLibraries(node, sources), false);
+  await change(request, (old) =>
+    mergeLibraries(policy === 'flush' ? [] : old, addedLibraries, policy === 'replace', ''),
+  );
   return ok;
 }
 

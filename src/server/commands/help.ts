@@ -103,14 +103,14 @@ function list({ args }: Request): Reply {
 }
 
 function getKeys({ args }: Request): Reply {
-  const given = args.slice(2);
-  const parent = commandNamed(given[0]!);
-  const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${given[1]!.toLowerCase()}`) : parent;
+  const commandArgs = args.slice(2);
+  const parent = commandNamed(commandArgs[0]!);
+  const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${commandArgs[1]!.toLowerCase()}`) : parent;
   if (!known) return new Failure('ERR Invalid command specified');
   if (known.keys.length === 0 || known.flags.includes('pubsub'))
     return new Failure('ERR The command has no key arguments');
-  if (!fitsArity(known, given)) return new Failure('ERR Invalid number of arguments specified for command');
-  const keys = keysIn(known.keys, given);
+  if (!fitsArity(known, commandArgs)) return new Failure('ERR Invalid number of arguments specified for command');
+  const keys = keysIn(known.keys, commandArgs);
   const mayHaveNone = known.flags.includes('no_mandatory_keys');
   return keys.length > 0 || mayHaveNone ? keys : new Failure('ERR Invalid arguments specified for command');
 }

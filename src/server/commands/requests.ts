@@ -79,11 +79,11 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
   if (name === 'client' && client.hasSentCaching) armCaching(client);
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // Outside subscriber mode, `MULTI command…` is how the kernel asks the node to validate a queued command.
-  const refused = isSubscriber(client) ? subscriberModeReply(request) : undefined;
-  const reply = refused ?? (name === 'multi' ? queueCommand(request) : execute(request));
+  const subscriberReply = isSubscriber(client) ? subscriberModeReply(request) : undefined;
+  const reply = subscriberReply ?? (name === 'multi' ? queueCommand(request) : execute(request));
   const finish = (known: Reply): string | Promise<string> => {
-    const called = name === 'multi' && !refused ? args[1]! : name;
-    if (known instanceof Failure) node.replica.store.failedCalls?.addReply(called, encodeFor(client, known));
+    const commandName = name === 'multi' && !subscriberReply ? args[1]! : name;
+    if (known instanceof Failure) node.replica.store.failedCalls?.addReply(commandName, encodeFor(client, known));
     else if (isPushed) writeAhead(encodeFor(client, known));
     return encodeInSlices(request, known);
   };

@@ -26,7 +26,7 @@ export interface ChangedKeys {
 export class Broadcast<Listener> {
   readonly #groups: Group<Listener>[] = [];
   readonly #prefixes = new Map<Listener, readonly string[]>();
-  readonly #changed = new Map<Group<Listener>, ChangedKeys>();
+  readonly #changesByGroup = new Map<Group<Listener>, ChangedKeys>();
 
   /** The number of distinct prefixes. */
   get size(): number {
@@ -36,11 +36,11 @@ export class Broadcast<Listener> {
   /** Replaces the prefixes of a listener. */
   set(listener: Listener, prefixes: readonly string[]): void {
     this.delete(listener);
-    const disjoint: string[] = [];
+    const disjointPrefixes: string[] = [];
     for (const prefix of prefixes.toSorted())
-      if (disjoint.length === 0 || !prefix.startsWith(disjoint.at(-1)!)) disjoint.push(prefix);
-    this.#prefixes.set(listener, disjoint);
-    for (const prefix of disjoint) {
+      if (disjointPrefixes.length === 0 || !prefix.startsWith(disjointPrefixes.at(-1)!)) disjointPrefixes.push(prefix);
+    this.#prefixes.set(listener, disjointPrefixes);
+    for (const prefix of disjointPrefixes) {
       const at = this.#floorIndex(prefix);
       if (this.#groups[at]?.prefix === prefix) this.#groups[at].listeners.add(listener);
       else this.#groups.splice(at + 1, 0, { prefix, listeners: new Set([listener]) });
@@ -71,32 +71,32 @@ export class Broadcast<Listener> {
   add(key: string): void {
     for (let at = this.#floorIndex(key); at >= 0; ) {
       const group = this.#groups[at]!;
-      let common = 0;
-      while (common < group.prefix.length && group.prefix[common] === key[common]) common++;
-      if (common === group.prefix.length) this.#addToGroup(group, key);
+      let commonLength = 0;
+      while (commonLength < group.prefix.length && group.prefix[commonLength] === key[commonLength]) commonLength++;
+      if (commonLength === group.prefix.length) this.#addToGroup(group, key);
       // Any remaining prefix of the key must also be a prefix of the part that the key shares with this group.
-      at = this.#floorIndex(key.slice(0, common), at);
+      at = this.#floorIndex(key.slice(0, commonLength), at);
     }
   }
 
   #addToGroup(group: Group<Listener>, key: string): void {
-    const changed = this.#changed.get(group) ?? { keys: new Set<string>(), bytes: 0 };
+    const changed = this.#changesByGroup.get(group) ?? { keys: new Set<string>(), bytes: 0 };
     if (changed.keys.size > maxPendingKeys || changed.keys.has(key)) return;
     changed.keys.add(key);
     changed.bytes += key.length + keyOverheadBytes;
-    this.#changed.set(group, changed);
+    this.#changesByGroup.set(group, changed);
   }
 
   /** Ends the batch, and visits each listener that has changes. `changes` is null if they exceed the size limits. */
   drain(visit: (listener: Listener, changes: readonly ChangedKeys[] | null) => void): void {
-    if (this.#changed.size === 0) return;
+    if (this.#changesByGroup.size === 0) return;
     const byListener = new Map<Listener, ChangedKeys[]>();
-    for (const [{ listeners }, changed] of this.#changed)
+    for (const [{ listeners }, changed] of this.#changesByGroup)
       for (const listener of listeners) {
         if (!byListener.has(listener)) byListener.set(listener, []);
         byListener.get(listener)!.push(changed);
       }
-    this.#changed.clear();
+    this.#changesByGroup.clear();
     for (const [listener, changes] of byListener) {
       const keys = changes.reduce((sum, one) => sum + one.keys.size, 0);
       const bytes = changes.reduce((sum, one) => sum + one.bytes, 0);

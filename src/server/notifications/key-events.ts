@@ -63,7 +63,7 @@ export class KeyEvents {
   /** The rounds that the ring reader has not passed yet, newest first. */
   #rounds: RoundEvents[] = [];
   #requests: RoundEvents['requests'][number][] = [];
-  #collected: CollectedEvent[] = [];
+  #collectedEvents: CollectedEvent[] = [];
 
   constructor(node: Dependencies, maySeeKey: (client: Client, key: string) => boolean) {
     this.#node = node;
@@ -110,20 +110,21 @@ export class KeyEvents {
     this.#advanceTo(revision);
     const { name, isWrite } = ringEvents.get(type)!;
     const isInRound = this.#rounds.length > 0 && this.#rounds.at(-1)!.first <= revision;
-    if (!isWrite || !isInRound) this.#collected.push([name, storedKey]);
+    if (!isWrite || !isInRound) this.#collectedEvents.push([name, storedKey]);
   }
 
   #advanceTo(revision: number): void {
     const [rounds, requests] = [this.#rounds, this.#requests];
-    while (requests.length > 0 && requests.at(-1)!.revision < revision) this.#collected.push(requests.pop()!.events);
+    while (requests.length > 0 && requests.at(-1)!.revision < revision)
+      this.#collectedEvents.push(requests.pop()!.events);
     while (rounds.length > 0 && rounds.at(-1)!.last < revision) rounds.pop();
   }
 
   /** Queues the collected events after the ring has been read. `omitted` is the result of `RingReader.read`. */
   end(omitted: number | 'overrun'): void {
     this.#advanceTo(Number.POSITIVE_INFINITY);
-    if (this.#collected.length === 0 && omitted === 0) return;
-    const found = this.#collected.splice(0);
+    if (this.#collectedEvents.length === 0 && omitted === 0) return;
+    const found = this.#collectedEvents.splice(0);
     const needsDeletions = (this.#wantedTypes & (1 << ChangeType.delete)) !== 0 && !this.#hasOnlyRounds;
     const bytes = found.reduce(
       (sum, one) => sum + eventOverheadBytes + (typeof one === 'string' ? one : one[1]).length,

@@ -45,7 +45,7 @@ export class Notifications {
   /** This node has applied everything that was committed before this time. */
   #confirmedAt = 0;
   /** Subscribers for which this node cannot yet tell old events from new ones, numbered by `#admissions`. */
-  readonly #unconfirmed = new Map<Client, number>();
+  readonly #unconfirmedSubscribers = new Map<Client, number>();
   #admissions = 0;
 
   constructor(node: Dependencies) {
@@ -108,7 +108,7 @@ export class Notifications {
   readonly #maySeeKey = (client: Client, key: string): boolean => {
     const { connections, replica } = this.#node;
     if (!mayRead(replica.users.permissionsOf(client.identity), key)) return false;
-    if (!this.#unconfirmed.has(client)) return true;
+    if (!this.#unconfirmedSubscribers.has(client)) return true;
     connections.closeWhenAnswered(client);
     return false;
   };
@@ -128,7 +128,7 @@ export class Notifications {
     if (!names.some((name) => keyEventChannelPattern.test(name))) return undefined;
     const { connections } = this.#node;
     const begin = (isConfirmed: boolean): void => {
-      if (!isConfirmed && !connections.isGone(client)) this.#unconfirmed.set(client, ++this.#admissions);
+      if (!isConfirmed && !connections.isGone(client)) this.#unconfirmedSubscribers.set(client, ++this.#admissions);
     };
     const wantsEvents = this.events.isOn || names.some((name) => name.startsWith('__key'));
     if (wantsEvents) return this.#catchUp().then(begin);
@@ -138,7 +138,7 @@ export class Notifications {
   }
 
   forget(client: Client): void {
-    this.#unconfirmed.delete(client);
+    this.#unconfirmedSubscribers.delete(client);
     this.tracking.forget(client);
   }
 
@@ -160,7 +160,8 @@ export class Notifications {
       this.#confirmedAt = Math.max(this.#confirmedAt, since);
       return new Promise((resolve) =>
         this.events.queue.afterAll(() => {
-          for (const [client, number] of this.#unconfirmed) if (number <= admitted) this.#unconfirmed.delete(client);
+          for (const [client, number] of this.#unconfirmedSubscribers)
+            if (number <= admitted) this.#unconfirmedSubscribers.delete(client);
           resolve(true);
         }),
       );
@@ -172,6 +173,6 @@ export class Notifications {
   tick(now: number): void {
     this.listen();
     if (this.#ring && now - this.#confirmedAt > maxUnconfirmedMs) this.#onChangesMissed();
-    if (this.#ring || this.#unconfirmed.size > 0) void this.#catchUp(this.#unconfirmed.size > 0);
+    if (this.#ring || this.#unconfirmedSubscribers.size > 0) void this.#catchUp(this.#unconfirmedSubscribers.size > 0);
   }
 }

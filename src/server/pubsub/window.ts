@@ -1,13 +1,13 @@
-interface Waiting {
+interface WaitingJob {
   readonly begin: () => void;
-  next: Waiting | undefined;
+  next: WaitingJob | undefined;
 }
 
 /** Limits the bytes of work in progress. Work starts in order of arrival. */
 export class Window {
   #freeBytes: number;
-  #first: Waiting | undefined;
-  #last: Waiting | undefined;
+  #first: WaitingJob | undefined;
+  #last: WaitingJob | undefined;
 
   /** `bytes` is a soft limit: the work that starts last may exceed it. */
   constructor(bytes: number) {

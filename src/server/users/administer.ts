@@ -90,8 +90,8 @@ export async function changeUser(
   node.options.log('info', `${what} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
   await node.replica.users.waitUntilApplied(index);
   const others = node.replica.roster.peers.map(({ id }) => id);
-  const confirmed = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
-  const late = others.filter((_, i) => confirmed[i] === undefined);
+  const confirmations = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
+  const late = others.filter((_, i) => confirmations[i] === undefined);
   if (late.length > 0)
     node.options.log('warn', `${what}, ${unconfirmedNote(late)}`, { event: 'user.change-unconfirmed', user: name });
   return late;

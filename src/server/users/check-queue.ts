@@ -18,16 +18,16 @@ const maxMapEntries = 10_000;
 
 type Check = () => Promise<void>;
 /** Checks that wait, by address. The first address is served next. */
-type Waiting = Map<string, Check[]>;
+type ChecksByAddress = Map<string, Check[]>;
 
-function add(waiting: Waiting, address: string, check: Check): void {
+function add(waiting: ChecksByAddress, address: string, check: Check): void {
   const queue = waiting.get(address);
   if (queue) queue.push(check);
   else waiting.set(address, [check]);
 }
 
 /** Takes the next check of an address that is eligible. */
-function next(waiting: Waiting, isEligible: (address: string) => boolean): Check | undefined {
+function next(waiting: ChecksByAddress, isEligible: (address: string) => boolean): Check | undefined {
   for (const [address, queue] of waiting) {
     if (!isEligible(address)) continue;
     waiting.delete(address);
@@ -46,11 +46,11 @@ export function setBounded<V>(map: Map<string, V>, key: string, value: V): void 
 
 export class CheckQueue {
   readonly #env: Env;
-  readonly #waiting: Waiting = new Map();
-  readonly #suspects: Waiting = new Map();
+  readonly #waitingChecks: ChecksByAddress = new Map();
+  readonly #suspects: ChecksByAddress = new Map();
   /** The number of wrong passwords from each address. A correct password sets it to -Infinity permanently. */
   readonly #failureCounts = new Map<string, number>();
-  #running = 0;
+  #runningCount = 0;
   /** Whether a low-priority check is running, or the pause after it. */
   #isResting = false;
   #restTimer: Timer | undefined;
@@ -71,7 +71,7 @@ export class CheckQueue {
    */
   run<T>(address: string, isSuspect: boolean, check: () => Promise<T | undefined>): Promise<T | undefined> {
     return new Promise((resolve) => {
-      add(isSuspect ? this.#suspects : this.#waiting, address, async () => {
+      add(isSuspect ? this.#suspects : this.#waitingChecks, address, async () => {
         const found = await check();
         setBounded(
           this.#failureCounts,
@@ -92,33 +92,33 @@ export class CheckQueue {
 
   /** Begins as many checks as may run. */
   #startChecks(): void {
-    while (!this.#isStopped && this.#running < maxAtOnce) {
-      const check = next(this.#waiting, (address) => !(this.#failureCounts.get(address)! >= suspectThreshold));
+    while (!this.#isStopped && this.#runningCount < maxAtOnce) {
+      const check = next(this.#waitingChecks, (address) => !(this.#failureCounts.get(address)! >= suspectThreshold));
       if (check) {
         void this.#runCheck(check);
         continue;
       }
       const all = () => true;
-      const late = this.#isResting ? undefined : (next(this.#waiting, all) ?? next(this.#suspects, all));
+      const late = this.#isResting ? undefined : (next(this.#waitingChecks, all) ?? next(this.#suspects, all));
       if (!late) return;
       void this.#runThrottled(late);
     }
   }
 
   async #runCheck(check: Check): Promise<void> {
-    this.#running++;
+    this.#runningCount++;
     await check();
-    this.#running--;
+    this.#runningCount--;
     this.#startChecks();
   }
 
   async #runThrottled(check: Check): Promise<void> {
     const { clock, timers } = this.#env;
     this.#isResting = true;
-    const began = clock.monotonic();
+    const startedAt = clock.monotonic();
     await this.#runCheck(check);
     if (this.#isStopped) return;
-    this.#restTimer = timers.after(restFactor * (clock.monotonic() - began), () => {
+    this.#restTimer = timers.after(restFactor * (clock.monotonic() - startedAt), () => {
       this.#isResting = false;
       this.#startChecks();
     });

@@ -35,9 +35,9 @@ const longestPauseMs = 8_000;
 /** A wrong password is forgotten after this time without another. */
 const forgetMs = 60_000;
 /** Maximum number of undecided attempts of an address. More are refused. */
-const maxWaiting = 1_000;
+const maxPendingAttempts = 1_000;
 /** Clients with outdated passwords are expected to cause at most this many pending attempts. */
-const fewWaiting = 8;
+const fewPendingAttempts = 8;
 
 interface Failures {
   readonly count: number;
@@ -125,9 +125,9 @@ export class Logins {
     const same = this.#attempts.get(id);
     same?.clients.push(...clients);
     if (same) return same.outcome;
-    const undecided = this.#pendingCounts.get(address) ?? 0;
-    if (undecided >= maxWaiting) return Promise.resolve(this.#recordOutcome(pair, false));
-    this.#pendingCounts.set(address, undecided + 1);
+    const pendingCount = this.#pendingCounts.get(address) ?? 0;
+    if (pendingCount >= maxPendingAttempts) return Promise.resolve(this.#recordOutcome(pair, false));
+    this.#pendingCounts.set(address, pendingCount + 1);
     const outcome: Outcome = this.#decide(attempt, this.#lastAttempts.get(pair)).then((isRight) => {
       this.#attempts.delete(id);
       if (this.#lastAttempts.get(pair) === outcome) this.#lastAttempts.delete(pair);
@@ -142,19 +142,20 @@ export class Logins {
   }
 
   async #decide({ name, password, address, pair, clients }: Attempt, before: Outcome | undefined): Outcome {
-    const isAmongMany = () => this.#pendingCounts.get(address)! > fewWaiting;
+    const isAmongMany = () => this.#pendingCounts.get(address)! > fewPendingAttempts;
     const cameAmongMany = isAmongMany();
     const isDropped = () => (cameAmongMany || isAmongMany()) && clients.every((isGone) => isGone());
     await before;
     if (!isDropped()) await this.#pause(pair);
     if (isDropped()) return undefined;
     if (this.#matchesWithoutScrypt(name, password)) return this.#recordOutcome(pair, true);
-    const slow = this.#slowSecrets(name);
-    if (slow.length === 0) return this.#recordOutcome(pair, false);
-    const known = slow.find((secret) => this.#verifiedMarks.has(this.#mark(secret, password)));
-    if (known) this.#queue.trust(address);
+    const scryptHashes = this.#slowSecrets(name);
+    if (scryptHashes.length === 0) return this.#recordOutcome(pair, false);
+    const verifiedHash = scryptHashes.find((secret) => this.#verifiedMarks.has(this.#mark(secret, password)));
+    if (verifiedHash) this.#queue.trust(address);
     const found =
-      known ?? (await this.#queue.run(address, this.#failures.has(pair), () => this.#findMatchingHash(slow, password)));
+      verifiedHash ??
+      (await this.#queue.run(address, this.#failures.has(pair), () => this.#findMatchingHash(scryptHashes, password)));
     return this.#recordOutcome(pair, found !== undefined && this.#slowSecrets(name).includes(found));
   }
 
@@ -169,8 +170,8 @@ export class Logins {
   }
 
   /** Finds the hash that matches this password. */
-  async #findMatchingHash(slow: readonly string[], password: Uint8Array): Promise<string | undefined> {
-    for (const secret of slow) if (await this.#checkHash(secret, password)) return secret;
+  async #findMatchingHash(scryptHashes: readonly string[], password: Uint8Array): Promise<string | undefined> {
+    for (const secret of scryptHashes) if (await this.#checkHash(secret, password)) return secret;
     return undefined;
   }
 

@@ -17,7 +17,7 @@ export interface KeyDeadline {
 
 const CHUNK_LENGTH = 512;
 
-function before(a: KeyDeadline, b: KeyDeadline): boolean {
+function sortsBefore(a: KeyDeadline, b: KeyDeadline): boolean {
   if (a.deadline !== b.deadline) return a.deadline < b.deadline;
   if (a.revision !== b.revision) return a.revision < b.revision;
   return a.key === b.key ? !a.system && b.system : a.key < b.key;
@@ -41,40 +41,40 @@ export class ExpiryIndex {
   /** Number of system records in the index. */
   private systemCount = 0;
 
-  /** Returns the index of the first chunk that does not end before `expiring`, or of the last chunk. */
-  private chunkFor(expiring: KeyDeadline): number {
-    const at = countBefore(this.chunks, (chunk) => before(chunk[chunk.length - 1]!, expiring));
+  /** Returns the index of the first chunk that does not end before `item`, or of the last chunk. */
+  private chunkFor(item: KeyDeadline): number {
+    const at = countBefore(this.chunks, (chunk) => sortsBefore(chunk[chunk.length - 1]!, item));
     return Math.min(at, this.chunks.length - 1);
   }
 
-  add(expiring: KeyDeadline): void {
-    if (expiring.system) this.systemCount++;
-    const at = this.chunkFor(expiring);
+  add(item: KeyDeadline): void {
+    if (item.system) this.systemCount++;
+    const at = this.chunkFor(item);
     const chunk = this.chunks[at];
     if (chunk === undefined) {
-      this.chunks.push([expiring]);
+      this.chunks.push([item]);
       return;
     }
-    const place = countBefore(chunk, (other) => before(other, expiring));
-    if (chunk.length < CHUNK_LENGTH) chunk.splice(place, 0, expiring);
-    else if (place === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [expiring]);
+    const place = countBefore(chunk, (other) => sortsBefore(other, item));
+    if (chunk.length < CHUNK_LENGTH) chunk.splice(place, 0, item);
+    else if (place === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [item]);
     else {
       const upper = chunk.splice(CHUNK_LENGTH / 2);
-      if (place <= CHUNK_LENGTH / 2) chunk.splice(place, 0, expiring);
-      else upper.splice(place - CHUNK_LENGTH / 2, 0, expiring);
+      if (place <= CHUNK_LENGTH / 2) chunk.splice(place, 0, item);
+      else upper.splice(place - CHUNK_LENGTH / 2, 0, item);
       this.chunks.splice(at + 1, 0, upper);
     }
   }
 
-  /** Removes the element that equals `expiring`. */
-  remove(expiring: KeyDeadline): void {
-    const at = this.chunkFor(expiring);
+  /** Removes the element that equals `item`. */
+  remove(item: KeyDeadline): void {
+    const at = this.chunkFor(item);
     const chunk = this.chunks[at];
-    const place = chunk === undefined ? 0 : countBefore(chunk, (other) => before(other, expiring));
+    const place = chunk === undefined ? 0 : countBefore(chunk, (other) => sortsBefore(other, item));
     const found = chunk?.[place];
-    if (found === undefined || before(expiring, found))
+    if (found === undefined || sortsBefore(item, found))
       throw new Error('table: a record has a deadline, but is not in the index of deadlines');
-    if (expiring.system) this.systemCount--;
+    if (item.system) this.systemCount--;
     chunk!.splice(place, 1);
     if (chunk!.length === 0) this.chunks.splice(at, 1);
   }
@@ -95,10 +95,10 @@ export class ExpiryIndex {
 
   /** Returns how many users' records have expired by `time`. */
   expiredUsers(time: number): number {
-    const whole = countBefore(this.chunks, (chunk) => chunk[chunk.length - 1]!.deadline <= time);
-    const last = this.chunks[whole];
-    let count = last === undefined ? 0 : countBefore(last, (expiring) => expiring.deadline <= time);
-    for (let i = 0; i < whole; i++) count += this.chunks[i]!.length;
+    const expiredChunks = countBefore(this.chunks, (chunk) => chunk[chunk.length - 1]!.deadline <= time);
+    const last = this.chunks[expiredChunks];
+    let count = last === undefined ? 0 : countBefore(last, (item) => item.deadline <= time);
+    for (let i = 0; i < expiredChunks; i++) count += this.chunks[i]!.length;
     return count - (this.systemCount === 0 ? 0 : this.expiredSystems(time));
   }
 
@@ -106,7 +106,7 @@ export class ExpiryIndex {
     let count = 0;
     for (const chunk of this.chunks) {
       if (chunk[0]!.deadline > time) break;
-      for (const expiring of chunk) if (expiring.system && expiring.deadline <= time) count++;
+      for (const item of chunk) if (item.system && item.deadline <= time) count++;
     }
     return count;
   }

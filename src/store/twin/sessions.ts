@@ -18,7 +18,7 @@ import {
   sessionKey,
   sessionSize,
   u64,
-  WRITTEN_DATA,
+  WRITTEN_DATA_BYTES,
 } from '../session-record.js';
 import type { Sequenced } from '../store.js';
 import type { Texts } from '../texts.js';
@@ -123,7 +123,7 @@ export class Sessions {
     if (reply.startsWith('{')) {
       const { revision = 0, deleted = 0, failed } = JSON.parse(reply) as Readonly<Record<string, number>>;
       if (failed !== undefined) return { outcome: Outcome.failed, data: u64(failed) };
-      return { outcome: Outcome.written, data: (u64(revision) + u64(deleted)).slice(0, WRITTEN_DATA) };
+      return { outcome: Outcome.written, data: (u64(revision) + u64(deleted)).slice(0, WRITTEN_DATA_BYTES) };
     }
     const name = plainOutcomeNames.find((each) => fixed[each] === reply);
     if (name === undefined) throw new Error(`store: ${quote(reply)} is not a reply to a write`);

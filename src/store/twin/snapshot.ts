@@ -70,7 +70,7 @@ export class SnapshotWriter {
   /** See `Snapshots.snapshotNext`. */
   next(maxBytes: number): Uint8Array | undefined {
     const chunkBytes = Math.min(maxBytes, LARGEST_CHUNK);
-    const picked: SnapshotRecord[] = [];
+    const chunkRecords: SnapshotRecord[] = [];
     let bytes = 0;
     if (this.done && this.leftOver === undefined) return undefined;
     for (let looked = 0; looked < MAX_KEYS; looked++) {
@@ -84,10 +84,10 @@ export class SnapshotWriter {
         this.leftOver = one;
         break;
       }
-      picked.push(one);
+      chunkRecords.push(one);
       bytes += entryBytes(one);
     }
-    return encode(picked, bytes);
+    return encode(chunkRecords, bytes);
   }
 
   /**
@@ -114,10 +114,10 @@ function writeU64(chunk: Buffer, value: number, at: number): void {
   chunk.writeUInt32LE(Math.floor(value / TWO_32), at + 4);
 }
 
-function encode(picked: readonly SnapshotRecord[], bytes: number): Uint8Array {
+function encode(chunkRecords: readonly SnapshotRecord[], bytes: number): Uint8Array {
   const chunk = allocate(bytes);
   let at = 0;
-  for (const one of picked) {
+  for (const one of chunkRecords) {
     const { key, found, kind } = one;
     chunk.writeUInt32LE(keyWord(key.length, kind), at + SnapshotEntry.keyLength);
     chunk.writeUInt32LE(found.value.length, at + SnapshotEntry.valueLength);

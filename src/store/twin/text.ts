@@ -17,7 +17,7 @@ const LETTER_U = 0x75;
 export function splitArgs(line: string, args: string[]): MessageName | undefined {
   args.length = 0;
   const end = line.length;
-  const tabs = line.includes('\t');
+  const hasTabs = line.includes('\t');
   let at = 0;
   for (;;) {
     while (at < end && isBlank(line.charCodeAt(at))) at++;
@@ -29,7 +29,7 @@ export function splitArgs(line: string, args: string[]): MessageName | undefined
       at = arg.end;
       if (at < end && !isBlank(line.charCodeAt(at))) return 'afterQuote';
     } else {
-      const stop = tabs ? nextBlank(line, at) : line.indexOf(' ', at);
+      const stop = hasTabs ? nextBlank(line, at) : line.indexOf(' ', at);
       args.push(line.slice(at, stop < 0 ? end : stop));
       if (stop < 0) return undefined;
       at = stop;
@@ -175,11 +175,11 @@ export function helpReply(arg?: string): string | undefined {
   return helpReplies.get(command);
 }
 
-const canonical = /^(?:0|-?[1-9][0-9]{0,18})$/;
+const canonicalInteger = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
 /** Parses a 64-bit signed integer in canonical decimal form; undefined for any other text. */
 export function parseInteger(bytes: string): bigint | undefined {
-  if (!canonical.test(bytes)) return undefined;
+  if (!canonicalInteger.test(bytes)) return undefined;
   const value = BigInt(bytes);
   return value === BigInt.asIntN(64, value) ? value : undefined;
 }

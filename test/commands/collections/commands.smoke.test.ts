@@ -5,7 +5,7 @@ import type { Keyspace } from '../../../src/commands/keyspace.js';
 import { Cursors } from '../../../src/commands/listing/cursors.js';
 import { scoreBytes, scoreIn, scoreOf, showDouble } from '../../../src/commands/numbers/scores.js';
 import { Failure, type Reply } from '../../../src/commands/replies/reply.js';
-import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { seededRandom } from '../../../src/commands/scripts/seeded.js';
 import { keyspaceOver, limitToShortReplies, MapSource } from '../../support/keyspace.js';
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
@@ -17,7 +17,7 @@ class Database {
   pages = 0;
 
   constructor(cursors = new Cursors()) {
-    this.keyspace = keyspaceOver(new MapSource(), { random: seeded(0.5), cursors });
+    this.keyspace = keyspaceOver(new MapSource(), { random: seededRandom(0.5), cursors });
     const page = this.keyspace.page.bind(this.keyspace);
     this.keyspace.page = (key) => {
       this.pages++;

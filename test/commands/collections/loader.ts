@@ -8,7 +8,7 @@ import {
   type Tree,
   type TreeItem,
 } from '../../../src/commands/collections/tree.js';
-import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { seededRandom } from '../../../src/commands/scripts/seeded.js';
 import { type CollectionType, noPages } from '../../../src/store/collections.js';
 import type { Effect } from '../../../src/store/rounds.js';
 
@@ -31,7 +31,7 @@ interface Part {
 
 /** Calls `log` with the effects that put the collection under a key, some at a time. */
 export function load(key: string, loaded: Loaded, log: (effects: readonly Effect[]) => void): void {
-  const random = seeded(0.75);
+  const random = seededRandom(0.75);
   const effects: Effect[] = [];
   const putPage = (key: string, value: string | null) => void effects.push({ kind: 'page', key, value });
   const contents = new Contents({ page: () => undefined, putPage, putTrash: () => {}, random }, `${noPages}\0`);

@@ -4,7 +4,7 @@ import { freeTrash, hasTrash } from '../../../src/commands/collections/trash.js'
 import { type Changes, Keyspace, type Source } from '../../../src/commands/keyspace.js';
 import { type Limits, maxLimits } from '../../../src/commands/limits.js';
 import type { Reply } from '../../../src/commands/replies/reply.js';
-import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { seededRandom } from '../../../src/commands/scripts/seeded.js';
 import { effectsOf, RoundPages } from '../../../src/executor/effects.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
@@ -29,7 +29,7 @@ export interface CallResult {
 export class RoundsOnStore {
   readonly store: Store;
   readonly #harness: Harness;
-  readonly #random = seeded(0.25);
+  readonly #random = seededRandom(0.25);
   readonly #emptyBytes: number;
   readonly #limits: Limits;
 

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { type Collection, open } from '../../../src/commands/collections/collection.js';
 import type { Tree, TreeItem } from '../../../src/commands/collections/tree.js';
 import { maxLimits } from '../../../src/commands/limits.js';
-import { seeded } from '../../../src/commands/scripts/seeded.js';
+import { seededRandom } from '../../../src/commands/scripts/seeded.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
 import { ValueType } from '../../../src/store/collections.js';
@@ -26,7 +26,7 @@ class Subject {
 
   change(work: (collection: Collection) => void): Checked {
     const { pages } = this.source;
-    const keyspace = keyspaceOver(this.source, { random: seeded(0.5) });
+    const keyspace = keyspaceOver(this.source, { random: seededRandom(0.5) });
     keyspace.begin('all');
     const collection = open(keyspace, 'key', ValueType.stream);
     work(collection);

@@ -103,7 +103,7 @@ export class Pool {
   readonly #reservations = new Map<Lease, Reservation>();
   readonly #awaitingSpace: Record<Use, Waiter[]> = { read: [], write: [] };
   /** The number of leases that hold each shared chunk. */
-  readonly #shared = new Map<Uint8Array, number>();
+  readonly #chunkRefCounts = new Map<Uint8Array, number>();
   #isAdmitting = false;
 
   /** When the pool calls `watch`, its owner must call `tick` periodically until `tick` returns false. */
@@ -150,10 +150,10 @@ export class Pool {
 
   /** Adds a chunk to a lease, or removes it. The pool counts it once, however many leases hold it. */
   share(lease: Lease, chunk: Uint8Array, change: 1 | -1): void {
-    const before = this.#shared.get(chunk) ?? 0;
+    const before = this.#chunkRefCounts.get(chunk) ?? 0;
     const after = before + change;
-    if (after > 0) this.#shared.set(chunk, after);
-    else this.#shared.delete(chunk);
+    if (after > 0) this.#chunkRefCounts.set(chunk, after);
+    else this.#chunkRefCounts.delete(chunk);
     this.charge(lease, change * chunk.length, before > 0 && after > 0 ? 0 : change * chunk.length);
   }
 
@@ -221,25 +221,25 @@ export class Pool {
 
   /** Measures stalls, and evicts. Returns whether any holder is left to watch. */
   tick(): boolean {
-    const held = [...this.#leases].filter(({ holder }) => holder);
-    const awaited = held.filter(measureProgress);
-    const stalled = awaited.filter(({ stallMs }) => stallMs >= maxStallMs);
+    const heldLeases = [...this.#leases].filter(({ holder }) => holder);
+    const awaitedLeases = heldLeases.filter(measureProgress);
+    const stalledLeases = awaitedLeases.filter(({ stallMs }) => stallMs >= maxStallMs);
     if (this.#hasBlockedWaiters) this.#limitSubscribers();
-    for (const lease of stalled.sort(largestFirst)) if (lease.bytes > 0 && this.#hasBlockedWaiters) evict(lease);
-    this.#limitSlowReaders(awaited.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
-    return held.length > 0;
+    for (const lease of stalledLeases.sort(largestFirst)) if (lease.bytes > 0 && this.#hasBlockedWaiters) evict(lease);
+    this.#limitSlowReaders(awaitedLeases.filter(({ bytes, lagMs }) => bytes > 0 && lagMs >= minLagMs));
+    return heldLeases.length > 0;
   }
 
-  #limitSlowReaders(slow: Lease[]): void {
-    if (!this.#hasBlockedWaiters || slow.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
+  #limitSlowReaders(slowLeases: Lease[]): void {
+    if (!this.#hasBlockedWaiters || slowLeases.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
     this.blockedMs += tickMs;
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
     const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
     if (!overdue || this.hasSpace(overdue)) return;
     // Evict all slow read-only clients at once, or waiting slow readers would take their places one by one. Evict a
     // writing client only if space is still short, because its reply may be the only copy of the data that it removed.
-    for (const lease of slow) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
-    for (const lease of slow.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
+    for (const lease of slowLeases) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
+    for (const lease of slowLeases.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
   }
 
   #limitSubscribers(): void {

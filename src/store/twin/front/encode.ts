@@ -66,9 +66,9 @@ export class OpenEntry {
 
   private reserve(bytes: number): void {
     if (this.end + bytes <= this.buffer.length) return;
-    const larger = allocate(2 * (this.end + bytes));
-    this.buffer.copy(larger, 0, 0, this.end);
-    this.buffer = larger;
+    const newBuffer = allocate(2 * (this.end + bytes));
+    this.buffer.copy(newBuffer, 0, 0, this.end);
+    this.buffer = newBuffer;
   }
 
   private head(code: number, flags: number, keyLength: number, valueLength: number): void {

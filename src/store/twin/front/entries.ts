@@ -75,9 +75,9 @@ export class Entries implements OwnEntries, CommandSink {
     const sealed = this.sealed.find((one) => one.sequence === sequence);
     if (sealed !== undefined && sealed.givenUp === undefined) {
       const { stoppingUnknown, writeTimeout } = this.texts.fixed;
-      const unknown = why === 'stopping' ? stoppingUnknown : writeTimeout;
+      const unknownReply = why === 'stopping' ? stoppingUnknown : writeTimeout;
       const forReads = this.reads.failure(why);
-      sealed.givenUp = { forReads, forWrites: mayHaveLeft ? unknown : forReads };
+      sealed.givenUp = { forReads, forWrites: mayHaveLeft ? unknownReply : forReads };
       this.answerGivenUp();
     }
     return this.open.empty(sequence);

@@ -227,9 +227,9 @@ export class Front {
     if (connection.closed) return;
     const { output } = this.parts.replies;
     const before = output.queuedBytes;
-    const enough = () => output.full || output.queuedBytes - before >= QUOTA_BYTES;
-    while (!connection.ended && !connection.blocked && !enough() && this.nextLine(connection));
-    if (enough() && !connection.ended && connection.pending > 0) this.enqueue(connection);
+    const isQuotaUsed = () => output.full || output.queuedBytes - before >= QUOTA_BYTES;
+    while (!connection.ended && !connection.blocked && !isQuotaUsed() && this.nextLine(connection));
+    if (isQuotaUsed() && !connection.ended && connection.pending > 0) this.enqueue(connection);
     const held = connection.blocked && !connection.ended && connection.pending > 0;
     connection.waitsSinceMs = held ? connection.waitsSinceMs || this.nowMs : 0;
     if (held !== connection.held) {
@@ -301,8 +301,8 @@ export class Front {
     const { texts } = this.parts;
     // Any input counts as activity, even an invalid line.
     if (connection.transaction !== undefined) connection.transaction.lastMs = this.nowMs;
-    const bad = splitArgs(line, args);
-    if (bad !== undefined) return this.replyConstant(connection, texts.fixed[bad]);
+    const splitError = splitArgs(line, args);
+    if (splitError !== undefined) return this.replyConstant(connection, texts.fixed[splitError]);
     if (args.length === 0) return this.replyConstant(connection, texts.fixed.emptyLine);
     const command = commandNamed(args[0]!);
     if (command === undefined) return this.replyConstant(connection, texts.arg('unknownCommand', args[0]!));
@@ -336,9 +336,9 @@ export class Front {
       return this.refuseKernelOnly(connection, args[0]!, commandNamed(args[1]!)?.name === 'COMMIT');
     }
     this.sequence = { session: connection.session, number, from };
-    const placed = this.sequencedCommand(connection);
+    const isDispatched = this.sequencedCommand(connection);
     this.sequence = undefined;
-    return placed;
+    return isDispatched;
   }
 
   private sequencedCommand(connection: Connection): boolean {
@@ -452,12 +452,12 @@ export class Front {
       connection.mode = Mode.reading;
     } else {
       if (open.commands === 0 || open.replies >= MAX_REPLY_BYTES) return this.waitUntilIdle(connection);
-      let expected = kind === ItemKind.get ? this.expectedBytes(connection, args as string) : 0;
+      let expectedSize = kind === ItemKind.get ? this.expectedBytes(connection, args as string) : 0;
       if (kind === ItemKind.mget)
-        for (const key of args as readonly string[]) expected += this.expectedBytes(connection, key);
-      if (expected > this.parts.limits.maxReply) return this.waitUntilIdle(connection);
+        for (const key of args as readonly string[]) expectedSize += this.expectedBytes(connection, key);
+      if (expectedSize > this.parts.limits.maxReply) return this.waitUntilIdle(connection);
       open.items.push(connection, kind, args, since);
-      open.replies += expected;
+      open.replies += expectedSize;
     }
     connection.unanswered++;
     return true;
@@ -722,9 +722,9 @@ export class Front {
 }
 
 function argumentsFit(command: Command, args: readonly string[]): boolean {
-  const given = args.length - 1;
-  if (given > 0 && command.name === 'COMMIT') return given === command.max && /^ifvalue$/i.test(args[1]!);
-  return given >= command.min && (given <= command.max || command.max === 0xffff);
+  const givenCount = args.length - 1;
+  if (givenCount > 0 && command.name === 'COMMIT') return givenCount === command.max && /^ifvalue$/i.test(args[1]!);
+  return givenCount >= command.min && (givenCount <= command.max || command.max === 0xffff);
 }
 
 /** Parses the number of a session or of a sequence; 0 when the argument is not one. */

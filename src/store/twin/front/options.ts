@@ -21,7 +21,7 @@ export interface SetOptions {
   readonly fault: Fault | undefined;
 }
 
-const FIRST = 3;
+const FIRST_OPTION = 3;
 const units: ReadonlyMap<string, number> = new Map([
   ['EX', 1_000],
   ['PX', 1],
@@ -37,19 +37,19 @@ const none: SetOptions = { condition: 0, ttlMs: 0, fault: undefined };
  * after the value.
  */
 export function setOptions(args: readonly string[]): SetOptions {
-  if (args.length <= FIRST) return none;
+  if (args.length <= FIRST_OPTION) return none;
   let condition = 0;
   let ttlMs = 0;
-  const faulty = (message: MessageName, arg: string): SetOptions => ({ condition, ttlMs, fault: { message, arg } });
-  for (let at = FIRST; at < args.length; at++) {
+  const withFault = (message: MessageName, arg: string): SetOptions => ({ condition, ttlMs, fault: { message, arg } });
+  for (let at = FIRST_OPTION; at < args.length; at++) {
     const arg = args[at]!;
     const option = /^[enpx]x$/i.test(arg) ? arg.toUpperCase() : '';
     const unit = units.get(option);
     if (unit !== undefined && ttlMs === 0 && at + 1 < args.length) {
       ttlMs = timeToLive(args[++at]!, unit);
-      if (ttlMs === 0) return faulty('setTime', args[at]!);
+      if (ttlMs === 0) return withFault('setTime', args[at]!);
     } else if (conditions.has(option) && condition === 0) condition = conditions.get(option)!;
-    else return faulty(/^(?:ifeq|keepttl|get|[ep]xat)$/i.test(arg) ? 'kernelOnly' : 'setOption', arg);
+    else return withFault(/^(?:ifeq|keepttl|get|[ep]xat)$/i.test(arg) ? 'kernelOnly' : 'setOption', arg);
   }
   return { condition, ttlMs, fault: undefined };
 }

@@ -82,9 +82,9 @@ export class Reads {
     if (inFlightBatch === undefined) return true;
     let left = SLICE_KEYS;
     const { output } = this.replies;
-    const enough = output.queuedBytes + OUTPUT_LIMIT_BYTES;
+    const outputLimit = output.queuedBytes + OUTPUT_LIMIT_BYTES;
     while (this.at < inFlightBatch.length) {
-      if (left <= 0 || output.queuedBytes >= enough) return false;
+      if (left <= 0 || output.queuedBytes >= outputLimit) return false;
       left -= this.step(inFlightBatch, this.at);
     }
     this.inFlightBatch = undefined;
@@ -94,10 +94,10 @@ export class Reads {
   /** See `Store.resumeReads`. */
   resume(): boolean {
     const { output } = this.replies;
-    const enough = output.queuedBytes + OUTPUT_LIMIT_BYTES;
+    const outputLimit = output.queuedBytes + OUTPUT_LIMIT_BYTES;
     let left = SLICE_KEYS;
     for (;;) {
-      if (left <= 0 || output.queuedBytes >= enough) return false;
+      if (left <= 0 || output.queuedBytes >= outputLimit) return false;
       const connection = this.deferred.next();
       if (connection === undefined) return true;
       left -= this.serve(connection);
