@@ -44,7 +44,7 @@ function lockerProgram(): string {
   const build = join(root, 'build');
   if (existsSync(build)) return join(build, 'main.js');
   mkdirSync(join(build, 'locks'), { recursive: true });
-  for (const name of ['env', 'disk-errors', 'locks/folder-lock', 'locks/socket-lock']) {
+  for (const name of ['env', 'disk-errors', 'locks/directory-lock', 'locks/socket-lock']) {
     const { outputText } = ts.transpileModule(readFileSync(`src/env/${name}.ts`, 'utf8'), {
       compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 },
     });
@@ -55,11 +55,11 @@ function lockerProgram(): string {
     join(build, 'main.js'),
     `import { existsSync } from 'node:fs';
     import { setTimeout } from 'node:timers/promises';
-    import { lockFolder } from './locks/folder-lock.js';
+    import { lockDataDir } from './locks/directory-lock.js';
     const [folder, attempts, start, stay] = process.argv.slice(2);
     process.stdout.write('here\\n');
     while (!existsSync(start)) await setTimeout(1);
-    const locks = await Promise.all(Array.from({ length: attempts }, () => lockFolder(folder)));
+    const locks = await Promise.all(Array.from({ length: attempts }, () => lockDataDir(folder)));
     const [held] = locks.filter(Boolean);
     process.stdout.write(locks.filter(Boolean).length + ' held' + (held?.gap ? ', but ' + held.gap : '') + '\\n');
     if (stay) setInterval(() => {}, 1000);`,
@@ -330,9 +330,9 @@ it('locks a directory on Windows, where stat and fstat may differ in the number 
     fs.statSync = (...args) => ({ ...statSync(...args), dev: 0x1234_5678_9abc_def0n });
     fs.openSync = (path, flags, mode) => openSync(path, typeof flags === 'number' ? flags & ~0x10000000 : flags, mode);
     syncBuiltinESMExports();
-    const { lockFolder } = await import(process.argv[1]);
-    console.log(typeof (await lockFolder(process.argv[2]))?.release);`;
-  const args = ['--input-type=module', '-e', code, join(lockerProgram(), '../locks/folder-lock.js'), newFolder()];
+    const { lockDataDir } = await import(process.argv[1]);
+    console.log(typeof (await lockDataDir(process.argv[2]))?.release);`;
+  const args = ['--input-type=module', '-e', code, join(lockerProgram(), '../locks/directory-lock.js'), newFolder()];
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('function\n');
 });
 

@@ -17,13 +17,14 @@ test('a class that is placed with @at begins at that offset', () => {
 
 test.each([
   ['F_STATE', 'F_OUTPUT_CHAIN'],
-  ['F_OUTPUT', 'F_WORDS'],
-  ['F_WORDS', 'F_LOCAL_REPLY'],
+  ['F_OUTPUT', 'F_ARG_LIST'],
+  ['F_ARG_LIST', 'F_LOCAL_REPLY'],
   ['F_STEP', 'F_TRANSFORM'],
   ['F_TRANSFORM', 'F_GATES'],
 ])('the class at %s ends before %s', (part, next) => {
-  expect(kernel.constant(`${part}_END`)).toBeGreaterThan(kernel.constant(part));
-  expect(kernel.constant(`${part}_END`)).toBeLessThanOrEqual(kernel.constant(next));
+  const end = kernel.constant(part === 'F_ARG_LIST' ? 'F_WORDS_END' : `${part}_END`);
+  expect(end).toBeGreaterThan(kernel.constant(part));
+  expect(end).toBeLessThanOrEqual(kernel.constant(next));
 });
 
 /** Offsets in a front's region, by the prefix of their names in assembly/layout.ts. */

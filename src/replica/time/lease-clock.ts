@@ -24,7 +24,7 @@ export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => numb
     const monotonic = clock.monotonic();
     const now = clock.wall() - monotonic;
     if (now > wallOffsetMs + clockNoiseMs) sleptMs += now - wallOffsetMs;
-    // A small gain leaves `ahead` as it is, so that several of them add up and count.
+    // A small gain leaves `wallOffsetMs` as it is, so that several of them add up and count.
     if (now > wallOffsetMs + clockNoiseMs || now < wallOffsetMs) wallOffsetMs = now;
     return monotonic + sleptMs;
   };
