@@ -40,7 +40,7 @@ export function recipientsIn(values: readonly string[]): string[] {
     // An empty value must not turn the encryption off.
     if (keys.length === 0) throw badRecipient('is empty');
     if (keys.some((key) => key.startsWith('ssh-'))) throw badRecipient('is an SSH key, which is not supported');
-    if (keys.some((key) => /^age1(?!pq1|tag1|tagpq1)[a-z]+1/.test(key))) throw badRecipient('needs a plugin of age');
+    if (keys.some((key) => /^age1(?!pq1|tag1|tagpq1)[a-z]+1/.test(key))) throw badRecipient('needs an age plugin');
     return keys;
   });
 }

@@ -23,7 +23,7 @@ export async function encrypterFor(recipients: readonly string[]): Promise<Encry
   try {
     for (const recipient of recipients) encrypter.addRecipient(recipient);
   } catch {
-    throw badRecipient('is no public key of age');
+    throw badRecipient('is not an age public key');
   }
   return encrypter;
 }
@@ -58,7 +58,7 @@ export async function* decrypted(
     try {
       for (const identity of identities) decrypter.addIdentity(identity);
     } catch {
-      throw new CliError('an identity is no secret key of age, as age-keygen writes it', 2);
+      throw new CliError('an identity is not an age secret key from age-keygen', 2);
     }
     yield* await decrypter.decrypt(source);
   } catch (error) {

@@ -57,7 +57,7 @@ async function put({ storage, keys }: Archive, described: ObjectInfo, body: Body
 function checkName(name: string, named: ObjectInfo, found: Omit<ObjectInfo, 'kind'>): void {
   if (found.cluster !== named.cluster) throw new Damaged(`${name} belongs to another cluster, ${found.cluster}`);
   if (found.after !== named.after || found.last !== named.last || found.dateMs !== named.dateMs)
-    throw new Damaged(`${name} is not the object that its name says; it was renamed or overwritten`);
+    throw new Damaged(`${name} does not match its name; it was renamed or overwritten`);
 }
 
 function describeBase({ cluster, state, savedMs, dateMs }: BackupHeader): ObjectInfo {

@@ -64,7 +64,7 @@ async function logInAs(
 
 function loginFromToken(token: string): Login {
   const colon = token.indexOf(':');
-  if (colon < 1) throw new CliError('DISTRIBUTED_TOKEN is user:password in one text', 2);
+  if (colon < 1) throw new CliError('DISTRIBUTED_TOKEN must have the form user:password', 2);
   return { user: token.slice(0, colon), password: token.slice(colon + 1) };
 }
 

@@ -27,7 +27,7 @@ export function addTls(client: Command): void {
 }
 
 const clientTlsFlags = (): readonly Option[] => [
-  flag('--tls-ca <file>', 'connect with TLS; the authorities that sign the certificates of nodes', values.file),
+  flag('--tls-ca <file>', 'connect with TLS; the CAs that sign the node certificates', values.file),
   flag('--tls-cert <file>', "the client's certificate, if the nodes ask for one", values.file),
   flag('--tls-key <file>', 'the key of that certificate', values.file),
 ];

@@ -72,7 +72,7 @@ export function inUnits(size: number): string {
  * variable that is not set.
  */
 export function directory(text: string): string {
-  if (text === '') throw new InvalidArgumentError('It should name a folder; the current one is a dot.');
+  if (text === '') throw new InvalidArgumentError('It should name a directory; the current one is a dot.');
   return text;
 }
 
@@ -179,7 +179,7 @@ export function peers(text: string): readonly PeerAddress[] {
   const list = text.split(',').map(peer);
   for (const key of ['id', 'address'] as const) {
     const twice = list.find((p, i) => list.findIndex((q) => q[key] === p[key]) < i);
-    if (twice) throw new InvalidArgumentError(`The ${key} ${twice[key]} is there twice.`);
+    if (twice) throw new InvalidArgumentError(`The ${key} ${twice[key]} is listed twice.`);
   }
   return list;
 }
@@ -196,7 +196,7 @@ function peer(text: string): PeerAddress {
 /** A list of different ports: `8080,8081,8082`. */
 export function ports(text: string): readonly number[] {
   const list = text.split(',').map(integer(1, 65_535));
-  if (new Set(list).size < list.length) throw new InvalidArgumentError('A port is there twice.');
+  if (new Set(list).size < list.length) throw new InvalidArgumentError('A port is listed twice.');
   if (list.length === 2)
     throw new InvalidArgumentError('A cluster of two stops when either node does; give one port, or three or more.');
   if (list.length > 9) throw new InvalidArgumentError('More than 9 nodes are too many for one machine.');

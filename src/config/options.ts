@@ -103,7 +103,10 @@ export function notMemberError(
   more = '',
 ): NodeError {
   if (!taken) return new RemovedError(`node ${id} stops: it was removed from the cluster${more}`, 'no-place');
-  return new NodeError(`node ${id} stops: another data folder than ${dataDir} has taken its place${more}`, 'no-place');
+  return new NodeError(
+    `node ${id} stops: another data directory than ${dataDir} has taken its place${more}`,
+    'no-place',
+  );
 }
 
 /** Whether the host stands for all addresses of the machine. */
@@ -113,7 +116,7 @@ export const isWildcard = (host: string): boolean => /^(0\.0\.0\.0|[0:]*:[0:]*)$
 export function addressConflict(options: Pick<NodeOptions, 'id' | 'port' | 'peers' | 'advertise'>): string | undefined {
   const { id, port, peers, advertise } = options;
   if (advertise !== undefined && isWildcard(parseAddress(advertise).host))
-    return `--advertise ${advertise} is no address that others can dial; name the machine, and listen there with --host`;
+    return `--advertise ${advertise} is not an address that other nodes can connect to; name the machine, and listen there with --host`;
   const listed = peers?.find((peer) => peer.id === id)?.address;
   if (listed === undefined) return undefined;
   const says = `--peers says that node ${id} is at ${listed}`;

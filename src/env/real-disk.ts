@@ -216,7 +216,7 @@ function syncParent(path: string): void {
 function mkdir(path: string): void {
   const absolutePath = resolve(path);
   if (exists(absolutePath)) {
-    if (!statSync(absolutePath).isDirectory()) throw new DiskError('io', `${absolutePath} is not a folder`);
+    if (!statSync(absolutePath).isDirectory()) throw new DiskError('io', `${absolutePath} is not a directory`);
     syncParent(absolutePath);
     return;
   }
@@ -224,7 +224,7 @@ function mkdir(path: string): void {
   try {
     mkdirSync(absolutePath, 0o700);
   } catch (error) {
-    if (errno(error) !== 'EEXIST') throw diskError('make the folder', absolutePath, error);
+    if (errno(error) !== 'EEXIST') throw diskError('make the directory', absolutePath, error);
   }
   syncDir(dirname(absolutePath));
 }

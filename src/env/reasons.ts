@@ -23,7 +23,7 @@ const untrustedCaText = 'comes from an authority that is not trusted here';
 const faults: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired',
   CERT_NOT_YET_VALID: 'is not valid yet',
-  DEPTH_ZERO_SELF_SIGNED_CERT: 'is signed by itself alone',
+  DEPTH_ZERO_SELF_SIGNED_CERT: 'is self-signed',
   SELF_SIGNED_CERT_IN_CHAIN: untrustedCaText,
   UNABLE_TO_GET_ISSUER_CERT: 'comes from an intermediate authority whose root is missing from --tls-ca',
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: untrustedCaText,

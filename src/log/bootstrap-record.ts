@@ -40,7 +40,7 @@ type Member = BootstrapRecord['members'][number];
 function checkIdentities(bootstrap: BootstrapRecord): void {
   const identities = [bootstrap.clusterId, ...bootstrap.members.map((member) => member.identity)];
   if (identities.some((identity) => identity.length !== IDENTITY_BYTES)) {
-    throw new Error(`log: cluster id and folder identities have ${IDENTITY_BYTES} bytes`);
+    throw new Error(`log: cluster id and directory identities have ${IDENTITY_BYTES} bytes`);
   }
 }
 
@@ -98,7 +98,7 @@ export function readBootstrap({ disk, directory, identity, crc32c }: DataDir): B
   if (crc32c(bytes.subarray(8)) >>> 0 !== getU32(bytes, BootstrapOffset.crc)) throw corrupt(path, 4, 'wrong CRC');
   if (getU32(bytes, BootstrapOffset.format) !== BOOTSTRAP_FORMAT) throw corrupt(path, 8, 'unknown format');
   const owner = bytes.subarray(BootstrapOffset.identity, BootstrapOffset.members);
-  if (!equalBytes(owner, identity)) throw corrupt(path, BootstrapOffset.identity, 'it was made for another folder');
+  if (!equalBytes(owner, identity)) throw corrupt(path, BootstrapOffset.identity, 'it was made for another directory');
   return {
     clusterId: bytes.slice(BootstrapOffset.clusterId, BootstrapOffset.identity),
     members: readMembers(path, bytes, getU32(bytes, BootstrapOffset.count)),

@@ -122,7 +122,7 @@ function identify(options: Settings): DataDirIdentity {
   finishReplacement(disk, directory);
   const quarantine = quarantineAbandoned(disk, directory);
   if (quarantine)
-    onWarning(`the node gets a new identity; the previous content of its data folder is in ${quarantine}`, {
+    onWarning(`the node gets a new identity; the previous content of its data directory is in ${quarantine}`, {
       event: 'folder.new-identity',
       path: quarantine,
     });
@@ -141,7 +141,7 @@ function identify(options: Settings): DataDirIdentity {
   if (dataDir.nodeId !== nodeId) {
     throw new LogError(
       'other-node',
-      `${directory} is the data folder of node ${dataDir.nodeId}; this is node ${nodeId}: pass --id ${dataDir.nodeId}, or another folder`,
+      `${directory} is the data directory of node ${dataDir.nodeId}; this is node ${nodeId}: pass --id ${dataDir.nodeId}, or another directory`,
     );
   }
   return dataDir;
@@ -188,7 +188,7 @@ function readDataDir(options: DataDir, verifiedSnapshotPath: string | undefined)
 async function readOrRepair(options: OpenSettings): Promise<RecoveredState> {
   const { disk, directory, onWarning } = options;
   if (isMarkedDamaged(disk, directory) && !mayRepair(options))
-    throw corrupt(join(directory, DAMAGED_FILE), 0, 'the folder is being repaired from the other members');
+    throw corrupt(join(directory, DAMAGED_FILE), 0, 'the directory is being repaired from the other members');
   const verifiedSnapshotPath = await offerSnapshot(options, options.preload);
   try {
     return readDataDir(options, verifiedSnapshotPath);

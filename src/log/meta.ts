@@ -40,7 +40,7 @@ export function readMeta(disk: Disk, directory: string, crc32c: Crc32c): DataDir
   if (format !== DATA_DIR_FORMAT) {
     throw new LogError(
       'format',
-      `${path}: the folder has format ${format}; this program supports only ${DATA_DIR_FORMAT}`,
+      `${path}: the directory has format ${format}; this program supports only ${DATA_DIR_FORMAT}`,
     );
   }
   if (bytes.length !== META_BYTES) throw corrupt(path, bytes.length, `it must have ${META_BYTES} bytes`);

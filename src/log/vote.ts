@@ -132,8 +132,8 @@ function openCopy(disk: Disk, directory: string, name: string, bytes: Uint8Array
 function takenOverError(directory: string, ownStart: number, otherStart: number): LogError {
   return new LogError(
     'locked',
-    `another process uses ${directory} since (start ${otherStart} of this folder; this process is start ${ownStart}): this one stops. ` +
-      'Each may have overwritten data that the other acknowledged. Run only one of them, or give each its own folder',
+    `another process has opened ${directory} (start ${otherStart} of this directory; this process is start ${ownStart}): this one stops. ` +
+      'Each may have overwritten data that the other acknowledged. Run only one, or give each its own directory',
   );
 }
 

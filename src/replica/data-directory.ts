@@ -72,7 +72,7 @@ export async function openDataDir(
   } catch (error) {
     if (error instanceof NodeError) throw error;
     if (error instanceof LogError) throw new NodeError(error.message);
-    throw new NodeError(`cannot open the data folder ${dataDir}: ${(error as Error).message}`);
+    throw new NodeError(`cannot open the data directory ${dataDir}: ${(error as Error).message}`);
   }
 }
 
@@ -145,14 +145,14 @@ function checkFirstStart(options: NodeOptions): void {
   const { id, host, port, publicHost, advertise, dataDir, peers, join } = options;
   if (options.moved)
     throw new NodeError(
-      `--moved needs the data folder of a member, and ${dataDir} belongs to no cluster; pass the right --data-dir, or start a new node without --moved`,
+      `--moved needs the data directory of a member, and ${dataDir} belongs to no cluster; pass the right --data-dir, or start a new node without --moved`,
     );
   const own = advertise ?? formatAddress({ host: publicHost ?? host, port });
   if (join?.every((address) => address === own))
     throw new NodeError(`--join ${own} names only this node itself; pass the addresses of members of the cluster`);
   if (peers || id === 1 || addressesToAsk(options)) return;
   throw new NodeError(
-    `node ${id} has no data folder yet (${dataDir}), and only node 1 begins a cluster of one; pass --join with the address of a member, or --peers with all members`,
+    `node ${id} has no data directory yet (${dataDir}), and only node 1 starts a single-node cluster; pass --join with the address of a member, or --peers with all members`,
   );
 }
 
@@ -199,11 +199,11 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   const listedMembers =
     advertise === undefined ? activeMembers : activeMembers.filter(({ id }) => peers?.some((peer) => peer.id === id));
   if (peers && !samePeers(peers, listedMembers) && Math.max(peers.length, activeMembers.length) > 1)
-    options.log('warn', `--peers is ignored: the data folder says ${formatPeers(activeMembers)}`, {
+    options.log('warn', `--peers is ignored: the data directory says ${formatPeers(activeMembers)}`, {
       event: 'flag.peers-ignored',
     });
   if (join)
-    options.log('warn', '--join is ignored: the data folder belongs to a cluster already', {
+    options.log('warn', '--join is ignored: the data directory belongs to a cluster already', {
       event: 'flag.join-ignored',
     });
   const recordedAddress = knownAddress(env, options, log, roster);
@@ -243,7 +243,7 @@ function checkListenAddress(options: NodeOptions, recordedAddress: string, port:
     if (isElsewhere)
       log(
         'warn',
-        `the cluster knows node ${id} at ${recordedAddress}, and dials it only there; start it ${movedHint}`,
+        `the cluster knows node ${id} at ${recordedAddress}, and connects to it only there; start it ${movedHint}`,
         {
           event: 'address.not-dialled',
           address: recordedAddress,

@@ -215,7 +215,7 @@ export class SimDisk implements Disk {
 
   mkdir(path: string): void {
     const whole = trimTrailingSlash(path);
-    if (this.#seenNames.has(whole)) throw new DiskError('io', `${whole} is not a folder`);
+    if (this.#seenNames.has(whole)) throw new DiskError('io', `${whole} is not a directory`);
     for (let directory = whole; !this.#directories.has(directory); directory = directoryOf(directory))
       this.#directories.add(directory);
   }
@@ -447,7 +447,7 @@ export class SimDisk implements Disk {
   }
 
   #checkDirectory(path: string): void {
-    if (!this.#directories.has(path)) throw new DiskError('missing', `no folder ${path}`);
+    if (!this.#directories.has(path)) throw new DiskError('missing', `no directory ${path}`);
   }
 
   /** Reports a step, and throws if `fail` has selected it. */

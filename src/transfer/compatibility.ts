@@ -36,7 +36,7 @@ export async function compatibilityOf(url: Address): Promise<string> {
 
 function cannotCheck(what: string, permission: string, reply: RespValue | undefined): string {
   const isDenied = reply instanceof Failure && reply.code === 'NOPERM';
-  return `cannot check ${what}: ${isDenied ? `the user of Redis needs ${permission}` : 'Redis does not tell'}`;
+  return `cannot check ${what}: ${isDenied ? `the Redis user needs ${permission}` : 'Redis does not report it'}`;
 }
 
 /** A stock server loads these by itself. If a program uses one, its commands are listed, and its keys are skipped. */

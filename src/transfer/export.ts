@@ -69,11 +69,11 @@ export async function exportKeys(
     () => (process.stdout.isTTY ? work() : withProgress(() => `exporting: ${pluralize(exporter.keys, 'key')}`, work)),
     () => 'interrupted; the output is incomplete',
   );
-  const advice = exporter.keys === 0 && prefix.endsWith('*') ? '; a prefix is no pattern, so leave out the *' : '';
+  const advice = exporter.keys === 0 && prefix.endsWith('*') ? '; a prefix is not a pattern, so leave out the *' : '';
   printNotice(`exported ${pluralize(exporter.keys, 'key')} at revision ${backup.header.state.revision}${advice}`);
   if (rdb !== 'redis-7.0' || exporter.expiringFields === 0) return;
   const fields = pluralize(exporter.expiringFields, 'hash field');
-  printNotice(`dropped the lifetime of ${fields}; to keep lifetimes, pass --rdb-format redis-7.4 or valkey-9`);
+  printNotice(`dropped the TTL of ${fields}; to keep TTLs, pass --rdb-format redis-7.4 or valkey-9`);
 }
 
 export class Exporter {

@@ -42,7 +42,7 @@ export function parseUrl(text: string, tls: TlsOptions): Address {
   const url = readUrl(text);
   if (url) return { ...url, tls: url.tls && tls, password: url.password || process.env.REDISCLI_AUTH || undefined };
   const form = 'redis://[[user:]password@]host[:port][/database], with special characters percent-encoded';
-  throw new CliError(`'${withoutLogin(text)}' is not an address of Redis; it should be ${form}`, 2);
+  throw new CliError(`'${withoutLogin(text)}' is not a Redis address; it should be ${form}`, 2);
 }
 
 /**
@@ -182,7 +182,7 @@ export class Redis {
     if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : askedMs + ms));
     if (skipReasonFor(reply)) throw reply;
     if (this.#supportsFieldTtls && !/^ERR unknown command/i.test(reply.text))
-      printNotice(`cannot copy the lifetimes of hash fields, which needs HPTTL: ${reply.text}`);
+      printNotice(`cannot copy hash field TTLs, which needs HPTTL: ${reply.text}`);
     this.#supportsFieldTtls = false;
     return undefined;
   }
@@ -251,7 +251,7 @@ export async function redisKeys(
   const isCluster = isShard(info);
   if (reply instanceof Failure) refusePartial?.('without INFO (+info), Redis may be one node of a Redis Cluster');
   if (isCluster) refusePartial?.('this is one node of a Redis Cluster');
-  if (refusePartial && !(await readsAllKeys(redis.askOne))) refusePartial('the user of Redis may read only some');
+  if (refusePartial && !(await readsAllKeys(redis.askOne))) refusePartial('the Redis user may read only some');
   if (isCluster) printNotice('this is one node of a Redis Cluster; import each of its masters');
   const used = databasesIn(info);
   if (allDatabases) {

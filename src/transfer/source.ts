@@ -81,6 +81,6 @@ export const reasons = {
   longElement: (maxBytes: number): string => `with an element above ${maxBytes / 1024 ** 2} MiB`,
   gone: 'deleted or expired during the import',
   replaced: 'replaced during the import',
-  denied: 'that the user of Redis may not read',
+  denied: 'that the Redis user may not read',
   lease: 'with a lease: the file does not say when it ends',
 } as const;

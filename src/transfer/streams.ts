@@ -7,10 +7,10 @@ import { CliError, cannotWrite, printNotice } from '../terminal/report.js';
 import { onSignals } from '../terminal/signals.js';
 
 const fileFaults: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file or folder',
+  ENOENT: 'there is no such file or directory',
   EACCES: 'permission denied',
-  EISDIR: 'it is a folder',
-  ENOTDIR: 'a part of its path is not a folder',
+  EISDIR: 'it is a directory',
+  ENOTDIR: 'a part of its path is not a directory',
   ENOSPC: 'the disk is full',
   EDQUOT: 'the disk quota is used up',
   EROFS: 'the file system is read-only',

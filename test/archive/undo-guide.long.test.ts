@@ -33,7 +33,9 @@ it('the guide brings deleted keys back from an encrypted archive in S3', async (
   const objects = join(folder, 's3/bucket');
 
   await shell(makeKeys, place);
-  await expect(shell(follow.replace('backup.pub', 'backup.key'), place)).rejects.toThrow(/code 2.*no public key/s);
+  await expect(shell(follow.replace('backup.pub', 'backup.key'), place)).rejects.toThrow(
+    /code 2.*not an age public key/s,
+  );
   expect(readdirSync(objects)).toEqual([]);
   await client.set('cart:1', 'apples');
   const follower = new Process(['bash', '-c', `exec ${follow} --interval 1s`], backupPlace);

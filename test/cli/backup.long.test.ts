@@ -99,8 +99,8 @@ describe('with TLS and users', () => {
       ['verify', 'damaged', 'is damaged'],
       ['verify', 'text', 'is not a backup'],
       ['verify', 'absent', 'no such file'],
-      ['save', '.', 'is a folder'],
-      ['save', 'absent/file', 'no such file or folder'],
+      ['save', '.', 'is a directory'],
+      ['save', 'absent/file', 'no such file or directory'],
     ] as const;
     for (const [command, file, cause] of cases) {
       const stderr = expect.stringMatching(new RegExp(`^distributed: .*${cause}.*\n$`));

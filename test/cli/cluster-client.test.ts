@@ -148,7 +148,7 @@ describe('the CLI’s connection to a cluster', () => {
     send('GET a', 'GET a STALE', 'PING');
     expect((await answered()).slice(2)).toEqual([
       expect.stringMatching(
-        /^ERR no-leader there is none; this node may know less .*: GET key STALE reads what it has$/,
+        /^ERR no-leader there is none; this node may be behind .*: GET key STALE reads what it has$/,
       ),
       '"1"',
       'PONG',
@@ -343,7 +343,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(await answered()).toEqual(['(integer) 1', '(integer) 2', '"2"', '(integer) 3']);
     expect(state.map.get('a')).toBe('3');
     expect(members[1]!.received).toEqual(['SESSION 100', 'SEQ 2 FROM 2 INCR a', 'GET a', 'SEQ 3 FROM 2 INCR a']);
-    expect(notes).toEqual([expect.stringMatching(/; what it had under way is sent again; connected to /)]);
+    expect(notes).toEqual([expect.stringMatching(/; requests in flight are sent again; connected to /)]);
   });
 
   it('resends a write as often as needed, even if a node dies before executing it', async () => {

@@ -19,7 +19,7 @@ it('shows the expected format for a mistyped address, and hides its password', a
 
 it('explains that a component of the path is not a directory', async () => {
   const { stderr } = await run('import', join(import.meta.filename, 'keys'));
-  expect(stderr).toMatch(/cannot read .*keys: a part of its path is not a folder/);
+  expect(stderr).toMatch(/cannot read .*keys: a part of its path is not a directory/);
 });
 
 it('logs in to Redis as a user without a password, and escapes its error', async () => {
@@ -48,7 +48,7 @@ it('escapes control characters in keys and values, and explains that a prefix is
   expect.soft((await run('import', path)).stdout).toContain('(such as "b\\u009b2J")');
   const [all, none] = await Promise.all([run('export'), run('export', 'a*')]);
   expect.soft(all.stdout).toBe(line);
-  expect(none.stderr).toContain('a prefix is no pattern');
+  expect(none.stderr).toContain('a prefix is not a pattern');
 });
 
 it('escapes control characters in the prefix of a cache', async () => {

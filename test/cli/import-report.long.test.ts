@@ -161,7 +161,7 @@ describe('hash fields with a TTL', () => {
       await proxy(async ([name]) => (name === 'HPTTL' ? denied : undefined)),
     ]);
     expect(stdout).toBe('copied 1 key, skipped 0\n');
-    expect(stderr).toMatch(/^distributed: cannot copy the lifetimes .*HPTTL.*\n$/);
+    expect(stderr).toMatch(/^distributed: cannot copy hash field TTLs.*HPTTL.*\n$/);
   });
 });
 
@@ -334,7 +334,7 @@ describe('permissions', () => {
     await fillAllTypes('other:');
     const [, , url] = wordsOnPage(/^REDISCLI_AUTH=password (.*)$/m);
     const importing = () => run(['import', url!.replace(/@[^/]*/, `@${redisAt}`)], asImporter);
-    const report = /^copied 6 keys, skipped 6\n {2}6 that the user of Redis may not read \(such as "other:\w+"\)\n/;
+    const report = /^copied 6 keys, skipped 6\n {2}6 that the Redis user may not read \(such as "other:\w+"\)\n/;
     expect(await importing()).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(report) });
     expect(await own('XPENDING', 'app:stream', 'workers')).toEqual([1, '1-0', '1-0', [['ada', '1']]]);
     // Redis tells the type and the length of a key that a user may only write.

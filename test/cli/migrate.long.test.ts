@@ -228,7 +228,7 @@ describe('from Redis', () => {
       [`redis://:hidden@127.0.0.1:${port}`, 'WRONGPASS'],
       [`redis://:hidden@127.0.0.1:${tlsPort}`, 'use rediss://'],
       [`rediss://:hidden@127.0.0.1:${tlsPort}`, '--redis-ca'],
-      [`redis://:hidden@127.0.0.1:${port}/zero`, 'not an address of Redis'],
+      [`redis://:hidden@127.0.0.1:${port}/zero`, 'not a Redis address'],
     ] as const;
     for (const [url, cause] of cases) {
       const { stderr } = await run(['import', url]);

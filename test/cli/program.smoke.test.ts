@@ -56,17 +56,17 @@ describe('usage errors print one line and exit with 2', () => {
     ['--election 150-300', /^distributed: --election must begin at 200 or more, twice --heartbeat, not at 150$/],
     ['--host 0.0.0.0', /^distributed: --host 0\.0\.0\.0 can be reached from other machines.*--insecure/],
     ['--host 192.168.0.1', /--insecure/],
-    ['--host [::1] --peers 2=[::1]:8080', /node 1, which this is/],
+    ['--host [::1] --peers 2=[::1]:8080', /this node \(--id 1\)/],
     ['--host [::]', /^distributed: --host :: can be reached/],
     ['--host 127.0.0.1:8080', /It should be an address or a name alone; --port takes the port\.$/],
     ['--peers 1', /"1" is not id=host:port/],
     ['--peers 1=127.0.0.1', /"127\.0\.0\.1" is not an address; it should be host:port/],
     ['--peers 0=127.0.0.1:8080', /is not id=host:port/],
-    ['--peers 1=127.0.0.1:8080,1=127.0.0.1:8081', /The id 1 is there twice\.$/],
-    ['--peers 1=127.0.0.1:8080,2=127.0.0.1:8080', /The address 127\.0\.0\.1:8080 is there twice\.$/],
+    ['--peers 1=127.0.0.1:8080,1=127.0.0.1:8081', /The id 1 is listed twice\.$/],
+    ['--peers 1=127.0.0.1:8080,2=127.0.0.1:8080', /The address 127\.0\.0\.1:8080 is listed twice\.$/],
     [
       '--id 3 --peers 1=127.0.0.1:8080,2=127.0.0.1:8081',
-      /^distributed: --peers lists all members; node 3, .* is not among them$/,
+      /^distributed: --peers lists all members; this node \(--id 3\) is not among them$/,
     ],
     [
       '--id 2 --peers 1=127.0.0.1:8080,2=127.0.0.1:8081',
@@ -87,15 +87,15 @@ describe('usage errors print one line and exit with 2', () => {
     ['status 127.0.0.1:0', /is not an address/],
     [
       '--data-dir=',
-      /--data-dir <folder>' argument '' is invalid\. It should name a folder; the current one is a dot\.$/,
+      /--data-dir <folder>' argument '' is invalid\. It should name a directory; the current one is a dot\.$/,
     ],
-    ['up --data-dir=', /It should name a folder; the current one is a dot\.$/],
-    ['up --ports 8080,8080', /A port is there twice\.$/],
+    ['up --data-dir=', /It should name a directory; the current one is a dot\.$/],
+    ['up --ports 8080,8080', /A port is listed twice\.$/],
     ['up --ports 8080,8081', /A cluster of two stops when either node does; give one port, or three or more\.$/],
     ['up now', /too many arguments/],
     [
       '--peers 1=127.0.0.1:8080 --join 127.0.0.1:8081',
-      /--peers begins a cluster, --join enters one; pass one of them$/,
+      /--peers creates a cluster, and --join joins an existing one; pass one of them$/,
     ],
     ['cluster remove', /missing required argument 'id'/],
     ['cluster add 0 127.0.0.1:8080', /It should be a whole number from 1 to 65535\.$/],
@@ -126,7 +126,7 @@ describe('a flag can also come from an environment variable', () => {
     ['DISTRIBUTED_PORT', 'x', /'x' from env 'DISTRIBUTED_PORT' is invalid/],
     ['DISTRIBUTED_ID', 'x', /'DISTRIBUTED_ID' is invalid/],
     ['DISTRIBUTED_HOST', '0.0.0.0', /--host 0\.0\.0\.0 can be reached/],
-    ['DISTRIBUTED_PEERS', '2=127.0.0.1:8080', /node 1, which this is/],
+    ['DISTRIBUTED_PEERS', '2=127.0.0.1:8080', /this node \(--id 1\)/],
     ['DISTRIBUTED_JOIN', 'x', /'DISTRIBUTED_JOIN' is invalid.*"x" is not an address/],
     ['DISTRIBUTED_FIRST_NODE', 'x', /'DISTRIBUTED_FIRST_NODE' is invalid/],
     ['DISTRIBUTED_AT', 'x', /'DISTRIBUTED_AT' is invalid/, 'cluster status'],
@@ -154,7 +154,9 @@ describe('a flag can also come from an environment variable', () => {
     // The program reads the directory and listens. A node 2 without a cluster then stops.
     const { code, stderr } = await distributed('--id 2 --port 0', env);
     expect(code).toBe(1);
-    expect(stderr).toMatch(/^distributed: node 2 has no data folder yet \(.*nowhere.at.all\).*--join .*--peers.*\n$/);
+    expect(stderr).toMatch(
+      /^distributed: node 2 has no data directory yet \(.*nowhere.at.all\).*--join .*--peers.*\n$/,
+    );
   });
 
   it('and a node whose --join names only itself is refused', async () => {
@@ -166,7 +168,7 @@ describe('a flag can also come from an environment variable', () => {
 
   it('and the flag has precedence', async () => {
     const { stderr } = await distributed('--id 7', { DISTRIBUTED_ID: 'x', DISTRIBUTED_PEERS: '2=127.0.0.1:8080' });
-    expect(stderr).toMatch(/node 7, which this is/);
+    expect(stderr).toMatch(/this node \(--id 7\)/);
   });
 
   it('but the service variables that Kubernetes sets for the name "distributed" are ignored', async () => {

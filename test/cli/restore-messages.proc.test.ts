@@ -25,6 +25,6 @@ it('restore says in plain words why it cannot read its file', async () => {
   onTestFinished(() => removeDirectory(folder));
   const path = join(folder, 'none');
   const { stderr, code } = await runProgram(['backup', 'restore', path, '--data-dir', join(folder, 'new')]);
-  expect(stderr).toBe(`distributed: cannot read ${path}: there is no such file or folder\n`);
+  expect(stderr).toBe(`distributed: cannot read ${path}: there is no such file or directory\n`);
   expect(code).toBe(1);
 });

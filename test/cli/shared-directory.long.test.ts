@@ -49,7 +49,7 @@ describe('two nodes in containers that share one data directory', () => {
     await second.start();
     expect(await first.run!.finish()).toEqual({ code: 1, signal: null });
     expect(first.run!.stderr).toMatch(
-      /^distributed: another process uses \S+ since \(start 2 .* start 1\): this one stops\./m,
+      /^distributed: another process has opened \S+ \(start 2 .* start 1\): this one stops\./m,
     );
     expect(second.run!.exit, second.run!.stderr).toBeUndefined();
     expect(await second.terminate()).toEqual({ code: 0, signal: null });

@@ -19,7 +19,7 @@ let cluster: Cluster;
 beforeAll(async () => {
   expect(await cert('node', '1', '127.0.0.1')).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(/has no authority yet; make one with: .* cert ca --dir/),
+    stderr: expect.stringMatching(/has no CA yet; make one with: .* cert ca --dir/),
   });
   expect(await cert('ca')).toMatchObject({ code: 0, stderr: '' });
   const made = await Promise.all([
@@ -85,7 +85,7 @@ describe('a cluster with TLS', () => {
       run('--tls-ca', at('app.key')),
       run('--tls-ca', at('ca.pem'), '--tls-cert', at('app.pem'), '--tls-key', at('ca.key')),
     ]);
-    expect(noCa.stderr).toContain('app.key does not hold certificates of authorities in PEM format');
+    expect(noCa.stderr).toContain('app.key does not hold CA certificates in PEM format');
     expect(noPair.stderr).toMatch(/ca\.key is not the key of the certificate in .*app\.pem/);
   });
 

@@ -177,7 +177,7 @@ describe('distributed up', () => {
     });
     await run(here.ports, async (up) => {
       expect(up.stderr).toContain(
-        `nodes 4, 5 have a data folder in ${here.dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; `,
+        `nodes 4, 5 have a data directory in ${here.dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; `,
       );
       await serves(here.ports[0]!);
     });
@@ -446,10 +446,12 @@ describe('distributed up', () => {
     for (const id of [2, 3]) removeDirectory(join(here.dataDir, `node-${id}`));
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
     ended.push(() => terminal.kill());
-    await until('it says so', 30_000, () => terminal.output.includes('no leader: 1 of 3 voters are here, and 2 are'));
+    await until('it says so', 30_000, () =>
+      terminal.output.includes('no leader: 1 of 3 voters are reachable, and 2 are'),
+    );
     for (const id of [2, 3]) {
-      const warning = new RegExp(`node ${id}: \\S+ warn  the data folder is new, but`);
-      await until(`node ${id} says that its folder is new`, 30_000, () => warning.test(terminal.output));
+      const warning = new RegExp(`node ${id}: \\S+ warn  the data directory is new, but`);
+      await until(`node ${id} says that its directory is new`, 30_000, () => warning.test(terminal.output));
     }
     expect(terminal.output).not.toMatch(/refused by|is ignored/);
     terminal.type('\x04');
@@ -513,7 +515,7 @@ describe('a single node', () => {
     const began = performance.now();
     expect(await node.finish(30_000)).toEqual({ code: 1, signal: null });
     expect(performance.now() - began).toBeGreaterThan(9_500);
-    expect(node.stderr).toMatch(/node 2 was not told where it belongs: it asks 127\.0\.0\.1:/);
+    expect(node.stderr).toMatch(/node 2 has neither --peers nor --join, so it asks 127\.0\.0\.1:/);
     expect(node.stderr).toMatch(/^distributed: .*connection refused|ECONNREFUSED.*; pass --join .*--peers.*\n$/m);
   });
 

@@ -50,14 +50,14 @@ it("users are created on a node's machine, and can log in remotely", async () =>
     code: 0,
   });
   expect(await here(['user', 'add', 'app', '--keys', 'app:', '--at', first], 'secret\n')).toMatchObject({
-    stdout: 'gave app these rights and a new password, in place of the old ones\n',
+    stdout: 'gave app these permissions and a new password, in place of the old ones\n',
   });
   expect(await here(['user', 'rules', '--at', first, 'default', '-@all'])).toMatchObject({
     stdout: 'changed default\n',
   });
   expect(await here(['user', 'rules', 'default', 'off', '--at', first])).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('flags stand first'),
+    stderr: expect.stringContaining('put flags first'),
   });
   expect(await here(['user', 'rules', '--at', first, 'defualt', 'off'])).toMatchObject({
     code: 1,
@@ -137,7 +137,7 @@ it('setting a password on a terminal requires typing it twice', async () => {
     }
     return { code: await terminal.exited, screen: terminal.screen };
   };
-  expect(await type('one', 'other')).toEqual({ code: 2, screen: expect.stringContaining('two different passwords') });
+  expect(await type('one', 'other')).toEqual({ code: 2, screen: expect.stringContaining('passwords do not match') });
   const typed = await type('typed', 'typed');
   expect(typed).toEqual({ code: 0, screen: expect.stringContaining('added typed') });
   expect(typed.screen).not.toMatch(/: *typed/);
@@ -202,7 +202,7 @@ it('local credentials in the data directory still work after a certificate rotat
   expect(await runProgram(['cert', 'node', '1', '127.0.0.1', '--dir', folder])).toMatchObject({ code: 0 });
   const { fingerprint256 } = new X509Certificate(readFileSync(at('node-1.pem')));
   const file = join(cluster.nodes[0]!.directory, 'administrator');
-  await until('the folder names the new certificate', hangMs, () =>
+  await until('the directory names the new certificate', hangMs, () =>
     readFileSync(file, 'utf8').includes(fingerprint256),
   );
   expect(await here(['user', 'list', '--at', first])).toMatchObject({ code: 0 });

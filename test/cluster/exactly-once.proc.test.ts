@@ -76,7 +76,7 @@ it(
     expect(notes.length).toBeGreaterThanOrEqual(faults);
     const statuses = await cluster.settled();
     expect(new Set(statuses.map(({ stateHash }) => stateHash)).size).toBe(1);
-    const again = notes.filter((note) => note.includes('is sent again')).length;
+    const again = notes.filter((note) => note.includes('are sent again')).length;
     console.log(
       `exactly once: ${counted.length} writes, ${done} of ${commits.length} transactions, ${faults} faults, ${again} times something was sent again, ${Math.round(performance.now() - started)} ms`,
     );

@@ -124,7 +124,7 @@ describe('a cluster started with --peers', () => {
     rmSync(three.directory, { recursive: true });
     await three.start();
     await until('it is a voter again', hangMs, () => /has caught up, and is a voter now/.test(three.run!.stderr));
-    expect(three.run!.stderr).toMatch(/folder.*lost or replaced; this one asks to take its place/);
+    expect(three.run!.stderr).toMatch(/directory.*lost or replaced; this one asks to take its place/);
     expect(await reply(three, 'GET a')).toBe('"1"\n');
     await cluster.nodes[0]!.kill();
     await until('it takes part in a majority', hangMs, async () => (await reply(three, 'SET a 2')) === 'OK\n');

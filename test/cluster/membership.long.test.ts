@@ -158,7 +158,7 @@ describe('nodes that are started one by one', () => {
     await load.start([four], (node) => node.connect());
     await load.goesOn();
     const removed = await cluster(four, 'remove', `${leaving.id}`);
-    expect(removed).toMatchObject({ code: 0, stdout: `node ${leaving.id} is no member any more\n` });
+    expect(removed).toMatchObject({ code: 0, stdout: `node ${leaving.id} is no longer a member\n` });
     expect(await leaving.run!.finish(10_000)).toEqual({ code: 0, signal: null });
     expect(leaving.run!.stderr).toMatch(/^distributed: node \d stops: it was removed from the cluster$/m);
     await voters([to, other, four], 10_000);
@@ -295,7 +295,7 @@ describe('distributed cluster', () => {
       expect(stderr).toMatch(pattern);
     };
     await refused(/the cluster has no member 9/, 'remove', '9');
-    await refused(/node 9 is no voter/, 'transfer', '9');
+    await refused(/node 9 is not a voter/, 'transfer', '9');
     await refused(new RegExp(`node 1 is a member at ${one.address}`), 'add', '1', four.address);
     await refused(/is the address of node 3, which is a member/, 'add', '4', three_.address);
     const invited = `127.0.0.1:${await freePort()}`;

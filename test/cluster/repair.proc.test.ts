@@ -25,7 +25,7 @@ it('a node repairs a flipped bit in its log from the other members, and rejoins 
   const statuses = await cluster.settled();
   expect(new Set(statuses.map(({ stateHash }) => stateHash)).size).toBe(1);
   expect(bad!.run!.stderr).toContain('to repair the rest from the other members');
-  await expect.poll(() => bad!.run!.stderr, { timeout: hangMs }).toContain('the data folder is repaired');
+  await expect.poll(() => bad!.run!.stderr, { timeout: hangMs }).toContain('the data directory is repaired');
   expect(readdirSync(bad!.directory)).toContain('damaged-1');
   // A majority needs the node: it votes and acknowledges.
   await other!.kill();

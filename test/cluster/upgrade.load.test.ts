@@ -42,7 +42,7 @@ afterEach(async () => {
 const numberOf = (status: Status) => (status as unknown as { version: { active: number } }).version.active;
 
 const reach = (members: Cluster, version: number) =>
-  until(`version ${version} is in force`, 20_000, async () => {
+  until(`data version ${version} is active`, 20_000, async () => {
     const statuses = await members.statuses();
     return statuses.length === 3 && statuses.every((status) => numberOf(status) === version);
   });

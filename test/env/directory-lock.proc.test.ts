@@ -170,7 +170,7 @@ describe('the lock on a directory', () => {
       expect(await lockDataDir(folder)).toBeUndefined();
       await kill(owner);
       // In a container the owner dies after the process that was killed.
-      const lock = await until('the folder is free', 10_000, () => lockDataDir(folder));
+      const lock = await until('the directory is free', 10_000, () => lockDataDir(folder));
       expect(lock).toEqual({ release: expect.any(Function) });
       expect(await answer(locker(folder, { within: within(), stay: false }))).toBe('0 held');
       lock.release();

@@ -451,8 +451,8 @@ describe('the files of a certificate', () => {
     ['key', 'of another type', otherType, 'is not the key of the certificate'],
     ['cert', 'empty', '', 'does not hold a certificate'],
     ['cert', 'cut off in its chain', own.cert + issuer.cert.slice(0, 200), 'does not hold a certificate'],
-    ['ca', 'empty', '', 'does not hold certificates of authorities'],
-    ['ca', 'cut off', issuer.cert.slice(0, 200), 'does not hold certificates of authorities'],
+    ['ca', 'empty', '', 'does not hold CA certificates'],
+    ['ca', 'cut off', issuer.cert.slice(0, 200), 'does not hold CA certificates'],
     ['ca', 'cut off in its second', own.cert + issuer.cert.slice(0, 200), 'does not hold certificates'],
   ] as const)('are not reloaded if the %s file is %s', (kind, _, text, message) => {
     const files = filesOf(issuer, own);
@@ -498,11 +498,7 @@ describe('the files of a certificate', () => {
       /does not hold a certificate in PEM format$/,
     ],
     ['the key is a certificate', (files) => ({ ...files, key: files.cert }), /does not hold a private key/],
-    [
-      'the authorities are a key',
-      (files) => ({ ...files, ca: files.key }),
-      /does not hold certificates of authorities/,
-    ],
+    ['the authorities are a key', (files) => ({ ...files, ca: files.key }), /does not hold CA certificates/],
   ])('are refused if %s', async (_, change, message) => {
     const files = change(filesOf(issuer, own));
     const open = (): Credentials => new Credentials(files, () => {});

@@ -227,7 +227,7 @@ it('scripts already running on a local thread commit exactly once when the data 
   const counting = script(`${fill(30)} return redis.call('incr', KEYS[1])`, 'runs');
   const loops = Array.from({ length: 3 }, async () => {
     let count = 0;
-    for (; !holder.lines.some((line) => line.includes(`version ${newest} is in force`)); count++)
+    for (; !holder.lines.some((line) => line.includes(`version ${newest} is active`)); count++)
       expect(await ask(holder, counting)).toMatch(/^\(integer\)/);
     return count;
   });

@@ -117,7 +117,7 @@ describe('the log on a full disk', () => {
     };
     expect(log.checkSpace()).toBe(false);
     log.checkSpace();
-    expect(failures).toEqual([`the data folder ${FOLDER} was deleted while its node ran; start the node again`]);
+    expect(failures).toEqual([`the data directory ${FOLDER} was deleted while its node ran; start the node again`]);
   });
 
   it('reports available space right after opening on a disk that is not full, before creating a segment', async () => {

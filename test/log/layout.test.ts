@@ -118,7 +118,7 @@ describe('the documented layout', () => {
     expect([bytes.subarray(56, 72), bytes.subarray(72, 672)]).toEqual([identity, meta]);
     expect(bytes.subarray(672).every((byte) => byte === 0)).toBe(true);
     expect(decodeSnapshotHeader(bytes, identity, crc32c)).toEqual({ info, generation: 3, begins: true });
-    expect(decodeSnapshotHeader(bytes, new Uint8Array(16), crc32c)).toContain('another folder');
+    expect(decodeSnapshotHeader(bytes, new Uint8Array(16), crc32c)).toContain('another directory');
   });
 
   it("of a snapshot's blocks and trailer is correct, and they are valid only in that snapshot", () => {
@@ -275,7 +275,7 @@ describe('a segment', () => {
     expect(segmentFault(file, place, crc32c)).toBeUndefined();
     expect(segmentFault(file.subarray(0, 1536), place, crc32c)).toContain('has 1536 bytes');
     expect(segmentFault(file.subarray(0, 100), place, crc32c)).toContain('cut short');
-    expect(segmentFault(file, { ...place, identity: new Uint8Array(16) }, crc32c)).toContain('another folder');
+    expect(segmentFault(file, { ...place, identity: new Uint8Array(16) }, crc32c)).toContain('another directory');
     expect(segmentFault(file, { ...place, segment: 8 }, crc32c)).toContain('number 9 of generation 5');
     expect(segmentFault(file, { ...place, generation: 4 }, crc32c)).toContain('number 9 of generation 5');
   });

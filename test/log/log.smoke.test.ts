@@ -322,7 +322,7 @@ describe('term, vote and bootstrap record', () => {
     disk.lock = () => Promise.resolve({ release: () => {} });
     return disk;
   };
-  const refusal = { code: 'locked', message: expect.stringContaining(`another process uses ${FOLDER} since`) };
+  const refusal = { code: 'locked', message: expect.stringContaining(`another process has opened ${FOLDER}`) };
   /** The result of the regular check. */
   const checked = async (log: Log): Promise<LogError | undefined> => {
     let found: LogError | undefined;

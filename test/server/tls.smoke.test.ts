@@ -158,7 +158,7 @@ describe('the certificate of a node', () => {
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
     new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).tick();
-    expect(lines).toEqual([expect.stringMatching(/^the certificate of company, an authority of this node, expires/)]);
+    expect(lines).toEqual([expect.stringMatching(/^the certificate of company, a CA of this node, expires/)]);
   });
 });
 

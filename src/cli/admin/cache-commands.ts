@@ -36,7 +36,7 @@ export function addCache(program: Command): void {
     addAt(cache.command(name), 'administrator').description(description);
   const change = (name: 'add' | 'remove', description: string): Command =>
     subcommand(name, description)
-      .argument('[prefix]', 'how the keys begin', checkedPrefix)
+      .argument('[prefix]', 'the key prefix', checkedPrefix)
       .option('--all', 'the cache of all keys in all databases')
       .addOption(dbFlag('the database of the prefix (default: 0); without a prefix, all its keys'))
       .action(

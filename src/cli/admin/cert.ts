@@ -38,7 +38,7 @@ export function addCert(program: Command): void {
   };
   cert
     .command('ca')
-    .description('Creates the authority: ca.pem, and ca.key, which can issue certificates.')
+    .description('Creates the CA: ca.pem, and ca.key, which can issue certificates.')
     .addOption(dir())
     .action((flags: Omit<CertFlags, 'days'>) => make({ ...flags, days: 0 }, { kind: 'ca' }));
   cert
@@ -86,11 +86,11 @@ async function makeCertificate(directory: string, days: number, request: CertReq
 function loadCa(directory: string): CertificateAndKey {
   const [cert, key] = [join(directory, 'ca.pem'), join(directory, 'ca.key')];
   if (!existsSync(cert) || !existsSync(key))
-    throw new CliError(`${directory} has no authority yet; make one with: distributed cert ca --dir ${directory}`);
+    throw new CliError(`${directory} has no CA yet; make one with: distributed cert ca --dir ${directory}`);
   const own = withFiles(() => readCertAndKey({ cert, key }));
   const privateKey = createPrivateKey(own.key);
   if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
-    throw new CliError(`${key} is no P-256 key; issue certificates with the tool that made it`);
+    throw new CliError(`${key} is not a P-256 key; issue certificates with the tool that made it`);
   return { cert: `${new X509Certificate(own.cert)}`, key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}` };
 }
 
@@ -99,7 +99,7 @@ function save(directory: string, name: string, { cert, key }: CertificateAndKey)
   const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
   const found = files.find((file) => existsSync(file));
   // Suggest --dir only for a new CA: another directory would have no CA to sign with.
-  const otherwise = name === 'ca' ? ', or name another folder with --dir' : '';
+  const otherwise = name === 'ca' ? ', or name another directory with --dir' : '';
   if (found) throw new CliError(`${found} exists already; move it away first${otherwise}`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   writeFileSync(files[0], key, { flag: 'wx', mode: 0o600 });

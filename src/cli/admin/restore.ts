@@ -34,7 +34,7 @@ export interface RecoverFlags {
 
 const print = (...lines: readonly string[]): void => void process.stdout.write(`${lines.join('\n')}\n`);
 
-const nextSteps = 'next: start this node with its usual flags, then the other nodes with empty data folders';
+const nextSteps = 'next: start this node with its usual flags, then the other nodes with empty data directories';
 
 const describe = (dataDir: string, { id, cluster, keys, revision }: Successor): string =>
   `${dataDir} is node ${id} of the new cluster ${cluster}: ${keys} keys, revision ${revision}`;
@@ -50,7 +50,7 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
   const { header, limitBytes, successor } = await restoreBackup(realEnv(), options);
   if (limitBytes < header.state.limitBytes)
     printNotice(
-      `the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: no more fits this machine`,
+      `the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: this machine is too small`,
     );
   const expired = header.state.keys - (successor ?? header.state).keys;
   print(
@@ -80,15 +80,15 @@ function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys,
   const answer = ({ member, status, failure }: PeerReport): string => {
     if (!status) return `node ${member.id} does not answer: ${failure}`;
     const there = `node ${member.id} at ${member.address}`;
-    if (status.cluster === cluster) return `${there} still runs: stop it, and empty its data folder`;
-    return `${there} ${status.cluster === null ? 'has an empty data folder' : 'belongs to another cluster'}`;
+    if (status.cluster === cluster) return `${there} still runs: stop it, and empty its data directory`;
+    return `${there} ${status.cluster === null ? 'has an empty data directory' : 'belongs to another cluster'}`;
   };
   const last = `entry ${lastIndex}${dateMs === undefined ? '' : ` of ${dateText(dateMs)}`}`;
   return [
     `${dataDir} is node ${id} of cluster ${cluster}: ${keys} keys, and its log ends with ${last}`,
     ...others.map(answer),
     others.length === 0
-      ? 'nothing is lost, unless this folder is an old copy: its cluster has no other member'
+      ? 'nothing is lost, unless this directory is an old copy: its cluster has no other member'
       : `may be lost: writes that the other members acknowledged without this one, such as all after ${last}`,
     'writes in this log that were never acknowledged take effect',
   ];
@@ -96,5 +96,5 @@ function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys,
 
 async function confirmRecovery(): Promise<void> {
   if (!process.stdin.isTTY) throw new CliError('nothing has changed; to recover without a terminal, pass --yes');
-  if (!(await isConfirmed('Make a new cluster of this folder?'))) throw new CliError('nothing has changed');
+  if (!(await isConfirmed('Make a new cluster of this directory?'))) throw new CliError('nothing has changed');
 }

@@ -36,7 +36,7 @@ const prefixes = (flags: string, description: string) =>
   new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
     if (!prefix.includes('*')) return [...before, prefix];
     const start = prefix.slice(0, prefix.indexOf('*'));
-    throw new InvalidArgumentError(`It should be how the names begin, without a star: ${start || "'' for all"}.`);
+    throw new InvalidArgumentError(`It should be a prefix, without a star: ${start || "'' for all"}.`);
   });
 
 function commandRules(text: string, before: readonly string[] = []): readonly string[] {
@@ -108,7 +108,9 @@ function addListAndAdd(user: Command, send: Send): void {
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
       const isNew = (await send(command, 'GETUSER', name)) === null;
-      const done = isNew ? `added ${name}` : `gave ${name} these rights and a new password, in place of the old ones`;
+      const done = isNew
+        ? `added ${name}`
+        : `gave ${name} these permissions and a new password, in place of the old ones`;
       await change(send, command, name, ['reset', 'on', ...rules, ...(await passwordRules(name))], done);
     });
 }
@@ -127,7 +129,7 @@ function addPasswordAndToken(user: Command, send: Send): void {
     });
   user
     .command('token')
-    .description('Makes a token for programs of this user, beside its passwords, and prints it.')
+    .description('Creates and prints a login token for programs. Existing passwords stay valid.')
     .argument('<name>', 'name of the user')
     .action(async (name: string, _: object, command: Command) => {
       await expectUser(send, command, name);
@@ -151,10 +153,10 @@ function addRulesAndRemove(user: Command, send: Send): void {
     .action(async (name: string, rules: readonly string[], _: object, command: Command) => {
       const late = rules.find((rule) => rule.startsWith('--'));
       if (late !== undefined)
-        throw new CliError(`${late} stands behind the rules; flags stand first: distributed user rules ${late} …`, 2);
+        throw new CliError(`${late} comes after the rules; put flags first: distributed user rules ${late} …`, 2);
       if (rules.some((rule) => /^[<>]/.test(rule)))
         throw new CliError(
-          'other users of this machine see arguments; set a password with: distributed user password',
+          'arguments are visible to other users of this machine; set a password with: distributed user password',
           2,
         );
       await expectUser(send, command, name);
@@ -193,7 +195,6 @@ async function passwordRules(name: string): Promise<string[]> {
 /** The terminal does not show the password, so the user types it twice. */
 async function typedPassword(name: string): Promise<string> {
   const [password, again] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
-  if (password !== '' && password !== again)
-    throw new CliError('these were two different passwords; nothing has changed', 2);
+  if (password !== '' && password !== again) throw new CliError('the passwords do not match; nothing has changed', 2);
   return password!;
 }

@@ -15,7 +15,7 @@ function explainRefusal(reply: string): string {
   const [code] = reply.split(' ', 1);
   if (code !== 'NOAUTH' && code !== 'NOPERM') return reply.replace(/^ERR /, '');
   const why = code === 'NOAUTH' ? 'log in first' : 'only an administrator sees and changes users';
-  return `${why}: pass --user with an administrator, or call this in the folder where you started a node`;
+  return `${why}: pass --user with an administrator, or call this in the directory where you started a node`;
 }
 
 /**

@@ -29,9 +29,9 @@ export function addArchive(backup: Command): void {
   addAt(backup.command('follow'), 'administrator')
     .description('Keeps a continuous backup in an archive, from which any moment can be restored.')
     .argument('<archive>', location, values.file)
-    .addOption(option('--keep <time>', 'delete what only older moments need, such as 7d (default: keep all)', period))
+    .addOption(option('--keep <time>', 'how long to keep history, such as 7d (default: keep all)', period))
     .addOption(option('--interval <time>', 'how often to store new writes', interval).default(10_000, '10s'))
-    .addOption(option('--recipient <key>', 'encrypt to this public key of age; may be repeated', append))
+    .addOption(option('--recipient <key>', 'encrypt to this age public key; may be repeated', append))
     .addHelpText('after', followHelp)
     .action(async (archive: string, flags: FollowFlags) => (await import('./archive.js')).runFollow(archive, flags));
   backup

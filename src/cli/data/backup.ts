@@ -49,7 +49,7 @@ const cannotSave = (path: string, why: string): CliError => new CliError(`cannot
 function prepareTarget(path: string): string {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
-    if (found?.isDirectory() || path.endsWith('/')) throw new Error('it is a folder; name a file in it');
+    if (found?.isDirectory() || path.endsWith('/')) throw new Error('it is a directory; name a file in it');
     if (found && !found.isFile()) throw new Error('it is not a regular file; pass - and redirect standard output');
     const target = found ? realpathSync(path) : path;
     accessSync(dirname(target), constants.W_OK);

@@ -12,10 +12,10 @@ function clusterId(text: string): string {
 const index = values.integer(1, Number.MAX_SAFE_INTEGER);
 
 const openFlags = () => [
-  option('--until <date>', 'of an archive: this moment, as 2030-01-31T14:04Z or 10m (ago)', moment),
-  option('--before-index <n>', 'of an archive: the state before this log entry', index).conflicts('until'),
-  option('--cluster <id>', 'of an archive with several clusters: this one', clusterId),
-  option('--identity <file>', 'the secret key of age, for an encrypted backup', values.file),
+  option('--until <date>', 'for an archive: the point in time, as 2030-01-31T14:04Z or 10m (ago)', moment),
+  option('--before-index <n>', 'for an archive: the state before this log entry', index).conflicts('until'),
+  option('--cluster <id>', 'for an archive with several clusters: the one to use', clusterId),
+  option('--identity <file>', 'the age secret key, for an encrypted backup', values.file),
 ];
 
 export function addOpenFlags(command: Command): Command {

@@ -262,7 +262,7 @@ export class Supervisor {
     if (absent.length === 0) return;
     const which = absent.length === 1 ? `node ${absent[0]} has` : `nodes ${absent.join(', ')} have`;
     log(
-      `${which} a data folder in ${dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; name all ports, or take them out with: distributed cluster remove ID`,
+      `${which} a data directory in ${dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; name all ports, or take them out with: distributed cluster remove ID`,
     );
   }
 

@@ -137,7 +137,7 @@ const maxCheckMs = 200;
 const newline = Buffer.from('\n');
 /** After a search that found no leader, the client delivers refusals at once for this time. */
 const noLeaderMs = 1_000;
-const staleReadHint = 'this node may know less than was read before: GET key STALE reads what it has';
+const staleReadHint = 'this node may be behind your earlier reads: GET key STALE reads what it has';
 const beginRefused = `${beginRefusedReply}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
@@ -597,7 +597,7 @@ export class ClusterClient {
     this.#resolveSent(lost);
     const rolledBack = this.#abortReply !== before ? '; the open transaction was rolled back' : '';
     const again = this.#items.some(({ sequence }) => sequence !== undefined)
-      ? '; what it had under way is sent again'
+      ? '; requests in flight are sent again'
       : '';
     if (!this.#closed) this.#reconnect(`${lost} (${reason})${rolledBack}${again}`);
   }

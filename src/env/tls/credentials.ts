@@ -212,7 +212,7 @@ export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pi
 export function readCaCertificates(path: string): string {
   const file = readPem(path);
   const ca = file.text;
-  checkPart(file, 'certificates of authorities', () => {
+  checkPart(file, 'CA certificates', () => {
     // `createSecureContext` silently stops at a damaged certificate, as in a half-written file.
     if (certificatesIn(ca).length !== ca.match(beginPattern)?.length) throw new Error('none, or one is cut off');
     createSecureContext({ ca });

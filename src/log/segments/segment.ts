@@ -90,11 +90,11 @@ export function segmentFault(file: Uint8Array, place: SegmentId, crc32c: Crc32c)
   if (crc !== getU32(file, SegmentOffset.crc)) return 'wrong CRC of the segment header';
   if (getU32(file, SegmentOffset.format) !== SEGMENT_FORMAT) return 'unknown format of the segment';
   const identity = file.subarray(SegmentOffset.identity, SegmentOffset.identity + place.identity.length);
-  if (!equalBytes(identity, place.identity)) return 'the segment belongs to another folder';
+  if (!equalBytes(identity, place.identity)) return 'the segment belongs to another directory';
   const generation = getU32(file, SegmentOffset.generation);
   const segment = getU32(file, SegmentOffset.segment);
   if (generation !== place.generation || segment !== place.segment) {
-    return `the segment is number ${segment} of generation ${generation}, but its name says otherwise`;
+    return `the segment is number ${segment} of generation ${generation}, but its name does not match`;
   }
   const size = getU64(file, SegmentOffset.size);
   if (size !== file.length) return `the segment has ${file.length} bytes, but its header says ${size}`;

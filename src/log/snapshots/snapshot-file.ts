@@ -167,7 +167,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array, identity: Uint8Array, cr
   if (crc !== getU32(bytes, SnapshotOffset.crc)) return 'wrong CRC of the header';
   if (getU32(bytes, SnapshotOffset.format) !== SNAPSHOT_FORMAT) return 'unknown format of the snapshot';
   if (!equalBytes(bytes.subarray(SnapshotOffset.identity, SnapshotOffset.meta), identity))
-    return 'the snapshot belongs to another folder';
+    return 'the snapshot belongs to another directory';
   const length = getU32(bytes, SnapshotOffset.metaLength);
   return {
     info: {

@@ -101,7 +101,8 @@ export class Capacity {
     const id = memberIds(this.#replica.consensus.membership).find((id) => (this.#arenaLimitOf(id) ?? 0) < bytes);
     if (id === undefined) return undefined;
     const maxLimit = this.#arenaLimitOf(id);
-    if (maxLimit === undefined) return `node ${id} has not told the leader its memory; start it or remove it first`;
+    if (maxLimit === undefined)
+      return `node ${id} has not reported its memory size to the leader; start it or remove it first`;
     const remedy = `give it ${Math.ceil((2 * bytes) / (1024 * MIB))}GiB of memory`;
     if (maxLimit) return `node ${id} is too small for a limit above ${inMiB(maxLimit)}; ${remedy}`;
     return `node ${id} is too small for a limit above 3GiB; ${remedy}, and run it without ulimit -v and --store js`;

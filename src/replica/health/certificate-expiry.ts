@@ -29,7 +29,7 @@ export class CertificateExpiry {
     if (left > warningPeriodMs || clock.monotonic() - this.#warnedAtMs < dayMs) return;
     this.#warnedAtMs = clock.monotonic();
     const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
-    const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, an authority of this node,`;
+    const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, a CA of this node,`;
     this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {
       event: 'certificate.expiring',
       expires: dateText(expires),

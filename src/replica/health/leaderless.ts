@@ -40,7 +40,7 @@ export class LeaderlessWarning {
     if (!this.#hasAdvised && now - this.#leaderlessSince >= adviseAfterMs && lacksMajority(raft, isReachable)) {
       this.#hasAdvised = true;
       const how = 'stop this node, and run: distributed recover --data-dir FOLDER';
-      this.#log('warn', `no majority for a minute; if most data folders are lost for good, ${how}`, {
+      this.#log('warn', `no majority for a minute; if most data directories are lost for good, ${how}`, {
         event: 'leader.no-majority',
         unavailable: true,
       });
@@ -68,10 +68,10 @@ function explainNoLeader(raft: Follower, isReachable: (id: NodeId) => boolean): 
   const away = voters.filter((id) => !isReachable(id));
   const quorumSize = majorityOf(voters);
   if (reachableCount < quorumSize)
-    return `${reachableCount} of ${voters.length} voters are here, and ${quorumSize} are needed; not here: node ${away.join(', ')}`;
+    return `${reachableCount} of ${voters.length} voters are reachable, and ${quorumSize} are needed; unreachable: node ${away.join(', ')}`;
   if (raft.abstaining) return 'this node repairs its log, and does not vote until that is done';
   if (away.length === 0)
-    return `all ${voters.length} voters are here, but none has won an election; one that repairs its log does not vote`;
+    return `all ${voters.length} voters are reachable, but none has won an election; one that repairs its log does not vote`;
   const which = away.length === 1 ? 'which' : 'one of which';
   return `this node has no link to node ${away.join(', ')}, ${which} may lead the other voters`;
 }

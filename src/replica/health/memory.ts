@@ -126,7 +126,7 @@ export function bootstrapLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptio
   const fittingBytes = fittingLimit(memoryBytes) ?? maxBytes;
   if (fittingBytes >= memoryLimitBytes) return memoryLimitBytes;
   const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fittingBytes;
-  const has = isSmall ? `this process may use ${inMiB(memoryBytes)}` : 'a founder has no arenas for more';
+  const has = isSmall ? `this process may use ${inMiB(memoryBytes)}` : 'an initial member cannot address more memory';
   log('warn', `the memory limit of the new cluster is ${inMiB(fittingBytes)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
     event: 'memory.founding-limit-lowered',
     limitBytes: fittingBytes,

@@ -69,9 +69,9 @@ export class FirstStart {
   #refuseIfOlder(hello: Hello, seen: Incarnation | undefined): Refusal | undefined {
     if (!seen || hello.starts > seen.starts || (hello.starts === seen.starts && hello.nonce === seen.nonce))
       return undefined;
-    const right = 'start it with the newest copy or, if the others serve, with an empty folder';
+    const right = 'start it with the newest copy or, if the others serve, with an empty directory';
     return refuse(
-      `node ${hello.id} was started ${seen.starts} times, and this one says ${hello.starts}: an old copy of its folder, or a second process with a copy of it; ${right}`,
+      `node ${hello.id} was started ${seen.starts} times, and this one says ${hello.starts}: an old copy of its directory, or a second process with a copy of it; ${right}`,
     );
   }
 
@@ -109,10 +109,12 @@ export class FirstStart {
     const { id } = options;
     const ids = new Set(bootstrap.members.map((m) => m.id));
     if (ids.size !== bootstrap.members.length || ids.has(0))
-      return refuse(`the founding record of node ${hello.id} lists ids twice, or 0: ${formatPeers(bootstrap.members)}`);
+      return refuse(
+        `the bootstrap record of node ${hello.id} lists ids twice, or 0: ${formatPeers(bootstrap.members)}`,
+      );
     const listedMember = bootstrap.members.find((m) => m.id === id);
     if (listedMember && equalBytes(listedMember.identity, log.dataDir.identity)) {
-      return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the founding record`);
+      return this.#makeDurable(bootstrap) ? undefined : refuse(`node ${id} could not write the bootstrap record`);
     }
     if (listedMember?.address === address || bootstrap.members.some((m) => m.address === address)) {
       const members = [hello.address, ...bootstrap.members.map((m) => m.address)];

@@ -34,7 +34,7 @@ export const nodeCertificateProblem = (encryption: Encryption | undefined, addre
 function certificateProblem({ certificate, fault }: Encryption, uri: string, address: string): string | undefined {
   const node = uri === NODE_PREFIX ? 'that node' : uri.replace(NODE_PREFIX, 'node ');
   if (certificate === undefined) return fault ? `the certificate of ${node} ${fault}` : `${node} shows no certificate`;
-  if (!certificate.isOfNodes) return `the certificate of ${certificate.holder} comes from no authority of nodes`;
+  if (!certificate.isOfNodes) return `the certificate of ${certificate.holder} is not signed by a CA for nodes`;
   const { host } = parseAddress(address);
   const nodeUris = certificate.uris.filter((found) => found.startsWith(NODE_PREFIX));
   const isRight = nodeUris.length > 0 ? nodeUris.some((found) => matchesUri(found, uri)) : certificate.isFor(host);

@@ -109,7 +109,7 @@ export class ClusterChoice {
     const claim = (peers && peers.length > 1) || join ? [] : notes.filter(isAddress);
     if (!defaultAddresses) this.#settle();
     if (claim.length > 0) {
-      const hint = `for a new cluster, start it with another data folder than ${dataDir}`;
+      const hint = `for a new cluster, start it with another data directory than ${dataDir}`;
       log('info', `a cluster knows this node, and has not let it in yet; ${hint}`, { event: 'join.pending' });
       // Notes written by earlier releases do not contain the cluster id.
       const cluster = notes.find((line) => !isAddress(line));
@@ -134,7 +134,7 @@ export class ClusterChoice {
         event: 'cluster.of-two',
       });
     // Warn against --join: such a node would wait for this one to bootstrap, while this one waits for it.
-    const how = 'each is to be started with the same --peers, and none with --join';
+    const how = 'start each with the same --peers, and none with --join';
     log('info', `waits for all of ${formatPeers(others)} before the cluster begins; ${how}`, {
       event: 'cluster.awaiting-founders',
     });
@@ -155,9 +155,13 @@ export class ClusterChoice {
 
   #joinByDefault(defaultAddresses: readonly string[]): void {
     const { id, log } = this.#host.options;
-    log('info', `node ${id} was not told where it belongs: it asks ${defaultAddresses.join(', ')}, as with --join`, {
-      event: 'join.by-default',
-    });
+    log(
+      'info',
+      `node ${id} has neither --peers nor --join, so it asks ${defaultAddresses.join(', ')}, as with --join`,
+      {
+        event: 'join.by-default',
+      },
+    );
     this.join(defaultAddresses, undefined, implicitJoinMs);
   }
 
@@ -181,7 +185,7 @@ export class ClusterChoice {
   #refusedToJoin(reason: string, code: NodeErrorCode, byDefault: boolean): void {
     const { dataDir } = this.#host.options;
     this.claim.write([]);
-    const ways = `pass --join with the address of a member, or --peers with all (the data folder ${dataDir} is empty)`;
+    const ways = `pass --join with the address of a member, or --peers with all (the data directory ${dataDir} is empty)`;
     this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
   }
 
@@ -239,7 +243,7 @@ export class ClusterChoice {
     const isReady = !isAlone || (replica.raft?.role === 'leader' && store.applied === log.lastIndex());
     // A restored node that does not serve yet stops by itself, and leaves no note.
     if (!isReady || log.damaged || this.rejoining.refusesClients) return;
-    const conflictText = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data folder`;
+    const conflictText = `the cluster of the node at ${address} (${cluster}) knows node ${id} at ${this.#host.address} with another data directory`;
     const isIntentional = ignoredConflicts(env.disk, dataDir).includes(cluster);
     if (isAlone && !isIntentional && !originIn(store, log.dataDir.identity)) {
       this.#giveUpOwnCluster(conflictText, address, cluster);
@@ -248,12 +252,12 @@ export class ClusterChoice {
     const isNew = this.#beganNote.read().length > 0;
     // With other nodes in `--peers`, the operator did not want a cluster of one.
     if (!isIntentional && (isNew || (isAlone && peers && peers.length > 1))) {
-      const back = `to go back to that cluster, start node ${id} with the folder that it had there, or with a new --data-dir if that is lost`;
+      const back = `to go back to that cluster, start node ${id} with the directory that it had there, or with a new --data-dir if that is lost`;
       const reason = `${conflictText}. What was written since this one began alone is in ${dataDir}: ${back}`;
       this.fail(new NodeError(writeStray(env.disk, dataDir, [cluster], reason, 'to keep this one,')));
     } else if (!this.#warnedOfStray) {
       const own = toHex(log.bootstrap!.clusterId);
-      const advice = 'Find out which of the two is meant before anything is deleted';
+      const advice = 'Find out which cluster is the right one before you delete anything';
       options.log('warn', `${conflictText}; this one (${own}) goes on with ${dataDir}. ${advice}`, {
         event: 'cluster.other-found',
       });

@@ -114,7 +114,7 @@ export class ClusterDiscovery {
         const hint = 'if that node is gone for good, restart this one';
         this.#host.options.log(
           'warn',
-          `a node called this one, and does not answer whether it knows it: ${failure}; ${hint}`,
+          `another node contacted this one, but has not confirmed whether this one is a member of its cluster: ${failure}; ${hint}`,
           { event: 'cluster.caller-silent', address },
         );
       }
@@ -181,7 +181,7 @@ export class ClusterDiscovery {
     const known = `the cluster of the node at ${address} knows node ${options.id} at ${this.#host.address}`;
     options.log(
       'warn',
-      `the data folder is new, but ${known}: its folder was lost or replaced; this one asks to take its place`,
+      `the data directory is new, but ${known}: its directory was lost or replaced; this one asks to take its place`,
       { event: 'folder.replaced', unavailable: true },
     );
     this.#choice.claim.write([cluster, ...members]);
@@ -282,7 +282,7 @@ export class ClusterDiscovery {
     const { env, options } = this.#host;
     const { id, dataDir } = options;
     const why = `${dataDir} is an old copy, from before others joined the cluster, as the node at ${address} says`;
-    const back = `to go back to them, start it with the newest copy of its folder, or with a new --data-dir`;
+    const back = `to go back to them, start it with the newest copy of its directory, or with a new --data-dir`;
     const goOn = 'to go on with this copy and without them, stop them for good,';
     const others = this.#otherVoters(members).map(({ identity }) => identity);
     const reason = `node ${id} stops: ${why}; ${back}`;
@@ -301,7 +301,7 @@ export class ClusterDiscovery {
       this.#choice.fail(new NodeError(`node ${id} stops: ${fact}; ${advice}`, 'no-place'));
       return;
     }
-    const back = listedMember?.kind === 'invited' ? '; it is invited to come back with an empty data folder' : '';
+    const back = listedMember?.kind === 'invited' ? '; it is invited to come back with an empty data directory' : '';
     this.#choice.onRemoved(takesPart, `, as the node at ${address} says${back}`);
   }
 

@@ -85,7 +85,7 @@ export class Incarnations {
 
   #warnOnDiskError(work: () => void): void {
     const error = catchDiskError(work);
-    const what = 'cannot read or write the list of known data folders';
+    const what = 'cannot read or write the list of known data directories';
     if (error) this.#host.options.log('warn', `${what}: ${error.message}`, { event: 'incarnations.disk-failed' });
   }
 }

@@ -81,7 +81,9 @@ export class Moves {
     }
     const present = links.up.find((peer) => peer.id === id && equalBytes(peer.identity, identity));
     if (present === undefined || present.starts >= starts) return undefined;
-    return refuseForNow(`node ${id} still answers at ${present.address}; a copy of its folder cannot take its place`);
+    return refuseForNow(
+      `node ${id} still answers at ${present.address}; a copy of its directory cannot take its place`,
+    );
   }
 
   /** Updates a peer's known address after its hello was accepted. */

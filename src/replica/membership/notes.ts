@@ -102,6 +102,6 @@ export function writeStray(
   const fullMessage = `${reason}; ${overrideHint} rename ${directory}/stray to ${directory}/alone, and start it again`;
   if (writeNote(disk, directory, 'stray', [fullMessage, ...conflicts, ...ignoredConflicts(disk, directory)]))
     return fullMessage;
-  const risk = 'so a restart with this folder may serve clients until it meets the other nodes again';
+  const risk = 'so a restart with this directory may serve clients until it meets the other nodes again';
   return `${reason}; cannot write ${directory}/stray, ${risk}: free or repair the disk first`;
 }

@@ -378,7 +378,7 @@ export class Roster {
     if (member.kind === Kind.invited) return `node ${id} is invited to the cluster, and has to ask to join it`;
     if (member.kind === Kind.removed && equalBytes(member.identity, identity))
       return `node ${id} was removed from the cluster`;
-    return `the data folder of node ${id} is not the one that joined the cluster; if the old one was lost, the new one has to take its place`;
+    return `the data directory of node ${id} is not the one that joined the cluster; if the old one was lost, the new one has to take its place`;
   }
 
   stop(): void {

@@ -120,7 +120,7 @@ export const inUse = (dataDir: string): NodeError =>
 
 export function tooLarge(path: string, dataBytes: number, memoryBytes: number | undefined, verb: string): NodeError {
   const has = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
-  const fact = `${path} does not fit the memory: it holds ${inMiB(dataBytes)} of data${has}`;
+  const fact = `${path} does not fit in memory: it holds ${inMiB(dataBytes)} of data${has}`;
   return new NodeError(`${fact}; ${verb} it on a machine with more`);
 }
 

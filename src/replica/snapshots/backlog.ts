@@ -41,7 +41,7 @@ export class Backlog {
     const to = raft.chooseSuccessor();
     if (to === 0 || consensus.transfer(to) !== undefined) return;
     this.#coolDownUntil = now + coolDownMs;
-    options.log('info', `still loads its data: hands leadership over to node ${to}`, {
+    options.log('info', `still loading its data: transferring leadership to node ${to}`, {
       event: 'leader.loading',
       peer: to,
     });

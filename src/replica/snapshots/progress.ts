@@ -10,7 +10,7 @@ const texts = {
   log: 'checking the log',
   replay: 'replaying the log',
   backup: 'loading the backup',
-  folder: 'writing the data folder',
+  folder: 'writing the data directory',
 } as const;
 
 export class LoadProgress {

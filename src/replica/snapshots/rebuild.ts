@@ -89,7 +89,7 @@ export class Rebuild {
       );
     this.#replica.options.log(
       'error',
-      `${what}, a majority: this node stops serving, and replaces its state with that of one of them`,
+      `${what}, a majority: this node stops serving, and replaces its state with a copy from one of them`,
       { event: 'state.diverged', index },
     );
     this.#evidence = 'due';
@@ -124,7 +124,7 @@ export class Rebuild {
       }
     });
     if (error)
-      log('warn', `cannot write or delete the mark of a wrong state: ${error.message}`, { event: 'state.mark-failed' });
+      log('warn', `cannot write or delete the divergence marker: ${error.message}`, { event: 'state.mark-failed' });
   }
 
   /** Takes the next step. To be called in each loop iteration and with each tick. */

@@ -34,7 +34,7 @@ export class Restore {
     const contents = decodeSnapshotMeta(reader.info);
     if (!contents) {
       reader.close();
-      throw loadError(reader.info.index, 'it does not say what state it is of');
+      throw loadError(reader.info.index, 'its metadata is missing or invalid');
     }
     try {
       checkVersion(contents.version, store.versions);
@@ -94,5 +94,5 @@ export class Restore {
 
 function loadError(index: number, why: string): NodeError {
   if (why === 'no-memory') return outOfMemory(`the snapshot of entry ${index}`);
-  return new NodeError(`the snapshot of entry ${index} is not what it says it is (${why}), and cannot be loaded`);
+  return new NodeError(`the snapshot of entry ${index} does not match its metadata (${why}), and cannot be loaded`);
 }

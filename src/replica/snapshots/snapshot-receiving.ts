@@ -154,7 +154,7 @@ export class SnapshotReceiving {
     incoming.receivedBytes = verified;
     incoming.writtenBytes = verified;
     const { info, from } = incoming;
-    const begins = verified > 0 ? `goes on with byte ${verified} of` : 'gets';
+    const begins = verified > 0 ? `resumes at byte ${verified} of` : 'gets';
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'info';
     this.#replica.options.log(
       level,

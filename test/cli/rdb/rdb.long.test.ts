@@ -249,7 +249,7 @@ it('reports the files of an appendonlydir', async () => {
   writeFileSync(dumpFile, fileOf(`\xfa\x08aof-base\xc0\x01${recordOf('\0\x01v')}`), 'latin1');
   expect.soft(await importFile(dumpFile, '--strict')).toMatchObject(failing(/^copied 1 key.*\n.*only the base/));
   writeFileSync(dumpFile, request('SELECT', '0'));
-  expect((await importFile(dumpFile)).stderr).toContain('append-only log of Redis');
+  expect((await importFile(dumpFile)).stderr).toContain('Redis append-only log');
 });
 
 it('reports in a dry run that the keys cannot fit', async () => {

@@ -33,9 +33,11 @@ describe('a node without a leader', () => {
   });
 
   it('logs once which voters are missing, or why the reachable voters elect no leader', () => {
-    expect(says([1, 2, 3], [])).toEqual(['no leader: 1 of 3 voters are here, and 2 are needed; not here: node 2, 3']);
+    expect(says([1, 2, 3], [])).toEqual([
+      'no leader: 1 of 3 voters are reachable, and 2 are needed; unreachable: node 2, 3',
+    ]);
     expect(says([1, 2, 3], [2, 3])).toEqual([
-      'no leader: all 3 voters are here, but none has won an election; one that repairs its log does not vote',
+      'no leader: all 3 voters are reachable, but none has won an election; one that repairs its log does not vote',
     ]);
     expect(says([1, 2, 3], [2], true)).toEqual([
       'no leader: this node repairs its log, and does not vote until that is done',

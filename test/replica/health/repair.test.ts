@@ -43,7 +43,7 @@ describe('a damaged log', () => {
     made.kill(one);
     rot(one);
     made.restart(one);
-    await made.until(() => one.lines.some((line) => line.includes('the data folder is repaired')));
+    await made.until(() => one.lines.some((line) => line.includes('the data directory is repaired')));
     expect(one.lines.some((line) => line.includes('to repair the rest from the other members'))).toBe(true);
     expect(one.disk.exists(`${folder}/damaged`)).toBe(false);
     expect(one.disk.list(folder)).toContain('damaged-1');
@@ -67,7 +67,7 @@ describe('a damaged log', () => {
     expect(await made.ask(two, 'GET key49')).toMatch(/^ERR no-leader /);
     expect(one.disk.exists(`${folder}/damaged`)).toBe(true);
     made.restart(leader);
-    await made.until(() => one.lines.some((line) => line.includes('the data folder is repaired')));
+    await made.until(() => one.lines.some((line) => line.includes('the data directory is repaired')));
     await agree(made);
     expect(await made.ask(one, 'COUNT')).toBe('(integer) 50');
     made.assertHealthy();
@@ -101,7 +101,7 @@ describe('a damaged log', () => {
     await made.until(() => one.running !== undefined || one.failure !== undefined);
     made.assertHealthy();
     made.heal();
-    await made.until(() => one.lines.some((line) => line.includes('the data folder is repaired')));
+    await made.until(() => one.lines.some((line) => line.includes('the data directory is repaired')));
     await agree(made);
     expect(one.disk.exists(`${folder}/others`)).toBe(true);
     made.assertHealthy();

@@ -144,7 +144,7 @@ it('a cluster that was far above its limit gets the reserve after the upgrade, i
   cluster.start(node);
   const at = (text: string) => node.lines.findIndex((line) => line.includes(text));
   await cluster.until(() => at('bytes above the memory limit') >= 0);
-  expect(at('bytes above the memory limit')).toBeGreaterThan(at('version 7 is in force'));
+  expect(at('bytes above the memory limit')).toBeGreaterThan(at('version 7 is active'));
   await cluster.sleep(100);
   expect(await cluster.ask(node, 'SESSION')).toMatch(/^\(integer\) /);
 });

@@ -31,8 +31,8 @@ describe('--advertise', () => {
 
   it.each([
     ['other:8080', '--peers says that node 1 is at node1:8080, but --advertise is other:8080'],
-    ['0.0.0.0:8080', '--advertise 0.0.0.0:8080 is no address that others can dial'],
-    ['[::]:8080', '--advertise [::]:8080 is no address that others can dial'],
+    ['0.0.0.0:8080', '--advertise 0.0.0.0:8080 is not an address that other nodes can connect to'],
+    ['[::]:8080', '--advertise [::]:8080 is not an address that other nodes can connect to'],
   ])('refuses %s', async (advertise, error) => {
     const cluster = sameFlags('refused');
     cluster.start(cluster.node(1), { advertise });

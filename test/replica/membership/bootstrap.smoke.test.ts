@@ -180,7 +180,9 @@ describe("validating a peer's hello", () => {
 
   it('refuses a member that lost its directory, because it has forgotten its votes', () => {
     const [one] = bootstrapped();
-    expect(one.membership.validateHello(member(2, { folder: 1 }).hello())?.reason).toContain('data folder of node 2');
+    expect(one.membership.validateHello(member(2, { folder: 1 }).hello())?.reason).toContain(
+      'data directory of node 2',
+    );
   });
 
   it('accepts a listed member that has not adopted the bootstrap record yet', () => {

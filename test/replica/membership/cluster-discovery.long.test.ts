@@ -319,7 +319,7 @@ describe('a node without a leader', () => {
     await cluster.sleep(20_000);
     const told = () => one.lines.filter((line) => line.includes('no leader: '));
     expect(told().map((line) => line.replace(/^\S+ /, ''))).toEqual([
-      'warn no leader: 1 of 3 voters are here, and 2 are needed; not here: node 2, 3',
+      'warn no leader: 1 of 3 voters are reachable, and 2 are needed; unreachable: node 2, 3',
     ]);
     cluster.restart(two);
     await cluster.leader();
@@ -338,7 +338,7 @@ describe('a node without a leader', () => {
     await cluster.sleep(20_000);
     const told = left.lines.filter((line) => line.includes('no leader: ')).map((line) => line.replace(/^\S+ /, ''));
     expect(new Set(told)).toEqual(
-      new Set([`warn no leader: 1 of 2 voters are here, and 2 are needed; not here: node ${lost.id}`]),
+      new Set([`warn no leader: 1 of 2 voters are reachable, and 2 are needed; unreachable: node ${lost.id}`]),
     );
   });
 });
@@ -425,7 +425,7 @@ describe('a node that lost its directory and started long before the others', ()
     goOnAlone(cluster, one);
     await cluster.sleep(15_000);
     expect(await cluster.ask(one, 'GET precious')).toBe('"1"');
-    expect(one.lines.filter((line) => line.includes('Find out which of the two is meant'))).toHaveLength(1);
+    expect(one.lines.filter((line) => line.includes('Find out which cluster is the right one'))).toHaveLength(1);
   });
 
   it('ignores the claim of a member that was down when this node was removed', async () => {
@@ -455,7 +455,7 @@ describe('a node that lost its directory and started long before the others', ()
       expect(await its.ask(node, 'GET b')).toBe('"new"');
     });
     const reason =
-      /the cluster of the node at node[23]:8080 \([0-9a-f]{32}\) knows node 1 at node1:8080 with another data folder. What was written since this one began alone is in \/data: to go back to that cluster/;
+      /the cluster of the node at node[23]:8080 \([0-9a-f]{32}\) knows node 1 at node1:8080 with another data directory. What was written since this one began alone is in \/data: to go back to that cluster/;
     for (let time = 1; time <= 2; time++) {
       await cluster.until(() => one.failure !== undefined);
       expect(one.failure).toMatch(reason);
@@ -596,7 +596,7 @@ describe('a copy of a directory from before other nodes joined', () => {
         cluster.kill(one);
         startAgain(cluster, one);
         await cluster.until(() => one.failure !== undefined, 20);
-        expect(one.failure).toContain('start it with the newest copy of its folder, or with a new --data-dir');
+        expect(one.failure).toContain('start it with the newest copy of its directory, or with a new --data-dir');
       }
       await goBack(cluster, one);
       expect(await cluster.ask(one, 'GET k')).toBe('"new"');

@@ -121,7 +121,7 @@ describe('joining', () => {
     await cluster.sleep(10_000);
     expect(await cluster.ask(one, 'SET a 1')).toMatch(/^ERR no-leader/);
     expect(one.lines.join('\n')).toContain(
-      'waits for all of 2=node2:8080,3=node3:8080 before the cluster begins; each is to be started with the same --peers, and none with --join',
+      'waits for all of 2=node2:8080,3=node3:8080 before the cluster begins; start each with the same --peers, and none with --join',
     );
     for (const node of others) {
       cluster.kill(node);
@@ -147,7 +147,7 @@ describe('joining', () => {
     one.disk.flipBit(`/data/${first}`, (512 + 600) * 8);
     one.host.restart();
     cluster.start(one, aloneOptions);
-    await cluster.until(() => one.lines.some((line) => line.includes('the data folder is repaired')));
+    await cluster.until(() => one.lines.some((line) => line.includes('the data directory is repaired')));
     await voters(cluster, [1, 2, 3]);
     expect(await cluster.ask(one, 'COUNT')).toBe('(integer) 31');
     cluster.assertHealthy();
@@ -215,7 +215,7 @@ describe('joining', () => {
     const twin = cluster.node(5);
     cluster.start(twin, { ...joining(leader.id), id: cut.id, publicHost: `node${cut.id}` });
     await cluster.sleep(8_000);
-    expect(twin.lines.join('\n')).toContain(`node ${cut.id} is not found at its address by the leader`);
+    expect(twin.lines.join('\n')).toContain(`node ${cut.id} cannot be reached at its address by the leader`);
     expect((await statusOf(cluster, leader)).members.map(({ kind }) => kind)).toEqual(['voter', 'voter', 'voter']);
     cluster.kill(twin);
     cluster.heal();
@@ -231,11 +231,13 @@ describe('joining', () => {
       change(cluster, { request: 'join', id: 10 + i, address: `node5:${9_000 + i}`, identity });
     const answers = await Promise.all([0, ...Array.from({ length: 20 }, (_, i) => i)].map(ask));
     const told = (text: string) => answers.filter(({ error }) => String(error).includes(text)).length;
-    expect([told('is not found at its address'), told('already, ask again'), told('for others, ask again')]).toEqual([
-      16, 1, 4,
-    ]);
+    expect([
+      told('cannot be reached at its address'),
+      told('already, ask again'),
+      told('for others, ask again'),
+    ]).toEqual([16, 1, 4]);
     expect(answers.every(({ again }) => again)).toBe(true);
-    expect(await ask(30)).toMatchObject({ error: expect.stringContaining('is not found at its address') });
+    expect(await ask(30)).toMatchObject({ error: expect.stringContaining('cannot be reached at its address') });
   });
 
   it('a follower redirects requests to the leader, and a node whose join is refused stops with the reason', async () => {

@@ -317,7 +317,7 @@ describe('leadership is handed over', () => {
     const answer = await change(cluster, { request: 'transfer' });
     expect(answer.leader).not.toBe(to);
     expect(await change(cluster, { request: 'transfer', to: 5 })).toMatchObject({
-      error: expect.stringContaining('node 5 is no voter'),
+      error: expect.stringContaining('node 5 is not a voter'),
     });
   });
 
@@ -347,7 +347,7 @@ describe('leadership is handed over', () => {
     const leader = await cluster.leader();
     const load = new Load(cluster, [1, 2, 3]);
     leader.diskDelayMs = [280, 320];
-    await cluster.until(() => leader.lines.some((line) => line.includes('hands leadership over')), 15_000);
+    await cluster.until(() => leader.lines.some((line) => line.includes('transferring leadership')), 15_000);
     await cluster.sleep(1_000);
     expect((await cluster.leader()).id).not.toBe(leader.id);
     await load.stop();

@@ -207,7 +207,7 @@ describe('a moved node', () => {
     const cluster = await begun('no flag');
     const [three] = move(cluster, { 3: 'new3' }, { moved: false });
     await cluster.sleep(5_000);
-    expect(hasLogged(three!, 'at node3:8080, and dials it only there; start it with --moved')).toBe(true);
+    expect(hasLogged(three!, 'at node3:8080, and connects to it only there; start it with --moved')).toBe(true);
     expect((await statusOf(cluster, cluster.node(1))).members).toMatchObject(cluster.peers);
   });
 
@@ -216,7 +216,7 @@ describe('a moved node', () => {
     const [one] = relocate(cluster, { 1: 'new1' });
     wipe(one!);
     startAgain(cluster, one!, movedAmong(cluster.nodes));
-    expect(await failureOf(cluster, one!)).toContain('--moved needs the data folder of a member');
+    expect(await failureOf(cluster, one!)).toContain('--moved needs the data directory of a member');
   });
 });
 

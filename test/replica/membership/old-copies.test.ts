@@ -24,7 +24,7 @@ describe('an old copy of a data directory', () => {
       cluster.start(node, initialMembers(cluster));
     }
     expect(await cluster.ask(two, 'GET precious')).toMatch(/^ERR no-leader /);
-    expect(third.lines.join('\n')).toMatch(/refused by node 2 .*an old copy of its folder/);
+    expect(third.lines.join('\n')).toMatch(/refused by node 2 .*an old copy of its directory/);
     one.host.restart();
     cluster.start(one, initialMembers(cluster));
     expect(await cluster.ask(two, 'GET precious')).toBe('"1"');

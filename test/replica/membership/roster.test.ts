@@ -227,7 +227,7 @@ describe("the roster's check of a connecting peer", () => {
     const fixture = await new Fixture(1).append(three).start();
     expect(fixture.check(2)).toBeUndefined();
     expect(fixture.check(2, { bootstrap: undefined })).toBeUndefined();
-    expect(fixture.check(2, { folder: 1 })).toContain('the data folder of node 2');
+    expect(fixture.check(2, { folder: 1 })).toContain('the data directory of node 2');
     expect(fixture.check(4)).toContain('no member 4');
     expect(fixture.check(2, { bootstrap: { ...bootstrap, clusterId: identityOf(9) } })).toContain('another cluster');
   });
@@ -255,7 +255,7 @@ describe("the roster's check of a connecting peer", () => {
     expect(fixture.check(2, { folder: 1 })).toContain('invited');
     expect(fixture.check(2)).toBeUndefined();
     fixture.change(withLearner(out, 2, addressOf(2), identityOf(2, 1)));
-    expect(fixture.check(2)).toContain('data folder');
+    expect(fixture.check(2)).toContain('data directory');
     expect(fixture.check(2, { folder: 1 })).toBeUndefined();
   });
 
@@ -275,7 +275,7 @@ describe("the roster's check of a connecting peer", () => {
     fixture.change(now);
     expect(fixture.roster.index).toBe(8);
     expect([2, 4].filter((id) => fixture.roster.isStranger(id))).toEqual([]);
-    expect(fixture.check(2, { members: 8 })).toContain('data folder');
+    expect(fixture.check(2, { members: 8 })).toContain('data directory');
     expect(fixture.check(2, { folder: 1, members: 8 })).toBeUndefined();
   });
 

@@ -93,7 +93,7 @@ describe('a restore', () => {
     const pieces: Uint8Array[] = [];
     for await (const piece of encodeBackup({ header: large, chunks: [] })) pieces.push(piece);
     await expect(restore(cluster, cluster.node(2), Buffer.concat(pieces), { memoryBytes })).rejects.toThrow(
-      /does not fit the memory: it holds 1024MiB/,
+      /does not fit in memory: it holds 1024MiB/,
     );
   });
 });
@@ -126,7 +126,7 @@ describe('a recovery', () => {
     stop(cluster, ...cluster.nodes);
     await cluster.sleep(100);
     expect(Object.keys(filesIn(cluster.node(3).disk)).join()).toContain('snapshot');
-    await expect(recover(cluster, cluster.node(3), { memoryBytes: 1_000 })).rejects.toThrow(/does not fit the memory/);
+    await expect(recover(cluster, cluster.node(3), { memoryBytes: 1_000 })).rejects.toThrow(/does not fit in memory/);
     expect(await recover(cluster, cluster.node(3))).toMatchObject({ keys: 32 });
   });
 
@@ -178,7 +178,7 @@ describe('a recovery', () => {
     node.disk.capacity = 0;
     await expect(recover(cluster, node)).rejects.toThrow(/the disk is too full/);
     expect({ names: node.disk.list(dataDir), files: filesIn(node.disk) }).toEqual(before);
-    await expect(recover(cluster, cluster.node(1))).rejects.toThrow(/is not the data folder of a node/);
+    await expect(recover(cluster, cluster.node(1))).rejects.toThrow(/is not the data directory of a node/);
   });
 
   it('keeps the users', async () => {

@@ -151,8 +151,8 @@ describe('a follower that needs entries which the log no longer has', () => {
     expect(told(far, 'in place of its log')).toEqual([]);
     cluster.heal();
     await allIsWell(cluster);
-    const [line] = told(far, 'goes on with byte') as [string];
-    expect(Number(/goes on with byte (\d+)/.exec(line)![1])).toBeGreaterThan(700_000);
+    const [line] = told(far, 'resumes at byte') as [string];
+    expect(Number(/resumes at byte (\d+)/.exec(line)![1])).toBeGreaterThan(700_000);
     expect(told(leader, `node ${far.id} gets the snapshot`).length).toBeGreaterThan(1);
   });
 
@@ -165,7 +165,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await cluster.sleep(1_000);
     cluster.restart(far);
     await allIsWell(cluster);
-    expect(told(far, 'goes on with byte').length).toBe(1);
+    expect(told(far, 'resumes at byte').length).toBe(1);
   });
 
   it('gets a snapshot from the next leader if the sending leader dies', async () => {

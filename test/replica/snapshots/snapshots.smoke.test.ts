@@ -96,7 +96,7 @@ describe('a single node', () => {
       JsStore.prototype.loadEnd = loadEnd;
     }
     expect(node.failure).toMatch(
-      /the snapshot of entry \d+ is not what it says it is \(keys\), and cannot be loaded\n/,
+      /the snapshot of entry \d+ does not match its metadata \(keys\), and cannot be loaded\n/,
     );
   });
 });

@@ -108,7 +108,7 @@ function bitFlip(name: string, pattern: RegExp): FaultKind {
     stage.tell(`node ${node.id}`, `bit ${bit} of ${path} flips`);
     node.disk.flipBit(path, bit);
     const corrupted = node.disk.content(path);
-    const disallowFailure = stage.allowFailure(node, /corrupt|damaged|missing|unknown|is the data folder of/);
+    const disallowFailure = stage.allowFailure(node, /corrupt|damaged|missing|unknown|is the data directory of/);
     stage.revive(node);
     return () => {
       if (node.disk.exists(path) && equalBytes(node.disk.content(path), corrupted)) {

@@ -89,7 +89,7 @@ function staleDisk(stage: Stage, random: SeededRandom, node: SimNode): Heal | un
     node.disk = old;
     stage.watch(node, rejectedNodeObserver(stage, `node ${node.id} with an old disk`));
     stage.tell(`node ${node.id}`, 'is given an old copy of its disk');
-    onLine(stage, node, /refused by .*an old copy of its folder/, () => stage.count('stale disk'));
+    onLine(stage, node, /refused by .*an old copy of its directory/, () => stage.count('stale disk'));
     stage.revive(node);
   };
   stage.crash(node, 'kill');
@@ -128,7 +128,7 @@ function startDuplicateId(stage: Stage, random: SeededRandom): Heal | undefined 
   if (stage.nodes.length < 2 || stage.world.host('twin')?.up) return undefined;
   const member = random.pick(stage.nodes);
   const node = intruder(stage, 'twin', member.id);
-  stage.allowFailure(node, /the data folder is new|was not let into the cluster/);
+  stage.allowFailure(node, /the data directory is new|was not let into the cluster/);
   onLine(stage, node, /refused by .*not the one that joined/, () => stage.count('two nodes of one id'));
   stage.cluster.start(node);
   return leave(stage, node);

@@ -23,7 +23,7 @@ function lostDataDir(stage: Stage, random: SeededRandom, node: SimNode): Heal | 
     stage.repaired(node);
     stage.count('lost folder');
   });
-  stage.tell(`node ${node.id}`, 'has lost its data folder');
+  stage.tell(`node ${node.id}`, 'has lost its data directory');
   stage.revive(node);
   if (random.chance(0.5)) killInJoint(stage, random);
   return () => stage.revive(node);
@@ -105,7 +105,7 @@ function removeAndReadd(stage: Stage, random: SeededRandom, node: SimNode): Heal
   const over = stage.await(name);
   const disallowFailure = stage.allowFailure(
     node,
-    /was removed from the cluster|another data folder|was not let into the cluster/,
+    /was removed from the cluster|another data directory|was not let into the cluster/,
   );
   stage.damage(node);
   if (random.chance(0.3)) stage.crash(node, 'kill');
@@ -122,7 +122,7 @@ function removeAndReadd(stage: Stage, random: SeededRandom, node: SimNode): Heal
       disallowFailure();
       over();
     });
-    stage.tell(`node ${node.id}`, 'is invited to come back, with an empty folder');
+    stage.tell(`node ${node.id}`, 'is invited to come back, with an empty directory');
     stage.revive(node);
     if (random.chance(0.5)) killInJoint(stage, random);
   };
