@@ -145,9 +145,14 @@ it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before th
   await prints(run, 'listening');
 });
 
+it('job queue: the worker on connect does the job', async () => {
+  const run = start('job-queue', (code) => code.replace(/await db.xack.*\)/, "console.log('acknowledged', $&)"));
+  await prints(run, 'welcome, ann\nacknowledged 1');
+});
+
 it('job queue: the worker does the job, and the queue lists it', async () => {
   const listing = "while ((await queue.getWorkers()).length === 0); console.log('listed');";
-  const run = start('job-queue', (code) => code + listing);
+  const run = start('job-queue', (code) => code + listing, 1);
   await prints(run, 'welcome, ann');
   await prints(run, 'listed');
   expect(run.stderr).not.toContain('NOPERM');
