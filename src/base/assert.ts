@@ -3,7 +3,7 @@
  * acknowledge, vote or answer on the basis of that state.
  *
  * An assertion guards what only a bug can break. What a client, a peer or a disk can cause gets an error of its own.
- * docs/internals/decisions.md, "Checks at run time", says what a failed assertion ends.
+ * docs/internals/decisions.md, "Checks at run time", describes the effect of a failed assertion.
  */
 
 export class InvariantError extends Error {

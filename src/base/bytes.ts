@@ -1,6 +1,6 @@
 /**
- * Integers, state hashes and comparison for binary layouts. Integers are little-endian. No function makes a DataView:
- * for each entry that would cost too much.
+ * Integers, state hashes and comparison for binary layouts. Integers are little-endian. No function creates a DataView,
+ * because one per log entry would be too slow.
  */
 const TWO_32 = 4_294_967_296;
 
@@ -15,7 +15,7 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value >>> 24;
 }
 
-/** A value from 2^53 on is returned as an unsafe integer, which the callers reject. */
+/** Reads a u64. A value of 2^53 or more comes back as an unsafe integer, which the callers reject. */
 export function getU64(bytes: Uint8Array, at: number): number {
   return getU32(bytes, at + 4) * TWO_32 + getU32(bytes, at);
 }

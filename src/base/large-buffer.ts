@@ -2,8 +2,8 @@
  * Allocates buffers that may have megabytes.
  *
  * `malloc` keeps freed memory resident, and large blocks leave gaps between small ones that live longer: a node held
- * twice the bytes of its buffers. V8 maps a resizable buffer apart, and returns it to the system when it is collected.
- * That costs a page fault for each 4 KiB, so shorter buffers stay with `malloc`.
+ * twice the bytes of its buffers. V8 gives a resizable buffer its own memory mapping, and returns it to the system when
+ * it is collected. That costs a page fault for each 4 KiB, so shorter buffers stay with `malloc`.
  */
 
 const minMappedBytes = 1024 ** 2;

@@ -20,7 +20,7 @@ export function latin1View(bytes: Uint8Array): Latin1Buffer {
 /** Up to this length, a loop copies text faster than a native call. */
 const shortBytes = 32;
 
-/** Writes a text that fits, and returns its length. */
+/** Writes `text` at `at` and returns its length. The caller must ensure that it fits. */
 export function writeText(bytes: Latin1Buffer, at: number, text: string): number {
   const { length } = text;
   if (length > shortBytes) return bytes.latin1Write(text, at, length);

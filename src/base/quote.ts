@@ -18,7 +18,7 @@ const shortEscapes: Readonly<Record<number, string>> = {
   92: '\\\\',
 };
 
-/** The quoted form of each byte: itself, or an escape of up to six characters. */
+/** Maximum length of a byte's quoted form, which is either the byte itself or an escape sequence. */
 const longestForm = 6;
 const forms = Array.from({ length: 256 }, (_, byte) => {
   const digits = byte.toString(16).padStart(2, '0');
@@ -26,12 +26,12 @@ const forms = Array.from({ length: 256 }, (_, byte) => {
   return shortEscapes[byte] ?? long;
 });
 const formLengths = Uint8Array.from(forms, (form) => form.length);
-/** The first four and the last two bytes of each padded form, so that two stores write it. */
+/** Each form is padded to six bytes and split into a u32 and a u16, so that it takes only two writes. */
 const padded = forms.map((form) => Buffer.from(form.padEnd(longestForm)));
 const formHeads = Uint32Array.from(padded, (form) => form.readUInt32LE(0));
 const formTails = Uint16Array.from(padded, (form) => form.readUInt16LE(4));
 
-/** Works on buffers, because to append a million escapes to a string takes ten times as long. */
+/** Escapes `text` for a JSON string. Uses buffers, because appending to a string is ten times slower. */
 function escaped(text: string): string {
   const bytes = Buffer.from(text, 'latin1');
   const line = Buffer.allocUnsafe(bytes.length * longestForm);

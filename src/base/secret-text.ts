@@ -1,11 +1,11 @@
 /**
- * The one decoder of files with passwords, tokens and keys.
+ * Decodes all files that hold passwords, tokens and keys.
  *
  * Notepad and PowerShell save text with a byte-order mark, or as UTF-16. A secret has no redundancy that would show a
- * wrong decoding, so bytes that are no known text are refused, and never replaced. No message shows any content.
+ * wrong decoding, so bytes in an unknown encoding are refused, and never replaced. No message shows any content.
  */
 
-/** The byte order, if the first two bytes show UTF-16: by its mark, or by the zero half of an ASCII character. */
+/** Detects UTF-16 and its byte order from a byte-order mark, or from the zero byte of a leading ASCII character. */
 export function detectUtf16([one, two]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if ((one === 0xff && two === 0xfe) || two === 0) return 'utf-16le';
   return (one === 0xfe && two === 0xff) || (one === 0 && two !== undefined) ? 'utf-16be' : undefined;

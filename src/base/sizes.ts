@@ -1,4 +1,4 @@
-/** Sizes in bytes: their usual unit, and their form in messages. */
+/** The MiB constant, and formatting of byte counts for messages. */
 
 export const MIB = 1024 ** 2;
 

@@ -51,7 +51,7 @@ export class BareMap implements Subject {
   }
 
   discard(): void {}
-  /** The map has no revisions. A value other than 0 means that a key should exist. */
+  /** Returns a constant, because the map has no revisions. In a COMMIT, non-zero means that the key must exist. */
   revision(): number {
     return 2 ** 32;
   }

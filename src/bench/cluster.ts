@@ -29,7 +29,7 @@ export interface BenchClusterOptions
   extends Pick<LoadOptions, 'clients' | 'pipeline' | 'readRatio' | 'seconds' | 'valueSize' | 'keys'> {
   /** Also measure a bare Node.js server, in turn with the cluster. */
   readonly baseline?: boolean;
-  /** Also measure a cluster with TLS and a user, in turn with the one without. Needs `given` to be empty. */
+  /** Also measure a cluster with TLS and a user, alternating with the plain cluster. Only for local clusters. */
   readonly secure?: boolean;
   /** Print the report as JSON. */
   readonly json?: boolean;
@@ -66,7 +66,7 @@ interface ClusterReport extends Omit<BenchClusterOptions, 'seconds'> {
   readonly runs: readonly ClusterRun[];
   /** Throughput of the cluster divided by that of the bare server; null without a baseline. */
   readonly ratio: number | null;
-  /** Throughput with TLS and a user divided by that without; null if that was not measured. */
+  /** Throughput of the cluster with TLS and a user, divided by the plain cluster's; null if not measured. */
   readonly secureRatio: number | null;
   readonly counters: CountersCheck;
 }

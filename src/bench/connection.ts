@@ -66,8 +66,8 @@ export class Connection implements Sender {
   }
 
   /**
-   * Sends rounds, each after the replies to the last one, until `nextRound` returns undefined. Resolves when all
-   * replies have arrived or the connection has ended.
+   * Sends one round at a time until `next` returns undefined. Resolves when all replies have arrived or the connection
+   * has ended.
    */
   run(next: () => Round | undefined): Promise<void> {
     this.#nextRound = next;

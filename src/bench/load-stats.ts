@@ -46,7 +46,7 @@ export class LoadStats {
   error(text: string): void {
     this.errors++;
     if (this.firstErrors.size === 3) return;
-    // The end of a reply may come in a later chunk.
+    // Compare by prefix: `text` is truncated if the rest of the reply is in a later chunk.
     const isKnown = [...this.firstErrors].some((known) => known.startsWith(text));
     if (!isKnown) this.firstErrors.add(text.slice(0, 200));
   }

@@ -35,7 +35,7 @@ export interface LoadOptions {
   readonly hashes?: boolean;
   /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
   readonly script?: LoadScript;
-  /** The URL of a module whose `runLoad` a load process calls instead of this one's. */
+  /** URL of a module whose `runLoad` replaces the default `runLoad` in the load processes. */
   readonly module?: string;
   readonly seconds: number;
   readonly valueSize: number;
@@ -55,9 +55,9 @@ const REQUEST_BYTES = 32 * 1024 * 1024;
 const MAX_ROUNDS = 16_384;
 const PRELOAD_BYTES = 64 * 1024;
 const PRELOAD_PIPELINE = 64;
-/** Connections opened concurrently. More could overflow a server's listen backlog. */
+/** Maximum number of connections opened concurrently. More could overflow a server's listen backlog. */
 const CONCURRENT_OPENS = 100;
-/** How long requests at a fixed rate may take after the last one was due. */
+/** How long an open loop waits for outstanding replies after its last scheduled request. */
 const DRAIN_MS = 5_000;
 
 /** Creates rounds with random keys. All connections cycle through the same list, each from its own starting point. */
@@ -189,7 +189,7 @@ async function openLoad(
   return { seconds: Math.max(seconds, (stats.lastReplyAt - stats.measureFrom) / 1000), cpu };
 }
 
-/** Returns a function that tells the CPU use of this process from now on. */
+/** Starts measuring this process's CPU use. The returned function gives the use since the start. */
 export function startUsage(): () => Usage {
   const [before, started] = [process.cpuUsage(), performance.now()];
   return () => {

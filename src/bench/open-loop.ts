@@ -75,7 +75,7 @@ for (let tick = 0; ; tick++) {
 
 const SHORTEST_TICK_MS = 0.25;
 
-/** Calls `wake` whenever a request of the loop is due. Returns a function that ends this. */
+/** Calls `wake` at the request rate, from a pacing thread. Returns a function that stops the thread. */
 export function pace(ratePerSecond: number, start: number, wake: () => void): () => void {
   const cell = new Int32Array(new SharedArrayBuffer(4));
   // Each thread has its own origin for performance.now(), so pass the start as hrtime.

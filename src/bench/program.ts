@@ -27,7 +27,7 @@ process.once('exit', () => {
 /** Environment variables with the address and credentials of the user's own cluster. */
 const clusterVariables = /^DISTRIBUTED_(HOST|JOIN|PEERS|USER|PASSWORD|TOKEN|TLS|TLS_.*)$/;
 
-/** The environment of the programs that a benchmark starts. Settings such as DISTRIBUTED_STORE pass. */
+/** Returns the environment for child programs: this process's environment without `clusterVariables`. */
 export function childEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !clusterVariables.test(name)));
 }
@@ -107,7 +107,7 @@ export async function withDirectory<T>(use: (directory: string) => Promise<T>): 
   return use(directory).finally(() => remove(directory));
 }
 
-/** Starts programs that listen on these ports. They get a new directory, which is removed after their end. */
+/** Starts programs that listen on `ports`, in a temporary directory that is removed when they are stopped. */
 export async function serve(
   ports: readonly number[],
   start: (directory: string) => Promise<readonly Program[]>,

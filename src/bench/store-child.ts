@@ -75,7 +75,7 @@ class StoreSubject implements Subject {
     this.#sequence = entry.sequence;
     return entry.record;
   }
-  /** Gives the entry up and applies the empty entry in its place, so that nothing of it is left in the store. */
+  /** Abandons the sealed entry and applies an empty entry in its place, so that the store frees the sealed one. */
   discard(): void {
     const store = this.#store;
     const { record, payloadCrc } = store.giveUp(this.#sequence, 'stopping', true);
@@ -145,7 +145,7 @@ class Row {
     return { results: hash.digest('hex'), state };
   }
 
-  /** Measures one turn. The turns of a round continue in the list, so that short ones do not repeat a few keys. */
+  /** Measures one turn. Each turn of a round resumes where the last stopped, so short turns do not reuse a few keys. */
   measure(seconds: number, hasMoreTurns = false): Measurement {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);
     if (!this.#isInRound) this.#prepare();
@@ -207,7 +207,7 @@ class Row {
       elapsed += took;
       histogram.add(took * 1e6);
     }
-    // Reading the CPU time takes longer than a call, so the calls get their share of the total.
+    // Estimate the calls' CPU time from their share of the elapsed time: reading it per call would cost too much.
     const cpu = ((cpuMs() - cpuBefore) * elapsed) / (performance.now() - started);
     return {
       opsPerSecond: (histogram.count * this.#batch * 1000) / (cpu || elapsed),
@@ -216,7 +216,7 @@ class Row {
     };
   }
 
-  /** Prepares a measurement. For COMMITs, it writes all keys once, so that the revisions that they expect are known. */
+  /** Prepares a measurement of COMMITs: writes all keys once, and sets the revisions that the COMMITs expect. */
   #prepare(): void {
     const { transactions } = this.#list;
     if (!transactions) return;

@@ -90,10 +90,7 @@ function setBytes(shape: DataShape): number {
   return operationBytes(KEY_BYTES, shape.valueSize);
 }
 
-/**
- * The number of batches, with `bytesPerOperation` bytes per operation: as many operations as there are keys, within the
- * bounds.
- */
+/** Returns how many batches give one operation per key, capped by LIST_BATCHES and LIST_BYTES. */
 function batchesFor(shape: DataShape, batch: number, bytesPerOperation: number): number {
   const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * bytesPerOperation)));
   return Math.max(1, Math.min(maxBatches, Math.ceil(shape.keys / batch)));

@@ -20,7 +20,7 @@ export interface Address extends PlainAddress {
 
 export const defaultAddress: Address = { host: '127.0.0.1', port: 8080 };
 
-/** A text is not a valid address. The message shows what a valid one looks like. */
+/** Thrown for an invalid address. The message gives an example of a valid address. */
 export class AddressError extends Error {
   override readonly name = 'AddressError';
 }
@@ -45,7 +45,7 @@ function describeAddress(given: unknown): string {
   return `{ host: ${field(host)}, port: ${field(port)} }`;
 }
 
-/** Checks an address from a caller without types, such as a variable that is not set; throws AddressError. */
+/** Validates an address at run time, because JavaScript callers may pass `undefined`. Throws AddressError. */
 export function toAddress(given: string | Address): Address {
   if (typeof given === 'string') return parseAddress(given);
   const port = Number((given as Address | undefined)?.port);

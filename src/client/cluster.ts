@@ -40,7 +40,7 @@ export async function askCluster(
   }
 }
 
-/** The message for a change that got no reply. `reason` tells what happened, also when it was sent again. */
+/** Builds the error message for a membership change that got no reply. `reason` also covers any retries. */
 export const unknownOutcome = (reason: string): string =>
   `the outcome is unknown: a node did not reply to the change, which may have taken effect (${reason})`;
 

@@ -25,7 +25,7 @@ const kinds = new Map<string, CommandKind>(
     const kind = commandsWithOwnKind[name];
     if (kind) return [name, kind];
     if (commandClass === CommandClass.write) return [name, 'write'];
-    // Listings run alone, like STATUS, but read the data.
+    // Listings have the same command class as STATUS, but count as reads because they read the data.
     return [name, commandClass === CommandClass.read || needs === 'list' || needs === 'range' ? 'read' : 'constant'];
   }),
 );
@@ -37,7 +37,7 @@ const sequencedCommands: ReadonlySet<string> = new Set(
     .map(({ name }) => name),
 );
 
-/** No command name is longer, even with escapes. The limit keeps the check cheap for arguments of several megabytes. */
+/** Arguments are truncated to this length, so huge ones stay cheap. Any command name fits, even with escapes. */
 const maxArgLength = 64;
 
 const isBlank = (byte: number | undefined): boolean => byte === 0x20 || byte === 0x09;
@@ -109,7 +109,7 @@ export function isStale(line: Uint8Array): boolean {
   return /^[ \t]*(?:get|"get")[ \t].*\S[ \t]+(?:stale|"stale")[ \t\r]*$/is.test(text);
 }
 
-/** The time for which a healthy node may hold back its reply: that of a blocking command, or the WAIT of CHANGES. */
+/** How long a healthy node may delay its reply to a line: a blocking command's timeout, or the WAIT of CHANGES. */
 export function waitMsOf(line: Uint8Array): number {
   const wait = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstArgs(line, 7).join(' '));
   return wait ? Number(wait[1]) : blockMsOf(line);

@@ -12,7 +12,7 @@ import { LineSplitter } from './lines.js';
 import { defaultLoginTimeoutMs, loginFor } from './login.js';
 import { dial } from './tls.js';
 
-/** A longer reply closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
+/** A reply above this size closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
 const maxReplyBytes = 64 * 1024 * 1024;
 /**
  * The first request of a tick is sent at once, in case a long computation follows. Later requests below this size are

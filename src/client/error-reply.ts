@@ -20,7 +20,7 @@ export interface ErrorReply {
  */
 type Subcode = 'no-login' | 'not-kept' | 'closing';
 
-/** Only the first clause counts, so that another release may give other advice after it. */
+/** Whether `line` begins with the first clause of `message`. The advice after it may differ between releases. */
 const matchesFirstClause = (line: string, message: string): boolean => line.startsWith(message.split(/[:;]/)[0]!);
 
 function subcodeOf(line: string): Subcode | undefined {
@@ -41,13 +41,16 @@ const nodeErrorPrefixes = Object.values(messages)
   .filter((message) => /^ERR (session|order|unsupported) /.test(message))
   .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
 
-/** Older nodes forward a script error such as `ERR order not found`, which must not look like a sequence error. */
+/**
+ * Parses a script's error. Older nodes forward a text such as `ERR order not found` unchanged, which must not be
+ * mistaken for a sequence error.
+ */
 export function parseScriptError(line: string): ErrorReply {
   const isMistakable =
     /^ERR (session|order|unsupported) /.test(line) && !nodeErrorPrefixes.some((own) => line.startsWith(own));
   return parseError(isMistakable ? line.replace('ERR ', 'ERR failed ') : line);
 }
 
-/** The reply to a client's own SELECT of a valid number, with the remedy if the node has no such database. */
+/** Rewrites the reply to the client's own SELECT, to explain what to do if the node lacks that database. */
 export const explainSelect = (reply: string): string =>
   /^ERR (syntax|unsupported|\S+ DB index) /.test(reply) ? `ERR unsupported ${noDatabases}` : reply;

@@ -1,5 +1,5 @@
 /**
- * The settings with which ioredis and node-redis leave a killed or frozen leader. Both ask the nodes as sentinels.
+ * Settings that make ioredis and node-redis fail over from a killed or frozen leader, using the nodes as sentinels.
  * docs/reference/redis.md gives the reason for each setting. This file imports neither package.
  */
 import type { checkServerIdentity } from 'node:tls';
@@ -68,9 +68,10 @@ const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
 
 /**
- * ioredis 5 never settles a command that has lost its connection and is not resent. A `commandTimeout` would, but it
- * also abandons a waiting BLPOP, whose element is then lost. ioredis calls this function on its options, and
- * then rejects all commands if `maxRetriesPerRequest` is 0. Version 6, which has the option `protocol`, needs no help.
+ * A retry strategy that rejects unanswered commands. ioredis 5 never settles a command that has lost its connection and
+ * is not resent. A `commandTimeout` would, but it also abandons a waiting BLPOP, whose element is then lost. ioredis
+ * calls this function on its options, and then rejects all commands if `maxRetriesPerRequest` is 0. Version 6, which
+ * has the option `protocol`, needs no help.
  */
 function rejectUnanswered(this: unknown, attempt = 0): number {
   const options = this as { maxRetriesPerRequest: unknown } | undefined;

@@ -6,8 +6,8 @@
  * does not time out either because the application kept the event loop busy: the reply may have arrived meanwhile.
  *
  * A healthy node may take its whole `--request-timeout` for a reply, and longer while it runs a long script or holds
- * writes back for one. If the application has not chosen a timeout, the client asks the unresponsive node about both on
- * a second connection. A node that is frozen does not answer there, and one of an earlier version does not tell.
+ * writes back for one. If the application has not chosen a timeout, the client sends STATUS on a second connection to
+ * learn of both delays. A frozen node does not answer, and an older node does not report them.
  */
 import { setImmediate } from 'node:timers';
 import type { Address } from './address.js';

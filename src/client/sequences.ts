@@ -1,6 +1,6 @@
 /** What a client must know about the sequences of a retry session, to send a write again safely. */
 
-/** The number of sequences, from the lowest one without a reply on, for which the server keeps the replies. */
+/** The server keeps the replies of this many sequences, counted from the lowest unanswered one. */
 export const window = 256;
 
 /** Errors that every retry gets too: the server has stored them as the outcome, or the line itself is invalid. */
@@ -19,11 +19,12 @@ export class UnansweredSequences {
   readonly #sequences = new Set<number>();
 
   /**
-   * Notes a sequence, and returns the lowest one whose answer the server must keep. That is never a whole window below
-   * it: the server would refuse the command, and a sequence that the caller has given up would block the session.
+   * Records a sequence, and returns the lowest sequence whose reply the server must keep. The result is less than
+   * `window` below `sequence`. Otherwise the server would refuse the command, and an abandoned sequence would block the
+   * session.
    */
   add(sequence: number): number {
-    // The server refuses a wrong number, which must not affect the next commands.
+    // Do not record an invalid sequence: the server refuses it, and it must not affect later commands.
     if (!Number.isSafeInteger(sequence) || sequence < 1) return sequence;
     let lowest = sequence;
     for (const other of this.#sequences) {

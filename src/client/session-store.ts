@@ -38,7 +38,7 @@ interface SessionRequest {
   session: { readonly cookie: object };
 }
 
-/** express-session replaces the prototype of its cookies, so their constructor cannot be reached from one. */
+/** express-session's classes. For cookies only the prototype is available, because it has no `constructor`. */
 interface ExpressClasses {
   readonly Session: new (request: object, data: object) => SessionRequest['session'];
   readonly cookiePrototype: object;
@@ -49,9 +49,10 @@ const codec = jsonCodec<StoredSession>();
 const dayMs = 86_400_000;
 
 /**
- * Takes the id, the expected generation, the session and its TTL. @fastify/session keeps a session's key when it
- * regenerates the session, and changes the generation. It writes on every request, so with a transaction the concurrent
- * requests of one browser would conflict. cjson refuses lone surrogates, so their escapes are changed before decoding.
+ * Writes a session only if its generation is unchanged. Takes the id, the expected generation, the session and its TTL.
+ * @fastify/session keeps a session's key when it regenerates the session, and changes the generation. That library
+ * writes on every request, so with a transaction instead of a script the concurrent requests of one browser would
+ * conflict. cjson refuses lone surrogates, so their escapes are changed before decoding.
  */
 const compareAndSetScript = String.raw`
 local stored = redis.call('GET', KEYS[1])
@@ -81,7 +82,7 @@ class SessionStore extends EventEmitter {
     this.#isTouchEnabled = isSet('touch', touch);
   }
 
-  /** The result is null if there is no such session. Nothing checks that it is a `Data`. */
+  /** Reads a session, or null if there is none. The result is not validated against `Data`. */
   get<Data>(id: string, callback: Callback<Data | null>): void {
     checkCallback(callback);
     settle(callback, () => this.#read(id) as Promise<Data | null>);

@@ -99,9 +99,9 @@ export function decodePage(line: Buffer): Page | undefined {
 const shortEscapes = table({ '"': 0x22, '\\': 0x5c, '/': 0x2f, b: 8, f: 12, n: 10, r: 13, t: 9 }, -1);
 
 /**
- * Tables for `\u00xx` and `\udcxx`, by the characters after the backslash: `u`, two pairs of characters and their
- * meaning. The `d` and the `c` have the highest bit of xx, which is set in `\udcxx` and clear in `\u00xx`. Any other
- * character has a bit above 0xff, which differs between the tables.
+ * Lookup tables for `\u00xx` and `\udcxx`, one for each of the five characters after the backslash. `d` and `c` map to
+ * 0x80, because the top bit of xx must be set in `\udcxx` and clear in `\u00xx`. An invalid character maps to a bit
+ * above 0xff, which differs between the tables.
  */
 const letterU = table({ u: 0 }, 0x100);
 const prefixFirst = table({ 0: 0, d: 0x80 }, 0x200);
@@ -227,8 +227,8 @@ export class Reader {
 
   /**
    * Decodes a stretch of plain bytes, `\u00xx` and `\udcxx`, and stops at anything else. In binary data, these three
-   * follow each other at random, so a processor would guess every second branch wrong. This loop has none that depends
-   * on which of the three is next.
+   * follow each other at random, so a processor would guess every second branch wrong. This loop has no branch that
+   * depends on which of the three is next.
    */
   #readBytes(decoded: Buffer): void {
     const line = this.#line;

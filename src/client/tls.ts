@@ -57,8 +57,8 @@ export function dial(
   const { host, port } = target;
   if (tls === undefined) return { socket: connect({ ...options, host, port }), opens: 'connect' };
   const { noDelay, keepAlive, keepAliveInitialDelay, ...rest } = options;
-  // A socket of node:net must not be passed here: it changes its handle if a name has several addresses, and node:tls
-  // then ends the process.
+  // Let node:tls create the socket. A node:net socket changes its handle if a host name has several addresses, which
+  // makes node:tls crash the process.
   const socket = connectTls({ ...rest, ...settings(host, tls), host, port });
   const { fingerprint } = tls;
   if (fingerprint !== undefined)
@@ -82,7 +82,7 @@ function settings(host: string, tls: TlsOptions): ConnectionOptions {
 /** The options of node:tls that accept only a certificate for this name. */
 export function identityCheck(serverName: string): Pick<ConnectionOptions, 'servername' | 'checkServerIdentity'> {
   return {
-    // An address must not be sent as the name of a server (RFC 6066 §3).
+    // SNI must not contain an IP address (RFC 6066 §3).
     ...(isIP(serverName) ? {} : { servername: serverName }),
     checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate),
   };
@@ -95,7 +95,7 @@ interface CachedContext extends Pick<TlsOptions, 'ca' | 'cert' | 'key'> {
 /** Cache by options: parsing certificates takes longer than connecting. */
 const contextCache = new WeakMap<TlsOptions, CachedContext>();
 
-/** Throws if the options hold no valid certificates. */
+/** Returns the cached secure context for these options. Throws if their certificates are invalid. */
 export function contextOf(tls: TlsOptions): SecureContext {
   if (typeof tls !== 'object')
     throw new TypeError("tls is an object such as { ca }; {} trusts the system's authorities");
@@ -107,7 +107,7 @@ export function contextOf(tls: TlsOptions): SecureContext {
   return context;
 }
 
-/** One file may hold several blocks, such as a certificate, its request and its key. */
+/** Matches a certificate or unencrypted key anywhere in a PEM file, which may also hold other blocks. */
 const usableBlock = /^-----BEGIN [A-Z\d ]*(CERTIFICATE|(?<!ENCRYPTED |OPENSSH )PRIVATE KEY)-----[ \t]*\n(?!Proc-Type)/m;
 
 /** Returns the CA, certificate and key as PEM. Throws for other known formats; Node.js silently ignores such a CA. */

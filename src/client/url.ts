@@ -23,7 +23,7 @@ export function readUrl(text: string): Address | undefined {
   }
 }
 
-/** The URL of a node. Its AddressError does not repeat the text, any part of which may be a misplaced password. */
+/** Parses a node's URL. Its AddressError omits the text, which may contain a misplaced password. */
 export function parseUrl(text: string): Address {
   const url = readUrl(text);
   const form = 'redis[s]://[[user]:password@]host[:port][/database], with special characters percent-encoded';

@@ -2,12 +2,12 @@
  * A node inside a Node.js program: `import { startNode } from 'distributed'`.
  *
  * Concept: the node is the one that the command line starts, with the same options, data directory, port and cluster.
- * It runs on a thread of its own, so that a program that is busy deposes no leader. The program talks to it in two
+ * It runs on a thread of its own, so that a busy program cannot cause a leader election. The program talks to it in two
  * ways: with a client, whose connection is a MessagePort instead of a socket, and with readers (src/reader/), which
  * look up committed data in the node's memory from any thread.
  *
- * Invariant: a thread that reads has a handle to itself. When the thread closes its reader or ends, the handle's memory
- * is used for the next one.
+ * Invariant: each reading thread has its own handle. When the thread closes its reader or ends, the handle's memory
+ * is reused for the next reader.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -43,7 +43,7 @@ export type { EmbeddedOptions } from './options.js';
 /** Listeners called with the thread id when a worker started by this thread exits. */
 const threadExitListeners = new Set<(thread: number) => void>();
 process.on('worker', (worker: Worker) => {
-  // The id is gone when the thread has ended.
+  // Save the id now, because it is unavailable after the thread has exited.
   const thread = worker.threadId;
   worker.once('exit', () => {
     for (const listener of threadExitListeners) listener(thread);
@@ -54,7 +54,7 @@ process.on('worker', (worker: Worker) => {
 export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode> {
   checkEachOption(options);
   const { log: given = printLog, ...others } = options;
-  // A function such as console.log would print a third argument.
+  // Pass the event only to a function that declares a third parameter; console.log would print it.
   const log: NodeLog = given.length > 2 ? given : (level, text) => (given as typeof printLog)(level, text);
   const node = new EmbeddedNode(checkedOptions(others, log), log);
   await node.ready;
@@ -106,7 +106,7 @@ export class EmbeddedNode {
 
   constructor(workerData: ThreadOptions, log: NodeLog = printLog) {
     this.#dataDir = workerData.dataDir;
-    // A worker inherits the flags of its process, and with --input-type it refuses to begin with a file.
+    // Start through `eval`: a worker inherits --input-type from its process, and then refuses a file entry point.
     this.#thread = new Worker(`import(${JSON.stringify(packageFile('dist/embed/thread.js'))})`, {
       eval: true,
       workerData,
@@ -184,9 +184,9 @@ export class EmbeddedNode {
   }
 
   /**
-   * What a thread needs to read the node's data: `new Reader(handle)`. Send it to a worker with `workerData` or
-   * `postMessage`. Each reader needs a handle of its own. In the node's first 5 s this waits until it has data. On a
-   * restored node it waits until that serves clients.
+   * Returns the handle that a thread needs to read the node's data: `new Reader(handle)`. Send it to a worker with
+   * `workerData` or `postMessage`. Each reader needs its own handle. In the node's first 5 s, this call waits until the
+   * node has data. After a restore, it waits until the node serves clients.
    */
   async reader(): Promise<ReaderHandle> {
     this.#checkRunning();
@@ -211,7 +211,7 @@ export class EmbeddedNode {
     try {
       return (await (await revisionClient).range('', '', { limit: 1 })).revision;
     } catch (error) {
-      // A connection that was lost must not fail the next call too.
+      // Drop the client if its connection was lost, so that the next call opens a new one.
       if (!(error instanceof ServerError) && this.#revisionClient === revisionClient) this.#revisionClient = undefined;
       throw error;
     }
@@ -226,7 +226,7 @@ export class EmbeddedNode {
     return metrics;
   }
 
-  /** The node answers a linearizable read only when it has applied all that was committed before. */
+  /** Waits until the node has applied all earlier commits, by retrying a linearizable read until it succeeds. */
   async #catchUp(): Promise<void> {
     for (; ; await sleep(20)) {
       this.#checkRunning();

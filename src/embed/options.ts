@@ -56,7 +56,7 @@ function isPeer(peer: unknown): boolean {
   return isIntegerBetween(id, 1, 65_535) && isAddress(address);
 }
 
-/** No two members have the same id or address. */
+/** Whether `list` is a list of valid peers with unique ids and addresses. */
 function arePeers(list: unknown): boolean {
   if (!Array.isArray(list) || !list.every(isPeer)) return false;
   return ['id', 'address'].every((field) => new Set(list.map((peer) => peer[field])).size === list.length);
@@ -154,7 +154,7 @@ export function checkEachOption(options: EmbeddedOptions): void {
     if (!row) throw new TypeError(`startNode has no option '${name}'; it has ${[...apiRows.keys()].join(', ')}`);
     const [form, isValid] = checkOf(row);
     if (value === undefined ? !row.required : isValid(value)) continue;
-    // `tls` may hold a private key, and errors end up in logs.
+    // Omit the value of `tls`: it may hold a private key, and errors end up in logs.
     const found = name === 'tls' ? '' : `, not ${describeValue(value)}`;
     throw new TypeError(`the option '${name}' of startNode is ${form}${found}`);
   }

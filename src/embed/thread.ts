@@ -16,7 +16,7 @@ import { ReaderSlots } from './reader-slots.js';
 const { tls, insecure, ...options } = workerData as ThreadOptions;
 const post = (message: FromNode): void => parentPort!.postMessage(message);
 
-/** For this long after its start, a node without data holds back the handles of readers. */
+/** For up to this long after startup, `node.reader()` waits until the node has applied its first entry. */
 const startupMs = 5_000;
 let startupEnd = 0;
 
@@ -95,7 +95,7 @@ parentPort!.on('message', (message: ToNode) => {
   }
 });
 
-// After `stop` this never settles. From version 22 on, Node.js would warn of that at a top-level await.
+// Not awaited: after `stop` this never settles, and Node.js 22 warns of an unsettled top-level await.
 void serve()
   .catch((error: Error) => error)
   .then((why) => end(why instanceof NodeError ? why.message : `internal error: ${why.message}`));

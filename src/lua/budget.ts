@@ -45,7 +45,7 @@ export class Budget {
     this.#check();
   }
 
-  /** Runs a script. A budget may give it more steps than other work. */
+  /** Runs `work`, which executes a script. A subclass may raise the step limit meanwhile. */
   scripting<T>(work: () => T): T {
     return work();
   }
@@ -55,12 +55,12 @@ export class Budget {
     this.#nextCheck = Math.min(this.#nextCheck, maxSteps);
   }
 
-  /** Compiles a script for the cache. A budget with a clock may leave that time out. */
+  /** Runs `work`, which compiles a script for the cache. A subclass may exclude that time from its time limit. */
   compiling<T>(work: () => T): T {
     return work();
   }
 
-  /** Call after work whose time depends on the data more than its steps do. */
+  /** Throws Overrun if the time limit has passed. Call it after work that may take longer than its steps suggest. */
   checkClock(): void {
     if (this.isLate()) throw new Overrun();
   }

@@ -1,15 +1,16 @@
 /**
  * Compiles each script once.
  *
- * Invariant: the steps of a run do not depend on what the cache holds, or the simulation would not repeat. So compiling
- * is free up to `freeSteps`, hit or miss. A script that needs more is compiled for each run, and pays for all of it.
+ * Invariant: the steps of a run do not depend on what the cache holds, or the simulation would not be deterministic. So
+ * compiling is free up to `freeSteps`, hit or miss. A script that needs more is compiled for each run, and pays for all
+ * of it.
  */
 import { Budget, Overrun } from './budget.js';
 import { compile } from './compiler.js';
 import type { Machine } from './machine.js';
 import type { LuaFunction } from './values.js';
 
-/** Some 15,000 tokens, three times the longest script of BullMQ. */
+/** Compile steps that are not charged: about 15,000 tokens, three times BullMQ's longest script. */
 const defaultFreeSteps = 1_000_000;
 const maxBytes = 32 * 1024 ** 2;
 /** Estimated memory of a compiled script: per compile step, and per cache entry. */
@@ -40,13 +41,13 @@ export class ScriptCache {
   /** Resets the machine for a run of this script, and returns its function. Throws a LuaError for a syntax error. */
   load(source: string, budget: Budget): LuaFunction {
     const entry = this.#entries.get(source) ?? budget.compiling(() => this.#add(source, budget));
-    // This string becomes the key, so that the next lookup compares addresses and not all characters of two copies.
+    // Reinsert with this string as the key, so that the next lookup can compare pointers instead of characters.
     this.#entries.delete(source);
     this.#entries.set(source, entry);
     const { main } = entry;
     this.#machine.reset(budget);
     if (!main) return compile(source, this.#machine, this.#chunk);
-    // The script was compiled as the first chunk of its machine too.
+    // Register the script as the first chunk, which is the position that it had when it was compiled.
     this.#machine.addChunk(this.#chunk);
     return main;
   }

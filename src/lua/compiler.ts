@@ -1,6 +1,6 @@
 /**
  * Compiles Lua 5.1 to JavaScript closures, in one pass over the tokens. Each expression becomes a function from the
- * frame of the running call to its value, and each statement one that returns its control flow.
+ * frame of the running call to its value, and each statement a function that returns its control flow.
  *
  * A local variable is a box in a slot of its frame. A block that runs again makes new boxes, so a function keeps the
  * variables that it has seen (its upvalues), as Lua requires.
@@ -121,7 +121,7 @@ class Compiler {
 
   // statements
 
-  /** The statements up to the end of a block, with variables of their own. */
+  /** Parses the statements of a block, which has its own scope for local variables. */
   #block(): Statement {
     const outerLocalCount = this.#scope.locals.length;
     const statements = this.#statements();
@@ -212,7 +212,7 @@ class Compiler {
     };
   }
 
-  /** The condition sees the variables of the block. */
+  /** Parses `repeat … until`. The condition can see the block's local variables. */
   #repeat(): Statement {
     const opener = this.#last;
     const outerLocalCount = this.#scope.locals.length;
@@ -398,7 +398,7 @@ class Compiler {
       case '~=': {
         const wanted = operator === '==';
         const fixed = right.constant?.value;
-        // A short constant has no metamethod, and comparing it costs no step.
+        // Fast path: comparing with a short constant needs no metamethod and costs no step.
         if (right.constant && String(fixed).length <= 64) return { one: (frame) => (a(frame) === fixed) === wanted };
         return combining(left, right, (x, y) => machine.isEqual(x, y, line) === wanted);
       }
@@ -510,7 +510,7 @@ class Compiler {
   #suffixed(): Expression {
     let left: Expression;
     if (this.#accept('(')) {
-      // Brackets leave one value, to which nothing can be assigned.
+      // A parenthesized expression yields exactly one value, and cannot be assigned to.
       const opener = this.#last;
       const { one, name = '', isLocal = false } = this.#expression();
       left = { one, name, isLocal };

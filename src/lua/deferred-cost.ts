@@ -5,7 +5,7 @@ interface Payer {
   settle(steps: number): void;
 }
 
-/** One call of a library may have thousands of long arguments. Above these limits, it is charged at once. */
+/** Deferred cost above these limits is charged at once, as one library call may read thousands of long arguments. */
 const maxDeferredCost = 50_000;
 const maxBytesRead = 4 * 1024 ** 2;
 
@@ -13,7 +13,7 @@ let deferredCost = 0;
 let bytesRead = 0;
 let payer: Payer | undefined;
 
-/** Runs a script. Meanwhile `addCost` and `read` may end it. */
+/** Runs `script` and charges its deferred cost to `budget`. Meanwhile `addCost` and `read` may abort the script. */
 export function paidBy<T>(budget: Payer, script: () => T): T {
   payer = budget;
   try {

@@ -3,7 +3,7 @@ import { integerAt, numberAt, textAt } from './arguments.js';
 import type { Machine } from './machine.js';
 import { BadArgument, digitsOf, LuaError, showNumber, toInteger, type Value } from './values.js';
 
-/** `%f`. JavaScript rounds halves up, not to the even digit, and shows large numbers with an exponent. */
+/** Formats `%f` as C does. `toFixed` alone rounds halves up instead of to even, and uses exponents from 1e21. */
 export function fixed(n: number, places: number): string {
   if (n >= 1e21) return BigInt(n) + (0).toFixed(places).slice(1);
   const isHalf = (n * 2 ** (places + 1)) % 2 === 1;
@@ -76,7 +76,7 @@ function quoted(text: string, machine: Machine): string {
     .replace(/\0/g, '\\000')}"`;
 }
 
-/** A zero byte ends a C string. Lua bypasses C for a long string without a precision. */
+/** Truncates `%s` at the precision and at a zero byte. Lua skips this for a long string without a precision. */
 function truncateAsC(text: string, precision: number | undefined): string {
   return precision === undefined && text.length >= 100 ? text : text.slice(0, precision).split('\0', 1)[0]!;
 }

@@ -24,7 +24,7 @@ import {
   type Value,
 } from './values.js';
 
-/** In Redis, `pcall` gives the text of a command's error, not its table. */
+/** Returns the value that `pcall` reports. As in Redis, a command error is reported as text, not as a table. */
 function caughtValue({ value }: LuaError): Value {
   const text = value instanceof LuaTable ? value.get('err') : undefined;
   return isText(text) ? text : value;
@@ -147,7 +147,7 @@ const plainFunctions: Functions = {
     table.meta = meta;
     return [table];
   },
-  // JavaScript collects the garbage.
+  // These are stubs, because JavaScript manages the memory.
   collectgarbage: ([option]) => [option === 'step' ? true : 0],
   gcinfo: () => [0],
 };

@@ -1,6 +1,6 @@
 /**
  * The limits of a running script, and the operations of Lua that depend on the types of their values. A script cannot
- * stop the node: each of its steps counts, calls nest only so deep, and no string grows beyond a limit.
+ * stop the node: each of its steps counts, call depth is limited, and no string grows beyond a limit.
  *
  * One machine serves many runs, one after the other. Invariant: no run sees anything of an earlier one. Globals and
  * libraries are read-only, and what a library keeps between its calls is in `perRun`.
@@ -88,7 +88,7 @@ export class Machine {
   #line = 0;
   /** The call stack, as call site locations. */
   #calls: number[] = [];
-  /** The pending tail call of the function that has just returned. So a chain of such calls needs no stack. */
+  /** The pending tail call. It runs after its caller has returned, so a chain of tail calls uses no stack. */
   #tail: PendingCall | undefined;
 
   constructor(budget: Budget) {
@@ -168,7 +168,7 @@ export class Machine {
       throw new LuaError(`not enough memory: a string may have ${limit} bytes; process the data in smaller parts`);
   }
 
-  /** Joins two strings. The check comes first, because their sum may exceed even the limit of JavaScript. */
+  /** Concatenates two strings. Checks the length first, because it may exceed even JavaScript's limit. */
   joined(a: string, b: string): string {
     this.checkStringLength(a.length + b.length);
     return a + b;
@@ -267,7 +267,7 @@ export class Machine {
     return handler === undefined ? undefined : [this.call(handler, [a, b], line)[0]];
   }
 
-  /** For unary minus (`negative`), pass the operand as both `a` and `b`. */
+  /** Applies an arithmetic operator. For unary minus (`negative`), pass the operand as both `a` and `b`. */
   arithmetic(operator: string, a: Value, b: Value, line: number, names: readonly [Name, Name]): Value {
     this.step(typeof a === 'number' && typeof b === 'number' ? 1 : 8);
     const x = toNumber(a);

@@ -4,7 +4,7 @@ import { type Machine, maxResults } from './machine.js';
 import { floatBytes, floatIn, integerBytes, integerIn } from './struct.js';
 import { BadArgument, LuaError, LuaTable, type Value } from './values.js';
 
-/** A table that is nested deeper becomes nil. This bounds cyclic tables. */
+/** Tables nested deeper than this are encoded as nil, so that encoding a cyclic table terminates. */
 const maxDepth = 16;
 const byte = String.fromCharCode;
 

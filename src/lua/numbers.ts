@@ -19,7 +19,7 @@ class Rand48 {
   }
 }
 
-/** A script that sets no seed gets the numbers of `unseeded`. */
+/** `math.random` and `math.randomseed`. Until a script sets a seed, the numbers come from `unseeded`. */
 function randomFunctions(machine: Machine, unseeded: { float(): number }): Functions {
   const state = machine.perRun(() => ({ source: unseeded }));
   return {

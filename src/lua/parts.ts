@@ -91,7 +91,7 @@ export function calling(call: (frame: Frame, use?: Use) => Value[]): Expression 
   return { one: (frame) => call(frame)[0], many: call, call };
 }
 
-/** `local a, b = …`. Most have one name and one value, and need no list. */
+/** Compiles `local a, b = …`, with a fast path for one name and one value. */
 export function declaration(slots: readonly number[], list: readonly Expression[], machine: Machine): Statement {
   if (slots.length === 1 && list.length === 1) {
     const [slot, { one }] = [slots[0]!, list[0]!];
@@ -110,7 +110,7 @@ export function declaration(slots: readonly number[], list: readonly Expression[
   };
 }
 
-/** The target is evaluated before the value. */
+/** Compiles a single assignment. The target is evaluated before the value. */
 export function assignment({ assignAlone, assign }: Expression, { one }: Expression): Statement {
   return assignAlone ? (frame) => void assignAlone(frame, one) : (frame) => void assign!(frame, one(frame));
 }
@@ -140,7 +140,7 @@ export interface Field {
   readonly value: Expression;
 }
 
-/** Lua rounds the sizes in a constructor up to four binary digits. */
+/** Rounds a table constructor's size up to four significant bits, as Lua does. */
 function roundedUp(size: number): number {
   return size < 16 ? size : 2 * roundedUp(Math.ceil(size / 2));
 }
@@ -172,7 +172,7 @@ export function constant(given: Value): Expression {
   return { one: () => value, constant: { value } };
 }
 
-/** The values of a list of expressions: one of each, and all of the last. */
+/** Compiles an expression list. Each expression yields one value, except the last, which yields all of its values. */
 export function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[] {
   const last = list.at(-1)?.many;
   if (last && list.length === 1) return last;

@@ -23,7 +23,7 @@ function charAt(args: readonly Value[], at: number): string {
   return String.fromCharCode(code);
 }
 
-/** The offset of a position, which counts from 1, or back from the end. */
+/** Converts a Lua position (1-based, or negative to count from the end) to a 0-based offset. */
 function offsetOf(position: number, length: number): number {
   return position < 0 ? Math.max(length + position, 0) : position - 1;
 }
@@ -35,7 +35,7 @@ function inOtherCase(text: string, first: number): string {
   return bytes.toString('latin1');
 }
 
-/** For longer patterns, `indexOf` can take quadratic time and cannot be interrupted. */
+/** Maximum pattern length passed to `indexOf`, which can take quadratic time and cannot be interrupted. */
 const maxSearched = 200;
 
 function findPlain(text: string, pattern: string, from: number, machine: Machine): number {

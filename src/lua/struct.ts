@@ -95,7 +95,7 @@ function packField(field: Field, args: readonly Value[], at: number): string {
 }
 
 function pack(args: readonly Value[], machine: Machine): string {
-  // Redis calls the first missing argument nil.
+  // Append a nil, because Redis' error message describes the first missing argument as nil.
   const given = [...args, undefined];
   let [bytes, at] = ['', 2];
   for (const field of fieldsOf(textAt(args, 1), machine)) {

@@ -2,11 +2,11 @@
  * A table of Lua 5.1: elements from 1 on in an array, the other entries in slots, whose number is a power of two.
  *
  * Scripts can observe the layout through the order of `pairs` and `cjson.encode`, and the length of a table with holes.
- * So entries are placed exactly as in Redis. They are found through a Map, which no choice of keys makes slow.
+ * So entries are placed exactly as in Redis. Lookups use a Map, so colliding keys cannot slow them down.
  */
 import { addCost, read } from './deferred-cost.js';
 
-/** The callee may modify the argument array, and the caller the result array. */
+/** A Lua function. The callee may modify the argument array, and the caller may modify the result array. */
 export type LuaFunction = (args: Value[]) => Value[];
 /** null is `cjson.null`, the only userdata. */
 export type Value = undefined | null | boolean | number | string | LuaTable | LuaFunction;
@@ -126,7 +126,7 @@ export class LuaTable {
   }
 
   #add(slot: Slot): void {
-    // A large Map does not fit the processor's cache.
+    // Charge more for a large Map, which does not fit in the CPU cache.
     addCost(this.#slots.length > 1_024 ? 20 : 6);
     const { length } = this.#array;
     if (slot.key === length + 1 && this.#slots.length === 0 && !this.#array.includes(undefined)) {

@@ -16,7 +16,7 @@ function valuesOf({ name, type, label }: MetricRow, figure: Figure) {
   ];
 }
 
-/** prom-client accepts values counted on another thread only through its aggregator, here with a single source. */
+/** Renders the metrics. Uses prom-client's aggregator, its only way to accept values counted on another thread. */
 export function exposition(metrics: Metrics): Promise<string> {
   const families = metricTable.flatMap((row) => {
     const figure = metrics[row.name];

@@ -8,7 +8,7 @@ import { contentType, exposition } from './exposition.js';
 import type { Answer, FromListener, ListenerData, ToListener } from './messages.js';
 import { NodeLink } from './node-link.js';
 
-/** Each connection takes one of the file descriptors that the node keeps for its log. */
+/** The connection limit is low, because each connection uses a file descriptor reserved for the node's log. */
 const maxConnections = 16;
 /** Limit on pending requests per connection. Node.js keeps reading while they wait, and each takes memory. */
 const maxUnanswered = 16;
@@ -62,7 +62,7 @@ server.on('connection', (socket) => {
 });
 
 server.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-  // A failed accept costs one connection.
+  // Ignore errors once listening: a failed accept loses only that connection.
   if (server.listening) return;
   const refusal =
     code === 'EADDRINUSE'

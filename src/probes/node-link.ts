@@ -1,4 +1,4 @@
-/** What the HTTP listener knows of the node's thread, which may be blocked: by a long start, or by a bug. */
+/** The HTTP listener's link to the node's thread, which a slow startup or a bug may block. */
 import type { Clock, Timers } from '../env/env.js';
 import type { Answer, Question, ToListener } from './messages.js';
 

@@ -6,7 +6,7 @@
  * node's thread, which answers between two loop iterations. The listener outlives the node: a node that starts again,
  * or has stopped in a process that keeps running, is alive and unready.
  *
- * Invariant: only that thread loads `node:http` and prom-client, so a node without the flag pays for neither.
+ * Invariant: only the listener's thread loads `node:http` and prom-client, so a node without the flag pays for neither.
  */
 import { Worker } from 'node:worker_threads';
 import { NodeError, type NodeOptions } from '../config/options.js';
@@ -25,7 +25,7 @@ export class ProbeServer {
     this.#thread = new Worker(packageFile('dist/probes/http-thread.js'), { workerData, execArgv: [] });
   }
 
-  /** Resolves when the port is open; with undefined if the options name none. Rejects with a NodeError. */
+  /** Starts the listener, or resolves with undefined if no HTTP port is configured. Rejects with a NodeError. */
   static async open(
     options: Pick<NodeOptions, 'host' | 'port' | 'httpHost' | 'httpPort'>,
   ): Promise<ProbeServer | undefined> {
@@ -42,7 +42,7 @@ export class ProbeServer {
 
   #listen(): Promise<string | undefined> {
     return new Promise((resolve, reject) => {
-      // Only for the start: a later error of the thread is a bug, and ends the process like any other.
+      // Handle errors only during startup. A later error in the thread is a bug, and must end the process.
       this.#thread.once('error', reject);
       this.#thread.on('message', (message: FromListener) => {
         if (message.type === 'question') this.#post({ type: 'answer', answer: this.#answer(message.question) });
@@ -54,7 +54,7 @@ export class ProbeServer {
     });
   }
 
-  /** Runs the start of a node, which may block this thread for any time, and reports on that node from then on. */
+  /** Runs `start`, which may block this thread for a long time, and then answers probes for the started node. */
   async watch<T extends ProbedNode>(start: () => Promise<T>): Promise<T> {
     this.#node = undefined;
     this.#post({ type: 'starting', isStarting: true });

@@ -3,12 +3,13 @@
  *
  * Concept: the node's thread changes the memory while readers look at it. Each read is confirmed afterwards, and begins
  * again if the writer has reused memory meanwhile (assembly/table/readers.ts). So a reader costs the node nothing, and
- * a thread that stands still, even in the middle of a read, holds up nothing.
+ * a thread that stalls, even in the middle of a read, holds up nothing.
  *
  * Caveat: a call that meets a string of more than 1 MiB throws a RangeError, which names the key.
  *
- * Invariant: all values of one call are those of one published revision, which `revision` then tells. It never goes
- * back. What a reader sees is committed, but the node may lag behind its cluster: `atLeast` waits for a revision.
+ * Invariant: all values of one call are those of one published revision, which `revision` then returns. That revision
+ * never decreases. What a reader sees is committed, but the node may lag behind its cluster: `atLeast` waits for a
+ * revision.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -78,7 +79,7 @@ const LARGE_VALUE = 0xffff_fffe;
 /** Short values share memory, as those of Buffer.allocUnsafe do. */
 const SHORT_BYTES = 256;
 const POOL_BYTES = 16_384;
-/** More entries than a page has space for. */
+/** Upper bound on the entries in a page; a page runs out of space before it reaches this number. */
 const maxEntries = 2 ** 20;
 /** What `read` returns (assembly/reader/read.ts). */
 const Outcome = { read: 0, again: 1, tooLarge: 2 } as const;
@@ -108,7 +109,7 @@ export class Reader {
   readonly #keysOffset: number;
   readonly #valuesOffset: number;
   readonly #foundType: number;
-  /** The same memory, to copy short values from: a loop takes half the time of Buffer.copy. */
+  /** An Int32 view of the same memory. Copying short values from it in a loop is twice as fast as Buffer.copy. */
   readonly #ints: Int32Array;
   #pool = new ArrayBuffer(0);
   #poolInts = new Int32Array(0);
@@ -120,9 +121,9 @@ export class Reader {
   #isOpen = true;
   readonly #database: number;
   readonly #prefix: Buffer;
-  /** Whether the cluster is known to have databases, which it never loses. Until then, database 0 maps no key. */
+  /** Whether databases are known to be enabled, which is permanent. Until then, keys in database 0 get no prefix. */
   #hasDatabases = false;
-  /** The present read is right only if the cluster has no databases. */
+  /** Whether the current read is valid only if databases are not enabled. */
   #assumesNoDatabases = false;
 
   constructor(handle: ReaderHandle, { timeoutMs, database = 0 }: ReaderOptions = {}) {
@@ -197,9 +198,9 @@ export class Reader {
   }
 
   /**
-   * A page of the keys from `from` on up to `to`, which is not part of the range, with their values; '' as `to` means
-   * up to the last key. It has at most `limit` entries, 1,000 by default, and may have fewer. For the next page, pass
-   * `next` as `from`. Keys that hold collections are left out.
+   * Returns a page of the keys in [from, to), with their values. An empty `to` means no upper bound. The page has at
+   * most `limit` entries, 1,000 by default, and may have fewer. For the next page, pass `next` as `from`. Keys that
+   * hold collections are left out.
    */
   range(from: Bytes, to: Bytes, options: { readonly limit?: number } = {}): ReaderPage {
     if (typeof options !== 'object')
@@ -270,7 +271,7 @@ export class Reader {
     if (Atomics.load(this.#slotOwner, 0) === ReaderSlot.ended) throw new NotReadyError('the node has stopped');
   }
 
-  /** After `close`, another reader may use the reader slot. */
+  /** Throws if this reader is closed, because another reader may now be using its slot. */
   #checkOpen(): void {
     if (!this.#isOpen) throw new Error('this reader is closed');
   }
@@ -329,7 +330,7 @@ export class Reader {
     const end = pad4(start + length);
     if (end >> 2 >= this.#poolInts.length) {
       this.#pool = new ArrayBuffer(POOL_BYTES);
-      // As with Node's own pool, moving one value to another thread must not take the others along.
+      // Like Node's Buffer pool, forbid transfers: transferring one value would detach all values in the pool.
       markAsUntransferable(this.#pool);
       this.#poolInts = new Int32Array(this.#pool);
       this.#poolUsed = 0;
@@ -351,11 +352,11 @@ export class Reader {
   }
 
   #retryRead(count: number, read: (slot: number, count: number) => number): number {
-    // Decided once: at the end of its first snapshot the node looks for a moment as if it awaited a leader.
+    // Choose the timeout only once, because `#awaitsLeader` is briefly true after the first snapshot has loaded.
     const timeoutMs = this.#timeoutMs ?? (this.#awaitsLeader ? 0 : defaultTimeoutMs);
     const until = performance.now() + timeoutMs;
     for (;;) {
-      // Asked before the read, because the first publication may come between the two.
+      // Check this before the read, because the node may publish its first revision right after the read fails.
       const awaitsLeader = this.#awaitsLeader;
       const outcome = read(this.#slot, count);
       if (outcome !== Outcome.again) return outcome;

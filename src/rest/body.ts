@@ -11,7 +11,7 @@ const largeBytes = 1024 ** 2;
 /** A body is in memory twice: as text, and as RESP for the commands in flight. */
 const copies = 2;
 
-/** Resolves with Latin-1 text. Never settles if the connection closes first. */
+/** Reads a request's body as Latin-1 text. Never settles if the connection closes first. */
 export function readBody(client: HttpConnection, request: IncomingMessage, maxBytes: number): string | Promise<string> {
   const contentLength = Number(request.headers['content-length'] ?? 0);
   if (contentLength > maxBytes) throw tooLarge('body', maxBytes);
@@ -23,7 +23,7 @@ export function readBody(client: HttpConnection, request: IncomingMessage, maxBy
     const add = (chunk: Buffer): void => {
       body += chunk.toString('latin1');
       client.allowTimeFor(chunk.length);
-      // Each piece of a string takes memory of its own, however short it is.
+      // Count at least 64 bytes per chunk, because each piece of a concatenated string has a fixed overhead.
       cost += Math.max(copies * chunk.length, 64);
       if (body.length <= maxBytes && cost <= 2 * copies * maxBytes) return void reserve(client, lease, request, cost);
       request.off('data', add);

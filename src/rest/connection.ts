@@ -47,7 +47,7 @@ export class HttpConnection extends Duplex {
     this.#attach(socket, tls);
   }
 
-  /** With `tls`, the first bytes may begin a handshake. */
+  /** Starts reading from `socket`. If `tls` is given, checks whether the first bytes begin a TLS handshake. */
   #attach(socket: Socket, tls?: Tls): void {
     this.socket = socket;
     this.#isInHandshake = false;
@@ -109,7 +109,7 @@ export class HttpConnection extends Duplex {
     this.refuse(new HttpError(408, 'ERR the request arrived too slowly; nothing was done'));
   }
 
-  /** Closes the connection, with this answer if a request is arriving. */
+  /** Closes the connection. If a request is being received, sends this error response first. */
   refuse({ status, json }: HttpError): void {
     this.releaseBody();
     if (this.phase !== 'receiving' || this.#isInHandshake || !this.writable) return void this.destroy();
@@ -130,7 +130,10 @@ export class HttpConnection extends Duplex {
     else this.#onDrain = done;
   }
 
-  /** Reads on and drops the input: a reset could overtake the response, and the client would repeat its request. */
+  /**
+   * Ends the output, but keeps reading and discarding input. Otherwise a TCP reset could overtake the response, and the
+   * client would repeat its request.
+   */
   override _final(done: () => void): void {
     this.enter('closing');
     this.socket.resume();

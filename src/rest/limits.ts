@@ -27,7 +27,7 @@ export class HttpError extends Error {
 
 export const badRequest = (why: string): HttpError => new HttpError(400, `ERR ${why}`);
 
-/** Uses status 400, because after a 5xx proxies and `curl --retry` would send the request again. */
+/** The error for an unknown outcome. It has status 400, because proxies and `curl --retry` would resend after a 5xx. */
 export const unknownOutcome = (why: string): HttpError =>
   new HttpError(400, `UNKNOWN the request may have taken effect, but ${why}`);
 

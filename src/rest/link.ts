@@ -2,7 +2,7 @@
  * A connection of RESP2 to the node in this process, which sees it as a socket. Replies stay queued here until the HTTP
  * client has room for them, so the node's backpressure applies as to any other client.
  *
- * Invariant: the node's handlers are never called from inside one of its own calls.
+ * Invariant: the node's handlers are never called from inside a call that the node makes.
  */
 import type { Socket, SocketHandlers, Timers } from '../env/env.js';
 import { unknownOutcome } from './limits.js';

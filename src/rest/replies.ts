@@ -27,7 +27,7 @@ export const jsonFormat: Format = {
 
 export const base64Format: Format = { ...jsonFormat, isBase64: true };
 
-/** Upstash's client takes each `data:` line for an event, so a line break is escaped instead of continued. */
+/** The format of server-sent events. Line breaks are escaped, as Upstash's client treats each line as an event. */
 export const eventFormat: Format = {
   isBase64: false,
   quote: '',
@@ -48,13 +48,13 @@ export class ReplyEncoder {
   /** Trailing bytes held for the next piece: an incomplete UTF-8 character or base64 group. */
   #carryOver = '';
 
-  /** The values at `depth` are the outcomes of commands. */
+  /** `depth` is the array nesting level of command results: 1 in the reply to EXEC, otherwise 0. */
   constructor(format: Format, depth: 0 | 1) {
     this.#format = format;
     this.#depth = depth;
   }
 
-  /** Only bulk strings may be divided between pieces. */
+  /** Converts the next piece of RESP. A piece may end inside a bulk string, but not inside any other element. */
   encode(piece: string): string {
     let text = '';
     for (let at = 0, end = 0; at < piece.length; at = end) {
@@ -96,7 +96,7 @@ export class ReplyEncoder {
     return isBase64 ? Buffer.from(bytes, 'latin1').toString('base64') : this.#format.escape(asUtf8(bytes));
   }
 
-  /** Closes the outcomes and arrays that end with a value. */
+  /** Called after each value. Returns the text that closes every command result and array that the value completes. */
   #afterValue(): string {
     const open = this.#openArrays;
     for (let text = ''; ; text += this.#format.brackets[1]) {

@@ -35,7 +35,7 @@ export class ReplyQueue {
     this.#chunkBytes += text.length;
   }
 
-  /** The next bytes of one reply, in which only bulk strings are divided. Empty if there are none yet. */
+  /** Removes and returns the next piece of one reply, or '' if none is ready. Only bulk strings span pieces. */
   take(): string {
     let piece = '';
     while (piece === '' && this.bytes > 0) {

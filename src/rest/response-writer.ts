@@ -41,7 +41,7 @@ export class ResponseWriter {
     return this.#text.length > pieceBytes;
   }
 
-  /** Adds the first piece of a reply, and its rest from the link. */
+  /** Adds one whole reply: the piece `first`, then the remaining pieces as they arrive from the session's `Link`. */
   async addReply(first: string): Promise<void> {
     const { link } = this.#client.session!;
     for (let piece = first; ; piece = await link.next()) {
@@ -50,7 +50,7 @@ export class ResponseWriter {
     }
   }
 
-  /** May never settle if the connection closes. */
+  /** Writes the buffered text to the client. May never settle if the connection closes. */
   async flush(): Promise<void> {
     if (this.#text === '') return;
     if (!this.#response.headersSent) {

@@ -31,7 +31,7 @@ import { answer } from './responses.js';
 import { Session } from './session.js';
 
 const methods = ['GET', 'POST', 'PUT', 'HEAD'];
-/** Connections beyond the node's bound that may wait for their refusal. Others are closed at once. */
+/** How many connections above the node's limit may wait for an error response. Further ones are closed at once. */
 const maxExcess = 16;
 
 export class RestServer {
@@ -44,7 +44,7 @@ export class RestServer {
   /** Runs while there are clients. */
   #ticker: Timer | undefined;
 
-  /** Opens the port until the node ends. If it cannot, it stops the node, and rejects with a NodeError. */
+  /** Listens until the node ends. If the port cannot be opened, stops the node and rejects with a NodeError. */
   static async open(runtime: NodeRuntime, isInsecure: boolean): Promise<RestServer> {
     const { host, restPort, store } = runtime.options;
     const server = new RestServer(runtime, isInsecure);
@@ -120,7 +120,7 @@ export class RestServer {
     } catch (error) {
       const { status, json } = error instanceof HttpError ? error : unknownOutcome(`its reply failed: ${error}`);
       if (response.headersSent) return void client.destroy();
-      // The other refusals may leave a body unread, or a session that has not logged in.
+      // Close the connection after any error but a 400: the body may be unread, or the session not logged in.
       if (status !== 400) response.setHeader('Connection', 'close');
       if (status === 401) response.setHeader('WWW-Authenticate', 'Bearer');
       if (status === 405) response.setHeader('Allow', methods.join(', '));
@@ -136,7 +136,7 @@ export class RestServer {
     await client.session.logIn(this.#takesAnyHost);
   }
 
-  /** The node has closed all links by now. Their last responses get a moment to leave. */
+  /** Stops listening, and gives the clients' last responses a moment to be sent. The node has closed all links. */
   #close(listener: Listener): void {
     listener.close();
     this.#runtime.env.timers.defer(() => {

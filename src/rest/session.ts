@@ -17,7 +17,7 @@ import { isError } from './replies.js';
 const wrongToken = (): HttpError =>
   new HttpError(401, "WRONGPASS invalid or revoked token; 'distributed user token NAME' makes one");
 
-/** The node's rules for TLS and client certificates. */
+/** Returns an error if the socket violates the node's rules for TLS and client certificates. */
 function tlsRefusal({ env, replica, journal }: Node, socket: Socket): HttpError | undefined {
   const fault = faultOfClient(socket, env.network.tls, replica.users.isOpen);
   if (fault === undefined) return undefined;
@@ -45,14 +45,14 @@ export class Session {
   async logIn(takesAnyHost: boolean): Promise<void> {
     const refusal = tlsRefusal(this.#node, this.#socket);
     if (refusal) throw refusal;
-    // A page of another origin can send this header only after a preflight request, which never succeeds here.
+    // Requiring this header prevents cross-origin browser requests: they need a preflight, which never succeeds here.
     const token = /^Bearer +(\S+)$/i.exec(this.#headers.authorization ?? '')?.[1];
     if (!token) throw new HttpError(401, "NOAUTH send the header 'Authorization: Bearer TOKEN'");
     this.#node.connections.accept(this.link, true);
     const colon = token.lastIndexOf(':');
     if (colon >= 0) await this.#authenticate(token.slice(0, colon), token.slice(colon + 1));
     this.check();
-    // A page can make its own name resolve to loopback (DNS rebinding), but the certificate would not fit that name.
+    // Without a login, check Host against DNS rebinding. TLS needs no check, as the certificate would not match.
     if (this.#login || takesAnyHost || this.#socket.encryption) return;
     if (!isLoopback(hostOf(this.#headers.host?.toLowerCase() ?? '').replace(/^\[(.*)\]$/, '$1')))
       throw new HttpError(403, "NOAUTH use localhost or 127.0.0.1 in the URL, or a user's token");

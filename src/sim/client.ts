@@ -38,7 +38,7 @@ export class SimClient {
     this.#env = env;
     this.#play = play;
     this.#socket = env.network.dial(host, port, () => {});
-    // The network may split a character.
+    // Decode as a stream, because the network may split a multi-byte character.
     const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
     const decode = (bytes: Uint8Array) =>
       protocol === 'line' ? utf8.decode(bytes, { stream: true }) : Buffer.from(bytes).toString('latin1');

@@ -173,7 +173,7 @@ export class SimCluster {
     const failed = async (error: unknown): Promise<void> => {
       started();
       if (node.host.life !== life) return;
-      // src/cli/serve/node.ts does the same: the node has left a cluster that it began by mistake, and starts again.
+      // Restart a node that has left a cluster that it bootstrapped by mistake, as src/cli/serve/node.ts does.
       if (error instanceof StrayClusterError) {
         this.#logLine(node, life, 'warn', error.message);
         await node.running?.stop();
@@ -206,7 +206,7 @@ export class SimCluster {
       ...this.optionsOf(node),
       ...options,
     };
-    // The node would `import()` its store. Under a module loader, such as Yarn's, that takes real time.
+    // Pass the store in. Otherwise the node would `import()` it, which takes real time under a loader like Yarn's.
     const Store = all.store === 'js' ? JsStore : WasmStore;
     startNode(env, { ...all, makeStore: all.makeStore ?? ((settings) => new Store(settings)) }).then((running) => {
       started();

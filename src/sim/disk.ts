@@ -501,7 +501,7 @@ export class SimDisk implements Disk {
     return touched;
   }
 
-  /** Executes a write. A failed one is seen and counts as written, but is only partly on the medium. */
+  /** Executes a write. A failed write is visible and clean in the page cache, but only partly on the medium. */
   #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
     const isNew = position + bytes.length > inode.seen.size;
     if (error && error.code !== 'io' && (error.code !== 'full' || isNew)) return;

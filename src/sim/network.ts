@@ -169,7 +169,9 @@ export class SimNetwork {
     }
   }
 
-  /** Makes connections half-open: `a` loses those with `b`, and `b` does not notice until it sends something. */
+  /**
+   * Makes connections half-open: `a` forgets its connections to `b`, and `b` does not notice until it sends something.
+   */
   forgetConnections(a: SimHost, b: SimHost): void {
     for (const socket of [...this.#sockets]) {
       if (socket.host !== a || socket.peerHost !== b) continue;

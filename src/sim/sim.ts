@@ -78,7 +78,7 @@ export async function simulate(
   program: (cluster: SimCluster) => Promise<void>,
 ): Promise<Simulated> {
   const { seed = 1, nodes = 3, store = defaultNodeOptions.store, limitMs = 3_600_000, log } = options;
-  // Throws in a bundle. Otherwise every node would fail, and the program would see only broken connections.
+  // Fail early if the .wasm is missing, as in a bundle. Otherwise the program would see only broken connections.
   if (store === 'wasm') packageFile('build/release.wasm');
   const stores = Array.from({ length: nodes }, () => store);
   const cluster = new SimCluster(seed, stores, { segmentBytes: 65_536, ...options.options });

@@ -324,10 +324,7 @@ export class SimSocket implements Socket {
     }
   }
 
-  /**
-   * Acknowledges read bytes, which opens the other end's window: if it waits for that, or after a quarter of the
-   * window.
-   */
+  /** Counts read bytes. Sends an acknowledgement if the peer has asked for one, or after a quarter of the window. */
   #acknowledge(bytes: number): void {
     this.#unacknowledgedBytes += bytes;
     const { windowBytes } = this.#network.conditionsOf(this.peerHost, this.host);

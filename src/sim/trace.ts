@@ -44,7 +44,7 @@ export class Trace {
   bytes(bytes: Uint8Array): void {
     this.word(bytes.length);
     const wordsEnd = bytes.length & ~3;
-    // Every byte of the network passes here. Local variables stay in registers, and fields do not.
+    // Use local variables, which stay in registers: this loop hashes every byte of network traffic.
     let [low, high] = [this.#low | 0, this.#high | 0];
     for (let at = 0; at < wordsEnd; at += 4) {
       const word = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);

@@ -117,19 +117,19 @@ export class TestCluster {
     if (reply !== '+OK\r\n') throw new Error(`the test server could not delete its keys: ${reply.slice(1).trim()}`);
   }
 
-  /** Raft's ticks and all timeouts follow the monotonic clock, so only log time and the wall clock move. */
+  /** Advances log time and the wall clock. The monotonic clock, which drives Raft ticks and timeouts, is unchanged. */
   async advanceTime(ms: number): Promise<void> {
-    // A new leader repeats the jump to the same time, whether or not it has the entry of the old one.
+    // Compute the target only once, so that a retry under a new leader does not advance the time twice.
     let target: number | undefined;
     const wallShiftMs = this.#wallShiftMs + ms;
     await this.#commit(({ replica: { consensus, raft } }) => {
       target ??= consensus.logTime.now(raft!.term) + ms;
-      // A long request may hold log time. Both clocks move at once, or a date would become a wrong TTL.
+      // Retry if a long request has frozen log time. Both clocks must move together, or dates would give wrong TTLs.
       if (!consensus.logTime.skipTo(raft!.term, target)) return false;
       this.#wallShiftMs = wallShiftMs;
       return true;
     });
-    // Expired fields count in HLEN, and keep their key, until the leader has deleted them.
+    // Wait until the leader has deleted expired hash fields. Until then they count in HLEN and keep their key alive.
     await this.#commit(({ node }) => node.executor.fieldExpiry.isSettledAt(target!));
   }
 

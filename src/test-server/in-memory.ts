@@ -1,4 +1,4 @@
-/** The disk and the options of a node that keeps nothing: one of a test server, or `distributed --ephemeral`. */
+/** The disk and options for an in-memory node, used by test servers and `distributed --ephemeral`. */
 
 import { MIB } from '../base/sizes.js';
 import type { NodeOptions } from '../config/options.js';
@@ -11,7 +11,7 @@ export const memoryDisk = (defer: Env['timers']['defer']): SimDisk =>
   new SimDisk({ schedule: defer, random: Math.random });
 
 export function inMemory(options: Omit<NodeOptions, 'dataDir'>): NodeOptions {
-  // The disk holds a log and up to two snapshots beside the data.
+  // Give the store a third of the memory, because the in-memory disk also holds a log and up to two snapshots.
   const memoryBytes = Math.floor((options.memoryBytes ?? memoryOfProcess()) / 3);
   return {
     ...options,

@@ -1,7 +1,7 @@
 /**
  * Stands in for the process of one node, which can be frozen or killed while other nodes on the thread go on.
  *
- * A node runs only when its `Env` calls it back, so this one passes every callback through `deliver`.
+ * A node runs only when its `Env` calls it back, so this class's `env` passes every callback through `deliver`.
  *
  * Invariants: a frozen node gets its callbacks later, in their order. A killed node gets none, and leaves no timer,
  * socket or thread behind.
@@ -123,7 +123,7 @@ export class NodeProcess {
           stop,
           call: (input, maxMs, done) => {
             const before = stops;
-            // After a freeze the node may stop the thread before the held result arrives.
+            // Drop a result that was deferred by a freeze if the node has stopped the thread meanwhile.
             const unlessStopped: typeof done = (result) => stops === before && done(result);
             thread.call(input, maxMs, this.gated(unlessStopped));
           },

@@ -3,7 +3,7 @@ import { parentPort } from 'node:worker_threads';
 import { TestCluster } from './cluster.js';
 import type { Action, FromThread, ToThread } from './messages.js';
 
-/** How long the thread waits for another server. It has to end, because Jest starts one for each test file. */
+/** How long the thread stays without a server. It must end eventually, as Jest starts a thread per test file. */
 const idleMs = 3_000;
 
 const servers = new Map<number, { readonly cluster: TestCluster; lastCall: Promise<void> }>();
@@ -19,7 +19,10 @@ async function runAction(cluster: TestCluster, action: Action): Promise<readonly
   return cluster.addresses;
 }
 
-/** Ends the thread only without Redis clients. A leaked one would keep reconnecting and disturb later tests. */
+/**
+ * Ends the thread once no Redis client is connected. Ending earlier would leave a leaked client reconnecting for ever,
+ * which disturbs later tests.
+ */
 function endWithoutClients(): void {
   if (![...servers.values()].some(({ cluster }) => cluster.hasRedisClients)) post({ type: 'idle' });
   setTimeout(endWithoutClients, idleMs);

@@ -1,6 +1,6 @@
 /**
- * Protocols for the load generator. They only encode requests and find where replies end, because it shares the machine
- * with the servers.
+ * Protocols for the load generator. They only encode requests and find where replies end, because the load generator
+ * shares the machine with the servers.
  */
 
 import type { CodecHost, LoadCodec } from './codec.js';
@@ -16,7 +16,7 @@ export interface Protocol {
 const builtIn = { line: { request: lineRequest, Codec: LineCodec }, resp: { request: encodeResp, Codec: RespCodec } };
 
 export type ProtocolName = keyof typeof builtIn;
-/** Only a name can be sent to a load process. For another protocol, that process needs `LoadOptions.module`. */
+/** A protocol or its name. Only names can be sent to a load process; a custom protocol needs `LoadOptions.module`. */
 export type LoadProtocol = ProtocolName | Protocol;
 
 const resolve = (protocol: LoadProtocol): Protocol => (typeof protocol === 'string' ? builtIn[protocol] : protocol);

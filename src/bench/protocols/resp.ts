@@ -15,7 +15,7 @@ export class RespCodec implements LoadCodec {
   readonly #host: CodecHost;
   /** The first byte of the line that is being read; 0 before a line. */
   #type = 0;
-  /** The length that a line `$…` gives; negative for a value that does not exist. */
+  /** The bulk string length parsed from a `$…` line. `#sign` is negative for a nil reply. */
   #size = 0;
   #sign = 1;
   /** Remaining bytes of the current bulk string, including its CRLF. */

@@ -4,13 +4,13 @@
  *
  * The lease is the key's own value, so any `set`, `delete` or eviction revokes it. A flight that has waited too long
  * computes under the lease that it has seen. Then the first result is stored, so a hung function blocks no caller,
- * and a slow one is still stored.
+ * and the result of a slow function is still stored.
  *
  * A computation that leaves nothing to store replaces its lease with a short-lived *marker*. Flights that see the
  * marker compute in parallel; otherwise the waiters for a missing row would take the lease one after another.
  *
  * Invariant: a value is stored only in place of a lease or marker that the key has had since before its computation
- * began. Each of those is unique, so it never comes back after an invalidation.
+ * began. Each lease and marker is unique, so it never comes back after an invalidation.
  */
 import { onAbort } from '../core/abort.js';
 import { DistributedError, withoutCluster } from '../core/errors.js';
@@ -33,7 +33,7 @@ import {
 const maxRenewMs = 1_000;
 /** A marker's TTL, which spans several polls by a waiter. A longer computation renews it like a lease. */
 const markerMs = 1_000;
-/** A waiter also polls, for caches without a feed. */
+/** Bounds of the interval at which a waiting flight polls the key, because the cache may have no change feed. */
 const minPollMs = 10;
 const maxPollMs = 250;
 
@@ -198,7 +198,7 @@ export class Flight {
     );
   }
 
-  /** Sends a conditional write. Its success shows that nothing has outdated the computation so far. */
+  /** Sends a conditional write. Success proves that the key was not invalidated, so it advances `#validAt`. */
   async #conditionalWrite(name: string, ...args: readonly (string | Uint8Array)[]): Promise<boolean> {
     const sentAt = this.#remote.core.now();
     const succeeded = Boolean(await this.#remote.write(name, this.#miss.key, ...args));

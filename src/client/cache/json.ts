@@ -14,7 +14,7 @@ const [primitiveBytes, objectBytes, newPropertyBytes] = [32, 72, 192];
 const minDictionarySize = 128;
 /** Limits nesting, because `clone` is recursive. */
 const maxDepth = 64;
-/** Parsing may multiply the memory of a value by this much, plus the slack. */
+/** A value is kept parsed only if it takes at most `maxGrowth` times the size of its text, plus `slackBytes`. */
 const [maxGrowth, slackBytes] = [4, 1_024];
 
 /** Creates the JSON encoding. It calls `onLoss` with the name of any type that JSON cannot preserve. */

@@ -15,7 +15,7 @@ interface Page {
 }
 
 export class KeyvDistributed extends EventEmitter {
-  /** Keyv 5 iterates only the stores of dialects that it knows. */
+  /** Claims the Redis dialect, because Keyv 5 offers iteration only for dialects that it knows. */
   readonly opts = { dialect: 'redis' };
   readonly #db: Db;
   readonly #prefix: string;
@@ -24,7 +24,7 @@ export class KeyvDistributed extends EventEmitter {
   #cache!: Cache<unknown>;
   #decode!: (stored: Buffer) => unknown;
 
-  /** Takes the arguments of `db.cache`. An entry without a TTL of Keyv's gets `options.ttlMs`. */
+  /** Takes the arguments of `db.cache`. `options.ttlMs` applies when Keyv passes no TTL. */
   constructor(db: Db, prefix: string, options: CacheOptions) {
     super();
     if (typeof db?.cache !== 'function') throw argumentError('db', 'the result of connect()', db);
@@ -38,7 +38,7 @@ export class KeyvDistributed extends EventEmitter {
 
   set namespace(namespace: string | undefined) {
     this.#namespace = namespace ?? '';
-    // The client may come from another copy of this module, whose class alone reaches its private fields.
+    // Use the cache's own class: it may come from another copy of this module, with different private fields.
     const { namespaceOf } = this.#root.constructor as typeof Cache;
     ({ cache: this.#cache, decode: this.#decode } = namespaceOf(this.#root, this.#encodedNamespace));
   }
@@ -68,7 +68,7 @@ export class KeyvDistributed extends EventEmitter {
     return Promise.all(keys.map((key) => this.has(key)));
   }
 
-  /** Keyv passes on any number as a TTL, such as one with random jitter. */
+  /** Stores a value. Rounds and clamps `ttl`, because Keyv passes on any number, including fractions. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     const ttlMs = ttl && Number.isFinite(ttl) ? Math.min(Math.max(Math.ceil(ttl), 1), maxTtlMs) : undefined;
     await this.#cache.set(key, value, { ttlMs });

@@ -1,9 +1,10 @@
 /**
  * The encoding that keeps Date, Map, Set, BigInt and bytes: MessagePack, with msgpackr's extension types.
  *
- * msgpackr renames a property `__proto__`, so it never sees an object. An object is stored as a map with string keys,
- * and a Map as a map whose only key is nil, with the list of its entries. msgpackr also changes -0, and strings with a
- * byte-order mark or a lone surrogate. Each of those is stored as a map whose only key is true, with its JSON.
+ * msgpackr renames a property `__proto__`, so plain objects are never passed to it. An object is stored as a map with
+ * string keys, and a Map as a map whose only key is nil, with the list of its entries. msgpackr also changes -0, and
+ * strings with a byte-order mark or a lone surrogate. Each of those is stored as a map whose only key is true, with its
+ * JSON.
  */
 import { isAnyArrayBuffer, isBoxedPrimitive, isDate, isMap, isRegExp, isSet } from 'node:util/types';
 import { Packr } from 'msgpackr/pack';
@@ -52,7 +53,10 @@ const maxDepth = 256;
 /** Functions and symbols are omitted, as in JSON. */
 const isFunctionOrSymbol = (value: unknown): boolean => typeof value === 'function' || typeof value === 'symbol';
 
-/** Built-in objects are rebuilt, because msgpackr does not recognise those of another realm, as under Jest. */
+/**
+ * Converts a value for msgpackr. Rebuilds built-in objects, which msgpackr would not recognise if they came from
+ * another realm, as under Jest.
+ */
 function toPackable(value: unknown, depth: number): unknown {
   if (typeof value !== 'object' || value === null) return toPackablePrimitive(value);
   if (depth === maxDepth) throw new Error(`it is circular, or nested more than ${maxDepth} levels deep`);

@@ -8,7 +8,10 @@ export interface CacheOptions {
   readonly maxStaleMs?: number | undefined;
   /** The memory for local copies; 0: none. Default: 32 MiB. */
   readonly maxLocalBytes?: number | undefined;
-  /** Requests time out when the cluster answers none for this long, or after ten times as long. Default: 500. */
+  /**
+   * A request times out when the cluster has answered no request for this long, and at the latest after ten times as
+   * long. Default: 500.
+   */
   readonly timeoutMs?: number | undefined;
   /** How long `getOrSet` waits for another computation, before it computes too. Default: 10,000. */
   readonly maxWaitMs?: number | undefined;

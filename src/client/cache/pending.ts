@@ -1,10 +1,10 @@
 /**
- * The invalidations that a client still owes the cluster. When a `set`, `delete` or `clear` fails through an outage,
- * the cluster may keep a value that the application has outdated, and libraries such as Keyv hide the error. So its
- * keys are misses for this client, which deletes them when the cluster answers again.
+ * Tracks the cache keys that a client must still delete. When a `set`, `delete` or `clear` fails through an outage,
+ * the cluster may keep a value that the application has outdated, and libraries such as Keyv hide the error. So the
+ * client treats the affected keys as misses, and deletes them when the cluster answers again.
  *
- * Invariant: a key leaves the list only when a write that was called after its failed one has succeeded, or with a
- * warning. Tickets give that order, and the client's session makes writes take effect in it.
+ * Invariant: a key leaves the list only when a write that was called after the failed write has succeeded, or with a
+ * warning. Tickets give that order, and the client's session makes writes take effect in ticket order.
  */
 import { onAbort } from '../core/abort.js';
 import type { Core, RequestOptions } from '../core/core.js';
@@ -30,10 +30,10 @@ interface FailedWrites {
 /** The limit for all lists together: 10,000 keys, or fewer if they are long. */
 const maxWeight = 10_000;
 const weightOf = (key: string | undefined): number => (key === undefined ? 0 : 1 + (key.length >> 8));
-/** The client's other requests wait behind at most this many deletions. */
+/** Deletions per batch, which limits how long they delay the client's other requests. */
 const batchSize = 250;
 const retryMs = 1_000;
-/** The time for which an unreachable cluster delays `close`. */
+/** Timeout of the final deletion attempt during `close`. */
 const lastAttemptMs = 2_000;
 const closedReason = 'the client was closed first';
 
@@ -140,7 +140,7 @@ export class PendingDeletions {
     const options = { signal: core.signal, isBackground: true } as const;
     this.#isRetrying = true;
     while (this.#lists.size > 0 && !core.signal.aborted) {
-      // A read waits out the outage, because a waiting write would hold up all later requests of the client.
+      // Use a read to wait for the outage to end: a waiting write would block all later requests of the client.
       const [prefix] = this.#lists.keys();
       await core.read(['EXISTS', prefix!], { ...options, timeoutMs: Number.POSITIVE_INFINITY }).catch(withoutCluster);
       if (!(await this.#deleteAll(options)))
@@ -174,7 +174,7 @@ export class PendingDeletions {
     return batch;
   }
 
-  /** Each key has its own request, so that a denied key does not prevent the other deletions. */
+  /** Sends one pending deletion. Each key has its own request, so a denied key does not prevent the others. */
   async #delete(target: Target, options: RequestOptions): Promise<boolean> {
     const { prefix, key } = target;
     const ticket = ++this.#lastTicket;

@@ -1,5 +1,5 @@
 /**
- * Times out the requests of a cache when the cluster answers none of them. A deadline for each would fail all of a
+ * Times out the requests of a cache when the cluster answers none of them. Per-request deadlines would fail a whole
  * burst that a healthy cluster is working through.
  *
  * The time without replies is counted in steps, and a late step counts no more than a punctual one: after a blocked
@@ -9,7 +9,7 @@ import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';
 import type { Timer } from '../core/platform.js';
 
-/** A request ends after this many timeouts despite other replies, or an overload would queue without bound. */
+/** Hard limit for a request, as a multiple of the timeout. Without it, an overload would queue without bound. */
 const maxTimeouts = 10;
 const minSteps = 5;
 const maxStepMs = 100;

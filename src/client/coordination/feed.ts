@@ -1,5 +1,5 @@
 /**
- * The changes of the cluster, for all watches, mirrors and waiting locks of one client, over one connection.
+ * Polls the cluster's changes for all watches, mirrors and waiting locks of one client, over one connection.
  *
  * Concept: each `Subscription` has prefixes and a cursor. The feed polls in rounds. Subscriptions that are up to date
  * share one `CHANGES`, from the lowest of their cursors on, and each drops what it already has. A subscription that is
@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - A subscription has received exactly the changes of its prefixes up to its cursor, and only whole revisions.
- * - A subscription whose buffer is full is not polled. The ring of the nodes holds its changes meanwhile.
+ * - A subscription whose buffer is full is not polled. Meanwhile its changes stay in the nodes' change ring.
  */
 import { onAbort } from '../core/abort.js';
 import type { Channel, Core } from '../core/core.js';
@@ -87,9 +87,9 @@ export class Subscription {
   }
 
   /**
-   * Waits for a change, or until the cursor has reached `targetRevision`. Returns all changes that it has not returned
-   * before, and the revision up to which they are complete. Rejects only after the changes that came before the
-   * failure.
+   * Waits for a change, or until the cursor has reached revision `goal`. Returns all changes that it has not returned
+   * before, and the revision up to which they are complete. After a failure, it returns the buffered changes first and
+   * then rejects.
    */
   async take(goal = Number.POSITIVE_INFINITY): Promise<{ changes: readonly Change[]; revision: number }> {
     this.#targetRevision = goal;
@@ -122,7 +122,7 @@ export class Subscription {
     if (this.#buffer.length > 0 || this.cursor >= this.#targetRevision) this.#wake();
   }
 
-  /** `take` rejects with `error` from now on, once the buffer is empty. */
+  /** Ends the subscription. Once the buffer is empty, `take` rejects with `error`. */
   close(error?: unknown): void {
     this.#failure ??= { error };
     this.#stopListening();
@@ -136,7 +136,7 @@ const feeds = new WeakMap<Core, Feed>();
 class Feed {
   readonly #channel: Channel;
   readonly #subscriptions = new Set<Subscription>();
-  /** Start revision of the last shared poll. A subscription with a lower cursor would rewind the others. */
+  /** Start revision of the last shared poll. A subscription with a lower cursor is polled separately. */
   #sharedCursor = 0;
   #isRunning = false;
   #isWaiting = false;

@@ -31,13 +31,14 @@ export function limit({ core, prefix }: LockScope, name: string, options: LimitO
   checkInteger('max', max, 0);
   checkInteger('windowMs', windowMs, 1, maxWindowMs);
   checkInteger('cost', cost, 1);
-  // INCR with PX would do both, but cannot share a commit with calls on collections. INCR reports any error.
+  // Create the counter with a separate SET, because INCR with PX cannot share a commit with collection commands. Ignore
+  // the SET's errors: INCR reports them too.
   core.write(['SET', key, '0', 'PX', `${windowMs}`, 'NX'], { signal, timeoutMs }).catch(() => {});
   const counting = core.write(['INCR', key, `${cost}`], { signal, timeoutMs });
-  // The call has been counted even if this read fails, so its error must not say that nothing happened.
+  // If PTTL fails, assume a full window. Rejecting would wrongly suggest that the call was not counted.
   const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
   return Promise.all([counting.then(Number, rethrowWithKey(key)), timing]).then(async ([count, leftMs]) => {
-    // A counter without a TTL would refuse forever. INCR creates one if the window has ended just after the SET.
+    // Add a missing TTL, or the limit would never reset. The TTL is missing if the key expired between SET and INCR.
     if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
     const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);
     return { allowed: count <= max, remaining: Math.max(0, max - count), resetMs };

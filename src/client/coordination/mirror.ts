@@ -7,11 +7,11 @@ import { isLockKey } from './keys.js';
 import { unreachable, Wait } from './wait.js';
 
 interface ChangedOptions extends CallOptions {
-  /** Waits for a change after this revision, which may have come already. Default: the present one. */
+  /** Waits for a change after this revision; resolves at once if there was one. Default: the current revision. */
   readonly after?: number | undefined;
 }
 
-/** The strings of a prefix as they were at one revision. It follows the cluster, by whole transactions. */
+/** A local copy of the string keys under a prefix. It is kept up to date, one whole transaction at a time. */
 export interface Mirror<T> extends ReadonlyMap<string, T> {
   /** The revision of the mirrored state. */
   readonly revision: number;

@@ -18,7 +18,7 @@ export interface WatchOptions {
  */
 export type WatchEvent<T> = {
   readonly revision: number;
-  /** Whether the event completes a state or a transaction. Only then is `revision` a place at which to resume. */
+  /** Whether this is the last event of a snapshot or transaction. Only then can a watch resume from `revision`. */
   readonly isLast: boolean;
 } & (
   | { readonly type: 'set'; readonly key: string; readonly value: T }
@@ -42,7 +42,7 @@ export function watch<T, In>(
     for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
       const changes = update.changes.filter(({ key }) => !isLockKey(key));
       if (update.isState) changes.sort((a, b) => a.revision - b.revision);
-      // A watch that resumed at the revision of the state would miss the keys that follow the reset.
+      // If keys follow, the reset has revision 0: a watch resumed from the snapshot's revision would miss them.
       if (update.isState && !isFresh) yield reset(changes.length > 0 ? 0 : update.revision, changes.length === 0);
       isFresh = false;
       for (const [i, change] of changes.entries()) {

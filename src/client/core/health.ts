@@ -1,12 +1,12 @@
 /**
  * The state of a client, and its events.
  *
- * Calls alone cannot keep the state true: a service that reports itself unready gets no more requests, so it would stay
- * unready. Therefore a heartbeat asks a node whether it knows a leader. It has a connection of its own, where it waits
- * behind no long script, and sends STATUS, which every user that can connect may send.
+ * Calls alone cannot keep the state current: a service that reports itself unready gets no more requests, so it would
+ * stay unready. Therefore a heartbeat asks a node whether it knows a leader. It has a connection of its own, so that a
+ * long script cannot delay it, and sends STATUS, which every user that can connect may send.
  *
- * Invariants: the heartbeat begins when the application first asks, so other idle clients stay at rest. It keeps no
- * process alive. `ended` is final.
+ * Invariants: the heartbeat begins when the application first uses the state or its events, so other idle clients send
+ * nothing. It keeps no process alive. `ended` is final.
  */
 import { EventEmitter } from 'node:events';
 import { DistributedError } from './errors.js';
@@ -35,7 +35,7 @@ export class Health {
   readonly #host: PipelineHost;
   #pipeline: Pipeline | undefined;
   #timer: Timer | undefined;
-  /** The time of the first heartbeat since the last one that succeeded. */
+  /** When the current series of unconfirmed heartbeats began. */
   #unconfirmedSinceMs: number | undefined;
 
   constructor(host: PipelineHost) {

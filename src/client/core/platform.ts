@@ -39,6 +39,8 @@ export interface Platform {
   warn?(text: string): void;
   /** Implements `Core.onTestServerChange`. Returns a function that stops listening. */
   onTestServerChange?(listener: () => void): () => void;
-  /** Rejects with an Error that begins with the address. Its `cause` is the error of the socket, if there is one. */
+  /**
+   * Opens a connection. Rejects with an Error that begins with the address; its `cause` is the socket error, if any.
+   */
   open(address: Address, timeoutMs: number): Promise<Wire>;
 }

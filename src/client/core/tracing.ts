@@ -1,9 +1,10 @@
 /**
  * Publishes calls, transactions and locks on tracing channels of `node:diagnostics_channel`.
  *
- * The events are those of `tracePromise`, which is not used because it would put each result in the message.
+ * It emits the same events as `tracePromise`, but does not call that function, because it would put each result in the
+ * message.
  *
- * Invariants: a message has no key, value or argument of a call. Without a subscriber, none is made.
+ * Invariants: a message has no key, value or argument of a call. Without a subscriber, no message is created.
  */
 import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
 import type { Address } from '../address.js';

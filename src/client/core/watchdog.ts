@@ -1,10 +1,10 @@
 /**
  * Notices a node that owes a reply and sends nothing. It may be frozen or cut off, or only slow.
  *
- * After each second without a reply the client greets the node on a second connection, and the other members if that
- * gets no answer or shows no leader. It moves to the first that knows a leader. A node that does answer there is left
- * too after some seconds, because the first connection alone may be dead. That time doubles until a call gets its
- * reply: otherwise a cluster that is slower than this would never answer.
+ * After each second without a reply the client probes the node on a second connection. If the probe gets no answer or
+ * shows no leader, the client moves to the first other member that knows a leader. Even if the probe succeeds, the
+ * client reconnects after a timeout of some seconds, because only the first connection may be dead. This timeout
+ * doubles until a call gets its reply; otherwise a slow cluster could never answer in time.
  *
  * A node holds a write back while a long request has its key reserved, and its greeting tells of the reservation.
  * Every other node would do the same, so that delay does not count.
@@ -30,7 +30,7 @@ interface WatchdogHost {
 
 const probeMs = 1_000;
 const minTimeoutMs = 3_000;
-/** A reservation may reach a node this much later than a write that it holds. */
+/** Tolerance for a node learning of a reservation later than it received the write that is held back. */
 const reservationLagMs = 500;
 
 export class Watchdog {
@@ -42,7 +42,7 @@ export class Watchdog {
   #waitingSinceMs = 0;
   /** When a reservation last explained a missing reply. */
   #lastHeldMs = Number.NEGATIVE_INFINITY;
-  /** The time of the next check. It outlasts `stop`, or calls with short deadlines would never lead to a probe. */
+  /** The time of the next check. `stop` keeps it; otherwise calls with short deadlines would never trigger a probe. */
   #nextCheckMs = 0;
   #timeoutMs = minTimeoutMs;
 
@@ -114,7 +114,7 @@ export class Watchdog {
     const others = this.#members.others(address);
     this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
       if (!isFound(found)) {
-        // A search for a new connection finds out whether the cluster is gone.
+        // Leave the node, so that the search for a new connection can determine whether the cluster is gone.
         if (isOverdue && this.#members.permanentError(found)) this.#host.leave('it is silent');
         return;
       }

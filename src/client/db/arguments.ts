@@ -43,7 +43,7 @@ export function checkNames(method: string, options: unknown, names: readonly str
     if (!names.includes(name)) throw new TypeError(`${method} has no option '${name}'; it has ${names.join(', ')}`);
 }
 
-/** Checks the options of a call, which has `signal`, `timeoutMs` and `others`. */
+/** Checks a call's options. Allowed are `signal`, `timeoutMs` and the names in `others`. */
 export function checkOptions(method: string, options: CallOptions | undefined, ...others: readonly string[]): void {
   if (options === undefined) return;
   checkNames(method, options, [...others, 'signal', 'timeoutMs']);

@@ -35,7 +35,7 @@ export type CommandReply =
 const commandsByName = new Map(lineCommands.map((row) => [row.name, row]));
 
 const statefulReason = 'changes the state of a connection';
-/** Each pattern is matched against the name and the first argument, each followed by a blank. */
+/** Refused commands, with reasons. Patterns match the name and first argument, each followed by a space. */
 const refusals: readonly (readonly [RegExp, string])[] = [
   [/^SELECT /, `${statefulReason}; use connect(addresses, { database })`],
   [/^(AUTH|HELLO) /, `${statefulReason}; use connect(addresses, { user, password })`],
@@ -64,7 +64,7 @@ export function command(engine: Engine, name: string, args: CommandArguments): P
   return engine[routeOf(request)](request.args, request.options).then(request.convert);
 }
 
-/** Blocking commands are allowed, because in a transaction they reply at once. */
+/** Implements `tx.command`. Blocking commands are allowed, because in a transaction they reply at once. */
 export function commandInTransaction(target: Target, name: string, args: CommandArguments): Promise<CommandReply> {
   refuseFence(args.at(-1));
   const { row, args: words, options, convert } = parseRequest(name, args);
@@ -93,7 +93,7 @@ function parseRequest(given: string, args: CommandArguments): Request {
 
 const headOf = (args: readonly Word[]): string => `${args[0]} ${keyword(args[1])} `;
 
-/** Throws a TypeError for a command that is unknown, or would disturb a connection of the client. */
+/** Looks up a command's table row. Throws TypeError if it is unknown or would disturb a shared connection. */
 function rowOf(name: string, args: readonly Word[]): Command {
   const head = headOf(args);
   for (const [pattern, reason] of refusals) {
@@ -125,7 +125,7 @@ function routeOf({ row, args }: Request): 'read' | 'write' | 'publish' | 'sendOn
 function nonBlockingForm(name: string, args: readonly Word[]): string | undefined {
   if (!redisRows.get(name.toLowerCase())?.flags.includes('blocking')) return undefined;
   if (!name.startsWith('XREAD')) return name.slice(1);
-  // A group, a consumer or a stream may be named BLOCK.
+  // Look for BLOCK only where an option can be, because a group, consumer or stream may have that name.
   for (let at = 1; at < args.length && keyword(args[at]) !== 'STREAMS'; at++) {
     if (keyword(args[at]) === 'BLOCK') return `${name} without BLOCK`;
     if (keyword(args[at]) === 'GROUP') at += 2;

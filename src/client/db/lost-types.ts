@@ -26,7 +26,7 @@ export function lostTypeIn(root: unknown, text: string, countsDates: boolean): s
   try {
     JSON.stringify(root, visit);
   } catch {
-    // A replacer takes more stack. The search for a warning must not fail a value that was encoded.
+    // Ignore errors: a replacer can overflow the stack on a value that was encoded successfully.
   }
   return type;
 }

@@ -4,7 +4,7 @@ import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import { prefixEnd, type Target } from './keys.js';
 
-/** A page also ends after 1 MiB, so its keys fit one DEL. */
+/** Keys per page. The node also limits a page to 1 MiB, so its keys always fit in one DEL. */
 const batchKeys = 1_000;
 
 async function* batchesOf(target: Target, prefix: string, options?: CallOptions): AsyncGenerator<Buffer[]> {

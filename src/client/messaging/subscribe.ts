@@ -122,7 +122,7 @@ export function subscribe<T, In>(
   const isPattern = isSet('patterns', options.patterns);
   const prefix = isPattern ? scope.prefix.replace(/[\\*?[]/g, '\\$&') : scope.prefix;
   const names = Array.from(channels, (name, at) => prefix + checkString(`channels[${at}]`, name));
-  // A lone surrogate reaches the node as a replacement character, and comes back as one.
+  // Normalize the names to the form that the node returns, with U+FFFD for lone surrogates.
   return listen(scope, [...new Set(names.map((name) => Buffer.from(name).toString()))], isPattern, options);
 }
 
@@ -147,7 +147,7 @@ async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPa
   return iterator;
 }
 
-/** Closing the client ends the iteration without an error. */
+/** Yields the inbox's messages, decoded. Closing the client ends the iteration without an error. */
 async function* messagesOf<T, In>({ prefix, codec }: Scope<T, In>, inbox: Inbox, end: () => void) {
   try {
     for (;;) {

@@ -1,11 +1,11 @@
 /**
  * The subscriptions of one client, over one RESP connection.
  *
- * A node that is cut off from the others still answers PING, but gets none of their messages. So a channel polls
- * STATUS, which also finds the node, and the RESP connection goes wherever that channel is.
+ * A node that is cut off from the others still answers PING, but gets none of their messages. So a `Channel` (core.ts)
+ * polls STATUS and selects the node, and the RESP connection follows it to that node.
  *
  * Invariant: a listener gets a `gap` after anything that may have cost it a message, and only once it is subscribed
- * again. That is a new connection, or a change in the links or members that its node has, because messages that wait
+ * again. The causes are a new connection, and a change in the node's peer links or members, because messages that wait
  * for a link are lost with the node that has published them.
  */
 
@@ -21,7 +21,7 @@ import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
 const pollMs = 1_000;
 /** The pause before a new connection, so that a node that closes each one is not flooded. */
 const retryMs = 100;
-/** How many polls may show no leader before switching nodes, and may get no reply before reconnecting. */
+/** The client switches nodes after `maxLeaderlessPolls` without a leader, and reconnects after `maxUnansweredPolls`. */
 const maxLeaderlessPolls = 3;
 const maxUnansweredPolls = 5;
 
@@ -199,7 +199,7 @@ export class Subscriber {
     this.#wake();
   }
 
-  /** A disconnection shortens the pause to `retryMs`. */
+  /** Sleeps for `ms`. A disconnection shortens the remaining sleep to `retryMs`. */
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#backgroundTimer(ms, resolve);

@@ -5,7 +5,7 @@ import { WIPE_VERSION } from '../../protocol/data-versions.js';
 import type { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 
-/** Bytes of the value of a RANGE before the key `to`. */
+/** Size of the fixed fields in a RANGE's value, which precede the end key `to`. */
 export const RANGE_HEAD = 24;
 /** Maximum keys in the RANGEs of a COMMIT. */
 export const maxRangeKeys = (version: number) => (version < WIPE_VERSION ? 10_000 : 1_000_000);

@@ -51,9 +51,7 @@ export class Sessions {
     this.texts = texts;
   }
 
-  /**
-   * Registers a session. Its number, which is returned, is the current revision; the caller must have incremented that.
-   */
+  /** Registers a session and returns its number, the current revision. The caller must increment the revision first. */
   register(owner: number): number {
     const number = this.users.revision;
     this.write(sessionKey(number), encodeSessionHead(1, owner));

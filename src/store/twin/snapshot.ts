@@ -186,7 +186,7 @@ export class SnapshotLoader {
     if (!isValidState(state)) return 'state';
     const users = this.users;
     if (this.highestRevision > state.revision) return 'revision';
-    // The log time decides which keys are live.
+    // Set the log time first, because it determines which keys count as live.
     users.time = state.logTimeMs;
     if (users.liveKeys() !== state.keys) return 'keys';
     if (users.logicalBytes !== state.logicalBytes) return 'logical-bytes';

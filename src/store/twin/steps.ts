@@ -286,7 +286,7 @@ export class Steps {
   }
 }
 
-/** Whether a record is the head of a collection or of a large string. No client may see the value of one. */
+/** Whether a record is the head of a collection or large string. A head's value is never shown to clients. */
 export const isHead = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found?.type;
 
 export const isCollection = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found && !isString(found.type);

@@ -80,7 +80,7 @@ function escapedArg(line: string, open: number): QuotedArg {
       continue;
     }
     if (at + 1 === line.length) break;
-    // Binary values consist mostly of these escapes, which stand for one byte.
+    // Fast path for single-byte escapes, which make up most of a binary value.
     const unit = hexUnit(line, at);
     if ((unit >= 0 && unit < 0x80) || (unit >= 0xdc80 && unit <= 0xdcff)) {
       bytes[length++] = unit & 0xff;

@@ -1,5 +1,6 @@
 /**
- * Own entries: the open one, and the sealed ones that are not decided yet, with the items that wait for them.
+ * Tracks the entries that this store proposes (the open entry and the undecided sealed entries), and the requests that
+ * wait for them.
  *
  * Replies from an entry are held back until the entry is published, so that no client learns of a write that others
  * cannot read yet. Entries are decided in order. An entry that was given up is answered after all earlier entries,
@@ -41,7 +42,7 @@ export class Entries implements OwnEntries, CommandSink {
   /** Undecided entries in order, including those that were given up while still open (sequence 0). */
   private readonly sealed: UndecidedEntry[] = [];
   private lastSequence = 0;
-  /** The last own sequence that has taken effect. Batches and commands of the node have no `UndecidedEntry`. */
+  /** This store's last applied sequence. Tracked separately, as batches and node commands have no `UndecidedEntry`. */
   private lastDecided = 0;
   /** Items of the own entry that is being applied, and the position of the next unanswered one. */
   private applying: ItemList | undefined;

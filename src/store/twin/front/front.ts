@@ -42,7 +42,7 @@ export interface FrontParts {
   readonly reads: Reads;
   readonly entries: Entries;
   readonly transactions: TransactionRunner;
-  /** The node has restarted, and has loaded neither a snapshot nor an entry: its disk may hold any key. */
+  /** Whether the node has restarted and not yet loaded a snapshot or entry, so a missing key may still be on disk. */
   readonly isUnloaded: () => boolean;
   /** See `StoreOptions.now`. */
   readonly now: (() => number) | undefined;
@@ -251,7 +251,7 @@ export class Front {
     const line = connection.peekLine();
     if (line === undefined) return this.onIncompleteLine(connection);
     if (line.length > this.parts.limits.maxLine) return this.lineTooLong(connection);
-    // Unlike the kernel, this front does not tell long replies from short ones.
+    // Hold every command, because unlike the kernel this front cannot tell which replies will be long.
     if (this.holdsLongReplies) return this.waitUntilSealed(connection);
     if (!this.dispatchLine(connection, line) && !this.refuseLate(connection)) return false;
     this.parsed++;
