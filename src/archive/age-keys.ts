@@ -37,7 +37,7 @@ export function recipientsIn(values: readonly string[]): string[] {
   return values.flatMap((value) => {
     const lines = decodeText(Buffer.from(value)).split('\n');
     const keys = lines.map((line) => line.trim().replace(/^Public key: /i, '')).filter((line) => /^[^#]/.test(line));
-    // An empty value must not turn the encryption off.
+    // Reject an empty value, which would otherwise silently turn encryption off.
     if (keys.length === 0) throw badRecipient('is empty');
     if (keys.some((key) => key.startsWith('ssh-'))) throw badRecipient('is an SSH key, which is not supported');
     if (keys.some((key) => /^age1(?!pq1|tag1|tagpq1)[a-z]+1/.test(key))) throw badRecipient('needs an age plugin');

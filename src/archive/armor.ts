@@ -1,4 +1,4 @@
-/** Reads the ASCII armor of `age --armor`: base64 between two lines, in any encoding that a shell has given it. */
+/** Reads the output of `age --armor`: base64 between BEGIN and END lines, in UTF-8 or UTF-16. */
 import { decodeText } from '../base/secret-text.js';
 import { Utf8 } from '../terminal/utf8.js';
 import { Damaged } from './errors.js';

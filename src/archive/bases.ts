@@ -25,7 +25,7 @@ export interface BaseOptions {
   readonly log: NodeLog;
 }
 
-/** The bases of one run. They are taken while the feed goes on, so a long upload loses no entry. */
+/** Takes the base backups of one archive run. The log feed continues meanwhile, so a long upload loses no entry. */
 export class Bases {
   newest: StoredObject | undefined;
   readonly #options: BaseOptions;

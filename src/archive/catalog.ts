@@ -2,8 +2,8 @@
  * The contents of an archive, derived from its object names (docs/internals/archive.md).
  *
  * A *base* is an ordinary backup. A *segment* has the entries between two marks of the log feed. A *run* is a sequence
- * of segments without a missing entry, with the bases that lie in it. It restores every moment from its oldest base to
- * its last mark. A *history* is all runs of one cluster id.
+ * of segments without a missing entry, with the bases that lie in it. A run can restore every moment from its oldest
+ * base to its last mark. A *history* is all runs of one cluster id.
  */
 import { inLogOrder, objectsIn, type StoredObject } from './names.js';
 import { SegmentTable } from './segment-table.js';
@@ -34,7 +34,7 @@ export class Run {
     this.#firstPosition = firstPosition;
   }
 
-  /** Objects must come in the order of the log. */
+  /** Adds a base or segment to the run. Objects must be added in log order. */
   add(object: StoredObject): void {
     if (object.kind === 'base') this.bases.push(object);
     else this.segmentCount++;
@@ -48,7 +48,7 @@ export class Run {
     for (let i = 0; i < this.segmentCount; i++) yield this.#table.at(this.#firstPosition + i);
   }
 
-  /** The first segment, or the end of a run that has none. */
+  /** The run's first segment, or its `end` object if it has no segments. */
   get start(): StoredObject {
     return this.segmentCount > 0 ? this.#table.at(this.#firstPosition) : this.end;
   }
@@ -91,7 +91,7 @@ export class History {
   }
 }
 
-/** The histories of all clusters, or of one. The history that ends last comes last. */
+/** Lists the histories of all clusters, or only of `cluster`, sorted by end date. */
 export async function listHistories(storage: Storage, cluster?: string): Promise<History[]> {
   const found = new Map<string, { readonly bases: StoredObject[]; readonly table: SegmentTable }>();
   for await (const object of objectsIn(storage, cluster ? `${cluster}/` : '')) {

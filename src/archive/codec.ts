@@ -8,17 +8,20 @@ import { Damaged } from './errors.js';
 import type { Body } from './types.js';
 
 export interface Keys {
-  /** Public keys of age. Each can decrypt what `seal` makes. */
+  /** Public `age` keys. The secret key of any one of them can decrypt the output of `seal`. */
   readonly recipients?: readonly string[] | undefined;
   /** Secret keys of age, for `unseal`. */
   readonly identities?: readonly string[] | undefined;
 }
 
-/** Large enough for an `age` header. A smaller object is unpacked in one call, which is cheaper than a stream. */
+/**
+ * Bytes read ahead to detect the format; enough for an `age` header. A smaller object is unpacked in one call, which is
+ * cheaper than a stream.
+ */
 const startBytes = 16 * 1024;
 const ageMagic = 'age-encryption.org/';
 const gzipMagic = '\x1f\x8b';
-/** How the output of other tools begins, and the command that undoes each. */
+/** Formats of other tools: the magic bytes, a description, and the command that unpacks the format. */
 const foreignFormats: readonly (readonly [string, string, string])[] = [
   ['\x28\xb5\x2f\xfd', 'compressed with zstd', 'zstd -dc'],
   ['\xfd7zXZ', 'compressed with xz', 'xz -dc'],
@@ -27,7 +30,7 @@ const foreignFormats: readonly (readonly [string, string, string])[] = [
   ['PK\x03\x04', 'a zip file', 'unzip -p'],
   ['Salted__', 'encrypted with OpenSSL', 'openssl enc -d'],
   ['U2FsdGVkX1', 'encrypted with OpenSSL', 'openssl enc -d -a'],
-  // The first packet of OpenPGP holds a session key, with a tag in the old or the new format.
+  // The single bytes are the tags (old and new format) of the session key packet that begins binary OpenPGP.
   ...['-----BEGIN PGP MESSAGE', '\x84', '\x85', '\x8c', '\xc1', '\xc3'].map(
     (magic) => [magic, 'encrypted with OpenPGP', 'gpg -d'] as const,
   ),

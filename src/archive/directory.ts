@@ -72,14 +72,14 @@ export class DirectoryStorage implements Storage {
   async *#walk(above: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
     for await (const entries of entriesOf(join(this.#root, above))) {
       const keys = entries
-        // An archive on its own volume contains lost+found, which only root can read.
+        // Skip lost+found, which exists if the archive has its own volume, and which only root can read.
         .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
         .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
       for (const key of keys) {
         if (key.endsWith('/')) {
           if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
         } else if (key.startsWith(prefix)) {
-          // An async stat costs several times as much, and the event loop still runs between batches.
+          // Use `statSync`: an async stat costs several times as much, and the event loop still runs between batches.
           const found = statSync(`${this.#root}/${key}`, { throwIfNoEntry: false });
           if (found?.isFile()) yield { key, bytes: found.size };
         }

@@ -36,7 +36,7 @@ export async function* encrypted(
   yield* await encrypter.encrypt(webStream(body));
 }
 
-/** Refuses a file that no key of `age-keygen` opens. `start` holds the beginning of its header. */
+/** Throws if the file is encrypted only with a passphrase or an SSH key. `start` is the beginning of the file. */
 export function checkStanzas(start: Buffer, name: string): void {
   const [header = '', rest] = start.toString('latin1').split('\n--- ');
   const types = [...header.matchAll(/^-> (\S+)/gm)].map(([, type]) => type!);

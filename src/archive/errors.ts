@@ -1,7 +1,7 @@
-/** The errors of an archive that its callers treat differently from the rest. */
+/** The archive errors that callers handle specially. */
 import { CliError } from '../terminal/report.js';
 
-/** One object is corrupt. Unlike with an unreachable storage or a missing key, the caller can try another. */
+/** A single object is corrupt, so the caller can try another object. Not used if the storage or key is unavailable. */
 export class Damaged extends CliError {}
 
 /** A fault of the storage that no retry in this process can cure. */

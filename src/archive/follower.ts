@@ -4,8 +4,8 @@
  *
  * ## Invariants
  *
- * - Each segment begins where the last stored one ends, unless no node has these entries any more. Then a new run
- *   begins, whose feed is open before its base is asked for, so the base lies inside the run.
+ * - Each segment begins where the last stored one ends, unless no node has these entries any more. In that case a new
+ *   run begins. Its feed is opened before its base is requested, so the base lies inside the run.
  * - An error before the first stored segment ends the program: it most likely comes from a wrong flag. After that, the
  *   program tries again for ever, unless only a restart can help.
  * - A stop stores every write that was acknowledged before it, or warns that it could not.
@@ -73,7 +73,7 @@ export class Follower {
     const { signal, log } = this.#options;
     const feed = await this.#open();
     const { address, cluster, after } = feed;
-    // If this node fails, the others are asked first.
+    // Move this node to the end of the list, so that the other nodes are tried first if it fails.
     this.#addresses = [...this.#addresses.filter((other) => other !== address), address];
     signal.addEventListener('abort', feed.close);
     try {
@@ -94,8 +94,8 @@ export class Follower {
   }
 
   /**
-   * Stores the final writes from a new feed, because the open one can lag by a second or more. The first mark of a new
-   * feed follows every write that is acknowledged by now, whatever the clocks say.
+   * Stores the final writes from a new feed, because the current feed can lag by a second or more. The first mark of a
+   * new feed follows every write that is acknowledged by now, whatever the clocks say.
    */
   async #finish(): Promise<void> {
     if (!this.#position) return;
@@ -139,7 +139,7 @@ export class Follower {
     feed.close();
     const runs = (await listHistories(archive.storage, cluster))[0]?.runs ?? [];
     await this.#warnOfOtherCluster(cluster, runs.length === 0);
-    // A base may be ahead of the segments, which still have to reach it.
+    // Resume from the last run that has segments. A later run may be just a base that the segments have yet to reach.
     const run = runs.findLast(({ segmentCount }) => segmentCount > 0);
     this.#position = { cluster, after: run?.end.last ?? after };
     const continued = runs.filter((one) => one.after >= (run?.after ?? after));
@@ -147,7 +147,7 @@ export class Follower {
     return this.#open();
   }
 
-  /** A new cluster id may mean that all disks were lost, and that an orchestrator has started an empty cluster. */
+  /** Warns if the cluster id has changed: all disks may have been lost, and an empty cluster started in its place. */
   async #warnOfOtherCluster(cluster: string, isNewToArchive: boolean): Promise<void> {
     const { archive, log } = this.#options;
     const earlier = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
@@ -166,7 +166,7 @@ export class Follower {
 
   get #isDue(): boolean {
     if (this.#storedAt === undefined || this.#bytes >= maxSegmentBytes) return true;
-    // Marks arrive once a second, so round to the nearest one.
+    // Add half a second, so that the interval is rounded to the nearest mark. Marks arrive once a second.
     const ageMs = performance.now() - this.#storedAt + 500;
     return ageMs >= this.#options.intervalMs * (this.#bytes > 0 ? 1 : idleIntervals);
   }
@@ -210,7 +210,7 @@ export class Follower {
   }
 }
 
-/** The cluster of the first object in a listing. It serves only a warning, so a failure must not stop the backup. */
+/** Returns the cluster id of any archived object. Ignores storage errors, as the result is only for a warning. */
 async function anyCluster(storage: Storage): Promise<string | undefined> {
   try {
     for await (const { cluster } of objectsIn(storage)) return cluster;

@@ -2,8 +2,8 @@
  * Prevents restoring the wrong cluster from an archive that holds several.
  *
  * After the loss of all disks, an orchestrator starts an empty cluster, and `backup follow` archives it. That history
- * ends last, but the operator wants the one before it. So the latest history is taken without `--cluster` only if no
- * earlier one is far larger, except for those that it was restored or recovered from.
+ * ends last, but the operator wants the one before it. So without `--cluster`, the latest history is used only if no
+ * earlier history is far larger. Histories from which the latest was restored or recovered do not count.
  */
 
 import { formatBytes } from '../base/sizes.js';
@@ -17,7 +17,10 @@ import type { History } from './catalog.js';
 import { type Archive, getBaseHeader } from './objects.js';
 import { stateAt } from './state-at.js';
 
-/** From this size on, a base's header is a fair size estimate, because the later segments are no larger. */
+/**
+ * For a base of at least this size, the history's size is estimated from the base's header, without a replay. That is
+ * close enough, because the segments after a base are no larger than the base.
+ */
 const largeBaseBytes = 64 * 1024 ** 2;
 
 export function describeHistory({ cluster, end, runs }: History): string {
@@ -47,7 +50,7 @@ export async function checkChoice(archive: Archive, chosen: History, histories: 
 
 /** The history itself and the histories that it was restored or recovered from. */
 function ancestorsOf(history: History, histories: readonly History[]): Set<History> {
-  // The loop also visits what it adds.
+  // Iterating a Set also visits elements added meanwhile, so this finds indirect ancestors too.
   const found = new Set([history]);
   for (const { cluster } of found)
     for (const other of histories) if (isSuccessorOf(cluster, other.cluster)) found.add(other);
@@ -57,7 +60,7 @@ function ancestorsOf(history: History, histories: readonly History[]): Set<Histo
 interface Size {
   /** Total size of the objects needed to restore the last moment. */
   readonly storedBytes: number;
-  /** Undefined if the objects are damaged or encrypted to another key. */
+  /** The summary of the restored state. Undefined if the objects are damaged or encrypted to another key. */
   readonly state: SnapshotState | undefined;
 }
 
@@ -70,7 +73,7 @@ async function sizeOf(archive: Archive, { runs }: History): Promise<Size | undef
   try {
     const { state } = await getBaseHeader(archive, base);
     if (state.logicalBytes >= largeBaseBytes) return { storedBytes, state };
-    // A young cluster has an empty base, and all its data in segments.
+    // Replay the segments too, because a young cluster has an empty base and all its data in segments.
     const { header } = await stateAt(archive, { run, bases: run.bases.toReversed(), target: {} }, () => {});
     return { storedBytes, state: header.state };
   } catch (error) {

@@ -7,7 +7,7 @@ import { CliError } from '../terminal/report.js';
 import { type AcceptedRequest, askNodes, Refused } from '../transfer/download.js';
 import { type FeedPart, parseJson } from './objects.js';
 
-/** A node sends a mark every second, or else ends the feed itself. */
+/** How long the feed may deliver nothing. A healthy node sends a mark every second, or closes the feed. */
 const replyTimeoutMs = 10_000;
 
 export interface Position {
@@ -17,14 +17,14 @@ export interface Position {
 
 export interface LogFeed extends Position {
   readonly address: Address;
-  /** Ends only with an error. */
+  /** The feed's entries and marks. The iteration ends only by throwing. */
   readonly parts: AsyncIterable<FeedPart>;
   /** Reports the latest restorable time to the node. */
   report(dateMs: number): void;
   close(): void;
 }
 
-/** Without a position, the feed begins at the present. */
+/** Opens a log feed at position `from`, or by default at the current end of the log. */
 export function openFeed(addresses: readonly Address[], from?: Position): Promise<LogFeed> {
   return askNodes(addresses, { request: 'log', ...from }, replyTimeoutMs, async (accepted) => {
     const { address, socket, line } = accepted;
@@ -34,7 +34,7 @@ export function openFeed(addresses: readonly Address[], from?: Position): Promis
   });
 }
 
-/** Resolves to undefined if the nodes no longer have these entries, or now belong to another cluster. */
+/** Reopens a feed at `from`. Resolves to undefined if the nodes have compacted it or belong to another cluster. */
 export function resumeFeed(addresses: readonly Address[], from: Position): Promise<LogFeed | undefined> {
   return openFeed(addresses, from).catch((error: unknown) => {
     const isLost = error instanceof Refused && error.codes.some((code) => /^(compacted|other-cluster)$/.test(code));

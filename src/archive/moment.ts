@@ -7,7 +7,10 @@ import type { Archive } from './objects.js';
 import { type Plan, planFor, selectHistories, type Target } from './plan.js';
 import { type ArchivedState, stateAt } from './state-at.js';
 
-/** `notify` receives messages about what was chosen or skipped. Rejects with CliError or NodeError. */
+/**
+ * Chooses and restores the state for `target`. `notify` receives messages about what was chosen or skipped. Rejects
+ * with CliError or NodeError.
+ */
 export async function openMoment(
   archive: Archive,
   target: Target,
@@ -25,7 +28,7 @@ export async function openMoment(
   try {
     plan = planFor(storage, histories, target);
   } catch (error) {
-    // If the latest history restores nothing, the others are what the operator needs to see.
+    // List the other histories before failing, because the operator may want to restore one of them instead.
     listOtherHistories();
     throw error;
   }

@@ -9,7 +9,7 @@ import type { Storage } from './types.js';
 export interface ObjectInfo {
   readonly kind: 'base' | 'segment';
   readonly cluster: string;
-  /** A segment has the entries after this one. For a base it equals `last`. */
+  /** The log index just before a segment's first entry. For a base it equals `last`. */
   readonly after: number;
   readonly last: number;
   /** Every write that was acknowledged before this date is in an entry up to `last`. */

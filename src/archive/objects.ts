@@ -25,7 +25,7 @@ import type { Fetched } from './read-ahead.js';
 import type { Body, Storage } from './storage.js';
 
 export const ARCHIVE_FORMAT = 1;
-/** Small frames are joined, since each piece costs a call of the compressor. */
+/** Small frames are joined into pieces of this size, because each piece costs one call to the compressor. */
 const pieceBytes = 256 * 1024;
 
 export interface Archive {
@@ -80,7 +80,7 @@ export async function getBaseHeader(archive: Archive, base: StoredObject): Promi
   return (await getBase(archive, base, control.signal).finally(() => control.abort())).header;
 }
 
-/** `parts` has at least one mark, and begins with the entry after `after`. */
+/** Stores a segment. `parts` must not be empty, and its first entry must have the index `after + 1`. */
 export function putSegment(archive: Archive, cluster: string, after: number, parts: readonly FeedPart[]) {
   const { index: last, dateMs } = parts.at(-1)!.mark;
   const header = { format: ARCHIVE_FORMAT, cluster, after, last, dateMs };

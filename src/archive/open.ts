@@ -21,8 +21,8 @@ export interface Opened extends OpenedBackup {
 }
 
 /**
- * `location`: an archive, a backup, which may be gzipped and encrypted, or `-`. Damage may show only at the end of the
- * chunks.
+ * Opens an archive, a backup file (possibly gzipped and encrypted), or standard input (`-`). Corruption may be detected
+ * only after all chunks have been read.
  */
 export async function openBackup(location: string, options: OpenOptions): Promise<Opened> {
   const keys = { identities: readIdentities(options.identity) };

@@ -7,7 +7,7 @@ export const MAX_BYTES_AHEAD = 32 * 1024 ** 2;
 
 export interface Fetched {
   readonly object: StoredObject;
-  /** The stored bytes. A failed download throws only when they are read, since the reader may stop before. */
+  /** The stored bytes. A download error is thrown only on reading, because the reader may not need this object. */
   readonly body: Body;
 }
 

@@ -29,7 +29,7 @@ export class Retention {
   readonly #log: NodeLog;
   #notBefore = 0;
 
-  /** Logs the period. A short one may be a mistake, so the operator gets that long to stop the program. */
+  /** Logs the retention period. One under an hour may be a mistake, so pruning is then delayed by one period. */
   constructor(storage: Storage, keepMs: number, log: NodeLog) {
     this.keepMs = keepMs;
     this.#storage = storage;
@@ -44,14 +44,17 @@ export class Retention {
     }
   }
 
-  /** Pruning is rate-limited: it lists the whole history, and a busy cluster takes a base every few seconds. */
+  /**
+   * Whether pruning is due. It is rate-limited, because it lists the whole history and a busy cluster takes a base
+   * every few seconds.
+   */
   get mayPrune(): boolean {
     return performance.now() >= this.#notBefore;
   }
 
   async prune({ cluster, dateMs }: StoredObject, isStopped: () => boolean): Promise<void> {
     this.#notBefore = performance.now() + Math.min(hourMs, this.keepMs);
-    // Use the earlier of the two clocks, so that a fast clock cannot shorten the retention period.
+    // Use the earlier of cluster time and local time, so that a fast clock cannot shorten the retention period.
     const sinceMs = Math.min(dateMs, Date.now()) - this.keepMs;
     let count = 0;
     for await (const { key } of obsoleteObjects(this.#storage, cluster, sinceMs)) {
@@ -65,7 +68,7 @@ export class Retention {
 }
 
 /**
- * The objects of one cluster that no moment from `sinceMs` on needs: those before the newest base up to that date.
+ * Yields a cluster's objects that are older than its last base at or before `sinceMs`.
  * Bases come first, so that an interrupted deletion leaves no base whose segments are missing.
  */
 async function* obsoleteObjects(storage: Storage, cluster: string, sinceMs: number): AsyncGenerator<StoredObject> {

@@ -47,7 +47,7 @@ export class SegmentTable {
   }
 }
 
-/** Formats its key on demand, because most rows are only compared. */
+/** One segment of the table. Its key is formatted on demand, because most rows are only compared. */
 class Row implements ObjectInfo {
   readonly kind = 'segment';
   readonly cluster: string;

@@ -3,8 +3,9 @@
  *
  * ## Invariants
  *
- * - The replay stops before the first entry that its leader stamped later than the moment. Log time would not do,
- *   since it stands still in outages; and clocks can go back, so earlier dates after that entry do not count.
+ * - The replay stops before the first entry that its leader stamped later than the moment. It uses the wall clock,
+ *   because log time stands still in outages. If the clock went back, entries after that one are left out even if their
+ *   dates are earlier.
  * - A chain is applied whole or not at all.
  * - The state hash is compared at every mark.
  */
@@ -32,7 +33,7 @@ import type { Plan, Target } from './plan.js';
 import { type Fetched, readAhead } from './read-ahead.js';
 
 export interface ArchivedState extends Backup {
-  /** Holds the state, and writes the chunks when they are read. */
+  /** The store that holds the state. It produces `chunks` lazily. */
   readonly store: Store;
   /** The last moment that the state's run covers. */
   readonly endMs: number;
@@ -43,7 +44,8 @@ export interface ArchivedState extends Backup {
 type Warn = (text: string) => void;
 
 /**
- * Needs as much memory as a node. `warn` receives the error of each damaged base. Rejects with CliError or NodeError.
+ * Restores the state that `plan` describes, which needs as much memory as a node. `warn` receives the error of each
+ * damaged base. Rejects with CliError or NodeError.
  */
 export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise<ArchivedState> {
   const { run, target } = plan;
@@ -98,7 +100,7 @@ async function loadNewestIntact(archive: Archive, { bases, earlierMs }: Plan, st
   throw new CliError(`${errors[0]}${older}${earlier}`);
 }
 
-/** Returns the date of the base's state. After a Damaged or a NodeError, the store can load another base. */
+/** Loads a base into the store, and returns its date. After Damaged or NodeError, the store can load another base. */
 async function load(archive: Archive, base: StoredObject, store: Store): Promise<number> {
   const name = objectName(archive, base);
   const { header, chunks } = await getBase(archive, base);
@@ -122,7 +124,7 @@ function* chunksOf(store: Store): Generator<Uint8Array> {
 }
 
 class Replay {
-  /** The last entry that the store has received, and the wall clock at its log time. */
+  /** The index of the last staged entry, and the wall-clock time that corresponds to its log time. */
   staged: number;
   dateMs: number;
   /** Timestamp of the last staged entry, or the date of the base. */
@@ -149,7 +151,7 @@ class Replay {
   }
 
   #entry(entry: Entry, header: Header): void {
-    // Segments may overlap each other, and the base.
+    // Skip entries that are already staged: segments may overlap each other and the base.
     if (this.hasReachedTarget || entry.index <= this.staged) return;
     if (entry.index > this.#chainEnd) {
       const { until = Infinity, beforeIndex = Infinity } = this.#target;

@@ -23,7 +23,7 @@ export function isArchive(location: string): boolean {
   }
 }
 
-/** Creates nothing: a directory is made by the first `put`, and lists as empty until then. */
+/** Opens a storage without creating anything. A missing directory lists as empty until the first `put` creates it. */
 export async function openStorage(location: string, options: StorageOptions = {}): Promise<Storage> {
   if (/^s3:\/\//i.test(location)) return (await import('./s3/s3.js')).openS3(location, process.env, options);
   if (isUrl(location)) throw new CliError('an archive is a directory or s3://BUCKET/PREFIX, and no other URL', 2);

@@ -9,7 +9,7 @@ export interface StorageOptions {
   readonly stopping?: AbortSignal;
 }
 
-/** Keys are relative to the location, with `/` between their parts. */
+/** An object store. Keys are relative to its location, with `/` as the separator. */
 export interface Storage {
   /** The location, for messages. It has no `/` at its end, and holds no secret. */
   readonly name: string;

@@ -16,7 +16,7 @@ export interface Thresholds {
   readonly inlineBytes: number;
   /** Maximum size of a request's effects and reply in one log entry. */
   readonly roundBytes: number;
-  /** Target size of each piece of an entry chain. The effect that reaches it ends the piece. */
+  /** Target size of each piece of an entry chain. A piece ends with the first effect that reaches this size. */
   readonly pieceBytes: number;
   /** How many keys a long request may write, and how many it may read or list, without a reservation. */
   readonly optimisticKeys: number;
@@ -24,7 +24,7 @@ export interface Thresholds {
   /** Step and time budget for a request's scripts on the main thread. */
   readonly scriptSteps: number;
   readonly scriptMs: number;
-  /** Maximum number of entries that a trim deletes directly instead of moving them to the trash. */
+  /** Maximum number of list or stream elements that a trim deletes directly instead of moving them to the trash. */
   readonly trimEntries: number;
 }
 
@@ -32,7 +32,7 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   /** The system's limit of open files, if that is the reason for a low `maxConnections`. */
   readonly maxFiles?: number;
   readonly log: NodeLog;
-  /** The node bootstraps a cluster of one at once, and refuses other nodes: it would forget what it promises them. */
+  /** Bootstraps a single-node cluster at once and refuses other nodes, because this node has no durable state. */
   readonly staysAlone?: boolean;
   /** Bytes of a log segment; smaller in tests. */
   readonly segmentBytes?: number;
@@ -48,7 +48,7 @@ export interface NodeOptions extends OptionValues<typeof nodeOptionTable> {
   readonly observer?: NodeObserver;
 }
 
-/** Why a node with `staysAlone` refuses another. */
+/** The reason given when a node with `staysAlone` refuses another node. */
 export const aloneReason = 'this is a server for tests, which keeps nothing and forms no cluster with other nodes';
 
 /** How long a stopping node may take to finish work in progress. */
@@ -129,7 +129,7 @@ export function isHostName(host: string): boolean {
   return /[^\d.]/.test(host) && !host.includes(':') && !isLoopback(host);
 }
 
-/** The flags to listen on a host. A node that requires TLS is not told `--insecure`, which would let strangers in. */
+/** The suggested flags to listen on `host`. Omits `--insecure` if TLS is required, as it would admit any client. */
 export function hostFlags(host: string, requiresTls: boolean | undefined): string {
   return `--host ${host}${isLoopback(host) || requiresTls ? '' : ' --insecure'}`;
 }
@@ -142,9 +142,9 @@ export function flagsToListenAt(address: string, requiresTls: boolean | undefine
 }
 
 /**
- * The flags with which a member listens at `known`, the address that the other members have for it. Undefined if it
- * seems to listen there already: a name may stand for any address, and a node that listens on more than the loopback
- * interface may have any.
+ * Returns the flags that make a member listen at `known`, the address that its peers have for it. Returns undefined if
+ * it may already be reachable there: a DNS name can resolve to any address, and a node that listens beyond loopback can
+ * have any address.
  */
 export function flagsToMatchAddress(
   known: string,

@@ -7,8 +7,8 @@
  * A command for a cluster also needs the address of a node, unless one is at a default address. Often the author of the
  * message does not know an address that the reader can use, but this process does.
  *
- * A node under a supervisor keeps the plain name, also when it passes on a message of another machine. The supervisor
- * prints its lines, and knows how it was called itself.
+ * A node under a supervisor always writes the plain name, even in messages relayed from another machine. The supervisor
+ * prints the node's output, and substitutes its own invocation.
  */
 import { existsSync } from 'node:fs';
 import { basename, delimiter, isAbsolute, join, relative, sep } from 'node:path';
@@ -36,7 +36,7 @@ let invocation = name;
 /** The `--at` flag to append to suggested cluster commands; empty if the default addresses work. */
 let atFlag = '';
 
-/** Finds out how this process was called. Before this, and under a supervisor, the call is `distributed`. */
+/** Detects how the user invoked this program. Until then, and under a supervisor, messages say `distributed`. */
 export function detectInvocation(): void {
   if (process.channel) return;
   invocation = invocationOf({
@@ -58,7 +58,7 @@ export function noteCluster(addresses: readonly string[]): void {
 export function invocationOf({ argv0, script, cwd, path, npmScript, exists }: Caller): string {
   const isInstalled = script.includes(`${sep}node_modules${sep}`);
   if (isInstalled || basename(script) === name) {
-    // npx and npm put directories of their own in the path, which the user's shell does not have.
+    // Ignore the node_modules directories that npx and npm add to PATH, because the user's shell lacks them.
     const directories = path
       .split(delimiter)
       .filter((directory) => directory !== '' && !directory.includes('node_modules'));
@@ -82,13 +82,11 @@ const command =
 const clusterCommand =
   /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;
 
-/** Completes the commands of a text, so that the user can paste them. */
+/** Rewrites the commands in a text with the user's invocation and `--at`, so that they can be pasted. */
 export const withInvocation = (text: string): string =>
   text.replace(clusterCommand, (found) => found + atFlag).replace(command, () => invocation);
 
-/**
- * Like `withInvocation`, for lines that explain a command in a second column, which stays aligned if the command fits.
- */
+/** Like `withInvocation`, for two-column help text. Keeps the second column aligned where the command fits. */
 export function helpWithInvocation(text: string): string {
   const lines = text.split('\n').map((line) => {
     const changed = withInvocation(line);

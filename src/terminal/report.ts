@@ -24,7 +24,7 @@ export class CliError extends Error {
 
 let errorCode = 1;
 
-/** Sets the exit code of errors, for a command whose result may be the exit code 1. Wrong usage keeps 2. */
+/** Changes the exit code for errors, for commands that use exit code 1 as a result. Usage errors still exit with 2. */
 export function exitOnErrorWith(code: number): void {
   errorCode = code;
 }
@@ -37,7 +37,7 @@ export const logInFirst = 'log in first: pass --user and the name of a user';
 /** The text of an error reply, with a missing login replaced by advice to pass `--user`. */
 export const refusal = ({ subcode, line }: ErrorReply): string => (subcode === 'no-login' ? logInFirst : line);
 
-/** Why no node could be used. `failures`: one for each address. A node that refuses the user has answered. */
+/** Explains why no node could be used, given one failure per address. Tells a refused login from no answer. */
 export function noNodeMessage(failures: readonly Pick<Failure, 'text' | 'refusal'>[]): string {
   const isRefused = failures.some((one) => one.refusal?.code === 'denied');
   const reasons = failures.map(({ text }) => text).join('; ');
@@ -54,8 +54,8 @@ export const reasonOf = (failures: readonly Failure[]): string =>
   );
 
 /**
- * Escapes the characters that a terminal would obey, or that reorder the text around them. JSON keeps its meaning; it
- * leaves DEL, C1 and bidirectional controls unescaped itself.
+ * Escapes terminal control characters and bidirectional controls. The escapes are valid in JSON, which needs them too:
+ * `JSON.stringify` leaves DEL, C1 and bidirectional controls unescaped.
  */
 export const printable = (text: string): string =>
   text.replace(
@@ -72,7 +72,7 @@ const userPrefix = 'distributed: ';
 /** The id of the node, if this process runs one with `--log-format json`. */
 let jsonNode: number | undefined;
 
-/** From now on every line is JSON, on both outputs, because a collector of logs reads them as one. */
+/** Switches both stdout and stderr to JSON lines, because log collectors merge the two streams. */
 export function enableJsonOutput(node: number): void {
   jsonNode = node;
 }
@@ -125,7 +125,7 @@ export const cannotWrite = (error: Error): string => `cannot write the output: $
 let outputError: Error | undefined;
 let printsResult = true;
 
-/** The program goes on when an output fails. `flushOutput` reports that at the end. */
+/** Records output errors instead of crashing on them. `flushOutput` reports them at the end. */
 export function watchOutputs(): void {
   process.stderr.on('error', () => {});
   process.stdout.on('error', (error) => {
@@ -133,13 +133,13 @@ export function watchOutputs(): void {
   });
 }
 
-/** Prints that a node is ready. That line is no result, so the exit code of a server does not depend on it. */
+/** Prints that a node is ready. A failure to write this line does not affect the server's exit code. */
 export function announce(line: string, address?: string): void {
   printsResult = false;
   process.stdout.write(`${jsonLine('info', line, { event: 'node.ready', address }) ?? line}\n`);
 }
 
-/** Waits until the result of a command is written. Resolves with its exit code, or that of an error if it was lost. */
+/** Waits until stdout is flushed. Resolves with `exitCode`, or with the error exit code if the output was lost. */
 export async function flushOutput(exitCode: number): Promise<number> {
   if (!printsResult) return exitCode;
   if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));

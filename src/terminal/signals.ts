@@ -54,8 +54,8 @@ const parentCheckMs = 500;
 /**
  * Calls `gone` when the shell in which npm started this program has ended. npm forwards SIGTERM only to that shell, and
  * a shell does not forward it. Without npm, the end of the parent is no request to stop, because a program in the
- * background outlives its shell. Nor is it one if a closed terminal has ended npm and the shell, and this program must
- * outlive the terminal.
+ * background outlives its shell. `gone` is also not called if the program runs under nohup and the shell ended because
+ * the terminal closed.
  */
 export function onOrphaned(gone: () => void): void {
   if (process.env.npm_lifecycle_event === undefined) return;

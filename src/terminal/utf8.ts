@@ -1,4 +1,4 @@
-/** Input that a shell on Windows has redirected may be UTF-16. */
+/** Converts input to UTF-8, because input redirected by a Windows shell may be UTF-16. */
 import { TextDecoder } from 'node:util';
 import { detectUtf16 } from '../base/secret-text.js';
 

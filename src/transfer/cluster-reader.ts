@@ -1,4 +1,4 @@
-/** Reads a cluster with the commands of Redis. Reads can be repeated, so it goes on through a failover. */
+/** Reads a cluster with Redis commands, and retries them on another node after a failover. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';

@@ -16,7 +16,7 @@ export type FieldTtls = (key: string, fields: Args) => Promise<readonly number[]
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
-/** A part has at most this many rows, and ends with the row that brings it to this many bytes. */
+/** A part ends when it has `partRows` rows, or as soon as its size reaches `partBytes`. */
 export const partRows = 1_000;
 export const partBytes = 256 * 1024;
 /** The first page of a collection is short, because its elements may be large. */
@@ -54,8 +54,8 @@ export function skipReasonFor(reply: unknown): string | undefined {
 }
 
 /**
- * The parts of a collection, or a Skip in place of the rest if it has gone meanwhile or may not be read. Throws any
- * other Failure that `ask` resolves with.
+ * Yields the parts of a collection. Ends with a Skip if the key disappears meanwhile or access is denied. Throws any
+ * other Failure that `ask` returns.
  */
 export async function* partsOf(
   ask: Ask,
@@ -89,7 +89,7 @@ const rowsOf = (args: Args, width: number): Row[] =>
 /** Looks up `names` in a flat name/value list, omitting those that an older Redis lacks. */
 function valuesOf(list: readonly RespValue[], ...names: Args): Row {
   const places = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
-  // A group that does not know how many entries it has read has nil there, and XGROUP takes -1 for that.
+  // Map nil to -1: XINFO reports an unknown `entries-read` as nil, but XGROUP expects -1.
   return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
 }
 
@@ -121,24 +121,24 @@ class CollectionReader {
   }
 
   /**
-   * Reads all pages. After more than one, it checks the length to see that the key still exists, because a deleted key
-   * looks like the end of a collection.
+   * Reads all pages. If there were several, rechecks the length to confirm that the key still exists, because a deleted
+   * key looks like the end of the collection.
    */
   async *read(type: Part['type']): AsyncGenerator<Rows> {
     const length = [lengthCommands[type], this.#key];
-    // Not awaited, so that it shares the round trip of the first page, which fails too if this does.
+    // Not awaited, so it shares a round trip with the first page. Any connection error surfaces through that page.
     const before = this.#ask(length).catch(() => undefined);
     let pages = 0;
     for await (const page of this.#pages(type)) {
       pages++;
       yield page;
     }
-    // A user may have permission for the pages and not for the length.
+    // Skip the check for a single page, or if the user may not run the length command.
     if (pages === 1 || (await before) instanceof Failure) return;
     const after = await this.#call<number>(...length);
-    // Only a stream exists without elements.
+    // Length 0 means that the key is gone, except that a stream can be empty.
     if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
-    // A hash shrinks without a write when fields expire, and HSCAN still returns all the others.
+    // With field TTLs, only growth counts as a change: expiry shrinks a hash without making HSCAN miss other fields.
     const growth = after - Number(await before);
     this.hasChanged = this.#hasFieldTtls ? growth > 0 : growth !== 0;
   }
@@ -179,7 +179,7 @@ class CollectionReader {
     } while (cursor !== '0');
   }
 
-  /** Leaves out a field that has gone since its page was read: it may have expired, and its copy never would. */
+  /** Reads a hash with its field TTLs. Omits fields that vanish between the two reads, as their TTLs are unknown. */
   async *#hash(): AsyncGenerator<Rows> {
     for await (const [section, rows] of this.#scan('HSCAN', 2)) {
       const fields = rows.map(([field]) => field!);
@@ -210,7 +210,7 @@ class CollectionReader {
     }
   }
 
-  /** The entries come first: the ids that are read after them cover them, even if the stream grows meanwhile. */
+  /** Reads a stream. Entries are read before the metadata, so the last id covers them even if the stream grows. */
   async *#stream(): AsyncGenerator<Rows> {
     const key = this.#key;
     let [entries, firstId, lastId] = [0, 0n, '0-0'];
@@ -222,7 +222,7 @@ class CollectionReader {
     }
     const info = await this.#call<RespValue[]>('XINFO', 'STREAM', key);
     const ids = valuesOf(info, 'last-generated-id', 'entries-added', 'max-deleted-entry-id');
-    // Ids that do not cover the entries are those of a new stream with the same name. XSETID would refuse them.
+    // If the metadata does not cover the entries, the stream was replaced meanwhile, and XSETID would refuse it.
     if (numberOf(ids[0]!) < numberOf(lastId) || Number(ids[1] ?? entries) < entries) throw noSuchKey;
     yield ['ids', [ids]];
     const infos = await this.#call<RespValue[][]>('XINFO', 'GROUPS', key);
@@ -247,7 +247,7 @@ class CollectionReader {
 export function commandsOf(part: Part, expiry: Expiry): Args[] {
   const { key, type, section, rows, isFirst } = part;
   if (type === 'stream') {
-    // Only an entry creates a stream, so an empty one gets an entry that is trimmed at once.
+    // Create an empty stream by adding an entry that is trimmed at once.
     const creation = isFirst && section !== 'value' ? [['XADD', key, 'MAXLEN', '0', '0-1', '', '']] : [];
     return [
       ...creation,
@@ -275,14 +275,17 @@ function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Gener
   }
 }
 
-/** XSETID can lower the last id below a deleted one, but not in the call that names the deleted one. */
+/**
+ * Splits an `ids` row into two if its last id is below its MAXDELETEDID. XSETID refuses that combination in one call,
+ * so the first row sets MAXDELETEDID and the second lowers the last id.
+ */
 function settableIds(row: Row): Row[] {
   const [lastId, , deletedId = '0-0'] = row;
   return numberOf(lastId!) < numberOf(deletedId) ? [row.with(0, deletedId), [lastId!]] : [row];
 }
 
 function streamCommand(key: string, section: Section, row: Row): Args {
-  /** An option whose value is at this place, if the row has it. */
+  /** Returns the option `name` with the value `row[place]`, or nothing if the row is too short. */
   const option = (name: string, place: number): Args => (place < row.length ? [name, row[place]!] : []);
   switch (section) {
     case 'value':

@@ -1,7 +1,7 @@
 /**
  * Compares one key of Redis with its copy, a page at a time. Lists and streams are read side by side. The elements of
- * the other collections are looked up in the copy, and then the lengths must agree: so their order does not matter, nor
- * an element that a scan returns twice.
+ * the other collections are looked up in the copy, and then the lengths must agree: so neither their order nor
+ * duplicates from a scan matter.
  */
 import { sameCounters } from '../commands/hyperloglog.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
@@ -23,15 +23,15 @@ export interface Mismatch {
 
 /** Differences to tolerate, because a correctly replicated copy can have them. */
 export interface Allowances {
-  /** Redis does not replicate that a consumer has read a pending entry again. */
+  /** Ignores delivery counts, because Redis does not replicate the re-reading of a pending entry. */
   readonly deliveryCounts?: boolean;
-  /** Redis does not replicate empty reads. A consumer with pending entries is still compared, as their owner. */
+  /** Ignores consumers without pending entries, because Redis does not replicate the empty reads that create them. */
   readonly idleConsumers?: boolean;
-  /** Time without a leader does not count towards a TTL. Only the import writes shifted dates. */
+  /** Allows a shifted expiry date (position.ts) to be later than in Redis, because TTLs pause without a leader. */
   readonly laterShiftedDates?: boolean;
-  /** The cluster computes the scores of STOREDIST itself, and its trigonometry rounds differently. */
+  /** Allows tiny score differences, because the cluster computes STOREDIST itself and rounds differently. */
   readonly roundedDistances?: boolean;
-  /** The pending ids of deleted entries, whose loss the user has accepted. */
+  /** Ignores pending ids of deleted stream entries, because the user has accepted their loss. */
   readonly deletedPending?: boolean;
 }
 
@@ -39,17 +39,17 @@ export interface Pair {
   readonly source: Ask;
   readonly copy: Ask;
   readonly fieldTtls: FieldTtls;
-  /** Dates of the copy may be shifted (position.ts). */
+  /** Whether the copy's expiry dates may be shifted into the future (position.ts). */
   readonly isShifted: boolean;
   readonly toleranceMs: number;
   readonly allows?: Allowances | undefined;
 }
 
 const chunkBytes = 256 * 1024;
-/** A millimetre, if the unit is km. It is absolute, because geohashes and timestamps that differ by 1 are different. */
+/** Score tolerance: 1 mm if the unit is km. A relative one would equate adjacent geohashes or timestamps. */
 const maxRounding = 1e-6;
 const never = Number.POSITIVE_INFINITY;
-/** Imports cut the longest TTLs, so all above this count as equal. */
+/** TTLs above this count as equal, because imports cap very long TTLs. */
 const longestMs = 0.95 * MAX_TTL_MS;
 /** The key was deleted or replaced between two commands. */
 const keyChanged = new Failure('ERR no such key');
@@ -67,13 +67,13 @@ async function call<T extends RespValue>(ask: Ask, ...args: Args): Promise<T> {
 const askBoth = <T extends RespValue>({ source, copy }: Pair, ...args: Args): Promise<[T, T]> =>
   Promise.all([call<T>(source, ...args), call<T>(copy, ...args)]);
 
-/** Resolves to undefined if both sides agree. Rejects with the Failure of a side that refuses a command. */
+/** Compares one key. Resolves to undefined if both sides agree. Rejects with a Failure if a command is refused. */
 export async function compareKey(pair: Pair, key: string): Promise<Mismatch | undefined> {
   const [types, ttls] = await Promise.all([askBoth<string>(pair, 'TYPE', key), askBoth<number>(pair, 'PTTL', key)]);
   const [type, copyType] = types;
   if (type !== copyType) {
     if (copyType === 'none') return { kind: 'missing', what: type, seen: types };
-    // Redis hides an expired key at once, and may replicate its deletion much later.
+    // An expired copy is not an extra key: Redis hides an expired key at once, but may replicate its deletion later.
     if (type === 'none' && realDate(pair, dateOf(ttls[1])) <= Date.now()) return undefined;
     if (type === 'none') return { kind: 'extra', what: copyType, seen: types };
     return differs(`the type: ${type} in Redis, ${copyType} here`, ...types);
@@ -163,7 +163,7 @@ async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Prom
     call<(string | null)[]>(pair.copy, 'HMGET', key, ...namesOf(rows)),
     pair.copy(['HPTTL', key, 'FIELDS', `${rows.length}`, ...namesOf(rows)]),
   ]);
-  // A cluster with an older member has no such TTLs.
+  // Treat ERR as "no TTLs": a cluster with an older member does not support field TTLs.
   if (ttls instanceof Failure && ttls.code !== 'ERR') throw ttls;
   for (const [i, found] of values.entries()) {
     const [field, value, date] = rows[i] as [string, string, string?];
@@ -195,7 +195,7 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: A
       if (section === 'pending' && ids && !ids.has(row[2]!)) continue;
       const [name, args] = type === 'list' ? [`the element ${index++}`, row] : streamRows[section](row);
       yield { section, name, words: args };
-      // Compared separately, because Redis does not replicate every increment.
+      // The delivery count is a separate row, because Redis does not replicate every increment of it.
       if (section === 'pending' && !allows.deliveryCounts)
         yield { section, name: `the delivery count of ${name}`, words: row.slice(4) };
     }

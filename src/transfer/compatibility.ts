@@ -1,4 +1,4 @@
-/** What `import --dry-run` tells about a running Redis beside its keys: what its programs use and a cluster lacks. */
+/** The compatibility report of `import --dry-run`: features that a running Redis uses and a cluster lacks. */
 import type { Address } from '../client/address.js';
 import { redisRows } from '../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
@@ -39,7 +39,10 @@ function cannotCheck(what: string, permission: string, reply: RespValue | undefi
   return `cannot check ${what}: ${isDenied ? `the Redis user needs ${permission}` : 'Redis does not report it'}`;
 }
 
-/** A stock server loads these by itself. If a program uses one, its commands are listed, and its keys are skipped. */
+/**
+ * Whether a stock server loads this module by default. Such modules are not reported, because any use of them shows up
+ * as missing commands or skipped keys.
+ */
 function isBuiltIn(module: string, info: string): boolean {
   if (/^valkey_version:/m.test(info)) return module === 'lua';
   return (

@@ -2,13 +2,14 @@
  * How an import states when a collection or a hash field expires.
  *
  * A TTL counts from the execution of its command, so it would grow while the command waits behind the rest of its
- * batch. A date does not, but the leader reads it by its own clock, so dates are shifted by that clock's offset.
+ * batch. An absolute date avoids that, but the leader interprets it by its own clock, so dates are adjusted by that
+ * clock's offset.
  */
 import type { Engine } from '../client/core/engine.js';
 import { type DistributedError, replyOf } from '../client/core/errors.js';
 import { CliError } from '../terminal/report.js';
 
-/** Converts a date by the clock of this machine to the option of a command. */
+/** Converts an expiry date, by this machine's clock, to a command's PX or PXAT option. */
 export type Expiry = (dateMs: number) => readonly [unit: 'PX' | 'PXAT', time: string];
 
 export const asTtl: Expiry = (dateMs) => ['PX', `${Math.max(0, dateMs - Date.now())}`];
@@ -22,7 +23,7 @@ export async function expiryAtLeader(engine: Pick<Engine, 'write'>): Promise<Exp
   });
   if (!Array.isArray(time)) return asTtl;
   const leaderMs = Number(time[0]) * 1_000 + Math.floor(Number(time[1]) / 1_000);
-  // The smallest offset that explains the reply, so that synchronized clocks keep every date exact.
+  // Use the smallest offset consistent with the round trip, so that it is 0 if the clocks are synchronized.
   const offsetMs = leaderMs - Math.min(Math.max(leaderMs, askedMs), Date.now());
   return (dateMs) => ['PXAT', `${Math.max(1, dateMs + offsetMs)}`];
 }

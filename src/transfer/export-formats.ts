@@ -29,7 +29,7 @@ export interface ExportedKey {
 export interface ExportFormat {
   readonly start: string;
   string(keyInfo: ExportedKey, value: Buffer): string;
-  /** `open` gives a keyspace in which the key's database is selected. */
+  /** Formats a collection. `open` returns a keyspace with the key's database selected. */
   collection(keyInfo: ExportedKey, open: () => Keyspace): AsyncIterable<string> | Iterable<string>;
   libraries?(libraries: readonly Library[]): string;
   output(text: string, isLast: boolean): Buffer | string;
@@ -76,7 +76,7 @@ export class RdbFormat implements ExportFormat {
     return isLast ? Buffer.concat([bytes, this.#crc.bytes]) : bytes;
   }
 
-  /** A file may return to a database any number of times, so keys need no sorting. */
+  /** Encodes a record's header. Selects the database whenever it changes, so the keys need not be sorted. */
   #record({ database, key, expiresMs }: ExportedKey, encoding: number): string {
     let text = database === this.#database ? '' : String.fromCharCode(Opcode.select, database);
     this.#database = database;
@@ -114,7 +114,10 @@ const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 const keyFields = ({ database, key }: ExportedKey): string =>
   (database === 0 ? '' : `"db":${database},`) + field('key', key);
 
-/** Escapes would make a large value with control characters, such as a bitmap, six times as long. */
+/**
+ * Whether to export bytes as text rather than base64. A large value with control characters, such as a bitmap, uses
+ * base64, because escapes would make it six times as long.
+ */
 const isText = (bytes: Buffer): boolean =>
   isUtf8(bytes) && (bytes.length <= defaultLimits.maxValue || !/[\0-\x08\x0e-\x1f\x7f]/.test(bytes.toString('latin1')));
 

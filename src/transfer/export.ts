@@ -5,8 +5,8 @@
  * Strings are written as they arrive. The head and the pages of a collection or a large string come in any order, so
  * they are kept in a spool until the stream has ended, and are then read by the code that a node would run.
  *
- * A node announces enabled databases before the stream. If it does not, they may have been enabled since, so the few
- * keys with a database prefix are spooled too, until the settings record arrives.
+ * A node announces enabled databases before the stream. Without that announcement, databases may still have been
+ * enabled just afterwards, so the few keys with a database prefix are spooled too, until the settings record arrives.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -59,7 +59,7 @@ export async function exportKeys(
       if (text.length < printedBytes) continue;
       await print(format.output(text, false));
       text = '';
-      // Writes to a file never wait, and a signal is handled only between loop iterations.
+      // Yield to the event loop so that signals are handled: writes to a file are synchronous.
       await nextTurn();
     }
     const rest = format.output(text, true);
@@ -143,7 +143,7 @@ export class Exporter {
     const times = { logTime: header.state.logTimeMs, wallTime: header.dateMs };
     const limits = { ...maxLimits, databases: this.#hasDatabases ? 'on' : 'off' } as const;
     const context = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
-    // One element may exceed the limit of a short reply.
+    // Allow long replies, because a single element may exceed the limit for short replies.
     limitReply(maxLimits, true);
     for (const [stored, { type, deadline }] of this.#spooled.heads) {
       const keyInfo = this.#ifWanted(Buffer.from(stored, 'latin1'), deadline);
@@ -165,7 +165,7 @@ export class Exporter {
   }
 }
 
-/** The bytes that may name a database. */
+/** Returns the start of a stored key if it could be a database prefix, otherwise ''. */
 const startOf = (stored: Buffer): string =>
   stored[0] === 0xff ? stored.toString('latin1', 0, DATABASE_PREFIX_BYTES) : '';
 

@@ -1,7 +1,7 @@
 /**
- * Sends the commands of an import that have an argument of more than 1 MiB. A line may be too short for them, so they
- * go in RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no effect is
- * repeated.
+ * Sends the commands of an import that have an argument of more than 1 MiB. They may exceed the line protocol's limit,
+ * so they go in RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no
+ * effect is repeated.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../client/address.js';
@@ -28,7 +28,7 @@ export async function valueLimitOf(addresses: readonly Address[]): Promise<numbe
   return (Array.isArray(reply) && Number(reply[1])) || defaultLimits.maxValue;
 }
 
-/** Rejects with a CliError. */
+/** Sends one command over RESP, and returns its reply. Rejects with a CliError on an error reply. */
 export async function writeLarge(addresses: readonly Address[], args: Args): Promise<RespValue> {
   const reply = await askAny(addresses, args);
   if (reply instanceof Failure) throw new CliError(reply.text);
@@ -46,7 +46,7 @@ async function askAny(addresses: readonly Address[], args: Args): Promise<RespVa
   }
 }
 
-/** A connection that fails gives the error that a node would: TRYAGAIN before the command is sent, then UNKNOWN. */
+/** Sends a command to one node. A connection failure is returned as TRYAGAIN before sending, and as UNKNOWN after. */
 async function ask(address: Address, args: Args): Promise<RespValue> {
   const { socket, opens } = dial(address);
   const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();

@@ -4,7 +4,7 @@ import { printable, printNotice } from '../terminal/report.js';
 import { displayKey } from './import-stats.js';
 import { writeLarge } from './large-writes.js';
 
-/** A refused library is only reported, because the keys are still useful without it. */
+/** Loads each library. A refusal only prints a notice, because the keys are still useful without the library. */
 export async function loadLibraries(
   addresses: readonly Address[],
   sources: Iterable<string>,

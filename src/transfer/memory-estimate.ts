@@ -7,14 +7,14 @@ import { type Item, isExpiring, type Part, type Row } from './source.js';
 
 /** Estimates a row's stored size, assuming full pages (src/commands/collections/entries.ts). */
 function rowBytes(type: Part['type'], row: Row): number {
-  // A member is in two trees, with a score of 8 bytes. An id takes 16.
+  // A sorted set stores each member in two trees, with an 8-byte score. A stream id takes 16 bytes.
   if (type === 'zset') return 2 * (2 + 8 + row[0]!.length);
-  // A deadline is in the side tree twice, each time with its field.
+  // A field with a TTL has two more entries in the side tree, each with the deadline and the field name.
   if (type === 'hash' && isExpiring(row)) return 20 + 3 * row[0]!.length + row[1]!.length;
   return 2 + bytesIn(row) + (type === 'stream' ? 16 - row[0]!.length : 0);
 }
 
-/** Longer strings are stored in pages, which round their size up less than one record would. */
+/** Above this size the estimate is not rounded up, because such strings are stored in pages, which waste less. */
 const maxRoundedBytes = 16 * 1024;
 
 export function storedBytes(item: Item | Part): number {

@@ -2,9 +2,9 @@
  * What an import that follows a live Redis leaves in the cluster until it is finished: a key with its position, and
  * shifted dates.
  *
- * Only the source may expire a key. Otherwise a session that is renewed while the import lags would be lost. So each
- * date of a key or a hash field lies 95 years later here. TTLs are cut to 40 years before that, so that a shifted
- * date cannot be taken for a real one.
+ * Only the source may expire a key. Otherwise a session that is renewed while the import lags would be lost. So every
+ * expiry date of a key or hash field is *shifted* 95 years into the future. TTLs are first capped at 40 years, so that
+ * a shifted date cannot be mistaken for a real one.
  */
 
 /** This key exists in database 0 while an import is unfinished. It is not part of the imported data. */
@@ -16,7 +16,7 @@ const yearMs = 365 * 24 * 3_600_000;
 export const SHIFT_MS = 95 * yearMs;
 export const MAX_TTL_MS = 40 * yearMs;
 
-/** The date in the cluster for a date of the source. */
+/** Converts an expiry date in the source to the shifted date that the cluster stores. */
 export const shifted = (dateMs: number, nowMs = Date.now()): number => Math.min(dateMs, nowMs + MAX_TTL_MS) + SHIFT_MS;
 
 /** Dates after this count as shifted. The margin allows for an import that was abandoned years ago. */
@@ -25,12 +25,12 @@ export const shiftedAfter = (nowMs = Date.now()): number => nowMs + SHIFT_MS - 5
 /** The earliest and the latest shifted date that an import has written; empty if it has written none. */
 export type DateSpan = readonly [] | readonly [earliestMs: number, latestMs: number];
 
-/** Dates in the cluster drift, because time without a leader does not count towards a TTL. */
+/** Margin for the drift of expiry dates in the cluster: time without a leader does not count towards a TTL. */
 const driftMs = yearMs / 2;
 
 /**
- * The dates that `--finish` takes for shifted ones. Programs may already write by then, and some set a TTL of decades
- * to mean "never", so the range is as narrow as possible. A position of 0.7 has no span.
+ * The range of dates that `--finish` treats as shifted. It is as narrow as possible, because applications may already
+ * be writing, and some use a TTL of decades to mean "never". `span` is undefined for an import begun by release 0.7.
  */
 export function shiftedRange(span: DateSpan | undefined, nowMs = Date.now()): readonly [after: number, before: number] {
   if (!span) return [shiftedAfter(nowMs), nowMs + MAX_TTL_MS + SHIFT_MS + driftMs];

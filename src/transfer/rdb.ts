@@ -41,7 +41,7 @@ export interface RdbOptions extends Partial<Findings> {
 }
 
 const { valueBytes } = maxLimits;
-/** A piece fills about one batch of the import. */
+/** Limits on the items yielded at a time, which match about one import batch. */
 const [pieceRows, pieceBytes] = [4_096, 1024 ** 2];
 export const useAofServerAdvice = 'start Redis on its append-only files, and import redis://HOST:PORT';
 const reasonOfShard = 'the file is from one node of a Redis Cluster';
@@ -117,7 +117,7 @@ class RdbFile {
     yield* this.#trailer();
   }
 
-  /** `redis-cli --rdb -` leaves the mark with which a server ends a transfer, and block storage pads with zeros. */
+  /** Skips what may follow the dump: the EOF mark left by `redis-cli --rdb -`, and zero padding from block storage. */
   *#trailer(): Parser<void> {
     const input = this.#input;
     if (/^[0-9a-f]{40}/.test(yield* input.peek(40))) yield* input.bytes(40);
@@ -243,7 +243,7 @@ function rowOf({ section, row, expiresMs }: Element, nowMs: number): Row {
 
 // Types that Distributed lacks. Each function returns the name of the type.
 
-/** An id, whose first 54 bits are the name in base64url; then tagged integers, floats, doubles and strings. */
+/** Skips a module value: an id whose first 54 bits are the type name in base64url, then tagged numbers and strings. */
 function* skipModule(input: Input): Parser<string> {
   const id = Buffer.alloc(8);
   id.writeBigUInt64BE(yield* input.u64());
@@ -256,7 +256,9 @@ function* skipModule(input: Input): Parser<string> {
   return id.toString('base64url').slice(0, 9);
 }
 
-/** A count, an optional index for inserts; then each element's index, its tag, and 8 bytes or a string. */
+/**
+ * Skips an array value: a count, an optional insert index, then per element an index, a tag, and 8 bytes or a string.
+ */
 function* skipArray(input: Input): Parser<string> {
   const count = yield* input.length();
   if ((yield* input.length()) !== 0) yield* input.length();

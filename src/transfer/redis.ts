@@ -1,7 +1,7 @@
 /**
  * Reads the keys of a running Redis by SCAN, with their TTLs. It only reads. The strings of a page of keys take
- * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and too long ones not
- * at all. Collections are read in groups too, whose first pages share their round trips.
+ * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and oversized values
+ * are skipped. Collections are read in groups too, whose first pages share their round trips.
  */
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
@@ -37,7 +37,7 @@ const groupCollections = 64;
 const statusMs = 5_000;
 const { valueBytes } = maxLimits;
 
-/** `tls` applies to `rediss://`. Throws CliError. */
+/** Parses the source's URL. `tls` is used only for `rediss://`. Throws CliError. */
 export function parseUrl(text: string, tls: TlsOptions): Address {
   const url = readUrl(text);
   if (url) return { ...url, tls: url.tls && tls, password: url.password || process.env.REDISCLI_AUTH || undefined };
@@ -47,7 +47,7 @@ export function parseUrl(text: string, tls: TlsOptions): Address {
 
 /**
  * The arguments of AUTH to try in turn. A single word before the @ is a password, as for redis-cli, or else a user that
- * needs none. The password comes first, because Redis logs the name of a user that it refuses.
+ * needs none. It is tried as a password first, because Redis logs refused user names, which would leak a password.
  */
 function loginsOf({ user, password }: Address): Args[] {
   if (password !== undefined)
@@ -55,7 +55,7 @@ function loginsOf({ user, password }: Address): Args[] {
   return user === undefined ? [] : [[user], [user, '']];
 }
 
-/** Without options of its own, `dial` would use the TLS of the cluster. */
+/** Connects to the source. Avoids `dial` for a plain URL, because `dial` would apply the cluster's TLS options. */
 const dialSource = (url: Address) => (url.tls ? dial(url) : { socket: connect(url.port, url.host), opens: 'connect' });
 
 /**
@@ -75,7 +75,7 @@ export async function clusterIdOf(url: Address): Promise<string | undefined> {
       if (text.split('\n').length > lines.length) break;
     }
   } catch {
-    // A server that does not speak the line protocol is no node.
+    // Ignore errors: a server that does not speak the line protocol is not a Distributed node.
   }
   socket.destroy();
   return clusterIdIn(text);
@@ -174,7 +174,7 @@ export class Redis {
     return replies;
   }
 
-  /** See `FieldTtls`. A server without HPTTL has no such TTLs. */
+  /** Implements `FieldTtls` with HPTTL. Returns undefined if the server lacks or refuses that command. */
   async fieldTtls(key: string, fields: Args): Promise<readonly number[] | undefined> {
     if (!this.#supportsFieldTtls) return undefined;
     const askedMs = Date.now();
@@ -231,7 +231,7 @@ export async function* keyPages(ask: Ask): AsyncGenerator<Args> {
   }
 }
 
-/** Connects and logs in. The connection ends with the process. */
+/** Connects to Redis, and returns its keys as a `Source`. The connection stays open until the process ends. */
 export async function redisKeys(
   text: string,
   tls: TlsOptions,
@@ -242,7 +242,7 @@ export async function redisKeys(
   if (allDatabases && url.database !== undefined)
     throw new CliError(`--all-databases copies every database; leave out the /${url.database}`, 2);
   const redis = await Redis.open(url);
-  // A user may lack the permission for these, and a server before 7.0 has no functions.
+  // Either command may fail: the user may lack permission, and Redis before 7.0 has no functions.
   const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
   if (Array.isArray(listed)) for (const library of listed as Args[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
@@ -267,7 +267,7 @@ export async function redisKeys(
   return scan(redis, isCluster);
 }
 
-/** Tries every number, because the counts in INFO may be old if the source is a node of Distributed. */
+/** Scans all databases, not only those in `used`, because a Distributed node's INFO may have outdated key counts. */
 async function* scanAll(redis: Redis, isCluster: boolean, used: readonly number[]): Source {
   yield* scan(redis, isCluster);
   for (let database = 1; database < DATABASE_COUNT; database++) {
@@ -367,7 +367,7 @@ async function* fetchCollections(redis: Redis, collections: readonly TypedKey[])
  */
 async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(Item | Skip)[]> {
   const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
-  // TTLs count from the request, so that none becomes longer.
+  // Take the time before sending, so that network delay never lengthens a TTL.
   const askedMs = Date.now();
   const replies = await redis.ask([...reads, ...keys.map((key) => ['PTTL', key])]);
   if (!singly && replies[0] instanceof Failure) return fetchGroup(redis, keys, true);

@@ -2,9 +2,9 @@
 import { type RespValue, respValue } from '../protocol/resp-client.js';
 
 export class ReplyDecoder {
-  /** Begins with the first string, number or array header that is not decoded yet. */
+  /** The input that is not decoded yet. It begins at the start of a RESP element. */
   #text = '';
-  /** The length that `#text` must reach to complete its first string. Searching earlier would flatten it each time. */
+  /** The length at which `#text` holds its whole first bulk string. Parsing sooner would flatten it for every piece. */
   #needed = 0;
   /** The arrays that still lack elements, the innermost last. */
   readonly #open: { readonly count: number; readonly elements: RespValue[] }[] = [];

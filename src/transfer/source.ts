@@ -1,6 +1,6 @@
 /** What `distributed import` gets from a file or a server. */
 
-/** Keys and values are bytes as Latin-1 text. */
+/** A string key and its value. Both are bytes, as Latin-1 text. */
 export interface Item {
   /** Default: 0. */
   readonly database?: number;
@@ -22,7 +22,7 @@ const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 export const sections = ['value', 'ids', 'groups', 'consumers', 'pending'] as const;
 export type Section = (typeof sections)[number];
 
-/** Some rows of a collection, at least one. Its parts follow each other, until the last one or a Skip of its key. */
+/** One or more rows of a collection. A collection's parts are consecutive, and end with `isLast` or with a Skip. */
 export interface Part extends Omit<Item, 'value'> {
   readonly type: (typeof collectionTypes)[number];
   readonly section: Section;
@@ -48,7 +48,7 @@ export type ReportProblem = (problem: string, details: string) => void;
 
 /** What a source knows of its identity and its scope (consent.ts). It is complete once all keys have been read. */
 export interface Origin {
-  /** Set when the source is opened, if it is a running cluster. */
+  /** The source's cluster id, if it is a running Distributed cluster. Set when the source is opened. */
   cluster?: string | undefined;
   /** The source covers only this one of its databases. */
   database?: number | undefined;
@@ -67,7 +67,7 @@ export interface Findings {
   readonly libraries: Set<string>;
   /** Set in a dry run, to collect lines about other obstacles to a migration. */
   readonly notes?: string[] | undefined;
-  /** Set if the import needs all keys. A source that may lack some calls it with the reason. */
+  /** Present if the import needs all keys. A source that may be incomplete calls it with the reason, which throws. */
   readonly refusePartial?: ((reason: string) => never) | undefined;
 }
 

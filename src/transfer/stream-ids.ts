@@ -1,4 +1,4 @@
-/** The ids of the stream that is being imported. XCLAIM cannot make any other id pending. */
+/** The entry ids of the stream being imported. XCLAIM can restore a pending id only if it is among them. */
 import { numberOf } from './collections.js';
 import type { Row } from './source.js';
 

@@ -20,7 +20,7 @@ const fileFaults: Readonly<Record<string, string>> = {
 export const describeFileError = ({ code, message }: NodeJS.ErrnoException): string =>
   fileFaults[code ?? ''] ?? message;
 
-/** What messages call a file, or `-`. */
+/** The name of an input in messages: its path, or "standard input" for `-`. */
 export const nameOf = (path: string): string => (path === '-' ? 'standard input' : path);
 
 /** The bytes of a file, or of standard input for `-`. Throws CliError. */
@@ -122,7 +122,7 @@ export async function interruptible(
     if (process.stderr.isTTY) show('');
     printNotice(message());
     process.kill(process.pid, signal);
-    // PID 1 in a container is not killed by its own signal.
+    // Exit explicitly in case the signal had no effect, as happens for PID 1 in a container.
     process.exit(128 + constants.signals[signal]);
   };
   const stopListening = onSignals((signal) => {

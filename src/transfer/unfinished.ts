@@ -15,7 +15,10 @@ function hasPositionKey(bytes: Uint8Array): boolean {
   return false;
 }
 
-/** Wraps a backup to warn if it has the position key. It checks the records, as a backup user may not read keys. */
+/**
+ * Wraps a backup so that it warns of an unfinished import. It looks for the position key in the backup's records,
+ * because the backup user may lack permission to read keys.
+ */
 export function withImportWarning<T extends Backup>(backup: T): T {
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for await (const chunk of backup.chunks) {

@@ -11,7 +11,7 @@ import { noFailures, Retries } from './retries.js';
 export const REJECTION_MS = 60_000;
 /** How long the server may send nothing while this program waits for it. */
 const replyTimeoutMs = 30_000;
-/** An upload gets more time, as for a link of 100 kB/s. */
+/** The assumed upload speed (100 kB/s), by which an upload's timeout is extended. */
 const bytesPerMs = 100;
 
 export interface S3Request {
@@ -32,7 +32,7 @@ export class Bucket {
   readonly #retries: Retries;
   /** Cached, because deriving a signing key takes four HMACs. */
   readonly #signingKeys = new Map<string, ArrayBuffer>();
-  /** Since when the server has rejected the keys of every request. */
+  /** When the server began to reject the credentials. Undefined after any successful request. */
   #rejectedSince: number | undefined;
 
   constructor(url: string, region: string, credentials: CredentialSource, options: StorageOptions) {
@@ -48,7 +48,7 @@ export class Bucket {
       try {
         const response = await this.#send(request, AbortSignal.timeout(timeoutOf(request)));
         const xml = await response.text();
-        // The end of a multipart upload can fail after its status has been sent.
+        // Check the body too: completing a multipart upload can fail after the status 200 has been sent.
         if (xml.includes('<Error>')) throw new S3Error(response, xml, this.#region);
         return { xml, headers: response.headers };
       } catch (error) {
@@ -84,13 +84,13 @@ export class Bucket {
         await this.#retries.pause(error as Error, failures);
       } finally {
         signal?.removeEventListener('abort', cancel);
-        // An abort is costly, and a restore downloads thousands of small objects.
+        // Abort only unfinished downloads: an abort is costly, and a restore downloads thousands of small objects.
         if (!isComplete) cancel();
       }
     }
   }
 
-  /** Sends the request once more if the server rejects keys that have been replaced since. */
+  /** Sends a request. If the credentials are rejected and newer ones are available, retries once with those. */
   async #send(request: S3Request, signal: AbortSignal, from = 0): Promise<Response> {
     const credentials = await this.#credentials.current();
     try {
@@ -103,7 +103,10 @@ export class Bucket {
     }
   }
 
-  /** Only a new process gets new keys from its environment, so `backup follow` must exit and be restarted. */
+  /**
+   * Turns a rejection of the credentials into a `Permanent` error after REJECTION_MS. Credentials from the environment
+   * change only with a restart, so `backup follow` must exit.
+   */
   #errorForFixedKeys(error: S3Error): Error {
     if (!error.rejectsKeys) return error;
     this.#rejectedSince ??= performance.now();
@@ -125,7 +128,7 @@ export class Bucket {
       url,
       headers: {
         'x-amz-content-sha256': digest('sha256').digest('hex'),
-        // A bucket with Object Lock requires it.
+        // A bucket with Object Lock requires Content-MD5.
         ...(body && { 'content-md5': digest('md5').digest('base64') }),
         ...(from > 0 && { range: `bytes=${from}-` }),
       },
@@ -141,5 +144,5 @@ export class Bucket {
 }
 
 const timeoutOf = ({ method, body }: S3Request): number =>
-  // Joining the parts of an upload can take minutes.
+  // Completing a multipart upload gets a longer timeout, because it can take minutes.
   method === 'POST' && body ? 20 * replyTimeoutMs : replyTimeoutMs + Math.ceil((body?.length ?? 0) / bytesPerMs);

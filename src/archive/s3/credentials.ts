@@ -1,4 +1,4 @@
-/** Finds the keys for S3: in the environment, or else as the AWS SDK does, which is an optional peer dependency. */
+/** Finds S3 credentials in the environment, or else through the AWS SDK (an optional peer dependency). */
 import { CliError } from '../../terminal/report.js';
 import { type Credentials, loadOptional } from '../optional.js';
 import { headerValue } from './settings.js';
@@ -6,7 +6,7 @@ import { headerValue } from './settings.js';
 export type { Credentials };
 
 export interface CredentialSource {
-  /** Call it for each request, because the keys of a role expire. */
+  /** Returns the current credentials. Call it for each request, because a role's credentials expire. */
   current(): Promise<Credentials>;
   /** Reloads the keys after a rejection, and returns whether they changed. Absent if the keys are fixed. */
   renew?(rejected: Credentials): Promise<boolean>;
@@ -16,7 +16,7 @@ const setKeys = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
 export async function credentialSource(env: NodeJS.ProcessEnv): Promise<CredentialSource> {
   const accessKeyId = headerValue('AWS_ACCESS_KEY_ID', env.AWS_ACCESS_KEY_ID);
-  // The secret goes into no header, and a compatible server may allow any character in it.
+  // The secret needs no `headerValue` check: it is never sent, and some servers allow any character in it.
   const secretAccessKey = env.AWS_SECRET_ACCESS_KEY?.trim();
   if (accessKeyId && secretAccessKey) {
     const sessionToken = headerValue('AWS_SESSION_TOKEN', env.AWS_SESSION_TOKEN);
@@ -32,7 +32,7 @@ export async function credentialSource(env: NodeJS.ProcessEnv): Promise<Credenti
 
 type Provider = () => Promise<Credentials>;
 
-/** Renews by creating a new SDK provider, because a provider caches non-expiring keys (from a file) for ever. */
+/** Credentials from the AWS SDK. Renewal creates a new provider, as a provider caches keys from a file for ever. */
 class SdkSource implements CredentialSource {
   readonly #makeProvider: () => Provider;
   #provider: Provider;
@@ -64,7 +64,7 @@ class SdkSource implements CredentialSource {
     return await hasChanged();
   }
 
-  /** Keeps the old provider if the new one fails, e.g. on a half-written file. The next rejection tries again. */
+  /** Switches to a new provider, unless that fails (e.g. on a half-written file). The next rejection tries again. */
   async #replaceProvider(): Promise<void> {
     const provider = this.#makeProvider();
     if (await provider().catch(() => undefined)) this.#provider = provider;

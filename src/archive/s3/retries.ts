@@ -6,7 +6,7 @@ import { S3Error } from './replies.js';
 
 /** Every transient failure gets at least this many attempts, which take about a second. */
 const quickAttempts = 4;
-/** S3 answers SlowDown while it adds capacity for a prefix, and a compatible server may be restarting. */
+/** How long transient failures are retried: S3 may be adding capacity (SlowDown), or a server may be restarting. */
 export const RETRY_PERIOD_MS = 120_000;
 const firstPauseMs = 200;
 const maxPauseMs = 10_000;
@@ -20,7 +20,7 @@ export interface Failures {
 export const noFailures = (): Failures => ({ count: 0, sinceMs: 0 });
 
 export class Retries {
-  /** Until the server has answered once, a network error most likely means a wrong endpoint. */
+  /** Whether the server has ever answered. Until then retries are brief, because the endpoint is probably wrong. */
   hasAnswered = false;
   readonly #host: string;
   readonly #options: StorageOptions;
@@ -52,7 +52,7 @@ export class Retries {
 
   #asNetworkError(error: Error): Error | undefined {
     if (error.name === 'TimeoutError') return new Error(`${this.#host}: no answer in time`);
-    // That is how `fetch` reports an error of the network.
+    // `fetch` reports a network error as a TypeError with a `cause`.
     const cause = error instanceof TypeError ? (error.cause as Error | undefined) : undefined;
     return cause && new Error(`${this.#host}: ${whyClosed(cause)}`);
   }

@@ -7,13 +7,13 @@ import { credentialSource } from './credentials.js';
 import { elementText, S3Error } from './replies.js';
 import { bucketUrl, regionIn } from './settings.js';
 
-/** An upload has at most 10,000 parts, so an object has at most 78 GiB, which is more than a node holds. */
+/** Part size of a multipart upload. With S3's limit of 10,000 parts it allows 78 GiB, more than a node holds. */
 export const PART_BYTES = 8 * 1024 ** 2;
 
 export async function openS3(location: string, env: NodeJS.ProcessEnv, options: StorageOptions = {}): Promise<Storage> {
   const [, bucket, path = ''] = /^s3:\/\/([a-z\d][\w.-]*)(?:\/(.*))?$/i.exec(location) ?? [];
   const parts = path.split('/').filter((part) => part !== '');
-  // The location is not shown, since it may hold a key.
+  // The error omits the location, which may contain credentials.
   if (bucket === undefined || parts.some((part) => /^\.\.?$/.test(part)))
     throw new CliError('name a bucket as s3://BUCKET/PREFIX; its keys and its server come from AWS_… variables', 2);
   const requests = new Bucket(bucketUrl(bucket, env), regionIn(env), await credentialSource(env), options);
@@ -23,7 +23,7 @@ export async function openS3(location: string, env: NodeJS.ProcessEnv, options: 
 class S3Storage implements Storage {
   readonly name: string;
   readonly #bucket: Bucket;
-  /** Empty, or ends with `/`. */
+  /** The key prefix of all objects. It is empty or ends with `/`. */
   readonly #root: string;
 
   constructor(name: string, bucket: Bucket, root: string) {
@@ -44,7 +44,7 @@ class S3Storage implements Storage {
         failed(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
       for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
         const key = elementText(item, 'Key')!.slice(this.#root.length);
-        // Consoles make empty objects that stand for directories.
+        // Skip the empty objects that web consoles create to represent directories.
         if (key !== '' && !key.endsWith('/')) yield { key, bytes: Number(elementText(item, 'Size')) };
       }
       token =
@@ -106,7 +106,10 @@ type Ask = (
   bytes?: Buffer,
 ) => ReturnType<Bucket['ask']>;
 
-/** All parts but the last have the same size, which some servers require. Only an empty body has an empty part. */
+/**
+ * Splits a body into upload parts. All but the last have the same size, as some servers require. Only an empty body
+ * yields an empty part.
+ */
 async function* partsOf(body: Body): AsyncGenerator<{ readonly bytes: Buffer; readonly isLast: boolean }> {
   let pieces: Uint8Array[] = [];
   let size = 0;

@@ -1,9 +1,9 @@
-/** Reads the variables of AWS. A value often comes from a file, with its line break or its byte-order mark. */
+/** Reads the AWS_* environment variables. Values are trimmed, as they often come from a file with a newline or BOM. */
 import { CliError } from '../../terminal/report.js';
 
 /**
- * Trims a value that goes into an HTTP header. Throws an error with `name` if it still does not fit there, because the
- * error of `fetch` would show the value.
+ * Trims a value for an HTTP header. If it has invalid characters, throws an error that shows only `name`; the error
+ * from `fetch` would reveal the value.
  */
 export function headerValue(name: string, given: string | undefined): string | undefined {
   const value = given?.trim() || undefined;
@@ -15,7 +15,10 @@ export function headerValue(name: string, given: string | undefined): string | u
 export const regionIn = (env: NodeJS.ProcessEnv): string =>
   headerValue('AWS_REGION', env.AWS_REGION) ?? headerValue('AWS_DEFAULT_REGION', env.AWS_DEFAULT_REGION) ?? 'us-east-1';
 
-/** The bucket's URL, ending in `/`. Uses path style for custom endpoints and names outside Amazon's certificate. */
+/**
+ * The bucket's URL, ending in `/`. Uses path style for custom endpoints, and for bucket names that Amazon's wildcard
+ * certificate does not cover.
+ */
 export function bucketUrl(bucket: string, env: NodeJS.ProcessEnv): string {
   const name = env.AWS_ENDPOINT_URL_S3?.trim() ? 'AWS_ENDPOINT_URL_S3' : 'AWS_ENDPOINT_URL';
   const endpoint = env[name]?.trim();

@@ -4,7 +4,7 @@ import { ReplyDecoder } from '../replies.js';
 import type { Args } from '../source.js';
 import { FatalError } from './errors.js';
 
-/** A batch that is much larger overruns the budget of the leader's thread, and runs again as a long request. */
+/** Batch limits. A much larger batch would exceed the leader's main-thread budget, and be rerun as a long request. */
 export const batchCommands = 200;
 export const batchBytes = 512 * 1024;
 
@@ -64,7 +64,7 @@ class OpenBatch implements Batch {
   }
 }
 
-/** Yields what has arrived without waiting for more. Ends at the offset `until`. Names are in upper case. */
+/** Yields batches of commands as they arrive, up to the offset `until`. Command names are converted to upper case. */
 export async function* batchesIn(
   pieces: AsyncIterable<Buffer>,
   from: StreamPosition,

@@ -40,7 +40,7 @@ export class ClusterLink {
     }
   }
 
-  /** The reply to the line protocol's STATUS, which alone has the caches and the cluster id. */
+  /** Fetches STATUS over the line protocol, the only source of the cache list and the cluster id. */
   async status(): Promise<string> {
     const statusAt = async (address: Address): Promise<string> => {
       const connection = await Connection.open(address, statusMs);
@@ -60,7 +60,7 @@ export class ClusterLink {
     const outcome = await new Promise<Outcome>((resolve) => members.search(members.addresses, false, resolve));
     if (isFound(outcome)) {
       outcome.wire.close();
-      // Another search happens only after this node has failed, so try it last then.
+      // Put this node last for the next search, which happens only if this node fails.
       members.tryLast(outcome.wire.address);
       return { ...outcome.wire.address, database: 0 };
     }

@@ -1,4 +1,4 @@
-/** The copy in the cluster, and its position. follow.ts states the invariants that this class keeps. */
+/** Writes to the cluster's copy of the Redis data, and tracks the import position. follow.ts has the invariants. */
 import { randomBytes } from 'node:crypto';
 import type { Address } from '../../client/address.js';
 import { DATABASE_COUNT, MAX_KEY_BYTES } from '../../protocol/databases.js';
@@ -22,7 +22,7 @@ function expectSuccess(reply: RespValue | undefined): RespValue {
   throw new FatalError(`the cluster refuses the import: ${printable(reply.text)}${remedy}`);
 }
 
-/** Blames the largest command. A script that exceeds a limit writes nothing and does not name the culprit. */
+/** Builds the error for a batch that exceeded a limit. The reply names no command, so this blames the largest. */
 function tooLarge(commands: readonly Args[], { text }: Failure, position: Position): FatalError {
   const weight = (args: Args): number => ((args[1]?.length ?? 0) > MAX_KEY_BYTES ? Infinity : bytesIn(args));
   const [command, key = ''] = commands.reduce((a, b) => (weight(b) > weight(a) ? b : a));
@@ -78,7 +78,7 @@ export class Copy {
     return position;
   }
 
-  /** Fences the earlier owner, and goes on from its last commit. */
+  /** Takes over the import: fences the previous importer, and continues from its last commit. */
   async takeOver({ phase }: Position): Promise<void> {
     const value = String(await this.#call(['EVAL', takeOverScript, '1', POSITION_KEY, this.#owner, phase]));
     if (!value.startsWith(this.#owner)) throw new FatalError('the import has just changed its phase; run this again');
@@ -131,7 +131,10 @@ export class Copy {
     if (batch.length > 0) await this.commit(batch);
   }
 
-  /** Replaces the libraries (name to source). Scripts cannot load them, so an empty commit fences each step. */
+  /**
+   * Replaces the function libraries (a map from name to source). Scripts cannot run FUNCTION, so an empty commit before
+   * each step checks that this importer still owns the import.
+   */
   async replaceLibraries(libraries: ReadonlyMap<string, string>): Promise<void> {
     const old = this.#position.libraries;
     await this.commit([], { libraries: [...new Set([...old, ...libraries.keys()])] });
@@ -144,7 +147,7 @@ export class Copy {
     }
   }
 
-  /** Gives these keys their real dates. Returns how many dates were shifted. */
+  /** Restores the real expiry dates of these keys and their hash fields. Returns how many dates it changed. */
   async unshift(database: number, keys: Args): Promise<number> {
     const { hasFieldDates, dates, cutDates = [] } = this.#position.notes ?? {};
     const ranges = [...shiftedRange(dates), ...shiftedRange(cutDates)];

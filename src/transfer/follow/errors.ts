@@ -1,12 +1,12 @@
-/** A fatal error. A following import runs for weeks, so it retries after other errors, such as a lost server. */
+/** An error that ends `import --follow`. Other errors, such as a lost server, are retried: it may run for weeks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError, printNotice } from '../../terminal/report.js';
 
 export class FatalError extends CliError {}
 
 /**
- * The copy can never become exact. The position records that, so that no later run goes on with it. The message has
- * the cause alone, because the ways to continue depend on the position.
+ * An error after which the copy can never become exact. It is recorded in the position, so that no later run resumes.
+ * The message gives only the cause; the advice depends on the position, and is added later.
  */
 export class Unrecoverable extends FatalError {}
 

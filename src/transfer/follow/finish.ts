@@ -1,8 +1,8 @@
 /**
- * Runs `distributed import --finish`: brings the copy up to the source, and gives its keys their real dates.
+ * Runs `distributed import --finish`: catches up with the source, and restores the real expiry dates.
  *
- * Invariant: once the phase is `finishing`, nothing is copied any more. Programs may run here by then, and a late
- * deletion from the source could remove a lock that they have taken.
+ * Invariant: once the phase is `finishing`, nothing is copied any more. Applications may be using the cluster by then,
+ * and a late deletion from the source could remove a lock that they have taken.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../client/address.js';
@@ -55,7 +55,7 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
   if (position.scanned && options.skipCompare)
     throw new FatalError('only the comparison makes a copy by scan exact; leave out --skip-compare');
   await copy.refuseCaches();
-  // This comes before the takeover, so that a refusal leaves the importer running.
+  // Check for writes before the takeover, so that the importer keeps running if the check fails.
   const quiet = await awaitQuiet(url, position);
   if (!position.scanned) await awaitResumable(url, copy, position);
   const repairs = Boolean(position.scanned || options.repair);
@@ -68,7 +68,7 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
     keys += count;
   };
   if (repairs) {
-    // A key that is copied again is ahead of the offset, so the stream must never be resumed.
+    // Mark the import as a scan, so the stream is never resumed: repaired keys are newer than the saved offset.
     await copy.commit([], { scanned: formatAddress(url), ...identityOf(quiet), refusedRunId: undefined });
     const deleted = await showProgress(progress, repair(url, copy, add));
     if (deleted > 0) await print(`deleted ${pluralize(deleted, 'key')} that Redis lacks\n`);
@@ -86,7 +86,7 @@ async function checkRepair(url: Address, info: Info, copy: Copy, position: Posit
   const total = await copy.keyCount();
   const reason = !options.yes && scanDistrustReason(info, position, total);
   if (reason) throw untrustedError(reason, position);
-  // Counting prolongs the downtime, so a script gets the count afterwards.
+  // Count the extra keys in advance only on a terminal, because counting prolongs the downtime.
   if (options.ask)
     await confirmDeletion(options.repair ? '--repair' : '--finish', await countExtraKeys(url, copy), total, options);
 }
@@ -121,7 +121,7 @@ async function checkQuiet(url: Address, { scanned }: Position, [before, after]: 
   throw new FatalError(`Redis still takes writes (${writes})${place}; ${remedy}${more}`);
 }
 
-/** Resolves with the INFO of the offset that the copy has reached. */
+/** Applies the replication stream up to Redis' current offset. Resolves with the INFO reply for that offset. */
 async function drain(url: Address, copy: Copy): Promise<Info> {
   const info = await infoOf(url);
   const until = Number(info.master_repl_offset);
@@ -143,7 +143,7 @@ async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
   }
 }
 
-/** Finds writes of other clients, and changes that Redis does not replicate. Stops at the first difference. */
+/** Compares all values, to detect other clients' writes and unreplicated changes. Throws at the first difference. */
 async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<void> {
   const deletedPending = Boolean(copy.position.notes?.droppedPending);
   const allows = {
@@ -153,7 +153,7 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
     roundedDistances: true,
     deletedPending,
   };
-  // Keys and fields go on expiring in Redis, and only the stream deletes them here.
+  // Keep applying the stream while comparing: keys and fields still expire in Redis, and must be deleted here too.
   const replication = Replication.resume(url, copy.position);
   const following = applyStream(url, copy, replication);
   const found = differences(url, copy.members, { allows, onProgress: (_, count) => onKeys(count) });
@@ -164,7 +164,7 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
     throw await mismatchError(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }
 
-/** Unshifts all expiry dates. Repeats until none is left, because a key can be renamed to behind the scan. */
+/** Unshifts all expiry dates. Repeats until a pass changes nothing, as a scan can miss a key renamed meanwhile. */
 async function restoreDates(copy: Copy): Promise<void> {
   let count = 0;
   const work = async (): Promise<void> => {

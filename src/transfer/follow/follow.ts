@@ -4,10 +4,11 @@
  *
  * Invariants:
  * - Every write goes through one script (scripts.ts), which checks the position key, runs a batch, and stores the next
- *   position. So a batch can be repeated after any doubt, and an importer that another has replaced writes nothing.
+ *   position. So a batch can be repeated after any doubt, and an importer that was taken over writes nothing.
  * - A batch that the cluster refuses leaves the phase `failed` in the same commit.
  * - Only the source expires keys, because all dates are shifted (position.ts).
- * - The source is only read, and it forks once: no PSYNC is sent that INFO shows it would refuse.
+ * - The source is only read, and it forks once: the importer tries to resume with PSYNC only if INFO shows that this
+ *   will succeed.
  *
  *     (none) ─▶ copying ─▶ following ─▶ finishing ─▶ (none)        a scan begins in `following`
  *                  └───────────┴─▶ failed ─▶ --replace
@@ -41,7 +42,7 @@ const ownershipNotice =
   'the import mirrors Redis, and owns the cluster until --finish; ' +
   'a DEL or FLUSHALL in Redis also deletes keys that other clients write here';
 
-/** Ends only with an error. */
+/** Starts or resumes the import, and follows Redis until an error occurs. */
 export async function follow(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
   const earlier = await copy.peek();
@@ -94,7 +95,10 @@ async function confirmReplace(copy: Copy, consent: Consent): Promise<void> {
   await confirmDeletion('--replace', count, count, consent);
 }
 
-/** A dry run makes the checks of the real run, and tries the commands that follow them. `count` reads all keys. */
+/**
+ * Performs a dry run of `--follow`: runs the startup checks, and probes PSYNC or the keyspace events. `count` reads all
+ * keys and returns their statistics.
+ */
 export async function rehearse(
   addresses: readonly Address[],
   url: Address,
@@ -113,7 +117,7 @@ export async function rehearse(
     const { uncopyable, droppedPending } = await count();
     if (uncopyable > 0)
       throw new FatalError(`the import would stop, because ${pluralize(uncopyable, 'key')} cannot be copied`);
-    // A stream that is resumed has its pending ids already.
+    // A resumed PSYNC import is exempt, because it has already copied the pending ids.
     if (droppedPending > 0 && !options.dropDeletedPending && (isScan || !resumed))
       throw new FatalError(`the import would stop at the pending ids of deleted entries; ${pendingRemedy}`);
   });
@@ -128,7 +132,10 @@ export function checkResumable(position: Position, url: Address): void {
   if (scanned !== formatAddress(url)) throw new FatalError(`the import follows ${scanned}; name that address. ${ways}`);
 }
 
-/** Records a failure that is final, and adds the ways to continue. `earlier`: the position before this run. */
+/**
+ * Runs `work`, adds recovery advice to its errors, and records an `Unrecoverable` error in the position. `earlier` is
+ * the position before this run.
+ */
 export async function handlingFailure(copy: Copy, earlier: Position | undefined, work: () => Promise<void>) {
   try {
     await work();

@@ -1,6 +1,6 @@
 /**
  * Whether the server at the source's address is still the one that was copied. If Redis has restarted without its data,
- * the cluster has the only copy, and making it equal to Redis would destroy it.
+ * the cluster has the only copy, and synchronizing with Redis would destroy that copy.
  *
  * A managed service changes `run_id` at each failover, so a new one alone proves nothing. Nor does it help to look for
  * an empty server, because an application writes its first session at once. So the guard compares key counts.
@@ -17,7 +17,10 @@ type Identity = Pick<Position, 'id' | 'runId'>;
 
 export const hasOtherPrimary = (info: Info, id: string): boolean => info.role === 'slave' && !knowsHistory(info, id);
 
-/** Positions written by version 0.7 have no `runId`, and some servers have no `run_id`. */
+/**
+ * Whether `info` comes from the server that was copied. Uses the replication id if the position has no `runId`: release
+ * 0.7 stored none, and some servers report none.
+ */
 export const isSameServer = (info: Info, { runId, id }: Identity): boolean =>
   runId === undefined ? knowsHistory(info, id) : runId === info.run_id && !hasOtherPrimary(info, id);
 
@@ -36,7 +39,10 @@ export function distrustReason(info: Info, position: Position, copyKeys: number)
   return `${changeOf(info, position)}: it has ${pluralize(keys, 'key')}, and the copy has ${copyKeys.toLocaleString('en')}`;
 }
 
-/** Like `distrustReason`, but also rejects an empty server (FLUSHALL keeps its identity), as a scan deletes unasked. */
+/**
+ * Like `distrustReason`, but also rejects an empty server. FLUSHALL does not change a server's identity, and a scan
+ * would then delete the whole copy without asking.
+ */
 export function scanDistrustReason(info: Info, position: Position, copyKeys: number): string | undefined {
   const isEmptied = copyKeys > 0 && keyCountIn(info) === 0;
   const emptied = isEmptied ? `Redis has no keys, and the copy has ${copyKeys.toLocaleString('en')}` : undefined;

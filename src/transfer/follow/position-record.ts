@@ -5,14 +5,14 @@ import type { StreamPosition } from './batches.js';
 import { copyAgainAdvice, keepCopyAdvice, saveCopyAdvice } from './errors.js';
 import type { Notes } from './rewrite.js';
 
-/** An import started by version 0.7 may lack `runId`, `isComplete`, `copiedMs` and `received`. */
+/** The progress of an import. One started by release 0.7 may lack `runId`, `isComplete`, `copiedMs` and `received`. */
 export interface Position extends StreamPosition {
   readonly phase: 'copying' | 'following' | 'finishing' | 'failed';
   /** The replication id of the source. */
   readonly id: string;
   /** The `run_id` of the source: its identity (identity.ts). */
   readonly runId?: string | undefined;
-  /** A server that a scan has refused. It stays refused while its application fills it with new keys. */
+  /** The `run_id` of a server that a scan refused to trust. It stays refused even after it has gained new keys. */
   readonly refusedRunId?: string | undefined;
   /** The address of a source that is followed by scan. */
   readonly scanned?: string;
@@ -35,7 +35,7 @@ type Refusal = readonly [command: string, key: string, error: string];
 export const parsePosition = (value: string): Position | undefined =>
   value.includes(' {"') ? (JSON.parse(value.slice(value.indexOf(' '))) as Position) : undefined;
 
-/** Returns undefined if the position does not record this. */
+/** Whether the initial copy is complete. Undefined if the position does not record this. */
 export function isCopyComplete({ isComplete, phase, scanned }: Position): boolean | undefined {
   return isComplete ?? (scanned || phase === 'failed' ? undefined : phase !== 'copying');
 }
@@ -43,7 +43,7 @@ export function isCopyComplete({ isComplete, phase, scanned }: Position): boolea
 export const wayToKeep = (position: Position): string =>
   isCopyComplete(position) === false ? saveCopyAdvice : keepCopyAdvice;
 
-/** For an import that cannot be resumed. Advice that deletes keys says so, and comes after a way that keeps them. */
+/** Advice for an import that cannot be resumed. The option that keeps the keys comes before the one that deletes. */
 export const waysToContinue = (position: Position): string => `${wayToKeep(position)}; ${copyAgainAdvice}`;
 
 export function describeRefusal([command, key, error]: Refusal): string {

@@ -13,7 +13,7 @@ import { canResume, type Info, infoOf, librariesOf, writesBetween } from './sour
 import type { Spool } from './spool.js';
 
 export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => void): Promise<void> {
-  // The stream of a replica goes on in the database that its primary has selected.
+  // The database selected when the command stream starts. If the source is a replica, `repl-stream-db` gives it.
   let database = 0;
   const onAuxiliary = (name: string, value: string): void => {
     if (name === 'repl-stream-db') database = Math.max(0, Number(value));
@@ -21,7 +21,7 @@ export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => voi
   async function* commands() {
     for await (const piece of rdbKeys("Redis' snapshot", snapshot.pieces(), { keepsExpired: true, onAuxiliary }))
       for (const item of piece) {
-        // The cluster is empty, and a snapshot has each key once.
+        // Omit the DELs: the cluster is empty, and a snapshot contains each key only once.
         yield [item.database ?? 0, copy.rewriter.item(item).filter(([name]) => name !== 'DEL')] as const;
         if (!('rows' in item) || item.isLast) onKey();
       }
@@ -41,7 +41,10 @@ export async function applyStream(url: Address, copy: Copy, replication: Replica
   }
 }
 
-/** If Redis is gone, the writes in the spool must still be committed. A later run copies the libraries again. */
+/**
+ * Copies the function libraries from Redis. If Redis is unreachable, it only prints a notice, so that the spooled
+ * writes are still committed. A later run copies the libraries again.
+ */
 async function copyLibraries(url: Address, copy: Copy, runId: string | undefined): Promise<void> {
   const libraries = await librariesOf(url, runId).catch((error: Error) => {
     if (!(error instanceof Unreachable)) throw error;
@@ -50,7 +53,10 @@ async function copyLibraries(url: Address, copy: Copy, runId: string | undefined
   if (libraries) await copy.replaceLibraries(libraries);
 }
 
-/** A running importer may have writes in its spool that the backlog has lost, so this lets it catch up first. */
+/**
+ * Waits until PSYNC can resume from the stored position: a running importer may still be committing spooled writes that
+ * Redis' backlog has lost. Throws LostStream if the position stops advancing.
+ */
 export async function awaitResumable(url: Address, copy: Copy, seen: Position): Promise<void> {
   for (let position = seen; ; ) {
     const info = await infoOf(url);
@@ -67,7 +73,7 @@ const maxNamedKeys = 3;
 /** The key's argument index, for commands where it is not the first argument. */
 const keyPlaces: Readonly<Record<string, number>> = { BITOP: 2, MSETEX: 2, XGROUP: 2 };
 
-/** The first few keys that were written between two moments. Empty if the backlog does not tell. */
+/** Returns the first few keys written between two INFO replies, or none if the backlog does not cover that range. */
 export async function keysWritten(url: Address, before: Info, after: Info): Promise<string[]> {
   const [id, offset] = [before.master_replid ?? '', Number(before.master_repl_offset)];
   if (!canResume(after, id, offset)) return [];

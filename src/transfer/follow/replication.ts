@@ -1,6 +1,6 @@
 /**
- * The import as a replica of Redis. It reads the socket into spools whatever the cluster does, and reconnects from the
- * last byte that it has received. The conversation:
+ * The import as a replica of Redis. It keeps reading the socket into spools even while the cluster stalls, and
+ * reconnects from the last byte that it has received. The conversation:
  *
  *     PSYNC ? -1          +FULLRESYNC id offset, a snapshot, and the commands after that offset
  *     PSYNC id offset+1   +CONTINUE id, and the commands after that offset
@@ -27,7 +27,7 @@ import type { Position } from './position-record.js';
 import { canResume, infoOf, isShuttingDown, openSource } from './source-info.js';
 import { Spool } from './spool.js';
 
-/** Redis cannot continue the stream. The message has the cause alone. */
+/** Thrown when Redis cannot resume the stream. The message gives only the cause; `handlingFailure` adds advice. */
 export class LostStream extends FatalError {}
 
 const noPsync = (text: string): FatalError =>
@@ -52,7 +52,7 @@ class Link {
     const redis = await openSource(url, runId);
     const link = new Link(redis);
     try {
-      // Valkey sends hash field TTLs only to a replica that names a version with them. Redis refuses that option.
+      // Announce version 9, or Valkey omits hash field TTLs. Redis refuses this option, so its reply is ignored.
       const [reply] = await redis.ask([
         ['REPLCONF', 'capa', 'eof', 'capa', 'psync2'],
         ['REPLCONF', 'version', '9.0.0'],
@@ -85,7 +85,7 @@ class Link {
     return line.trimEnd();
   }
 
-  /** Redis sends nothing behind the mark until it gets an acknowledgement. */
+  /** Reads the snapshot into `spool`. An EOF mark always ends a read, as Redis then waits for an acknowledgement. */
   async receiveSnapshot(spool: Spool): Promise<void> {
     const header = await this.line();
     const mark = /^\$EOF:(.{40})$/.exec(header)?.[1];
@@ -99,7 +99,7 @@ class Link {
   }
 }
 
-/** Throws as PSYNC would if Redis refuses it. From 7.0 on, an offset that is no number ends PSYNC before any fork. */
+/** Checks that Redis permits PSYNC. Sends a non-numeric offset, which Redis 7.0 and later reject before forking. */
 export async function probePsync(url: Address): Promise<void> {
   await Link.psync(url, '?', 'dry-run').then(
     ([link]) => link.socket.destroy(),
@@ -134,7 +134,7 @@ export class Replication {
   #committed = 0;
   /** Redis has asked for an acknowledgement at the committed offset, and may be shutting down. */
   #isAckRequested = false;
-  /** When the bytes after these offsets arrived, for the lag. */
+  /** Samples of stream offsets and their arrival times, from which `lag` is computed. */
   #arrivals: { readonly offset: number; readonly timeMs: number }[] = [];
 
   private constructor(url: Address, { id, runId, offset }: Start) {
@@ -144,7 +144,7 @@ export class Replication {
     this.start = this.#received = offset;
   }
 
-  /** Makes Redis fork, and fills `snapshot`. */
+  /** Starts a full resynchronization, which makes Redis fork. The RDB data is written to `snapshot`. */
   static async begin(url: Address, runId: string | undefined, snapshot: Spool): Promise<Replication> {
     const [link, [, id, offset]] = await Link.psync(url, '?', -1, runId);
     const replication = new Replication(url, { id: id!, runId, offset: Number(offset) });
@@ -191,7 +191,7 @@ export class Replication {
     }
   }
 
-  /** SHUTDOWN waits up to 10 s until all replicas have acknowledged the exact offset. */
+  /** Acknowledges the exact offset while Redis shuts down, because SHUTDOWN waits up to 10 s for that. */
   async #allowShutdown(link: Link): Promise<void> {
     this.#isAckRequested = false;
     if (!(await isShuttingDown(this.#url))) return;
@@ -199,7 +199,7 @@ export class Replication {
       link.acknowledge(this.#committed);
       await sleep(100);
     } while (await isShuttingDown(this.#url));
-    // The shutdown may have failed. Redis forgets an acknowledgement only with its connection.
+    // Disconnect, so that Redis forgets the exact acknowledgement in case the shutdown was aborted.
     link.socket.destroy();
   }
 

@@ -12,7 +12,10 @@ import { FatalError, Unrecoverable } from './errors.js';
 export interface Notes {
   /** The range of shifted dates written. Absent if version 0.7, which did not record it, started the import. */
   dates?: DateSpan;
-  /** The dates of TTLs that were cut. They lie decades after all others, and programs may set a TTL between the two. */
+  /**
+   * The range of shifted dates whose TTLs were capped. It is separate from `dates`, because it lies decades later, and
+   * applications may set expiry dates between the two ranges.
+   */
   cutDates?: DateSpan;
   hasFieldDates?: boolean;
   cutLifetimes?: number;
@@ -27,7 +30,7 @@ const dates = new Map<string, (time: number) => number>([
   ['EX', (seconds) => Date.now() + seconds * 1_000],
 ]);
 
-/** The encodings of hashes whose fields have dates; 25 is the packed one. */
+/** The RDB encodings of hashes with field TTLs. 25 is the listpack form. */
 const expiringHashes: readonly number[] = [Encoding.valkeyExpiringHash, Encoding.expiringHash, 25];
 
 export const pendingRemedy = 'acknowledge such ids in Redis, or accept their loss with --drop-deleted-pending';
@@ -71,7 +74,10 @@ export class Rewriter {
     return rewritten;
   }
 
-  /** Drops the conditions of SET, MSETEX and PEXPIREAT: they held in Redis, and dates may have drifted here. */
+  /**
+   * Shifts a command's expiry dates. Drops the conditions of SET, MSETEX and PEXPIREAT: they held in Redis, but could
+   * fail here because dates drift.
+   */
   #command(args: Args): Args {
     switch (args[0]) {
       case 'SET':
@@ -81,7 +87,7 @@ export class Rewriter {
       case 'PEXPIREAT':
         return ['PEXPIREAT', args[1]!, this.#shift(Number(args[2]))];
       case 'HPEXPIREAT':
-        // Its condition stays, because Valkey also names the fields for which it did not hold.
+        // Keep the condition, because Valkey also replicates the fields for which the condition failed.
         return args.with(2, this.#shiftField(Number(args[2])));
       case 'HSETEX':
         return this.#hsetex(args);
@@ -103,7 +109,7 @@ export class Rewriter {
     return rewrittenArgs;
   }
 
-  /** Redis 8 takes the options before or after the fields. */
+  /** Shifts the expiry option of HSETEX, which Redis 8 accepts before or after the fields. */
   #hsetex(args: Args): Args {
     for (let at = 2; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
@@ -120,7 +126,7 @@ export class Rewriter {
     if (!expiringHashes.includes(payload.charCodeAt(0)))
       return [['RESTORE', key, expiresMs ? this.#shift(expiresMs) : '0', payload, 'REPLACE', 'ABSTTL']];
     const header = `REDIS${`${payload.charCodeAt(payload.length - 10)}`.padStart(4, '0')}`;
-    // The record has an empty key, and a checksum of zeros is not checked.
+    // Wrap the payload in an RDB file with an empty key, and a zero checksum, which disables verification.
     const file = `${header}${payload[0]}\0${payload.slice(1, -10)}${String.fromCharCode(Opcode.end)}${'\0'.repeat(8)}`;
     async function* bytes() {
       yield Buffer.from(file, 'latin1');
@@ -172,8 +178,8 @@ const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable 
   );
 
 /**
- * XADD and XTRIM without the options that have no effect here. Redis makes a trim exact, and leaves its LIMIT, which
- * then has no meaning and is refused. KEEPREF is the default, and its alternatives matter only to a trim.
+ * Strips the options of XADD and XTRIM that have no effect here. Redis replicates a trim as exact but keeps its LIMIT,
+ * which the cluster would refuse. KEEPREF is the default, and ACKED and DELREF matter only with a trim.
  */
 function plainStreamWrite(args: Args): Args[] {
   const rewrittenArgs = args.slice(0, 2);
@@ -193,7 +199,7 @@ function plainStreamWrite(args: Args): Args[] {
   // Redis also replicates a duplicate XADD, which changed nothing. Only a duplicate has `*` as its id.
   if (isIdempotent && args[at] === '*') return [];
   if (policy && trims) throw cannotFollow(args, policy);
-  // An option of a later Redis would otherwise be reported as an invalid id.
+  // Report an unknown option from a newer Redis here. Otherwise the cluster would report it as an invalid id.
   if (/^[a-z]/i.test(args[at] ?? '')) throw cannotFollow(args, displayKey(args[at]!));
   return [rewrittenArgs.concat(args.slice(at))];
 }

@@ -23,8 +23,8 @@ import { askSource, type Info, infoOf, librariesOf, openSource, sizesIn } from '
 const pageKeys = 1_000;
 const maxSetBytes = 32 * 1024 ** 2;
 /**
- * How often the importer checks its connections and its ownership. XACK and XREADGROUP have no event, so it then
- * copies the streams too, but for at most a tenth of the time.
+ * How often the importer checks its connections and its ownership. It also recopies all streams then, because XACK and
+ * XREADGROUP emit no event, but spends at most a tenth of its time on that.
  */
 const idleMs = 10_000;
 
@@ -70,7 +70,7 @@ const subscription = ['PSUBSCRIBE', '__key*__:*'];
 const noEvents = ({ text }: Failure): FatalError =>
   new FatalError(`--scan needs +psubscribe +ping &__key*__:*, but ${text}`);
 
-/** Throws as the subscriber would if Redis refuses one of its commands. */
+/** Checks that Redis permits PSUBSCRIBE and PING. Throws the same error as a real subscription would. */
 export async function probeEvents(url: Address): Promise<void> {
   for (const command of [subscription, ['PING']]) {
     const reply = await askSource(url, command);
@@ -117,7 +117,9 @@ export class Scanner {
     return `following: ${pluralize(this.#changedKeys.size, 'key')} behind`;
   }
 
-  /** Events may be missed whenever a connection is lost, so each attempt begins with a scan. */
+  /**
+   * Follows Redis, and reconnects after errors. Each attempt starts with a full scan, as events may have been missed.
+   */
   async run(): Promise<never> {
     for (;;) {
       const open: Redis[] = [];
@@ -125,7 +127,7 @@ export class Scanner {
         while (open.length < 2) open.push(await Redis.open(this.#url));
         const [subscriber, reader] = open as [Redis, Redis];
         const checkSubscription = await this.#subscribe(subscriber);
-        // If the server was replaced before `#identify`, the open connections are dead, so nothing is copied.
+        // Identify the server after connecting: if it was replaced in between, the connections fail and copy nothing.
         await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
         await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : redisGoneAdvice);
@@ -135,7 +137,7 @@ export class Scanner {
     }
   }
 
-  /** Stops unless the server may be trusted, before anything is copied from it. */
+  /** Checks and records the server's identity before anything is copied. Throws if the server is not trusted. */
   async #identify(): Promise<Info> {
     const [info, copy] = [await infoOf(this.#url), this.#copy];
     const isAccepted = this.#acceptedServer !== undefined && this.#acceptedServer.run_id === info.run_id;
@@ -145,12 +147,12 @@ export class Scanner {
       this.#acceptedServer = undefined;
       return info;
     }
-    // A supervisor may restart this importer until the new server has enough keys to pass for the old one.
+    // Record the refusal. Otherwise a restarted importer would accept the new server once it had enough keys.
     if (!isSameServer(info, copy.position)) await copy.commit([], { refusedRunId: info.run_id });
     throw untrustedError(reason, copy.position);
   }
 
-  /** Resolves with a function that throws once events were missed. */
+  /** Subscribes to keyspace events. Resolves with a function that throws if events have been missed since. */
   async #subscribe(redis: Redis): Promise<() => void> {
     const { socket, read } = redis.detach();
     const changed = new KeySet();
@@ -192,7 +194,7 @@ export class Scanner {
       await recopy(redis, this.#copy, database, keys, this.#streams);
       this.#scannedCount += keys.length;
       checkSubscription();
-      // Not after each page, because a large key that keeps changing would be copied each time.
+      // Copy changed keys only when many have piled up, so a large, busy key is not recopied after every page.
       if (this.#changedKeys.bytes > maxSetBytes / 4) await copySet(this.#changedKeys);
     }
     await this.#copy.commit([], { isComplete: true });
@@ -204,10 +206,10 @@ export class Scanner {
     for (let [checkMs, streamsDueMs] = [0, 0]; ; await sleep(50)) {
       await copySet(this.#changedKeys);
       if (performance.now() < checkMs) continue;
-      // These keep an idle connection open, and show an idle importer that another has taken over.
+      // The SELECT keeps the idle connection open. The empty commit detects a takeover by another importer.
       await select(redis, 0);
       await this.#copy.commit([]);
-      // A replica loads the snapshot of its primary without any event, and keeps its connections.
+      // Check for a full resync: a replica loads a new primary's snapshot without events or disconnections.
       if (info.role === 'slave' && hasOtherPrimary(await infoOf(this.#url), this.#copy.position.id))
         throw new CliError('Redis has loaded the data of another primary');
       const nowMs = performance.now();
@@ -250,8 +252,8 @@ export async function countExtraKeys(url: Address, copy: Copy): Promise<number> 
 }
 
 /**
- * Compares all keys, and copies those that differ from the server of the position. The writers must have stopped.
- * Resolves with the number of keys that Redis lacked.
+ * Compares all keys, and recopies those that differ. Redis must have the `runId` in the position, and its writers must
+ * have stopped. Resolves with the number of keys deleted because Redis lacks them.
  */
 export async function repair(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<number> {
   const differing = new KeySet();

@@ -19,11 +19,12 @@ return found`;
 const stride = 250;
 
 /**
- * ARGV: the old value, the new one, and then each command after its number of arguments.
+ * Applies a batch and stores the new position. ARGV: the old position value, the new value, and then each command,
+ * preceded by its argument count.
  *
- * The key is absent while the commands run, so that FLUSHALL and SWAPDB need no care. An error undoes nothing, so it
- * goes into the position, where it is found even if the reply is lost.
- * `spread` passes more arguments than the 8,000 of `unpack`.
+ * The position key is deleted while the commands run, so FLUSHALL and SWAPDB cannot affect it. A failed command is not
+ * rolled back, so its error is stored in the position, where it survives a lost reply. `spread` replaces `unpack`,
+ * which is limited to 8,000 values.
  */
 export const commitScript = `${fence}
 local A = ARGV
@@ -51,8 +52,9 @@ if value ~= '' then redis.call('SET', KEYS[1], value) end
 return value`;
 
 /**
- * ARGV: the value, a database, the shift, 1 if hash fields may have dates, the bounds of two ranges of shifted dates,
- * and keys. Gives the keys their real dates, and returns how many it has changed, unless it is fenced.
+ * Restores the real expiry dates of keys. ARGV: the position value, a database, the shift, 1 if hash fields may have
+ * TTLs, the bounds of two ranges of shifted dates, and the keys. Returns the number of dates changed, or the current
+ * position value if the importer is fenced.
  */
 export const unshiftScript = `${fence}
 redis.call('SELECT', ARGV[2])

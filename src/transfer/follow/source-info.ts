@@ -41,7 +41,7 @@ export async function infoOf(url: Address): Promise<Info> {
   );
 }
 
-/** False if Redis does not answer. */
+/** Whether Redis is in the middle of a SHUTDOWN. False if it does not answer. */
 export const isShuttingDown = async (url: Address): Promise<boolean> =>
   /^shutdown_in_milliseconds:/m.test(`${await askSource(url, ['INFO', 'SERVER']).catch(() => '')}`);
 
@@ -56,14 +56,14 @@ export const keyCountIn = (info: Info): number => [...sizesIn(info).values()].re
 export const knowsHistory = (info: Info, id: string): boolean =>
   id === info.master_replid || id === info.master_replid2;
 
-/** Whether PSYNC would continue from here. If it did not, Redis would fork for a snapshot. */
+/** Whether PSYNC can resume from this id and offset. Otherwise a PSYNC would make Redis fork for a snapshot. */
 export function canResume(info: Info, id: string, offset: number): boolean {
   const isKnown = id === info.master_replid || (id === info.master_replid2 && offset < Number(info.second_repl_offset));
   const isKept = info.repl_backlog_active === '1' && offset + 1 >= Number(info.repl_backlog_first_byte_offset);
   return isKnown && isKept && offset <= Number(info.master_repl_offset);
 }
 
-/** The write commands that were called between two moments. A replica cannot tell a deletion from an expiry. */
+/** Names the write commands called between two INFO replies. Ignores deletions on a replica: they may be expiries. */
 export function writesBetween(before: Info, after: Info): string[] {
   return Object.keys(after)
     .filter((field) => field.startsWith('cmdstat_') && before[field]?.split(',')[0] !== after[field]!.split(',')[0])

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { FatalError } from './errors.js';
 
 const pieceBytes = 256 * 1024;
-/** A file that has grown beyond this is truncated when it is empty. */
+/** When the queue becomes empty, the file is truncated if it has grown beyond this size. */
 const truncateAboveBytes = 16 * 1024 ** 2;
 
 /** A ring buffer on disk, for one writer and one reader. */
@@ -44,7 +44,7 @@ export class Spool {
     }
   }
 
-  /** The reader gets the error after the bytes that were written before it. */
+  /** Ends the input. The reader gets `error`, if given, after all bytes written so far. */
   end(error?: Error): void {
     this.#end ??= error ?? true;
     this.#wake();

@@ -8,7 +8,10 @@ import { showProgress } from './follow.js';
 import { causeOfFailure, isCopyComplete, type Position, waysToContinue } from './position-record.js';
 
 const pollMs = 500;
-/** An importer that commits nothing for this many polls is idle or gone. It gets longer if it has spooled writes. */
+/**
+ * The running importer is considered finished after `idlePolls` polls without a commit, or after `stalledPolls` if it
+ * still has spooled writes.
+ */
 const [idlePolls, stalledPolls] = [4, 30];
 
 const spooledBytes = ({ offset, received = offset }: Position): number => Math.max(0, received - offset);
@@ -24,7 +27,10 @@ export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise
   await copy.commit([], { phase: 'finishing' });
 }
 
-/** The spool of a running importer may have the only copy of Redis' last writes, or of the rest of its snapshot. */
+/**
+ * Waits until a running importer stops committing, and returns its last position. Its spool may hold the only copy of
+ * Redis' last writes, or of the rest of the snapshot.
+ */
 async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
   let position = seen;
   const work = async (): Promise<void> => {
@@ -34,7 +40,7 @@ async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
       position = await copy.requirePosition();
       if ((position.copiedMs ?? position.offset) === (before.copiedMs ?? before.offset)) continue;
       polls = 0;
-      // The first changes may be writes that arrived before this command began.
+      // Tolerate two changes of `received`, which may be writes that arrived before this command began.
       if (position.received !== before.received && ++arrivals > 2)
         throw new FatalError(
           'the importer still receives writes from Redis; stop the writers, and run --finish with the URL',
@@ -42,7 +48,7 @@ async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
     }
   };
   const progress = (): string => `waiting for the importer: ${formatBytes(spooledBytes(position))} to commit`;
-  // A scan has no spool.
+  // Do not wait for an import that has failed, or that follows by scan and so has no spool.
   if (!seen.scanned && seen.phase !== 'failed') await showProgress(progress, work());
   return position;
 }
