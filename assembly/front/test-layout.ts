@@ -14,7 +14,7 @@ export const CONNECTION_FLAGS = offsetof<Connection>('flags');
 export const F_STATE_START = offsetof<Front>('maxKey');
 export const F_STATE_END = offsetof<Front>();
 export const F_OUTPUT_END = offsetof<Output>();
-export const F_WORDS_END = offsetof<Args>();
+export const F_ARG_LIST_END = offsetof<Args>();
 export const F_STEP_END = offsetof<Step>();
 export const F_TRANSFORM_END = offsetof<CurrentTransform>();
 

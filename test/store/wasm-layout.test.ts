@@ -22,7 +22,7 @@ test.each([
   ['F_STEP', 'F_TRANSFORM'],
   ['F_TRANSFORM', 'F_GATES'],
 ])('the class at %s ends before %s', (part, next) => {
-  const end = kernel.constant(part === 'F_ARG_LIST' ? 'F_WORDS_END' : `${part}_END`);
+  const end = kernel.constant(`${part}_END`);
   expect(end).toBeGreaterThan(kernel.constant(part));
   expect(end).toBeLessThanOrEqual(kernel.constant(next));
 });
