@@ -1,6 +1,6 @@
 /**
- * The addresses of the counters that only a long uptime takes beyond 2^31. The simulation starts them near their limits
- * (tools/sim/age.ts). A node does not use this.
+ * Exposes the addresses of counters that pass 2^31 only after a long uptime, so that the simulation can start them near
+ * their limits (tools/sim/age.ts). Not used in production.
  */
 import { UndecidedState } from './apply/undecided';
 import { conn, Connection } from './front/conn';

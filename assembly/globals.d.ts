@@ -2,7 +2,7 @@
 declare const CHECKS: i32;
 
 /**
- * The number whose bytes in memory are this literal of at most 8 ASCII characters. The build replaces the call with
+ * Packs a literal of at most 8 ASCII characters into a little-endian integer. The build replaces the call with
  * the number (scripts/build-kernel.mjs), so the kernel holds no string.
  */
 declare function ascii(text: string): u64;

@@ -13,10 +13,7 @@ import { initPages } from './memory/pages';
 import { resetOrder } from './order/keys';
 import { initTable } from './table/table';
 
-/**
- * The owner of the memory calls this once. `maxPages` limits the size of memory in pages of 64 KiB; 0 allows as many
- * as there can be.
- */
+/** Initializes the kernel; call it once per memory. `maxPages` limits the memory in 64 KiB pages (0: the maximum). */
 export function init(maxPages: u32): void {
   initHash(ARGS_BASE);
   initCrc();

@@ -1,5 +1,5 @@
 /**
- * Exports all of these files for tests of the state half: functions, and constants. Only the test builds include this
+ * Re-exports the kernel's internal functions and constants for tests. Only the test builds include this
  * file.
  *
  * Classes cannot be exports of the module; asconfig.json turns off the warning about them (AS235).

@@ -51,7 +51,7 @@ export function sequenceOf(origin: u32): u64 {
   return load<u64>(origin, ORIGIN_BYTES);
 }
 
-/** Whether this is the key of an origin's record. The key must be that of a system record. */
+/** Whether a system record's key is an origin key. */
 export function isOriginKey(key: u32, keyLen: u32): bool {
   return keyLen == KEY_BYTES && load<u8>(key) == PREFIX;
 }

@@ -1,6 +1,6 @@
 /**
- * Outcomes: the typed, protocol-independent results of requests. The state half writes them, and the front makes
- * replies of them in the protocol of each connection (front/answer.ts).
+ * Outcomes: the typed, protocol-independent results of requests. The state half writes them, and the front turns them
+ * into replies in the protocol of each connection (front/answer.ts).
  *
  *     outcome, at a multiple of 4
  *      0  u16  slot of the connection that sent the request
@@ -12,7 +12,7 @@
  *              BYTES, LINE          u32 length, the bytes, pad4
  *              BYTES_AT             u32 length, u32 address of the bytes, for an outcome that is read at once
  *              VALUES, LIST         u32 number of elements; an outcome for each of them follows
- *              ERROR_WORD           u32 length of the word, its first 64 bytes or all of it, pad4
+ *              ERROR_WORD           u32 length of the argument, its first 64 bytes or all of it, pad4
  *              ERROR_NUMBER         u64
  *              TEXT_AT              u32 length, u32 address of a whole reply
  *              SESSION              u64 number, u64 owner (0: none); DONE or INTEGER follows, in the same block
@@ -23,9 +23,9 @@
  *              ROUND                u64 index of a round that decides own batches
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
- * outcome after it was read. SESSION gives the connection a session; it is no reply. LINE is a whole reply of the line
- * protocol. LONG announces large strings that exceed the usual limit of a reply. APPLIED, GAP and ROUND are for the
- * host, not for a client.
+ * outcome after it was read. SESSION gives the connection a session; it produces no reply. LINE is a whole reply of the
+ * line protocol. LONG announces large strings that exceed the usual limit of a reply. APPLIED, GAP and ROUND are for
+ * the host, not for a client.
  *
  * Outcomes go to *streams*: one for each front (memory/fronts.ts), one for the host, and one for the caller of `run`.
  * The state half writes a stream and frees what has been read. No client may learn of a write before other clients can
@@ -76,7 +76,7 @@ export const SESSION_NOTE_BYTES: u32 = 20;
 export const FOR_HOST: usize = OUTCOMES_STATE;
 export const FOR_CALLER: usize = OUTCOMES_STATE + offsetof<Stream>();
 
-/** A slice that has produced this many bytes ends, so that clients get their replies. */
+/** Limit for the outcome bytes of one slice. The slice ends at this limit, so that clients get their replies. */
 export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
 // ---- writing to the stream or chain `o`: `to` is the slot and its flags
@@ -199,7 +199,7 @@ export class Outcome {
   address: u32;
   deletedKeys: u32;
 
-  // The 64-bit values overlay those fields, at offsets to which the compiler would not align a field.
+  // The 64-bit values overlay the fields above. They are getters because their offsets are not 8-byte aligned.
   get integer(): i64 { return load<i64>(changetype<usize>(this), 4); }
   get number(): u64 { return load<u64>(changetype<usize>(this), 4); }
   get owner(): u64 { return load<u64>(changetype<usize>(this), 12); }
@@ -280,7 +280,7 @@ export function outcomesRead(o: usize, at: usize): void {
   asStream(o).read = <u32>at;
 }
 
-/** The events of the host (src/store/store.ts). */
+/** Event codes that `nextNote` returns to the host (src/store/store.ts). */
 const EVENT_APPLIED: u32 = 5;
 const EVENT_GAP: u32 = 6;
 const EVENT_ROUND: u32 = 8;
@@ -303,12 +303,12 @@ export function nextNote(): u32 {
 
 // ---- streams, for the state half
 
-/** Releases everything in a stream. */
+/** Makes all outcomes written to stream `o` readable. */
 export function release(o: usize): void {
   asStream(o).released = <u32>chainAt(o);
 }
 
-/** Releases everything written so far, because the state is published. */
+/** Makes the outcomes for the host and all fronts readable. Called when the state is published. */
 export function releaseOutcomes(): void {
   release(FOR_HOST);
   for (let i: u32 = 0; i < fronts.listLength; i++) if (channelAt(i)) release(addressOf(channelAt(i)));
@@ -323,7 +323,7 @@ export function allReleased(): bool {
   return chainAt(FOR_HOST) == asStream(FOR_HOST).released;
 }
 
-/** Frees what has been read of a stream. */
+/** Frees the outcomes of stream `o` that have been read. */
 export function tidyStream(o: usize): void {
   if (asStream(o).block == 0) return;
   while (chainFirst(o) != asStream(o).block) dropFirst(o);

@@ -6,7 +6,7 @@ import { pad4 } from '../memory/memory';
 @unmanaged
 export class PackedArg {
   length: u32;
-  count: u32; // the first four bytes as a number, for the argument that precedes a queued command
+  count: u32; // the first four data bytes as a number; used only in the header argument that precedes a queued command
 
   /** The address of the bytes. */
   get start(): usize { return changetype<usize>(this) + 4; }

@@ -17,9 +17,9 @@
  *           COLLECTION              u32 bytes that follow, u32 the command's row, then key and fields as for MGET
  * ```
  *
- * A COMMAND stands for one command of the entry. All other requests have their place between the commands: their
- * outcome is that of this place. BEGIN, KEYS, WATCH and COLLECTION are only in read batches. KEYS stands for all
- * listings: also for RANGE, and COUNT with a prefix.
+ * A COMMAND stands for one command of the entry. Every other request sits between commands and sees the state at that
+ * point. BEGIN, KEYS, WATCH and COLLECTION are only in read batches. KEYS stands for all listings: also for RANGE, and
+ * COUNT with a prefix.
  */
 import { pad4 } from '../memory/memory';
 import { Channel } from '../memory/fronts';
@@ -30,7 +30,7 @@ export class RequestList {
   next: RequestList; // next sealed list
   end: u32; // bytes used, including this header
   capacity: u32; // buffer size in bytes
-  state: u32; // see undecided.ts; in a list of watched keys, see front/redis/watch.ts
+  state: u32; // UNDECIDED, GIVEN_UP or SETTLED (undecided.ts); a list of watched keys reuses it (front/redis/watch.ts)
   sequence: u64; // the entry's sequence (0: abandoned before it had one)
   forReads: u32; // error for reads, if the list is given up
   forWrites: u32; // error for writes, if the list is given up
@@ -63,7 +63,7 @@ export const HANDED_OVER: u32 = 15;
 export const COLLECTION: u32 = 16;
 /** An empty read that makes an EXEC wait for a read barrier (front/redis/watch.ts). Only in read batches. */
 export const EXEC_BARRIER: u32 = 17;
-/** The offset of the length of a COLLECTION's key. */
+/** Offset of the key length in a COLLECTION request. */
 export const COLLECTION_KEY: u32 = 12;
 
 /** Limit in bytes for the requests of one read batch or of one entry. */
@@ -99,8 +99,8 @@ export function requestSlot(request: usize): u32 {
 
 /**
  * Whether the outcome of a read depends on log time: it shows the remaining TTL or a deadline, or it fixes the
- * log time of a transaction. ENTRY and RANGE show TTLs too, but clients that wait for a lock read with them, and
- * must not cause log entries. They use the time of the last entry.
+ * log time of a transaction. ENTRY and RANGE also show TTLs, but use the last entry's time instead: clients poll locks
+ * with them, and polling must not create log entries.
  */
 export function showsTime(kind: u32): bool {
   return kind == TTL || kind == PTTL || kind == EXPIRES || kind == BEGIN;

@@ -27,7 +27,7 @@ import { asList } from './requests';
 
 const EMPTY_ENTRY: u32 = 8;
 
-/** Bytes before the operations: space for the leader's header, and the payload's own. */
+/** Bytes reserved before the operations, for the log record header (filled in by the leader) and the payload header. */
 export const HEADROOM: u32 = 64;
 export const OPERATIONS: u32 = HEADROOM + PAYLOAD_HEADER;
 /** Limit in bytes for the operations of an entry, which must fit into the region STAGE. */
@@ -35,13 +35,13 @@ export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
 
 /**
  * Limit for an open entry's carried bytes, as estimated from the current value lengths. Values may grow before the
- * entry is applied, so the limit at that point is twice as high.
+ * entry is applied, so this is only half of MAX_CARRIED.
  */
 export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 
 const PARTS: usize = ARGS_BASE + 16;
 
-/** Seals the open entries. 0 when there is no command. */
+/** Seals the fronts' open entries into one entry. Returns the number of parts, or 0 if there are no commands. */
 export function seal(): u32 {
   const places = fronts.listLength;
   let parts: u32 = 0;
@@ -77,7 +77,7 @@ export function seal(): u32 {
   return parts;
 }
 
-/** Notes where the operations of a front are. The first part includes the bytes before them. */
+/** Records the address and size of a front's operations as part `i`. Part 0 also includes the headers. */
 function addPart(i: u32, channel: Channel): void {
   const entry = <u32>(<usize>addressOf(channel) - F_CHANNEL + F_ENTRY);
   const bytes = channel.bytes;
@@ -96,7 +96,7 @@ function resetOpenEntry(channel: Channel): void {
   channel.entryTaken = 1;
 }
 
-/** Completes the first part, and describes the entry to the host. */
+/** Fills in the payload header, and writes the entry's sequence, CRC and part count to ARGS for the host. */
 function describeEntry(sequence: u64, commands: u32, parts: u32): void {
   const record: usize = load<u32>(PARTS);
   memory.fill(record, 0, HEADROOM);

@@ -1,10 +1,10 @@
 /**
- * The requests of this node's own entries until they have their outcomes. An entry has a request list from each
- * front that has a part in it. The lists form a queue in the order of their entries, and of the parts in an entry. A
- * node's own entries take effect in that order, so the entry that is being applied is the first in the queue.
+ * Queues the requests of entries that this node proposed, until their outcomes are known. An entry has a request list
+ * from each front that has a part in it. The lists form a queue in the order of their entries, and of the parts in an
+ * entry. A node's own entries take effect in that order, so the entry that is being applied is the first in the queue.
  *
  * A list that is given up gets its outcomes only after the lists before it, which keeps the replies of each connection
- * in order. It stays in the queue, because its entry, or the empty one in its place, can still take effect.
+ * in order. It stays in the queue, because its entry, or the empty entry that replaces it, can still take effect.
  *
  * A sequence that the host has taken for a batch has no list.
  *
@@ -45,7 +45,7 @@ export function lastSequence(): u64 {
   return state.sequence;
 }
 
-/** Numbers the next sealed entry. */
+/** Allocates the sequence for the next sealed entry. */
 export function nextSequence(): u64 {
   const sequence = lastSequence() + 1;
   state.sequence = sequence;
@@ -98,7 +98,7 @@ export function dismissFront(region: u32): void {
   endFront(channel);
 }
 
-// ---- without an outcome
+// ---- failing requests that were not executed
 
 /** Fails a request without executing it. A request that the front already answered keeps that answer. */
 function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: u32): void {
@@ -118,7 +118,7 @@ function refuseAll(list: requests.RequestList, forReads: u32, forWrites: u32, fl
   }
 }
 
-/** Settles the lists that were given up, up to the first undecided one. */
+/** Fails the requests of the abandoned lists at the head of the queue, up to the first undecided list. */
 function settle(): void {
   let list = state.first;
   for (; list && list.state != UNDECIDED; list = list.next) {
@@ -139,7 +139,9 @@ function markGivenUp(list: requests.RequestList, forReads: u32, forWrites: u32):
   list.forWrites = forWrites;
 }
 
-/** Settles abandoned lists between slices. Releases their outcomes at once, unless others await publication. */
+/**
+ * Settles abandoned lists between slices. Releases their outcomes at once, unless earlier outcomes await publication.
+ */
 function settleNow(): void {
   const released = outcomes.allReleased();
   settle();
@@ -165,9 +167,9 @@ export function giveUpUnsealed(list: requests.RequestList, channel: Channel, err
 }
 
 /**
- * Settles the own entries and batches up to `sequence`, which a loaded snapshot or a round includes. The outcomes of
- * their requests are lost; entries that were given up before keep their error. The host gets the same note for each as
- * for an entry that was applied.
+ * Settles this node's entries and batches up to `sequence`, once a loaded snapshot or a round has covered them. Their
+ * requests fail with READ_LOST or WRITE_LOST, or with the original error if already abandoned. The host gets an APPLIED
+ * note for each sequence.
  */
 export function decideUpTo(sequence: u64): void {
   while (state.first && state.first.sequence <= sequence) {
@@ -218,8 +220,8 @@ function answerUntilCommand(): bool {
 }
 
 /**
- * Answers a request between two commands. A read is refused when outcomes, and the first replies that fronts will make
- * of them, would use more than half of the spare pages. The blocks of the replies may be half empty.
+ * Answers a request between two commands. A read is refused if the unread outcomes and the first replies built from
+ * them would use more than half of the spare pages. The estimate assumes half-empty reply blocks.
  */
 function answerRequest(o: usize, request: usize): void {
   const unreadBytes = outcomes.outcomesWaiting();
@@ -245,7 +247,7 @@ export function nextCommandSlot(): u32 {
   return requests.requestSlot(request);
 }
 
-/** Goes on from the current list, whose requests all have their outcomes, to the next one of the same entry. */
+/** Releases the current list, which is fully answered, and moves to the entry's next list. */
 function endList(): void {
   const sequence = state.applying.sequence;
   releaseFirstList();

@@ -19,7 +19,7 @@ export function readChannel(): void {
   if (ownChannel().releaseRequest != 0) releaseRequested();
 }
 
-/** Frees the request lists that have their outcomes. */
+/** Frees the request lists that the state half has finished with and returned. */
 function freeReturned(): void {
   let list: usize = ownChannel().returnedLists;
   while (list != 0) {

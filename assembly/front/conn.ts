@@ -2,20 +2,20 @@
  * Connections: a record for each slot, from F_CONN on.
  *
  * A connection is idle when it has no unanswered requests. Otherwise it is reading or writing (src/store/store.ts,
- * "Connections"). Input that cannot be parsed yet stays in the connection's buffer, together with the cause. When the
- * cause is gone, the connection joins the ready list, and the next `ingest` continues with its input. Connections that
- * wait for free space in the open entry or in the gathering reads are in the waiting list; `seal` and `sealReads` make
- * them ready.
+ * "Connections"). Input that cannot be parsed yet stays in the connection's buffer, and `cause` records what it is
+ * waiting for. When that wait ends, the connection joins the ready list, and the next `ingest` continues with its
+ * input. Connections that wait for free space in the open entry or in the gathering reads are in the waiting list;
+ * `seal` and `sealReads` make them ready.
  *
  * The waiting time of input starts when it arrives, and starts again when an earlier command of the connection gets its
- * reply. So a long pipeline that makes progress does not time out. When the time is over, `ingest` refuses the commands
+ * reply. So a long pipeline that makes progress does not time out. After the timeout, `ingest` refuses the commands
  * one by one (`connTimedOut`) without beginning them.
  *
  * Invariants:
  *
  * - A connection is in at most one list.
- * - While there is a cause, the buffer is not empty, except when the error for a line that was too long or incomplete
- *   still waits for earlier replies.
+ * - While `cause` is not NONE, the buffer is not empty, except when the error for a line that was too long or
+ *   incomplete still waits for earlier replies.
  * - A slot is free for reuse only when none of its requests is unanswered, none of its input is staged, and the host is
  *   not sending any of its output.
  */
@@ -29,7 +29,7 @@ import { Transaction } from './txn/structures';
 import { PartialRequest } from './resp/request';
 
 const SLOTS: u32 = 65535;
-/** A Connection has 128 bytes. The host reads `flags` as the first u32 of each (src/store/wasm-front.ts). */
+/** Log2 of the size of a Connection (128 bytes). `flags` must come first, where src/store/wasm-front.ts reads it. */
 export const CONN_SHIFT: u32 = 7;
 
 /** Per-connection state. List fields hold buffer addresses (lists.ts); links hold a slot + 1. In both, 0 means none. */
@@ -45,7 +45,7 @@ export class Connection {
   /** Number of unanswered requests, and the limit on that number. */
   unanswered: u32;
   window: u16;
-  /** RESP: the one-shot modes for the next command, and those of the last one (resp/one-shots.ts). */
+  /** RESP: the one-shot modes of the next and of the previous command (resp/one-shots.ts). */
   nextModes: u8;
   lastModes: u8;
   /** Size of the longest reply since the connection was last idle. */
@@ -61,11 +61,11 @@ export class Connection {
   nextDeferred: u16;
   /** MULTI: list of the arguments of all queued commands (redis/hosted.ts). */
   queuedArgs: u32;
-  /** Number of its session; 0: none. */
+  /** The connection's session number, or 0 if it has no session. */
   session: u64;
   /** When the buffered input began to wait, in ms; 0: it is not waiting. */
   waitingSince: f64;
-  /** Deferred reads: their list, and the offset of the first unanswered one. */
+  /** The list of deferred reads, and the offset of the first unanswered read. */
   deferred: u32;
   deferredAt: u32;
   /** RESP: the command of each unanswered request, for failure statistics (resp/failures.ts). */
@@ -79,11 +79,11 @@ export class Connection {
   /** RESP: the list of reply transforms (redis/transforms.ts), and the offset of the first unused transform. */
   transforms: u32;
   transformsAt: u32;
-  /** MULTI: lists of the queued steps and of the transforms of their replies (redis/multi.ts); number of commands. */
+  /** MULTI (redis/multi.ts): the list of queued steps, the list of their reply transforms, and the command count. */
   queued: u32;
   queuedTransforms: u32;
   queuedCount: u32;
-  /** WATCH: list of checks, and their number. */
+  /** WATCH: the list of revision checks for the watched keys, and their count. */
   watched: u32;
   watchedCount: u32;
 
@@ -106,23 +106,23 @@ export namespace Flag {
   export const OPEN: u32 = 1;
   /** The client has disconnected, so replies are discarded. */
   export const CLOSED: u32 = 2;
-  /** The unanswered requests are reads, gathering or in flight. */
+  /** The unanswered requests are reads, in a read batch that is being gathered or is in flight. */
   export const READING: u32 = 4;
   /** The unanswered requests belong to the open entry or to sealed ones. */
   export const WRITING: u32 = 8;
   /** The only unanswered request is a BEGIN, a listing or a SESSION. No line is parsed before its reply. */
   export const BARRIER: u32 = 16;
-  /** A control command waits for `release`. */
+  /** The host is handling a command. Input is blocked until `connRelease`. */
   export const CONTROL: u32 = 32;
   export const PAUSED: u32 = 64;
   /** The client has sent FIN. */
   export const FINISHED: u32 = 128;
   /** A line was too long, and its error message still waits for earlier replies. */
   export const OVERLONG: u32 = 256;
-  /** No more input is accepted: a line was too long or the last one incomplete, and its error message is in place. */
+  /** No more input is accepted, because a line was too long or truncated. The error reply has already been queued. */
   export const INPUT_ENDED: u32 = 512;
   export const CLOSING: u32 = 1024;
-  /** The host has received `hold`, and no `unhold` since. */
+  /** The host has been told to stop reading the socket (EVENT_HOLD), and not yet told to resume. */
   export const HELD: u32 = 2048;
   /** The connection is in the ready list or the waiting list. */
   export const LISTED: u32 = 4096;
@@ -134,19 +134,19 @@ export namespace Flag {
   export const STARVED: u32 = 32768;
   /** The connection has deferred reads (deferred.ts). */
   export const DEFERRED: u32 = 65536;
-  /** The connection is in the queue of those with deferred reads. */
+  /** The connection is queued to have its deferred reads served. */
   export const IN_READ_QUEUE: u32 = 131072;
   /** The connection uses RESP, not the line protocol. */
   export const RESP: u32 = 262144;
   /** The client has chosen RESP3 with HELLO. */
   export const RESP3: u32 = 524288;
-  /** Some unanswered request has a transform of its own for its reply. */
+  /** At least one unanswered request has a reply transform (redis/transforms.ts). */
   export const HAS_TRANSFORMS: u32 = 1048576;
-  /** Commands are queued, from MULTI on. */
+  /** The connection is inside MULTI, so its commands are queued. */
   export const MULTI: u32 = 2097152;
   /** The client is a RESP2 subscriber, so the host answers all its commands. */
   export const SUBSCRIBER: u32 = 8388608;
-  /** A command since MULTI was refused, so EXEC will execute none. */
+  /** A command was rejected inside MULTI, so EXEC will abort. */
   export const ABORTED: u32 = 4194304;
   /** A command queued since MULTI needs the host, so the host runs the whole EXEC. */
   export const HOSTED: u32 = 16777216;
@@ -156,7 +156,7 @@ export namespace Flag {
   export const GUARDED: u32 = 67108864;
   /** The transaction was rolled back because the permissions of the user have changed. EXPIRED is set too. */
   export const REVOKED: u32 = 134217728;
-  /** The host has a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
+  /** The host is executing a run of the connection's commands (redis/runs.ts). CONTROL is set too. */
   export const IN_RUN: u32 = 536870912;
   /** The client has sent REPLIES RAW (line/json.ts). */
   export const RAW: u32 = 1073741824;
@@ -178,7 +178,7 @@ export namespace Cause {
   export const ENTRY: u32 = 5;
   /** Wait until the gathering reads are sealed. */
   export const READS: u32 = 6;
-  /** The line has waited for longer than a request may. `ingest` refuses it and continues with the next one. */
+  /** The command has exceeded the request timeout. `ingest` refuses it and continues with the next command. */
   export const LATE: u32 = 8;
   /** Wait until the gate of a contested key admits the connection (gates.ts). */
   export const GATE: u32 = 9;
@@ -186,7 +186,7 @@ export namespace Cause {
   export const RESERVED: u32 = 10;
   /** Wait until the next `ingest`: the host must first take output, or finish work that holds memory. */
   export const AGAIN: u32 = 7;
-  /** A buffer could not grow. No connection is held for this cause: `waitOrRefuse` (admission.ts) replaces it. */
+  /** A buffer could not grow. Never stored: `waitOrRefuse` (admission.ts) turns it into another `Cause` or an error. */
   export const NO_MEMORY: u32 = 11;
   /** Wait until the connection's large transaction may grow (txn/pressure.ts). */
   export const BUDGET: u32 = 12;
@@ -226,13 +226,13 @@ export function connClosed(c: Connection): bool {
   return (c.flags & Flag.CLOSED) != 0;
 }
 
-/** Arrival of the command that is being parsed, in ms. */
+/** Arrival time of the command that is being parsed, in ms. */
 export function connSince(c: Connection): f64 {
   const waitingSince = c.waitingSince;
   return waitingSince == 0 ? front.now : waitingSince;
 }
 
-/** Whether the command that is being parsed has waited for longer than a request may. */
+/** Whether the command that is being parsed has exceeded the request timeout. */
 export function connTimedOut(c: Connection): bool {
   const waitingSince = c.waitingSince;
   return waitingSince != 0 && waitingSince <= front.refusedSince;
@@ -312,7 +312,7 @@ function growHeld(c: Connection, n: u32): bool {
   return true;
 }
 
-/** Assigns a slot to a new connection, which uses RESP or the line protocol. Returns it, or -1 when there is none. */
+/** Allocates a slot for a new RESP or line protocol connection. Returns the slot, or -1 if all slots are in use. */
 export function connOpen(isResp: u32): i32 {
   let slot: u32;
   const first = front.freeSlots;
@@ -434,7 +434,7 @@ function connFinish(c: Connection): void {
 
 /**
  * Counts a request as answered by a reply of `bytes` bytes. `done`: the request was executed. When the connection
- * becomes idle, its window is set according to its longest reply since it was idle before.
+ * becomes idle, its pipelining `window` is recomputed from `longestReply`.
  */
 export function connReplied(c: Connection, bytes: u32, done: bool): void {
   if (c.waitingSince != 0 && done) c.waitingSince = front.now;

@@ -1,4 +1,4 @@
-/** The database of a connection. The host answers SELECT, and sets it. */
+/** Tracks each connection's selected database. The host handles SELECT and calls `setDatabase`. */
 import { conn, Connection } from './conn';
 import { Arg } from './input/arg';
 import { PREFIX_BYTES, prefixOf } from './stored-keys';
@@ -11,7 +11,9 @@ export function setDatabase(slot: u32, database: u32): void {
   conn(slot).database = (conn(slot).database & USED_RESERVED_PREFIX) | <u8>database;
 }
 
-/** Whether the host has to close the connection before databases are enabled. */
+/**
+ * Whether the connection has used a key with the reserved prefix. If so, the host closes it before enabling databases.
+ */
 export function usedReservedPrefix(slot: u32): bool {
   return (conn(slot).database & USED_RESERVED_PREFIX) != 0;
 }
@@ -24,7 +26,7 @@ export function selectedDb(c: Connection): u32 {
   return c.database & ~USED_RESERVED_PREFIX;
 }
 
-/** The empty key of the connection's database, for a command that has no key. */
+/** Returns the lowest stored key of the connection's database, which is just the database prefix. */
 export function firstKey(c: Connection): Arg {
   const w = changetype<Arg>(OWN + F_STORED_KEYS);
   w.start = OWN + F_STORED_KEYS + offsetof<Arg>();

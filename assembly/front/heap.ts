@@ -8,11 +8,11 @@ import { clientBudget, fronts, ownChannel } from '../memory/fronts';
 import { heap, heapBytes, leavesOwed, pageBudget, raiseLimit, SPARE_PAGES } from '../memory/pages';
 
 /**
- * Limit in bytes for the clients of all fronts together, of the 4 GiB address space. It does not count output, which
- * slices and windows bound.
+ * Limit for the client memory of all fronts together: a quarter of the 4 GiB address space. Output is not counted,
+ * because slices and pipelining windows already bound it.
  */
 const LIMIT: u64 = 1 << 30;
-/** Enough for the largest transaction and the buffer that it grows from. */
+/** Minimum client memory limit. It fits the largest transaction's old and new buffers while the buffer grows. */
 const MIN_LIMIT: u64 = 48 << 20;
 /** The largest buffer of one client. */
 const MAX_BLOCK: u32 = 64 << 20;
@@ -25,7 +25,7 @@ export function grownCapacity(neededBytes: u32): u32 {
 
 /**
  * The memory limit for clients. Once an entry has pushed the heap past its soft limit (pages.ts), clients get only half
- * of the heap. Otherwise they would fill each increase and force the next.
+ * of the heap. Otherwise clients would consume every increase of the heap and force another increase.
  */
 function limitBytes(): u64 {
   const softLimit = pageBudget.softLimit;
@@ -38,7 +38,7 @@ export function freeHeapBytes(): i64 {
   return ((<i64>heap.limit - fronts.statePages) << 16) - <i64>fronts.clientBytes;
 }
 
-/** Whether partly received requests may soon be refused, so that the host should complete a few at a time. */
+/** Whether client memory is running low. The host should then receive only a few partial requests at a time. */
 export function isClientMemoryLow(): bool {
   // Pages beyond the soft limit do not count as free, or each burst would raise the limit further.
   const excessPages = pageBudget.softLimit == 0 ? 0 : heap.limit - min(pageBudget.softLimit, heap.limit);
@@ -58,8 +58,9 @@ export function heapAllocate(bytes: u32): u32 {
 }
 
 /**
- * Raises the heap limit, by at most the client budget in total, for clients that are within that budget. Their share
- * has been taken by fragmentation or old versions, and input cannot wait until an entry frees it.
+ * Raises the heap limit when an allocation fails although clients are within their budget. Fragmentation or old
+ * versions have then taken the clients' share, and input cannot wait for an entry to free it. The limit rises at most
+ * one client budget above the soft limit.
  */
 function raiseClientLimit(bytes: u32): bool {
   const pages = (bytes >> 16) + 2;

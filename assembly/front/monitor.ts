@@ -1,11 +1,11 @@
 /**
- * Copies of commands for MONITOR. The buffer exists only while a monitor is attached, and the host empties it whenever
- * it takes the output (src/store/excerpts.ts). A command that does not fit is only counted, so no client waits for a
- * monitor.
+ * Buffers copies of commands for MONITOR. The buffer exists only while a monitor is attached, and the host empties it
+ * whenever it takes the output (src/store/excerpts.ts). A command that does not fit is only counted, so no client waits
+ * for a monitor.
  *
  * ```
  *    0  u32  bytes of the commands      4  u32  commands that did not fit
- *    8  commands, each: u32 slot, u32 number of words; then for each of its first MONITOR_ARGS words:
+ *    8  commands, each: u32 slot, u32 number of arguments; then for each of its first MONITOR_ARGS arguments:
  *       u32 length, its first MONITOR_ARG_BYTES bytes, pad4
  * ```
  */

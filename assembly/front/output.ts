@@ -7,8 +7,8 @@
  *    0  u32  slot | kind << 16 (kind 0: replies; else the event's number)
  *    4  u32  bytes that follow
  *    8  the replies; or the event's argument, u64; or with EVENT_REQUEST a command: u32 number of
- *       words and marks; with REQUEST_SEQUENCED f64 session, f64 sequence, f64 FROM, u32 not 0 for
- *       ORDERED; then for each word u32 length, the word, pad4
+ *       arguments and marks; with REQUEST_SEQUENCED f64 session, f64 sequence, f64 FROM, u32 not 0 for
+ *       ORDERED; then for each argument u32 length, the argument, pad4
  * ```
  *
  * A reply is written piece by piece, in its connection's protocol. Consecutive replies to one connection
@@ -17,9 +17,9 @@
  * Invariants:
  *
  * - A reply never extends over two blocks. When a block is full, the current reply moves to the next one.
- * - Encoders stop within OVERRUN bytes after the limit of a reply, and an error replaces it.
- * - Output needs no free heap, which data, old versions and clients may fill: the last resort is the front's spare
- *   block. That holds the largest request for the host, or three slices that each end with the longest reply.
+ * - Encoders stop within OVERRUN bytes past the reply size limit, and an error then replaces the reply.
+ * - Output can be written even when the heap is full, by falling back to the front's spare block. That block fits the
+ *   largest request for the host, or three slices that each end with the longest reply.
  */
 import { copyWithSlack, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
@@ -44,14 +44,14 @@ export const REQUEST_RAW: u32 = 1 << 30;
 export const REQUEST_IN_TRANSACTION: u32 = 1 << 29;
 export const SEQUENCE_BYTES: u32 = 28;
 
-/** The slot of a draft. */
+/** The slot value for a draft, which belongs to no connection. */
 export const NO_SLOT: u32 = 0xffff;
 const RECORD_HEADER: u32 = 8;
 /** Space for the header of a record and the shortest replies. */
 const MIN_SPACE: u32 = 64;
 export const OVERRUN: u32 = 65_536;
 /**
- * A call that has produced this many bytes ends its slice, so that the host can send them. `ingest` also stops after
+ * Output limit for one slice. The slice then ends, so that the host can send the output. `ingest` also stops after
  * parsing this many input bytes, which bounds its duration when many clients send long lines.
  */
 export const MAX_OUTPUT_BYTES: u32 = 4 << 20;
@@ -115,7 +115,7 @@ function grow(n: u32): void {
   output.keepFrom = start;
   output.reply = start + replyOffset;
   chainAdvance(OWN + F_OUTPUT_CHAIN, start + keptBytes);
-  // The first block held only the beginning of this reply.
+  // Free the first block if it held nothing but the start of the reply that was just moved.
   if (keepFrom == <u32>first + BLOCK_HEADER + RECORD_HEADER) dropFirst(OWN + F_OUTPUT_CHAIN);
 }
 
@@ -138,7 +138,7 @@ export function outputAt(): usize {
   return chainAt(OWN + F_OUTPUT_CHAIN);
 }
 
-/** Ends a write to reserved space at `at`. */
+/** Moves the write position to `at`, after writing to the space from `reserve`. */
 export function advanceOutput(at: usize): void {
   chainAdvance(OWN + F_OUTPUT_CHAIN, at);
 }
@@ -183,7 +183,7 @@ export function replyBytes(): u32 {
   return <u32>chainAt(OWN + F_OUTPUT_CHAIN) - output.reply;
 }
 
-/** Whether the current reply is longer than a reply may be. */
+/** Whether the current reply exceeds the reply size limit. */
 export function replyTooLong(): bool {
   return replyBytes() > front.maxReply;
 }
@@ -257,7 +257,7 @@ export function emit(event: u32, slot: u32, arg: u64): void {
   output.record = 0;
 }
 
-/** Queues a command of `n` arguments for the host. Returns the address for them: `bytes` bytes, as drawn above. */
+/** Queues a command with `n` arguments for the host. Returns the address of `bytes` bytes for the packed arguments. */
 export function requestSpace(slot: u32, n: u32, bytes: u32): usize {
   return inline.always(eventSpace(EVENT_REQUEST, slot, n, bytes));
 }
@@ -267,7 +267,7 @@ export function emitLarge(slot: u32, what: u32, p: usize, bytes: u32): void {
   memory.copy(eventSpace(EVENT_LARGE, slot, what, bytes), p, bytes);
 }
 
-/** Queues an event with the number `n`. Returns the address for the `bytes` bytes that follow it. */
+/** Queues an event whose payload is the u32 `n` plus `bytes` bytes. Returns the address for those bytes. */
 function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   if (!chainHasSpace(OWN + F_OUTPUT_CHAIN, bytes + 32)) grow(bytes + 32);
   beginRecord(slot | (event << 16));
@@ -294,19 +294,19 @@ export function sliceBegin(): void {
   output.sliceStart = outputBytes();
 }
 
-/** Whether the slice has produced enough output. If so, end the call and make it again. */
+/** Whether the slice has reached its output limit. If so, the kernel must return to the host, which calls it again. */
 export function sliceFull(): bool {
   return outputBytes() - output.sliceStart >= MAX_OUTPUT_BYTES;
 }
 
-/** Whether no output waits and the host has no block. */
+/** Whether no output is pending and the host is not reading an output block. */
 export function outputIdle(): bool {
   return chainFirst(OWN + F_OUTPUT_CHAIN) == 0 && output.hostBlock == 0;
 }
 
 /**
- * Frees the block that the host had, and returns the next one, or 0. Output that is written from now on goes to other
- * blocks.
+ * Frees the block that the host was reading and returns the next block, or 0. New output never goes to a returned
+ * block.
  */
 export function nextOutputBlock(): usize {
   const hostBlock: usize = output.hostBlock;

@@ -12,12 +12,15 @@ import { Arg } from './input/arg';
 /** The host identifies a RESP command by this number plus its index in the table. */
 export const RESP_BASE: u32 = 256;
 
-/** The host returns one of the `Refusal`s of src/protocol/permissions.ts; 0: allowed. */
+/** Asks the host to authorize a command. Returns 0 if allowed, or a `Refusal` (src/protocol/permissions.ts). */
 // @ts-ignore: decorator
 @external("env", "authorize")
 declare function authorize(slot: u32, command: u32, args: Arg, count: u32): u32;
 
-/** Tells the host that the last denial from `authorize` was sent to the client. `authorize` may run several times. */
+/**
+ * Tells the host that the last denial from `authorize` was sent to the client. This is a separate call because
+ * `authorize` may run several times for one command.
+ */
 // @ts-ignore: decorator
 @external("env", "denied")
 declare function denied(slot: u32, isQueued: bool): void;
@@ -49,7 +52,7 @@ export function mayReadAll(c: Connection, args: Arg, count: u32): bool {
   return false;
 }
 
-/** Replies why the command is refused. Returns a cause, as the functions of commands.ts do. */
+/** Replies with a permission error. Returns `Cause.NONE`, or the `Cause` for which the reply must wait. */
 export function refuseFor(c: Connection, refusal: u32, name: usize, length: u32): u32 {
   const cause = replyWithRefusal(c, refusal, name, length);
   if (cause == Cause.NONE) denied(connSlot(c), (c.flags & Flag.MULTI) != 0);

@@ -1,4 +1,4 @@
-/** Stored keys, as src/protocol/databases.ts defines them, and whether the cluster has databases. */
+/** Helpers for stored keys, which may have a database prefix (src/protocol/databases.ts), and for the database mode. */
 import { front } from './front';
 import { heapFree } from './heap';
 import { Arg } from './input/arg';

@@ -7,7 +7,7 @@
  * 12  u32  offset of HELP's reply       16  u32  its length            20  u32  bytes of the blob     24  8 B zeros
  * 32  commands, in the order of their codes, which run from 1: a Command for each
  * after the commands: the messages, 8 bytes each: u32 offset, u32 length
- * after the messages: the texts, lines without their newline. \x01 stands for a word, \x02 for a number.
+ * after the messages: the texts, lines without their newline. \x01 stands for an argument, \x02 for a number.
  * ```
  *
  * A name has only letters, and at most 8 of them. Clearing bit 5 of each byte of an argument turns exactly the
@@ -28,14 +28,14 @@ const NAMES_MASK: u32 = 63;
 /** A command of the line protocol. Offsets count from the start of the blob. */
 @unmanaged
 export class Command {
-  /** The name in upper case, zeros after it. */
+  /** The command name in upper case, zero-padded. */
   letters: u64;
   code: u32;
   kind: u32;
   minArguments: u16;
   /** Maximum argument count; 0xffff means unlimited. */
   maxArguments: u16;
-  /** 1: allowed in a transaction; 2: may follow SEQ. */
+  /** Bit flags. 1: the command is allowed in a transaction; 2: it may follow SEQ. */
   flags: u32;
   /** The error for a wrong number of arguments. */
   usageOffset: u32;

@@ -10,9 +10,9 @@
  *     12  u32  the same
  *     16       data, then the canary once more (4 bytes, not aligned)
  *
- * Records have pages and runs of their own (`allocRecord`): `list` of such a page is its class + 80, of such a run
- * 80. So `freeRecords` can free all records page by page, and `compact.ts` can move them out of pages that hold nothing
- * else.
+ * Records have pages and runs of their own (`allocRecord`): `Page.list` is the class + 80 for a record page, and for a
+ * record run it is 80. So `freeRecords` can free all records page by page, and `compact.ts` can move them out of pages
+ * that hold nothing else.
  *
  * The free blocks of a page form a free list, linked through their first words. The allocator cuts blocks that were
  * never used from the page in order, so data that is loaded first lies in sequence. A page that becomes empty returns
@@ -21,9 +21,9 @@
  * The allocator allocates no block in a page behind a *fence*, and a block freed there is not available before the
  * fence is removed. This lets compaction empty whole stretches of memory.
  *
- * Only the state half allocates records. A front has some pages for blocks in its own region, so that they do not stand
- * between records. It allocates more from the common pool when these are in use, and returns them as soon as they are
- * empty. No other instance has blocks in a front's pages, so they can be freed together when it ends.
+ * Only the state half allocates records. A front has some pages for blocks in its own region, so that its blocks do not
+ * fragment the record pages. It allocates more from the common pool when these are in use, and returns them as soon as
+ * they are empty. No other instance has blocks in a front's pages, so they can be freed together when the front ends.
  *
  * The sizes of the classes are part of the replicated logical size (`record.ts`), so they must not change.
  */
@@ -55,7 +55,7 @@ export const AS_PAGES = <u32>offsetof<Allocator>();
 export const CLASSES: u32 = 80;
 export const LISTS: u32 = 2 * CLASSES;
 export const LARGEST_BLOCK: u32 = 32768;
-/** This limit only prevents size overflow. Callers bound what clients may request. */
+/** Maximum size of one allocation. It only prevents overflow; callers limit what clients may request. */
 const LARGEST_RUN: u32 = 1 << 30;
 
 export const GUARD_BEFORE: u32 = 16;

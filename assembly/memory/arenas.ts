@@ -6,12 +6,13 @@
  *
  * The arenas are a log of *segments*. Items are appended to the *head* segment, and a segment is free again when all
  * its items are dead. The *cleaner* makes that happen: it moves the live items of the segment with the most garbage
- * to the head. Memory is never given back, so it works only when free segments run out.
+ * to the head. Memory is never given back, so the cleaner runs only when free segments run out.
  *
  * Invariants:
  *
  * - Readers on other threads are interrupted before a segment is reused. So a stale handle still leads to its value.
- * - Only the cleaner opens the last free segment. That is enough for one victim, which then is free.
+ * - Only the cleaner opens the last free segment. That segment can hold all live items of the segment being cleaned
+ *   (the victim), which then becomes free.
  */
 import { check, FAIL_ARENAS } from './memory';
 import { allocateRegion } from './pages';
@@ -66,7 +67,9 @@ class Segment {
 /** The longest value in an item. Part of the replicated resident size (table/resident.ts). */
 export const MAX_ITEM_BYTES: u32 = 1 << 20;
 const ITEM_HEAD: u32 = 8;
-/** Segments have 8 MiB. The first and the last unit stay empty, so that no handle is 0 or in the next segment. */
+/**
+ * Segments are 8 MiB. Their first and last units stay unused, so that no handle is 0 or points into the next segment.
+ */
 const SEGMENT_SHIFT: u32 = 19;
 const SEGMENT_UNITS: u32 = 1 << SEGMENT_SHIFT;
 const TABLE_BYTES: u32 = 65536;
@@ -74,7 +77,7 @@ const BUFFERS: u32 = 3;
 /** The cleaner may start when fewer than this many segments are free. */
 const SPARE_SEGMENTS: u32 = 8;
 
-/** The host calls this once. False: the heap has no pages for the table. */
+/** Initializes the arenas; the host calls this once. Returns false if the heap has no room for the segment table. */
 export function initArenas(segments: u32, fillBytes: u32): bool {
   check(segments <= TABLE_BYTES / offsetof<Segment>(), FAIL_ARENAS);
   arenas.region = allocateRegion((TABLE_BYTES + BUFFERS * MAX_ITEM_BYTES) >> 16) << 16;
@@ -83,7 +86,7 @@ export function initArenas(segments: u32, fillBytes: u32): bool {
   return arenas.region != 0;
 }
 
-/** Frees all items at once. No reader may be left. */
+/** Frees all items at once. Reader threads must be stopped first. */
 export function resetArenas(): void {
   memory.fill(arenas.region, 0, arenas.committed * offsetof<Segment>());
   arenas.live = arenas.garbage = arenas.head = arenas.victim = 0;
@@ -192,7 +195,10 @@ export function freeItem(handle: u32, length: u32): void {
 
 // ---- the cleaner
 
-/** Whether a segment is partly cleaned, or few segments are free and a fifth of the closed ones is garbage. */
+/**
+ * Whether the cleaner should run: it is midway through a segment, or few segments are free and a fifth of the closed
+ * segments is garbage.
+ */
 export function isCleaningDue(): bool {
   if (arenas.victim != 0) return true;
   if (arenas.free >= SPARE_SEGMENTS) return false;

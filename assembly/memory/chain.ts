@@ -72,7 +72,7 @@ export function chainAt(c: usize): usize {
   return asChain(c).at;
 }
 
-/** Ends a write at `at`. */
+/** Moves the chain's write position to `at`. */
 export function chainAdvance(c: usize, at: usize): void {
   asChain(c).at = <u32>at;
 }
@@ -98,7 +98,7 @@ export function chainTryAdd(c: usize, n: u32): bool {
   const defaultSize = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
   const size = max(defaultSize, BLOCK_HEADER + n + SLACK);
   let block: usize = alloc(size);
-  // A reply cannot be refused half way, so like an entry it may pass the soft limit.
+  // Raise the soft limit if necessary, because a partly written reply cannot be refused.
   while (block == 0 && raiseLimit((size >> 16) + 2)) block = alloc(size);
   if (block != 0) append(c, block, size, 0);
   return block != 0;
@@ -181,7 +181,7 @@ export function freeBlock(block: usize): usize {
   return next;
 }
 
-/** Size in bytes of the chain's blocks, as far as they are used. */
+/** Total bytes used in the chain's blocks. */
 export function chainBytes(c: usize): u32 {
   const last = asChain(c).last;
   return last == 0 ? 0 : asChain(c).filledBytes + asChain(c).at - last;

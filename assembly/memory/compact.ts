@@ -4,21 +4,22 @@
  *
  * The pages that an entry reserves (apply/space.ts) must be free *in a row*, so compaction has to empty sparse
  * pages that are neighbours. It examines all windows of the required length that hold only records and free
- * pages. Of those whose records fit elsewhere it takes the one with the least to copy, and puts it behind a fence
- * (`alloc.ts`), so that no new block is allocated in it.
+ * pages. Among the windows whose records fit elsewhere, it picks the cheapest to copy and puts that window behind a
+ * fence (`alloc.ts`), so that no new block is allocated in it.
  *
  * Then it copies each record to another page of its class and points the record's slot at the copy with one atomic
- * store (`moveRecord`). When the window is empty, it removes the fence, which leaves the pages free and in a row. It
- * moves records in runs of their own too. When there is no place for such a run, it avoids windows with runs of that
- * length. When no window is left, it empties a shorter one to make a place for the run, and searches again.
+ * store (`moveRecord`). When the window is empty, it removes the fence, which leaves the pages free and in a row. Large
+ * records that occupy their own run of pages are moved too. When there is no place for such a run, it avoids windows
+ * with runs of that length. When no window is left, it empties a shorter window to make room for the run, and searches
+ * again.
  *
  * Old versions that are kept for a pin move as well. No slot points to them, but they are on the queue of their pin. A
  * snapshot that is being written learns of every record that moves, and releases the versions that it has already
  * written (`snapshot.ts`).
  *
- * When moving records does not free enough memory, compaction has values spilled (`spill.ts`). Then it asks for the
- * revisions that clients hold (`holders.ts`): first those of listings, then those of open transactions, beginning with
- * the one that was idle longest. After that, it waits for the snapshot that is being written.
+ * When moving records does not free enough memory, compaction spills values (`spill.ts`). Then it asks the fronts to
+ * release the revisions that clients hold (`holders.ts`): first those of listings, then those of open transactions,
+ * beginning with the one that was idle longest. After that, it waits for the snapshot that is being written.
  *
  * No replicated data contains an address, so compaction changes no reply, no hash and no logical size. It works in
  * slices. Between two slices all invariants hold: clients may allocate, read, and begin transactions and snapshots.
@@ -85,12 +86,12 @@ export function compacting(): bool {
 }
 
 /**
- * Does one slice of the work that makes `need` pages free in a row. The caller has published everything.
+ * Does one slice of the work of freeing `need` contiguous pages. The state must be fully published.
  *
  * - DONE: the pages are free.
  * - MORE: call again.
- * - WAIT: call again, but there is no progress before a snapshot has ended, or the front has released what was asked
- *   for.
+ * - WAIT: call again, but there is no progress before a snapshot has ended, or the front has released the requested
+ *   revisions.
  * - NO_MEMORY: memory cannot provide the pages.
  */
 export function makeFreeRun(need: u32): u32 {
@@ -224,7 +225,8 @@ function classAt(c: u32): u32 {
 
 /**
  * Counts, for each class, the free blocks in all of memory, as whole pages. A window can include that many pages of the
- * class, because their blocks fit into the rest. Returns the number of free pages in runs shorter than `runLimit`.
+ * class, because their records fit into the class's remaining pages. Returns the number of free pages in runs shorter
+ * than `runLimit`.
  */
 function countSpace(runLimit: u32): u32 {
   let free: u32 = 0;
@@ -269,7 +271,7 @@ function countSegment(page: u32, sign: i32): u32 {
 
 // ---- emptying the window
 
-/** Empties one slice of the window. DONE when the window is empty and `need` pages in a row are free. */
+/** Empties one slice of the window. Returns DONE when the window is empty and `need` pages in a row are free. */
 function emptySome(need: u32): u32 {
   let left = SLICE_UNITS;
   while (compaction.at < compaction.end) {
@@ -286,7 +288,7 @@ function emptySome(need: u32): u32 {
     return MORE;
   }
   compactStop();
-  // The emptied window may have space for long runs.
+  // Allow long runs to move again, since the emptied window may have room for them.
   compaction.longestRun = u32.MAX_VALUE;
   // Reserve the pages in this slice: before the next one, clients could allocate them.
   return reserve(need) ? endSearch(DONE) : MORE;
@@ -308,7 +310,7 @@ function isEmpty(): bool {
   return true;
 }
 
-/** Moves all records out of the segment that begins with `page`. False when memory for a copy is lacking. */
+/** Moves all records out of the segment that begins with `page`. Returns false if out of memory. */
 function emptySegment(page: u32): bool {
   if (pageEntry(page).kind == KIND_HELD) return true;
   const bytes = blockBytesIn(page);
@@ -318,7 +320,7 @@ function emptySegment(page: u32): bool {
   return true;
 }
 
-/** Moves what is in a block. False when memory for the copy is lacking. */
+/** Moves the record or key index node in a block. Returns false if out of memory. */
 function moveBlock(block: u32): bool {
   const record = recordInBlock(block);
   if (!(record ? moveAny(record) : moveOrderNode(nodeInBlock(block)))) return false;

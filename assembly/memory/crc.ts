@@ -73,7 +73,7 @@ function fold(p: u32, n: u32, c: u32): void {
   }
 }
 
-/** Adds to the bytes at offset `i` those that were folded onto them. */
+/** XORs `bytes`, at offset `i`, with the five earlier vectors that fold onto that offset. */
 function withEarlier(bytes: v128, i: u32): v128 {
   const far = v128.xor(v128.load(i, FOLDED - 418), v128.load(i, FOLDED - 390));
   const middle = v128.xor(v128.load(i, FOLDED - 340), v128.load(i, FOLDED - 310));

@@ -3,7 +3,7 @@
  * a front tell each other everything through the front's *channel*. This file has the list of fronts and the
  * channel; what its parts mean is in the files that use them.
  *
- * A front that has ended keeps its pages until the state half has no list of its requests any more.
+ * A front that has ended keeps its pages until the state half has returned all its request lists.
  */
 import { Allocator, freePagesOf, ownPages } from './alloc';
 import { allocateRegion, freeRegion, heapBytes, OWNER, Owner, PAGE_BYTES } from './pages';
@@ -35,13 +35,13 @@ export class Channel extends Stream {
   persists: u32; // open entry: PERSISTs
   sessions: u32; // open entry: SESSIONs and SEQs
   carried: u32; // open entry: expected bytes of stored values that its commands write again
-  entryTaken: u32; // 1: the state half has taken the open entry since the front last looked
+  entryTaken: u32; // 1: the state half has taken the open entry since the last `readChannel`
   lists: u32; // request lists that the state half still has (apply/undecided.ts)
-  returnedLists: u32; // first request list that the front gets back
+  returnedLists: u32; // head of the finished request lists, for the front to free
   ended: u32; // 1: the front has ended
   listing: u32; // number of listings that hold a revision (table/holders.ts)
   transactions: u32; // number of open transactions
-  idleSince: f64; // last use of the transaction that is next to release memory, ms
+  idleSince: f64; // last-use time (ms) of the transaction that would be released first under memory pressure
   releaseRequest: u32; // what the state half asks the front to release
   pinsWanted: u32; // number of pins that the front requests
   pinsGranted: u32; // pins on `revision` that the front may still use
@@ -49,7 +49,7 @@ export class Channel extends Stream {
   revision: u64; // revision that the state half has pinned for this front
   time: u64; // log time of that revision
   clientBytes: u64; // bytes of the blocks allocated for its clients
-  releasedRevisions: u32; // number of revisions at F_RELEASED that it no longer holds
+  releasedRevisions: u32; // number of released revisions queued at F_RELEASED
   snapshots: u32; // number of open transactions that hold a revision
 }
 

@@ -8,12 +8,12 @@
  * It takes the lower part and leaves the upper one. The untouched end of memory is the longest run, so the allocator
  * uses it last.
  *
- * The soft limit is what the host thinks the process can use. Data comes before this limit: memory grows beyond it for
+ * The soft limit is what the host thinks the process can use. Memory may still grow beyond that limit for
  * a snapshot that is being loaded, for a reply, and for an entry that finds no free space even after compaction, as
  * long as the system provides pages.
  *
- * An entry reserves free pages in a row before it allocates (apply/space.ts). The kernel applies it in slices, and
- * clients allocate between them. `leavesOwed` refuses a client's allocation that would not leave enough pages for the
+ * An entry reserves free pages in a row before it allocates (apply/space.ts). The entry is applied in slices, and
+ * clients allocate between slices. `leavesOwed` refuses a client's allocation that would not leave enough pages for the
  * entry.
  */
 
@@ -79,7 +79,7 @@ export const OWNER: u32 = 656;
 export const PAGE_BYTES: u32 = 65536;
 export const PAGE_ENTRY = <u32>offsetof<Page>();
 
-/** Offset of 17 lists of free runs, u32 each: list k holds those of 2^k to 2^(k+1)-1 pages. */
+/** Offset of the 17 u32 heads of the free lists. List k holds the free runs of 2^k to 2^(k+1)-1 pages. */
 const PS_BINS = <u32>offsetof<Heap>();
 
 export const KIND_NONE: u8 = 0;
@@ -97,7 +97,9 @@ export const KIND_HELD: u8 = 8;
  * so that any single reply still fits.
  */
 export const SPARE_PAGES: u32 = 128;
-/** The last page of the address space stays unused, so that no address in a block can wrap round. */
+/**
+ * Maximum memory size in pages. The last page of the address space stays unused, so that addresses cannot wrap around.
+ */
 const MAX_PAGES: u32 = 65535;
 /**
  * Minimum growth of memory at a time, in pages (4 MiB). Untouched pages cost nothing, but each growth invalidates the
@@ -123,10 +125,7 @@ export function firstHeapPage(): u32 {
   return HEAP_BASE >> 16;
 }
 
-/**
- * The owner of the memory calls this once. `maximum` limits the size of memory in pages; 0 allows as many as the format
- * does.
- */
+/** Initializes the page allocator; call it once per memory. `maximum` limits the memory in pages (0: MAX_PAGES). */
 export function initPages(maximum: u32): void {
   const first = firstHeapPage();
   const total = min<u32>(<u32>memory.size(), MAX_PAGES);

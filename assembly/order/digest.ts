@@ -1,6 +1,7 @@
 /**
  * The digest of a range: what a COMMIT compares to see whether the keys in it are still the same
- * (docs/internals/formats.md, "Ranges"). It is the number of its live keys, and the sum of their hashes under a seed.
+ * (docs/internals/formats.md, "Ranges"). The digest consists of the number of live keys and the sum of their seeded
+ * hashes.
  */
 import { SCAN_BASE } from '../layout';
 import { asRecord, RecordHeader } from '../table/record';

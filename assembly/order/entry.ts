@@ -1,5 +1,5 @@
 /**
- * Entries of a node: how their partial-key words (word.ts) are stored.
+ * Entries of a key index node: how their partial-key words (word.ts) are stored.
  *
  *     word of an entry, u32
  *      0 …  7   second symbol
@@ -11,10 +11,10 @@
  *     more of it in an inner node, u32
  *      8 … 31   the other three symbols
  *
- * So an entry is less than a key exactly if its word is less than the one that the key would have in its place
+ * So an entry is less than a key exactly if its word is less than the word that the key would have in its place
  * (search.ts).
  *
- * The base is 0 unless the keys of a node differ first behind more than 253 bytes.
+ * The base is 0 unless the keys of a node share more than 253 leading bytes.
  */
 import { ORDER_STATE } from '../layout';
 import { namedRecord } from '../table/table';
@@ -148,7 +148,7 @@ export function dropEntry(node: IndexNode, at: u32): void {
   if (node.level != 0) trimHeads(node);
 }
 
-/** Appends the entries of a node from position `first` on to another one of the same level. */
+/** Appends the entries of index node `from`, starting at position `first`, to node `to` on the same level. */
 export function copyEntries(to: IndexNode, from: IndexNode, first: u32): void {
   const at = <u32>to.count;
   const n = <u32>from.count - first;

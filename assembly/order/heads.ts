@@ -7,9 +7,10 @@
  *
  *     entries   ""   user:1204   user:1377   user:2056      skip 5, heads "1204", "1377", "2056"
  *
- * All keys in the node begin with the same `skip` bytes, except that of the first entry if it has no name. Then any key
- * between two of them does too. So heads stay right as long as entries come between others. Otherwise, and when entries
- * of another node arrive, the node has NO_HEADS until the next search makes new ones.
+ * All keys in the node share their first `skip` bytes, except for the index's sentinel first entry. So does any key
+ * that sorts between them, so inserting between existing entries keeps the heads valid. If a new entry lacks the
+ * prefix, or entries are copied from another node, the node is marked NO_HEADS and the next search recomputes the
+ * heads.
  */
 import { namedRecord } from '../table/table';
 import { childAt, IndexNode, MAX_ENTRIES, N_HEADS, N_SKIP, N_SKIPPED, nameAt, NO_HEADS } from './node';
@@ -83,7 +84,7 @@ function sharedBytes(a: u32, b: u32): u32 {
   return min(firstDifference(one.key, one.keyLength, other.key, other.keyLength, 0), one.keyLength);
 }
 
-/** Sets the head of a new or changed entry. All other entries must already have theirs. */
+/** Computes the key head of a new or changed entry. The other entries' heads must be valid. */
 export function updateHead(node: IndexNode, at: u32): void {
   const skip = load<u32>(addressOf(node), N_SKIP);
   if (at == 0 || skip == NO_HEADS) return;
@@ -102,7 +103,7 @@ export function updateHead(node: IndexNode, at: u32): void {
 export function advanceHead(node: IndexNode, at: u32, word: u64): void {
   const skip = load<u32>(addressOf(node), N_SKIP);
   const offset = offsetOf(word);
-  // With no other key in the node, the new one need not begin with the skipped bytes.
+  // Invalidate the heads: with no other key in the node, the new key may not share the skipped prefix.
   if (node.count == 1) return clearHeads(node);
   if (at == 0 || offset < skip || offset == FAR_OFFSET) return updateHead(node, at);
   if (offset >= skip + 4) return;
@@ -126,7 +127,7 @@ export function trimHeads(node: IndexNode): void {
   setHeadAt(node, <u32>node.count, MAX_HEAD);
 }
 
-/** The position of the last entry in a node whose head is not greater than this one. */
+/** The position of the last entry in an index node whose key head is at most `head`. */
 // @ts-ignore: decorator
 @inline
 export function lastNotGreater(node: IndexNode, head: i32): u32 {
@@ -144,7 +145,7 @@ export function lastNotGreater(node: IndexNode, head: i32): u32 {
   return first + ctz(greater | 0x10000);
 }
 
-/** The results of sixteen comparisons, a bit for each. */
+/** Packs the sixteen lane results of four vector comparisons into a bitmask. */
 // @ts-ignore: decorator
 @inline
 export function laneBits(a: v128, b: v128, c: v128, d: v128): u32 {

@@ -2,11 +2,11 @@
  * Adds keys to the index and removes them. Insertions are batched so that their cache misses overlap: all keys descend
  * one level, the nodes they reach are prefetched, and so on down to the leaves.
  *
- * The batch is empty whenever a revision is published, and before a key leaves. So a read at a published or pinned
- * revision misses no key.
+ * Queued insertions are flushed before a revision is published, and before a key is removed. So a read at a published
+ * or pinned revision misses no key.
  *
- * Keys that leave wait in a list of their own, and then go down as such a batch. No read sees them any more, so they
- * may wait beyond a publication.
+ * Removals have their own queue and are batched in the same way. Those keys are already invisible to reads, so their
+ * removal may be delayed past a publication.
  */
 import { ORDER_STATE } from '../layout';
 import { addressOf, check, FAIL_ORDER } from '../memory/memory';
@@ -43,9 +43,7 @@ const CACHE_LINE: u32 = 64;
 const BATCH_KEYS: u32 = ORDER_STATE + OR_KEYS;
 const REMOVAL_QUEUE: u32 = ORDER_STATE + OR_LEAVERS;
 
-/**
- * Creates the index without keys. False when memory is exhausted. The nodes of an earlier one must be freed already.
- */
+/** Creates an empty key index. Returns false if out of memory. The previous index's nodes must already be freed. */
 export function resetOrder(): bool {
   memory.fill(ORDER_STATE, 0, offsetof<Order>('differs'));
   orderWork.queuedInserts = 0;
@@ -68,7 +66,7 @@ export function keyEnters(record: RecordHeader, name: u32): void {
   if (n + 1 == BATCH) addWaiting();
 }
 
-/** Adds the keys of the batch to the tree. */
+/** Inserts the queued keys into the tree. */
 export function addWaiting(): void {
   const end = BATCH_KEYS + (orderWork.queuedInserts << 4);
   if (end == BATCH_KEYS) return;
@@ -94,7 +92,7 @@ function descendBatch(end: u32): void {
   }
 }
 
-/** Finds the child in which each key belongs. */
+/** Moves every key in the batch down one tree level. */
 function descendLevel(end: u32): void {
   for (let entry = stepByHeads(BATCH_KEYS, end); entry < end; entry = stepByHeads(entry + 16, end)) {
     const record = asWaiting(entry).record;
@@ -177,7 +175,7 @@ function addToLeaf(leaf: IndexNode, at: u32, key: u32, length: u32, name: u32): 
   leaf.appended = isLast ? leaf.appended + 1 : 0;
 }
 
-/** Removes the key of a record that is about to lose its slot. */
+/** Removes a record's key from the key index, just before the record leaves the hash table. */
 export function keyLeaves(record: RecordHeader, name: u32): void {
   addWaiting();
   lockNodes();
@@ -219,7 +217,7 @@ export function leavingRecord(i: u32): RecordHeader {
   return asRecord(load<u32>(i << 2, REMOVAL_QUEUE));
 }
 
-/** Removes the queued keys from the index. Their records stay readable in the queue until the next one is added. */
+/** Removes the queued keys from the index. Their records stay readable in the queue until the next `keyWillLeave`. */
 export function removeLeaving(): void {
   addWaiting();
   let end = BATCH_KEYS;

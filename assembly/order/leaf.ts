@@ -7,7 +7,7 @@ import { IndexNode, MAX_ENTRIES, N_NAMES, N_WORDS, setNameAt } from './node';
 import { symbolAt, UNKNOWN, wordOf } from './word';
 import { addressOf, none } from '../memory/memory';
 
-/** Entries move four at a time, overrunning the last one. A leaf with at most this many has space for that. */
+/** Largest leaf for the fast path, which moves four entries at a time and so writes past the last entry. */
 const MAX_WITH_SLACK: u32 = MAX_ENTRIES - 5;
 
 /** Adds a key at a position other than the first. It first differs from the key before it at offset `differs`. */
@@ -65,7 +65,7 @@ function closeGap(place: u32, end: u32): void {
 @inline
 function joinStored(b: u32, c: u32): u32 {
   const sharedBytes = <i32>(b >> 24) - <i32>(c >> 24);
-  // c shares its first `shared` bytes with b; the rest come from c.
+  // c shares its first `sharedBytes` bytes with b; the rest come from c.
   const own = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
   const shift = <u32>min(sharedBytes - 1, 2) << 3;
   return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), sharedBytes <= 0);

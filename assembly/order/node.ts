@@ -39,7 +39,7 @@ export const OR_WORK: u32 = 160;
 export class OrderWork {
   queuedInserts: u32; // number of keys queued for insertion (keys.ts)
   queuedRemovals: u32; // number of keys queued for removal
-  batch: u32; // number of the batch
+  batch: u32; // sequence number of the current batch, modulo 2^16
   prefetchSum: u32; // sum of the prefetched words; never read
   last: RecordHeader; // record of the last key that a walk examined, or 0 (walk.ts)
   lock: u32; // sequence lock of the nodes, if there are readers on other threads: odd while they change
@@ -172,7 +172,7 @@ export function newNode(level: u32): IndexNode {
   return node;
 }
 
-/** Frees a node to which nothing points any more, at once or when no reader can still be using it. */
+/** Frees an unlinked index node. With reader threads, freeing is delayed until none can still be using the node. */
 export function freeNode(node: IndexNode): void {
   if (!anyReaders()) return freeNow(node);
   node.kind = UNLINKED_NODE;

@@ -2,18 +2,18 @@
  * Searching the key index.
  *
  * A search compares its key with the entries of a node from left to right, and knows at each step where the key first
- * differs from the last entry that was not greater. That and the word of the next entry decide most comparisons:
+ * differs from the last entry that was not greater. That offset and the next entry's partial-key word decide most
+ * comparisons:
  *
  *     offset in the word     the next entry
  *     larger                 is less than the key: it equals the one before it up to that difference and beyond
  *     smaller                is greater than the key: it is greater than the one before it, which the key equals there
  *     the same               differs where the key does, and the word has its bytes there
  *
- * The search looks at an entry's key only if these bytes are not enough, and then from the first one on that may
- * differ. So a whole search compares about as many bytes as the key has, even among long keys that share nearly all of
- * theirs.
+ * The search looks at an entry's key only if these bytes are not enough, starting at the first byte that may differ. So
+ * a whole search compares about as many bytes as the key has, even among long keys that are almost identical.
  *
- * Inner nodes have heads besides (heads.ts), which mostly find the child in a few instructions.
+ * Inner nodes also store key heads (heads.ts), which usually find the child in a few instructions.
  */
 import { ORDER_STATE } from '../layout';
 import { addressOf, check, FAIL_ORDER } from '../memory/memory';
@@ -217,12 +217,12 @@ function compareSymbols(node: nodes.IndexNode, i: u32, key: u32, length: u32, at
 }
 
 /**
- * Compares the key with that of an entry, of which the first `from` bytes are known to be equal. Returns the offset of
- * the first difference, EQUAL, or LESS if the key is less; then `order.next` is the word that the entry would have
- * after it.
+ * Compares `key` with the full key of entry `i`; their first `from` bytes are known to be equal. Returns EQUAL, LESS if
+ * `key` is smaller, or else the offset of the first difference. After LESS, `order.next` is the entry's word relative
+ * to `key`.
  *
- * If the entry's word is stored exactly, `from` is its offset. The word's lost symbols are then restored, so that the
- * next search need not read the key again.
+ * If the entry's word is stored exactly, `from` is its offset. The word's unknown symbols are then filled in, so that
+ * the next search need not read the key again.
  */
 function compareFullKey(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, hasExactOffset: bool): u32 {
   nodes.order.keysRead++;

@@ -14,12 +14,12 @@
  *
  * - The first entry of a node has the same key as the entry above that points to the node. Its word is meaningless,
  *   because a search has compared that key already. A search goes down to the last entry that is not greater.
- * - The first entry of all stands for the empty key, which is less than any other. Its name is 0 unless users have a
- *   key without bytes.
- * - A word in an inner node is about the two entries there, whatever is between them below.
+ * - The first entry of all stands for the empty key, which is less than any other. Its name is 0 unless the empty key
+ *   exists as a user key.
+ * - A word in an inner node relates two adjacent entries of that node, ignoring the keys between them on lower levels.
  *
  * A key that a transaction or a snapshot still sees stays in the table after its deletion, and so in the index. A
- * listing takes the order from here, and from the table the version that its revision sees.
+ * listing gets the key order from the index, and the visible record versions from the table.
  *
  * Nodes change in place, so removing a key never needs memory. Adding one may need a new node on each level.
  * `nodePages` is the bound for which apply/space.ts reserves memory.
@@ -38,7 +38,9 @@ import { advanceHead, clearHeads } from './heads';
 import { findKey } from './search';
 import { joinWords, offsetOf, splitWords, wordOf } from './word';
 
-/** After this many consecutive appends, a leaf splits at its end instead of its middle: more will probably follow. */
+/**
+ * After this many consecutive appends, a leaf splits at its end instead of its middle, since more appends are likely.
+ */
 const APPEND_STREAK: u32 = 16;
 /** Neighbouring tree nodes are merged if they have at most this many entries together. */
 const MERGE_LIMIT: u32 = 48;

@@ -1,9 +1,10 @@
 /**
  * Walking through the key index, in either direction, some keys at a time.
  *
- * A walk goes on from a key, not from a place in a node, so anything may change between two steps. Keys that were
- * deleted stay in the index as long as a read at an older revision may need them, and new ones come in between. So a
- * step has a bound for the keys that it examines, and says where it stopped, whether it found anything or not.
+ * A walk resumes from a key, not from a place in a node, so anything may change between two steps. Keys that were
+ * deleted stay in the index as long as a read at an older revision may need them, and keys newer than the read are
+ * there too. So each step limits the keys examined rather than the keys found, and reports where it stopped, whether it
+ * found anything or not.
  *
  *     list, at SCAN: u32 each, up to 8,192: first the names of the keys, then their records
  */
@@ -21,23 +22,23 @@ export const FROM: u32 = 0;
 export const AFTER: u32 = 1;
 const DOWN_FROM: u32 = 2;
 export const BEFORE: u32 = 3;
-/** The length that stands for a key after all others. */
+/** Special key length that stands for a key greater than all keys. */
 export const LAST_KEY: u32 = u32.MAX_VALUE;
 
 /** Maximum number of keys that one step can examine. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**
- * Examines up to `maximum` user keys from the given one on, in order. Writes the addresses of the records that are
- * live at `revision`, which must be pinned or published, and at log time `time` to SCAN_BASE, and returns their number.
- * `lastExamined` then tells where to go on.
+ * Examines up to `maximum` user keys in order, starting at `key`. Stores the records that are live at `revision` and
+ * log time `time` at SCAN_BASE, and returns their count. `revision` must be pinned or published. Resume from
+ * `lastExamined`.
  */
 export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revision: u64, time: u64): u32 {
   const down = start >= DOWN_FROM;
   const bound = min(maximum, MAX_LISTED);
   const n = down ? namesDown(key, length, start, bound) : namesUp(key, length, start, bound);
   const end = SCAN_BASE + (n << 2);
-  // Short loops, so that cache misses overlap.
+  // Use separate short loops, so that the cache misses overlap.
   let sum: u32 = 0;
   for (let at = SCAN_BASE; at < end; at += 4) sum += touchName(load<u32>(at));
   for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, addressOf(namedRecord(load<u32>(at))));

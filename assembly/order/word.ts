@@ -12,8 +12,8 @@
  *     user:17:name
  *     user:23:name      its word: offset 5, "2", symbols of "3:nam"
  *
- * Where two keys differ first, the later one always has a byte: it is greater than the other's, or the other key ends
- * there. Leaves store only the upper half of a word, whose other symbols are then unknown.
+ * The greater of two keys always has a byte at their first difference; the smaller key may end there. Leaves store only
+ * the upper half of a word, whose other symbols are then unknown.
  *
  * The functions below are about keys a < b < c.
  */
@@ -53,7 +53,7 @@ export function joinWords(b: u64, c: u64): u64 {
   if (offsetOf(c) <= offsetOf(b)) return c;
   const sharedBytes = offsetOf(c) - offsetOf(b);
   if (sharedBytes > 5) return b;
-  // c shares its first `shared` bytes with b; the rest come from c.
+  // c shares its first `sharedBytes` bytes with b; the rest come from c.
   const first = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
   const own = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
   const low = ((<u64>1) << (48 - ((<u64>sharedBytes) << 3))) - 1;

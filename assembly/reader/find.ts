@@ -55,7 +55,7 @@ export function unchanged(reader: ReaderSlot): bool {
   return atomic.load<u32>(READERS_STATE, offsetof<Readers>('epoch')) == reader.epoch;
 }
 
-/** Whether `bytes` bytes at `at` are inside memory. */
+/** Whether `bytes` bytes at `at` lie within the Wasm memory. */
 // @ts-ignore: decorator
 @inline
 export function isInMemory(at: u32, bytes: u32): bool {

@@ -1,8 +1,8 @@
 /**
  * Pins for readers on other threads that read one state for a long time, as a script does.
  *
- * Readers cost the writer atomic stores and memory that is freed late. So a state that has no other readers allows them
- * only while such a pin exists.
+ * Supporting reader threads forces the writer to use atomic stores and to free memory late. So unless `allowReaders`
+ * was called, that support is on only while such a pin exists.
  */
 import { READERS_STATE } from '../layout';
 import { anyReaders, Readers, readers, returnReaders } from '../table/readers';
@@ -36,7 +36,7 @@ export function unpinForReader(revision: f64): void {
   atomic.store<u32>(READERS_STATE, 0, offsetof<Readers>('epoch'));
 }
 
-/** On the reader's thread: all further reads are at this pinned revision, and at this log time. */
+/** Called on the reader's thread. Makes all its further reads use the pinned `revision` and log time `time`. */
 export function readAtPin(reader: ReaderSlot, revision: f64, time: f64, mark: f64): void {
   reader.isPinned = 1;
   reader.revision = <u64>revision;

@@ -1,9 +1,10 @@
 /**
  * Walks through the key index on another thread, leaf by leaf.
  *
- * Nodes change in place, under a sequence lock (assembly/order/node.ts). So the records of a leaf are noted in the
- * reader slot, and count only if the lock is then as it was before the search. Between two leaves the index may change:
- * the walk goes on from a key, and all keys that the noted revision sees stay in the index until the next epoch.
+ * Nodes change in place, under a sequence lock (assembly/order/node.ts). So the records of a leaf are copied to the
+ * reader slot, and are valid only if the lock has not changed since the search began. Between two leaves the index may
+ * change: the walk resumes from a key, and all keys visible at the reader's revision stay in the index until the next
+ * epoch.
  */
 import { ORDER_STATE } from '../layout';
 import { childAt, IndexNode, MAX_ENTRIES, N_CHILDREN, nameAt, Order, NODES_LOCK } from '../order/node';
@@ -35,7 +36,7 @@ export function nextRecords(reader: ReaderSlot, key: u32, keyLen: u32, isInclude
 
 function collectRecords(reader: ReaderSlot, key: u32, keyLen: u32, isIncluded: bool): u32 {
   let node = changetype<IndexNode>(atomic.load<u32>(ORDER_STATE, offsetof<Order>('root')));
-  // The subtree after the one that the search has entered, and its level.
+  // The subtree to continue in if the leaf has no further keys, and that subtree's level.
   let next: IndexNode = none<IndexNode>();
   let nextLevel: u32 = 0;
   if (!isInMemory(addressOf(node), NODE_BYTES)) return TORN;

@@ -24,11 +24,11 @@ export class ReaderSlot {
   watermark: u32; // old-table slots below this index have moved
   entries: u32; // entries in the last page of a range
   more: u32; // 1: there may be more entries after the page
-  mark: u64; // mark of the last wipe up to that revision (assembly/table/wipe.ts)
+  mark: u64; // revision of the last wipe at or before `revision` (assembly/table/wipe.ts)
   foundRevision: f64; // revision of the last record that was found
   foundDeadline: f64; // deadline of the last record found
   foundType: f64; // type of the last record found; 0 if the key was absent
-  isPinned: u32; // 1: revision, time and mark are those of a pin (pin.ts), and ranges have no values
+  isPinned: u32; // 1: `revision`, `time` and `mark` are fixed by a pin (pin.ts), and range reads return only keys
 }
 
 /** Offsets of the fields that the host reads (src/reader). */

@@ -1,5 +1,5 @@
 /**
- * Piles: where the records of a snapshot wait before they enter the expiry index (expiry.ts).
+ * Piles: buckets that roughly sort a loaded snapshot's records before they enter the expiry index (expiry.ts).
  *
  * A snapshot has its records in the order of their hashes. Added in that order, each would miss the CPU's cache on most
  * levels of the treap. So the first records of a load divide the index's order into ranges, each with a pile, and all

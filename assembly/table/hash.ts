@@ -38,9 +38,8 @@ function setSeed(seed: u32): void {
  * Replaces the seed by two hashes made with it, which an attacker cannot predict without the old seed. All earlier
  * results of `hashKey` become invalid.
  *
- * The records of a snapshot come in the order of their hashes in the store that wrote it. Under the same seed, all of
- * them would first go to the front of a table that has yet to grow, and each insertion would probe past the ones before
- * it.
+ * A snapshot load needs a new seed, because its records arrive in hash order. Under the same seed, the early records
+ * would all cluster at the front of the still small table, making probe sequences very long.
  */
 export function renewHash(): void {
   state.next = 1;

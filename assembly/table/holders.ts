@@ -1,12 +1,12 @@
 /**
- * Revisions that clients hold: listings and open transactions pin theirs, so that its versions stay in memory. Only the
- * state half pins, so a front asks for revisions through its channel (memory/fronts.ts), and says there which ones it
- * no longer holds.
+ * Manages the revisions that clients hold. A listing or open transaction pins its revision, so that the record versions
+ * it sees stay in memory. Only the state half pins, so a front asks for revisions through its channel
+ * (memory/fronts.ts), and releases them the same way.
  *
- * When memory runs short, the state half asks the fronts to release them: first those of listings, which begin again,
- * then those of open transactions, beginning with the one that was idle longest. Fronts get no new revisions
- * meanwhile, or a listing that begins again could keep the entry waiting forever. A transaction stays open without
- * its snapshot, and is rolled back only if the entry needs its buffers too.
+ * When memory runs short, the state half asks the fronts to release revisions. Listings go first, and restart later.
+ * Open transactions follow, longest idle first. Fronts get no new revisions meanwhile, or a listing that begins again
+ * could keep the entry waiting forever. A transaction stays open without its snapshot, and is rolled back only if the
+ * entry needs its buffers too.
  */
 import { F_CHANNEL, F_RELEASED } from '../layout';
 import { Channel, channelAt, clientBudget, fronts } from '../memory/fronts';
@@ -64,9 +64,9 @@ function releasesBefore(a: Channel, b: Channel): bool {
 }
 
 /**
- * Whether to roll back transactions for their buffers. False if the entry should raise the soft limit instead: clients
- * are near their budget, and the hard limit is far. The answer must not change during an exclusive entry, which cannot
- * wait for a front.
+ * Whether to roll back transactions to free their buffers. False if the entry should raise the soft limit instead:
+ * clients use at most twice their budget, and the soft limit is at most half the hard limit. The answer must not change
+ * during an exclusive entry, which cannot wait for a front.
  */
 function needsBuffers(): bool {
   const softLimit = pageBudget.softLimit;

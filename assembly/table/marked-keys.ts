@@ -1,4 +1,6 @@
-/** The prefix that gives a stored key its database (src/protocol/databases.ts). Both halves read it. */
+/**
+ * The key prefix that identifies a stored key's database (src/protocol/databases.ts), for the state half and fronts.
+ */
 import { RecordHeader } from './record';
 
 export const DATABASE_COUNT: u32 = 16;
@@ -11,7 +13,7 @@ export function hasDbPrefix(key: usize, length: u32): bool {
   return length >= 7 && (load<u64>(key) & DB_MARK) == DB_MARK;
 }
 
-/** The database of a stored key. In a cluster without databases it may be any byte, and means nothing. */
+/** Reads the database number from a stored key's prefix. The result is meaningless if databases are disabled. */
 export function markedDatabase(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && hasDbPrefix(key, length) ? load<u8>(key, 7) : 0;
 }

@@ -1,5 +1,5 @@
 /**
- * Pending records: those that a COMMIT of steps has built (apply/operations/list.ts), and that are not in the table
+ * Pending records: records that a COMMIT with steps has built (apply/operations/list.ts), and that are not in the table
  * yet. They form a list, linked by `prev`.
  *
  * Compaction finds other records through their slot or their pin. To move pending ones, it needs `markPending` first.

@@ -1,7 +1,7 @@
 /**
  * Pins: the revisions that transactions and snapshots read at, each with the old versions that are kept for it.
  *
- * Only the published revision can be pinned, so new pins go at the end. A version is kept on the queue of the largest
+ * Only the published revision can be pinned, so new pins go at the end. A version is kept on the queue of the newest
  * pin that sees it. A search skips dead entries along links, which get shorter with each search (path compression).
  * When dead entries outnumber the live ones, `tidyPins` removes them all.
  */
@@ -42,7 +42,7 @@ export function pinCount(): u32 {
   return state.length - state.deadCount;
 }
 
-/** Pins `revision`, which must not be lower than any pinned revision, with the mark of the last wipe up to it. */
+/** Pins `revision`, which must not be below any pinned revision. `mark` is the revision of the last wipe up to it. */
 export function addPin(revision: u64, mark: u64): void {
   const n = state.length;
   if (n > 0 && pinAt(n - 1).revision == revision && pinAt(n - 1).count != 0) {
@@ -101,7 +101,7 @@ export function tidyPins(): void {
   state.deadCount = deadCount;
 }
 
-/** The entry of the largest pin below `revision`, or 0. */
+/** The newest live pin below `revision`, or 0. */
 export function pinBelow(revision: u64): Pin {
   const i = entriesBelow(revision);
   if (i == 0) return none<Pin>();

@@ -1,18 +1,18 @@
 /**
  * Readers on other threads (assembly/reader/), and when the writer may reuse memory that they may be reading.
  *
- * A reader announces nothing. It loads the epoch, then the published revision. At that revision it looks up what it
- * wants and copies it out. Then it loads the epoch again: if that is still the same, the copy is right, otherwise the
- * reader starts again. So a thread that stands still, or ends, holds up nothing. Two rules of the writer make this
- * right:
+ * A reader takes no lock and does not register its reads. It loads the epoch, then the published revision. At that
+ * revision it looks up what it wants and copies it out. Then it loads the epoch again: if that is still the same, the
+ * copy is right, otherwise the reader starts again. So a stalled or terminated thread never blocks the writer. The
+ * writer follows two rules to make this safe:
  *
  * 1. Memory to which a reader may have an address is reused in a later epoch than the one in which it was unlinked.
  * 2. A version leaves its chain only if its successor was published before the epoch began. So a chain is complete for
  *    every revision at which a reader of this epoch can read.
  *
- * An epoch is long compared with a read: it ends when the versions that wait may take EPOCH_BYTES, when EPOCH_REVISIONS
- * were published, or when memory is needed. A read that such an end interrupts succeeds at its second attempt, unless
- * it takes longer than an epoch.
+ * An epoch is long compared with a read: it ends when the heap has grown by EPOCH_BYTES, when EPOCH_REVISIONS
+ * were published, or when memory is needed. A read interrupted by the end of an epoch succeeds at its second attempt,
+ * unless it takes longer than an epoch.
  *
  * A reader at a pinned revision is below the epoch's floor, so rule 2 does not cover the versions that it passes on its
  * way. It confirms each walk along a chain by the sequence lock `unlinking`.
@@ -71,7 +71,7 @@ export function awaitsFirstEntry(): bool {
   return atomic.load<u32>(READERS_STATE, offsetof<Readers>('mayReturn')) == 1;
 }
 
-/** Ends all reading, because the whole state is about to be replaced. */
+/** Suspends reads on other threads, for a snapshot load or an exclusive entry. */
 export function stopReaders(): void {
   const epoch = readers.epoch;
   if (epoch != 0) setEpoch(epoch | 1);
@@ -117,7 +117,7 @@ function setEpoch(epoch: u32): void {
   barrier(READERS_STATE + offsetof<Readers>('epoch'));
 }
 
-/** Whether the epoch has lasted long enough. Each publication asks this. */
+/** Whether a new reader epoch should begin. Checked at each publication. */
 export function epochIsOver(published: u64): bool {
   const used = allocator().bytes + EPOCH_BYTES;
   if (used < readers.next) readers.next = used;
@@ -128,7 +128,7 @@ export function epochIsOver(published: u64): bool {
   );
 }
 
-/** The lowest revision at which another thread can be reading; the largest number when none can. */
+/** The lowest revision at which another thread can be reading, or u64.MAX_VALUE if no thread can read. */
 export function oldestReader(): u64 {
   return (readers.epoch & 1) != 0 || !anyReaders()
     ? u64.MAX_VALUE

@@ -16,7 +16,7 @@ export class Residency {
   spilled: u64; // spillable bytes that this node has actually spilled
   waste: u64; // page space that would be wasted if all those records were spilled
   limit: u64; // replicated limit of the resident size; 0: no limit and no spilling
-  publishedBytes: u64; // the resident size
+  publishedBytes: u64; // resident size of the published state
   publishedLimit: u64;
 }
 export const residency = changetype<Residency>(RESIDENT_STATE);
@@ -38,7 +38,7 @@ export function residentOf(record: RecordHeader): u32 {
   return record ? residentSize(record.keyLength, record.valueLength) : 0;
 }
 
-/** The logical bytes that spilling saves; 0: the record stays as it is. */
+/** The logical bytes that spilling this record would save, or 0 if it is never spilled. */
 export function spillableOf(record: RecordHeader): u32 {
   const keyLen = record.keyLength;
   const valueLen = record.valueLength;

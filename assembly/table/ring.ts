@@ -1,7 +1,7 @@
 /**
- * The ring: the latest changes of user keys, in the order in which they were applied. Fronts read it for CHANGES.
- * It is not replicated, but that order follows from the log alone, also inside one revision. So a position (a
- * revision, and a number of changes of the next one) means the same on every node.
+ * The change ring: a circular buffer of the latest changes of user keys, in the order in which they were applied.
+ * Fronts read it for CHANGES. It is not replicated, but that order follows from the log alone, also inside one
+ * revision. So a position (a revision, and a count of changes within the next revision) means the same on every node.
  *
  *     base                at    limit             lapEnd     base + capacity
  *     | the current lap   | free | the previous lap | unused |
@@ -10,11 +10,11 @@
  * oldest segments whole, so it never reads a change. The list of segments is also the index by revision.
  *
  * A revision that ends with very many deletions in one database, as FLUSHDB does, would push out the changes of all
- * others. The ring takes such deletions back and *omits* them, so only readers of that database have a gap.
+ * other databases. The ring rewinds over such deletions and *omits* them, so only readers of that database have a gap.
  *
- * Invariants: the ring holds every change whose revision is above `floor`, except omitted deletions. No change that it
- * holds follows an omitted one in the same revision, so omitting shifts no position. Changes above the published
- * revision belong to an entry that is still being applied, and no client may see them.
+ * Invariants: the ring holds every change whose revision is above `floor`, except omitted deletions. No stored change
+ * follows an omitted change in the same revision, so omitting shifts no position. Changes above the published revision
+ * belong to an entry that is still being applied, and no client may see them.
  */
 import { DATABASE_COUNT, markedDatabase } from './marked-keys';
 import { RING_STATE } from '../layout';
@@ -57,7 +57,10 @@ class Segment {
   start: u32;
 }
 const SEGMENT_ENTRY: u32 = 16;
-/** The normal size of a ring segment. A small ring uses 1/16 of its size, and a larger change gets a larger segment. */
+/**
+ * The normal size of a ring segment. In a small ring, segments are 1/16 of the capacity. An oversized change gets a
+ * larger segment.
+ */
 const SEGMENT_BYTES: u32 = 4096;
 const CACHE_LINE: u32 = 64;
 
@@ -75,7 +78,7 @@ export class Ring {
   base: u32;
   capacity: u32;
   segmentBytes: u32;
-  lapEnd: u32; // end of the previous lap; 0: nothing is left of it
+  lapEnd: u32; // end address of the previous lap's changes; 0 once all are overwritten
   lapSegments: u32; // segments of the previous lap
   segments: u32; // address of the circular list of segments
   maxSegments: u32;
@@ -100,7 +103,10 @@ class Deletions {
   endOpened: u32;
   database: u32;
   bytes: u32;
-  /** While this is set, `ring.limit` equals `ring.at`, which forces any other change through `openSegment`. */
+  /**
+   * Whether these deletions are being omitted. If so, `ring.limit` equals `ring.at`, which forces any other change
+   * through `openSegment`.
+   */
   areOmitted: bool;
 }
 const deletions = changetype<Deletions>(RING_STATE + 128);
@@ -132,7 +138,7 @@ export function restartRing(revision: u64): void {
   deletions.revision = 0;
 }
 
-/** Records nothing until `restartRing`. */
+/** Empties the ring and stops recording changes until `restartRing`. */
 export function stopRing(): void {
   restartRing(u64.MAX_VALUE);
   ring.isStopped = true;

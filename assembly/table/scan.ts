@@ -4,9 +4,10 @@
  *     tags     |.........|=========|=========|=========|.........
  *              granule: all keys whose home is the same slot of the smaller table
  *
- * A position in the table loses its meaning when the table grows, but tags do not change. A snapshot goes from granule
- * to granule. It takes all keys with a tag in the granule, from the old table and the new one, or none of them. A key
- * with home slot h is between slot h and the next empty slot, because entries never move within a table.
+ * A position in the table loses its meaning when the table grows, but tags (the top 36 bits of a key's hash) do not
+ * change. A snapshot goes from granule to granule. It takes all keys with a tag in the granule, from the old table and
+ * the new one, or none of them. A key with home slot h is between slot h and the next empty slot, because entries never
+ * move within a table.
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { addressOf, check, FAIL_SCAN, none } from '../memory/memory';
@@ -26,8 +27,8 @@ export function granule(): u64 {
 }
 
 /**
- * Lists the newest records of all keys whose tags are in [from, end), which are whole granules. The list at `to` has
- * `count` records already and space for `limit`. Returns their new number.
+ * Lists the newest records of all keys whose tags are in [from, end), a range that must cover whole granules. The list
+ * at `to` has `count` records already and space for `limit`. Returns the new count.
  */
 export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
   const n = listIn(table.slots, table.log, 0, from, end, to, count, limit);
@@ -36,7 +37,7 @@ export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32):
   return listIn(old, table.oldLog, table.watermark, from, end, to, n, limit);
 }
 
-/** Like `listRange`, for one table, whose slots below `watermark` do not count. */
+/** Does the work of `listRange` for one hash table, ignoring the slots below `watermark`. */
 function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
   const mask = ((<u32>1) << log) - 1;
   const shift = TAG_BITS - <u64>log;

@@ -1,10 +1,10 @@
 /**
- * Frees old versions (version.ts) and the records that a wipe has left behind (wipe.ts), some at a time. What it has
- * not reached yet costs memory, never correctness, so each node does this when it has time for it, or needs the memory.
+ * Frees old versions (version.ts) and the records that a wipe has left behind (wipe.ts), some at a time. Delaying the
+ * sweep only wastes memory, so each node sweeps when it is idle or needs memory.
  *
- * After a wipe it goes through the table by tags (scan.ts), which no change of the table's size disturbs. It waits
- * until no reader is left at a revision before the wipe; a running snapshot is instead followed tag by tag. A record
- * with an older version stays until that one is reclaimed; the next pass takes it.
+ * After a wipe, the sweep scans the table by hash tag (scan.ts), so a resize does not affect it. It waits for all
+ * readers at revisions before the wipe, except a running snapshot, which it trails tag by tag. A record that still has
+ * an older version is skipped until a later pass.
  */
 import { SCAN_BASE, SCAN_SIZE } from '../layout';
 import { pinBelow } from './pins';

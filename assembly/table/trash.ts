@@ -62,7 +62,7 @@ export function uncountHead(head: RecordHeader): bool {
   return true;
 }
 
-/** The address of the key of the page that counts trash records. The next call here overwrites it. */
+/** Builds the key of the trash counter page, and returns its address. Valid until the next `pageKey`. */
 export function counterKey(): u32 {
   return pageKey(0, END_NUMBER);
 }
@@ -83,7 +83,7 @@ export function newTrash(number: u32, value: u32, length: u32, revision: u64): R
   return newPage(value, length, revision);
 }
 
-/** Builds the key of a page, and returns its address. The next call here overwrites it. */
+/** Builds the key of a page, and returns its address. The key is valid until the next `pageKey`. */
 export function pageKey(id: u64, number: u32): u32 {
   store<u64>(KEY, id);
   store<u32>(KEY, number, ID_BYTES);

@@ -1,10 +1,11 @@
 /**
- * The value of a record, wherever it is. The record of a spilled value (memory/spill.ts) is a *stub*:
+ * Accesses a record's value, whether it is in the heap or spilled. The record of a spilled value (memory/spill.ts) is a
+ * *stub*:
  *
  *     header | key | the first KEPT_BYTES of the value | padding to 4 | u32 handle of its item (memory/arenas.ts)
  *
- * So `record.value` serves for system records, which are never spilled, and for the first KEPT_BYTES of any value: an
- * integer, or the id and the size of a collection's pages.
+ * So `record.value` can be read directly only for system records, which are never spilled, and for the first KEPT_BYTES
+ * of any value: an integer, or the id and the size of a collection's pages.
  */
 import { kindOf, recBlock, RecordHeader, SPILLED } from './record';
 import { stateHash } from './statehash';
@@ -31,7 +32,10 @@ export function handleAt(stub: RecordHeader): u32 {
   return stub.key + stubBytes(stub.keyLength) - 4;
 }
 
-/** Completes a stub that has its header, after `reserveItem`. `data` is the address of the key, then the value. */
+/**
+ * Fills in a stub's key and value prefix, and writes the value to the arenas. The header must be set, and `reserveItem`
+ * must have succeeded. `data` points to the key followed by the value.
+ */
 export function fillStub(stub: RecordHeader, data: u32): void {
   copy(stub.key, data, stub.keyLength + KEPT_BYTES);
   store<u32>(handleAt(stub), putItem(addressOf(stub), data + stub.keyLength, stub.valueLength));
@@ -56,7 +60,7 @@ export function copyValue(to: u32, record: RecordHeader, offset: u32, n: u32): v
   else copy(to, record.value + offset, n);
 }
 
-/** Copies `n` bytes of key and value, one after the other, from `offset` on. */
+/** Copies `n` bytes of a record's concatenated key and value, starting at `offset`. */
 export function copyData(to: u32, record: RecordHeader, offset: u32, n: u32): void {
   if (!record.isSpilled) return copy(to, record.key + offset, n);
   const keyBytes = min(n, record.keyLength - min(offset, record.keyLength));

@@ -1,10 +1,10 @@
 /**
  * Wiping: a step can delete all user keys at once (docs/internals/formats.md, "Steps"), however many there are.
  *
- * A wipe touches no record. It sets the mark, and the totals of the state to those of the system records. From then on
- * a user record or page with a revision below the mark is *wiped*: it counts as deleted, and is in no total. Readers
- * at a pinned revision go by the mark of their own time, which is beside the pin. The memory is freed later, apart
- * from the replicated state.
+ * A wipe touches no record. It stores its revision as the *mark*, and resets the state's totals to count only system
+ * records. From then on a user record or page with a revision below the mark is *wiped*: it counts as deleted, and is
+ * in no total. Readers at a pinned revision use the mark stored with their pin. Each node frees the memory later
+ * (sweep.ts), which does not affect the replicated state.
  */
 import { pinBelow } from './pins';
 import { RecordHeader } from './record';
@@ -16,13 +16,13 @@ export class Wipes {
   published: u64; // `mark` as of the last publication
   logical: u64; // logical bytes of the system records
   hash: u64; // state hash of the system records
-  cursor: u64; // where the sweep goes on (sweep.ts), as a tag (scan.ts)
+  cursor: u64; // hash tag (scan.ts) at which the sweep (sweep.ts) resumes
   restartedAt: u64; // published revision when the sweep restarted for skipped records
   skipped: u32; // number of records that the sweep has skipped
 }
 export const wipes = changetype<Wipes>(WIPE_STATE);
 
-/** Empties the state, for a snapshot that is about to be loaded. */
+/** Resets the wipe state before a snapshot is loaded. */
 export function resetWipe(): void {
   memory.fill(WIPE_STATE, 0, offsetof<Wipes>());
 }
@@ -45,7 +45,7 @@ export function countSystem(logical: u64, hash: u64): void {
   wipes.hash += hash;
 }
 
-/** Whether a record is wiped now, published or not. */
+/** Whether a record is wiped in the newest state, even if that wipe is not yet published. */
 // @ts-ignore: decorator
 @inline
 export function isWiped(record: RecordHeader): bool {

@@ -19,13 +19,13 @@
  * ignores it.
  *
  * Term and vote have files of their own and usually survive. Then the member still confirms reads while it repairs its
- * log. Without them it does not, because it may already have followed a later leader than the one that it hears now.
+ * log. If they are lost too, it confirms no reads, because it may already have followed a leader of a later term.
  */
 export class Abstention {
   readonly repair: number;
   #clearedIndex = Number.POSITIVE_INFINITY;
 
-  /** `repair` must not be 0. */
+  /** `repair` is the random, nonzero id of this log repair. */
   constructor(repair: number) {
     this.repair = repair;
   }

@@ -102,9 +102,9 @@ export class Election {
   }
 
   /**
-   * Whether this node heard a leader within the shortest election timeout. It then ignores requests for votes, so that
-   * a node that missed heartbeats does not disturb the others (dissertation §4.2.3). A leader counts as hearing itself.
-   * With leases, the leader of an earlier term also counts until its lease has ended.
+   * Whether this node heard from a leader within the shortest election timeout. It then ignores requests for votes, so
+   * that a node that missed heartbeats does not disturb the others (dissertation §4.2.3). A leader always counts as
+   * having a leader. With leases, the leader of an earlier term also counts until its lease has ended.
    */
   #hasLeader(): boolean {
     return (this.leader !== 0 && this.#timer.heardRecently) || this.#timer.boundByLease;
@@ -208,14 +208,14 @@ export class Election {
 /** The election timer of a node that does not lead, in ticks. */
 class ElectionTimer {
   readonly #config: RaftConfig;
-  /** Ticks since this node heard the leader, gave a vote or began a campaign. */
+  /** Ticks since this node last heard from the leader, granted a vote or began a campaign. */
   #elapsedTicks = 0;
   /** The node campaigns after this many ticks; drawn at random for each wait (§5.2). */
   #timeout = 0;
   #skippedLateTick = false;
   /**
-   * Only with leases: the ticks for which this node still may not vote for another candidate. A restarted node may have
-   * answered a leader just before it stopped, so it begins with a full election timeout.
+   * Remaining ticks during which this node must refuse votes because of a leader's lease; 0 without leases. A restarted
+   * node may have answered a leader just before it stopped, so it begins with a full election timeout.
    */
   #leaseTicks: number;
 
@@ -256,16 +256,16 @@ class ElectionTimer {
   }
 
   /**
-   * Whether a leader's lease may depend on this node (dissertation §6.4.1). Only that leader may end this, by
-   * transferring its leadership.
+   * Whether this node must refuse votes because a leader's lease may rely on it (dissertation §6.4.1). Only a
+   * leadership transfer by that leader overrides this.
    */
   get boundByLease(): boolean {
     return this.#leaseTicks > 0;
   }
 
   /**
-   * Whether less than the shortest election timeout has passed. If there was a leader, a majority probably still hears
-   * it (dissertation §4.2.3).
+   * Whether the timer was reset less than the minimum election timeout ago. If so, a known leader is probably still in
+   * contact with a majority (dissertation §4.2.3).
    */
   get heardRecently(): boolean {
     return this.#elapsedTicks < this.#config.electionTicks[0];

@@ -3,8 +3,8 @@
  * answer.
  *
  * Invariant: a follower acknowledges min(what its disk holds, what this leader's appends have verified). The disk alone
- * proves nothing: after the part that matches, it may hold entries of an earlier leader that the present one does not
- * have.
+ * proves nothing: after the part that matches, it may hold entries of an earlier leader that the current leader does
+ * not have.
  */
 import { assert } from '../base/assert.js';
 import { failInvariant } from './invariant.js';
@@ -13,9 +13,9 @@ import type { AppendRequest } from './types.js';
 
 export class Following {
   readonly #log: LogView;
-  /** The log matches this leader's up to here. */
+  /** The highest index up to which this node's log is known to match the current leader's. */
   verifiedIndex: number;
-  /** The index of the last answer to this leader, and whether another answer is due. */
+  /** The index last acknowledged to the current leader, and whether another acknowledgement must be sent. */
   #lastAckIndex: number;
   #isAckDue = false;
 
@@ -37,12 +37,12 @@ export class Following {
     this.#isAckDue = true;
   }
 
-  /** What this node may acknowledge: entries on its disk that this leader's appends have verified. */
+  /** The highest index that this node may acknowledge: it is on disk, and verified by the current leader's appends. */
   get durableIndex(): number {
     return Math.min(this.#log.persisted, this.verifiedIndex);
   }
 
-  /** Called when more entries are durable. Acknowledges those that this leader's appends have verified. */
+  /** Called when more entries are durable. Schedules an acknowledgement if `durableIndex` has advanced. */
   persisted(): void {
     if (this.durableIndex > this.#lastAckIndex) this.#isAckDue = true;
   }
@@ -77,7 +77,7 @@ export class Following {
   }
 
   /**
-   * Takes the entries of an append whose previous entry matches. Returns the last index up to which the append proves
+   * Stores the entries of an append whose previous entry matches. Returns the last index up to which the append proves
    * that the logs match.
    */
   accept({ prevIndex, entries }: AppendRequest, commit: number): number {
@@ -91,8 +91,8 @@ export class Following {
   }
 
   /**
-   * Called when the log has no entry (prevIndex, prevTerm). Returns the last index at which it may match, which skips
-   * all entries of terms that the leader does not have there.
+   * Called when the log has no entry (prevIndex, prevTerm). Returns the last index at which the two logs may match,
+   * skipping all entries with a term above `prevTerm`.
    */
   conflictHint({ from, prevIndex, prevTerm }: AppendRequest, commit: number): number {
     if (prevIndex <= commit) {
@@ -103,7 +103,9 @@ export class Following {
     return this.#log.lastWithTerm(commit, Math.min(prevIndex, this.#log.lastIndex), prevTerm);
   }
 
-  /** The index to acknowledge now; undefined: no answer is due. */
+  /**
+   * Returns the index to acknowledge and clears the pending flag. Returns undefined if no acknowledgement is pending.
+   */
   takeAckIndex(): number | undefined {
     if (!this.#isAckDue) return undefined;
     this.#isAckDue = false;

@@ -13,9 +13,9 @@
  * - persisted ≤ last index, and it falls when an entry that it covers is replaced;
  * - the memberships are those that the entries of the log set.
  *
- * The host must meet one condition: a write does not carry an entry that was replaced in memory before the write began.
- * Otherwise the sequence (5, term 2), (5, term 3), (5, term 2) could go wrong: a late completion of the first write
- * would vouch for the third entry, while a crash would leave the second one on disk.
+ * The host must meet one condition: a disk write must not include an entry that was replaced in memory before the write
+ * began. Otherwise the sequence (5, term 2), (5, term 3), (5, term 2) could go wrong: a late completion of the first
+ * write would mark the third entry as durable, although a crash would leave the second entry on disk.
  */
 import { assert } from '../base/assert.js';
 import { failInvariant } from './invariant.js';
@@ -77,7 +77,9 @@ export class LogView {
     return index <= this.lastIndex && this.term(index) === term;
   }
 
-  /** Whether a log that ends with this entry is at least as up to date as this one (§5.4.1). */
+  /**
+   * Whether a candidate's log that ends at (lastIndex, lastTerm) is at least as up to date as this node's log (§5.4.1).
+   */
   notNewerThan(lastIndex: number, lastTerm: number): boolean {
     const ownTerm = this.lastTerm;
     return lastTerm > ownTerm || (lastTerm === ownTerm && lastIndex >= this.lastIndex);
@@ -160,8 +162,8 @@ export class LogView {
 
   /**
    * Records that the host's disk holds everything up to the entry (index, term). Returns true if `persisted` advanced.
-   * Ignores a late completion when that entry has been replaced or is about to be written again, for it proves nothing
-   * about the new bytes.
+   * Ignores a late completion when that entry has been replaced or is about to be written again, because that
+   * completion proves nothing about the new bytes.
    */
   persist(index: number, term: number): boolean {
     if (index <= this.persisted || index >= this.#firstPending || this.term(index) !== term) return false;

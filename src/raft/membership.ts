@@ -24,7 +24,7 @@ export function afterLeavingJoint({ voters, learners }: Membership): Membership 
   return { voters, outgoing: [], learners };
 }
 
-/** Says what is wrong with a membership; undefined: it is valid. */
+/** Validates a membership. Returns a description of the problem, or undefined if it is valid. */
 export function membershipProblem({ voters, outgoing, learners }: Membership): string | undefined {
   const lists = [voters, outgoing, learners];
   if (voters.length === 0 && outgoing.length + learners.length > 0) return 'there are no voters';
@@ -69,14 +69,14 @@ function check(source: string, membership: Membership): void {
   if (problem !== undefined) failInvariant(`${source} sets ${describe(membership)}: ${problem}`);
 }
 
-/** The memberships that matter in one log: the newest committed one, and all after it. */
+/** Tracks a log's newest committed membership and all later, uncommitted memberships. */
 export class Memberships {
   /** In log order; the first is the newest one that is known to be committed. */
   #list: MembershipAt[];
   newest: MembershipAt;
   /** Computes majorities for the newest membership. */
   quorum: Quorum;
-  /** The newest membership, and whether it is committed. The same object as long as neither changes. */
+  /** The newest membership, and whether it is committed. The object's identity changes only when one of these does. */
   current: MembershipAt & { readonly committed: boolean };
 
   constructor(base: Membership, changes: readonly MembershipAt[], commit: number) {
@@ -142,7 +142,7 @@ export class Memberships {
     this.#updateCurrent();
   }
 
-  /** Takes the membership of a snapshot that ends with `index`, which is after the commit index. */
+  /** Adopts the membership of a snapshot that ends with `index`, which is after the commit index. */
   install(index: number, membership: Membership): void {
     check('a snapshot', membership);
     this.#list = [{ index, membership }, ...this.#list.filter((later) => later.index > index)];

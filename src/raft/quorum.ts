@@ -1,5 +1,5 @@
 /**
- * Majorities. No other file counts votes or acknowledgements.
+ * Computes majorities. No other file counts votes or acknowledgements.
  *
  * Any two majorities share a member (§5.2, §5.4.3); all of Raft's safety rests on this. While two memberships are
  * joint, every decision takes a majority of each (§6, dissertation §4.3), so neither can decide without the other. No

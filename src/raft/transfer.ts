@@ -6,8 +6,8 @@ import type { NodeId } from './types.js';
  * messages are lost. After an election timeout the leader accepts proposals again.
  *
  * The transfer cannot be taken back completely. A node that was told to campaign may do so at any later time in this
- * term, and the others vote for it even though they hear this leader. That is safe, but it breaks leases: a leader that
- * has told a node to campaign has no lease for the rest of its term (reads.ts).
+ * term, and the other voters will vote for it even though they still hear from this leader. That is safe, but it breaks
+ * leases: a leader that has told a node to campaign has no lease for the rest of its term (reads.ts).
  */
 export class Transfer {
   readonly to: NodeId;

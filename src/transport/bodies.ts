@@ -11,7 +11,9 @@ import type { AppendRequest, Entry } from '../raft/types.js';
 import { type Body, FrameError } from './frame.js';
 import type { Forward } from './types.js';
 
-/** Messages up to this size share a slab, because a separate allocation would dominate the cost of handling them. */
+/**
+ * Messages up to this size are allocated from a shared slab, because a separate allocation would dominate their cost.
+ */
 const SMALL_BYTES = 2048;
 const SLAB_BYTES = 16_384;
 const NO_ENTRIES: Entry[] = [];
@@ -37,9 +39,9 @@ function allocate(bytes: number): Uint8Array {
 type Unfinished<T> = { -readonly [field in keyof T]: T[field] };
 
 /**
- * A sequence of records. They must be undamaged and as many as announced, with consecutive indexes from prevIndex + 1.
- * Their terms must not fall, must be at least prevTerm, and must not exceed the leader's (true for every log, Raft
- * §5.3).
+ * Receives and verifies the log records of an append. They must pass their CRCs, match the announced count, and have
+ * consecutive indexes from prevIndex + 1. Their terms must not fall, must be at least prevTerm, and must not exceed the
+ * leader's term (true for every log, Raft §5.3).
  */
 export class RecordsBody implements Body {
   readonly #crc32c: Crc32c;
@@ -53,7 +55,7 @@ export class RecordsBody implements Body {
   #verifiedBytes = 0;
   #term: number;
 
-  /** `append` has no entries yet; `deliver` receives it with all `count` of them. */
+  /** `append` starts without entries. It is passed to `deliver` once all `count` entries have arrived. */
   constructor(
     crc32c: Crc32c,
     append: Unfinished<AppendRequest>,
@@ -124,7 +126,7 @@ export class PayloadBody implements Body {
   #filledBytes = RECORD_HEADER_BYTES;
   #crc = 0;
 
-  /** `forward` has no record yet; `deliver` receives it with the record. */
+  /** `forward` starts without a record. It is passed to `deliver` once the record has arrived. */
   constructor(crc32c: Crc32c, forward: Unfinished<Forward>, total: number, deliver: (forward: Forward) => void) {
     this.#crc32c = crc32c;
     this.#forward = forward;

@@ -2,9 +2,9 @@
  * Control parts: the fields of a message, encoded as one MessagePack array of numbers, booleans, nil, strings, bytes
  * and arrays.
  *
- * Anything that can reach this port can send a control part, so `wellFormed` checks it before msgpackr decodes it. It
- * walks the tokens without allocating. It accepts only the types used here, a bounded depth, and counts that the bytes
- * can hold: an array header alone may claim four billion elements, and an extension type may run a constructor.
+ * Anything that can reach this port can send a control part, so `wellFormed` checks it before msgpackr decodes it. The
+ * check walks the tokens without allocating. It accepts only the types used here, a bounded depth, and counts that the
+ * bytes can hold: an array header alone may claim four billion elements, and an extension type may run a constructor.
  * `Fields` then returns the fields one by one and checks the type and range of each.
  *
  * The import is 'msgpackr/pack', which is plain JavaScript. The package's main entry would load a native addon if it
@@ -15,14 +15,14 @@ import { isAddress } from '../protocol/address.js';
 
 /** Maximum bytes of a control part. It must fit into one frame. */
 const MAX_CONTROL_BYTES = 65_520;
-/** Size of the buffer that msgpackr encodes into. It asks for 2 KiB more than it needs. */
+/** Size of the buffer that msgpackr encodes into. msgpackr requires 2 KiB of spare space in it. */
 const TARGET_BYTES = 16_384;
 /** Maximum depth of nested arrays: fields, bootstrap, members, member. */
 const MAX_DEPTH = 4;
 
 export type Field = number | boolean | string | Uint8Array | undefined | readonly Field[];
 
-/** A control part is invalid. The message says what was wrong. */
+/** Thrown when a message's control part is invalid. */
 export class ControlError extends Error {}
 
 const packr = new Packr({
@@ -39,7 +39,7 @@ const packr = new Packr({
 /** A reusable decode buffer, so that msgpackr need not create a DataView for each message. */
 const scratch = Buffer.alloc(MAX_CONTROL_BYTES);
 
-/** msgpackr encodes into this buffer every time. If a control part does not fit, it allocates a larger one itself. */
+/** The reusable encode buffer. If a control part does not fit, msgpackr allocates a larger buffer itself. */
 const target = Buffer.alloc(TARGET_BYTES);
 
 /** An encoded control part: the bytes from `start` to `end`. */
@@ -136,14 +136,14 @@ export class Fields {
     throw this.#typeError('an array');
   }
 
-  /** Like `array`, or undefined for nil. */
+  /** Reads a nested array, or returns undefined if the field is nil. */
   optionalArray(): Fields | undefined {
     if (this.#values[this.#next] !== null) return this.array();
     this.#next++;
     return undefined;
   }
 
-  /** Reads an array of arrays: calls `read` for each inner one and returns the results. */
+  /** Reads an array of arrays: calls `read` for each inner array and returns the results. */
   list<T>(read: (item: Fields) => T): T[] {
     const items = this.array();
     return Array.from({ length: items.length }, () => read(items.array()));

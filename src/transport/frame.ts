@@ -21,7 +21,7 @@
  * ```
  *
  * A message is one frame (first and last), or several frames of the same kind and total, of which only the first has a
- * control part. Whole messages of one frame each may come between the frames of a longer one, so that a heartbeat need
+ * control part. Single-frame messages may be interleaved with the frames of a longer message, so that a heartbeat need
  * not wait for 32 MiB of entries. At most one message at a time is split.
  *
  * The CRC covers only what no other checksum covers. The raw bytes are records, payloads and parts of snapshots, and
@@ -81,8 +81,8 @@ export function greeting(): Uint8Array {
 }
 
 /**
- * An error after which the link must be closed. `code`: `stranger` (the other end is no peer), `version` (it speaks
- * another version of the protocol) or `malformed`.
+ * An error after which the link must be closed. `code`: `stranger` (the other end does not speak the peer protocol),
+ * `version` (it speaks another version of the protocol) or `malformed`.
  */
 export class FrameError extends Error {
   readonly code: 'stranger' | 'version' | 'malformed';
@@ -110,7 +110,7 @@ export class FrameWriter {
     return this.#pendingBytes;
   }
 
-  /** Writes the bytes from `from` to `pendingBytes` unchanged. */
+  /** Appends the range [from, to) of `bytes` to the buffer, without framing. */
   raw(bytes: Uint8Array, from = 0, to = bytes.length): void {
     this.#reserve(to - from);
     this.#slab.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), this.#pendingBytes);
@@ -118,7 +118,7 @@ export class FrameWriter {
   }
 
   /**
-   * Writes a frame's header and its control part, the bytes of `control` from `from` to `pendingBytes`. The caller must
+   * Writes a frame's header and its control part, the bytes of `control` from `from` to `to`. The caller must
    * write `rawBytes` raw bytes next.
    */
   frame(
@@ -153,7 +153,7 @@ export class FrameWriter {
     socket.writeCopy(this.#slab, 0, end);
   }
 
-  /** Reserves capacity for more bytes. If there is none, moves the pending bytes to a larger buffer. */
+  /** Makes room for `bytes` more bytes, moving the pending bytes to a larger buffer if necessary. */
   #reserve(bytes: number): void {
     if (this.#pendingBytes + bytes <= this.#slab.length) return;
     let length = Math.max(SLAB_BYTES, this.#slab.length);
@@ -168,7 +168,7 @@ export class FrameWriter {
 /** Receives the raw bytes of an incoming message. */
 export interface Body {
   /**
-   * Consumes the next bytes, from `from` to `pendingBytes`. Throws FrameError or ControlError if the message is
+   * Consumes the next bytes, from `from` to `to`. Throws FrameError or ControlError if the message is
    * damaged.
    */
   push(bytes: Uint8Array, from: number, to: number): void;
@@ -180,8 +180,9 @@ interface FrameReceiver {
   /** Whether a frame of this kind is allowed now. Called before any memory is allocated for the frame. */
   accepts(kind: number): boolean;
   /**
-   * Called when a message begins. Its control part is the bytes from `from` to `pendingBytes`, valid only during the
-   * call. `total` is within the limit. Returns undefined if the message has no raw bytes; it has been handled then.
+   * Called when a message begins. Its control part is the range [from, to) of `bytes`, valid only during the call.
+   * `total` is its raw byte count, already checked against the size limit. Returns the `Body` for the raw bytes, or
+   * undefined if the message has none and is fully handled.
    */
   begin(kind: FrameKind, bytes: Uint8Array, from: number, to: number, total: number): Body | undefined;
 }
@@ -196,8 +197,8 @@ interface IncomingMessage {
 
 /**
  * Splits the bytes of a link into messages, in whatever chunks they arrive. It holds at most one header with its
- * control part (64 KiB) and the bodies of two messages: the split one, and a whole one of at most 64 KiB that arrives
- * between its pieces.
+ * control part (64 KiB) and the bodies of two messages: a multi-frame message, and an interleaved single-frame message
+ * of at most 64 KiB.
  */
 export class FrameReader {
   readonly #crc32c: Crc32c;
@@ -207,7 +208,7 @@ export class FrameReader {
   /** Buffers a partly received frame header and its control part. */
   #head = new Uint8Array(FRAME_HEADER_BYTES);
   #headBytes = 0;
-  /** The split message, if any, and the message whose frame is being read. */
+  /** The multi-frame message in progress, if any, and the message that the current frame belongs to. */
   #splitMessage: IncomingMessage | undefined;
   #current: IncomingMessage | undefined;
   #isLastFrame = false;
@@ -220,7 +221,8 @@ export class FrameReader {
   }
 
   /**
-   * Takes the next bytes. Throws FrameError or ControlError: the caller must then close the link and drop this reader.
+   * Parses the next chunk. If it throws FrameError or ControlError, the caller must close the link and drop this
+   * reader.
    */
   push(chunk: Uint8Array): void {
     let at = this.#greetingBytesRead < GREETING_BYTES ? this.#readGreeting(chunk) : 0;

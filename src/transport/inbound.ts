@@ -25,7 +25,7 @@ interface InboundEvents {
 }
 
 export class Inbound {
-  /** 0 until this node has accepted the peer's hello. */
+  /** The peer's node id, or 0 until this node has accepted the peer's hello. */
   peer: NodeId = 0;
   readonly #context: LinkContext;
   readonly #events: InboundEvents;
@@ -56,7 +56,7 @@ export class Inbound {
     this.#wire.receive(bytes);
   }
 
-  /** Called once per ping interval. */
+  /** Drops the link if the peer is unresponsive. Called once per ping interval. */
   tick(): void {
     if (this.peer !== 0 && this.#wire.isUnresponsive()) this.drop(PING_TIMEOUT_REASON);
   }
@@ -80,7 +80,7 @@ export class Inbound {
       : kind === FrameKind.ping || kind === FrameKind.refusal;
   }
 
-  /** Validates the peer's hello again, because the node may refuse that peer by now. */
+  /** Validates the peer's hello again, and refuses the peer if it is no longer acceptable. */
   review(): void {
     if (this.#isClosed || this.#hello === undefined) return;
     const refusal = this.#context.handlers.validateHello(this.#hello, this.#wire.encryption);
@@ -95,7 +95,7 @@ export class Inbound {
     const { handlers, complaints } = this.#context;
     const name = `node ${hello.id} at ${hello.address}`;
     const refusal = this.#validateHello(hello);
-    // `validateHello` may have closed this transport: the node can bootstrap its cluster in there.
+    // `validateHello` can bootstrap the cluster, which may close this transport.
     if (this.#isClosed) return;
     this.#timer.cancel();
     if (refusal !== undefined) {

@@ -4,10 +4,10 @@
  * pieces of a bulk message, so 32 MiB of entries do not delay a heartbeat. Each class keeps its order: no append
  * overtakes an append, no forward a forward.
  *
- * The queue gives the socket at most about WINDOW_BYTES more than it has drained, because an urgent message can
- * overtake what waits here, but not what waits in the socket. Each pump is one write. The next one follows with the
- * next message, or when the socket has drained. If the system took the whole write at once, there is no drain event, so
- * the queue schedules the next pump itself.
+ * The queue keeps at most about WINDOW_BYTES buffered in the socket, because an urgent message can
+ * overtake what waits here, but not what waits in the socket. Each `pump` call makes one write. `pump` runs again when
+ * more messages are flushed, or when the socket has drained. If the system took the whole write at once, there is no
+ * drain event, so the queue schedules the next pump itself.
  */
 
 import { assert } from '../base/assert.js';
@@ -18,7 +18,7 @@ import { firstOffset, packMessage, pieceOf, rawBytes } from './codec.js';
 import { FrameFlag, FrameKind, FrameWriter, MAX_BODY_BYTES } from './frame.js';
 import type { PeerMessage } from './types.js';
 
-/** Maximum bytes that the socket may hold undrained, except for the last frame, which may exceed it. */
+/** Limit for the unsent bytes buffered in the socket. The last frame written may exceed it. */
 const WINDOW_BYTES = 262_144;
 const BULK_TYPES: ReadonlySet<PeerMessage['type']> = new Set([
   'append',
@@ -76,7 +76,9 @@ export class SendQueue {
     this.pump();
   };
 
-  /** `defer` calls the function once, after the current round of the event loop, if the link still exists then. */
+  /**
+   * `defer` must schedule its callback for after the current event loop iteration, and skip it if the link has closed.
+   */
   constructor(socket: Socket, crc32c: Crc32c, defer: (pump: () => void) => void) {
     this.#socket = socket;
     this.#defer = defer;
@@ -92,7 +94,7 @@ export class SendQueue {
     return this.#bytesGiven - this.#socket.queued;
   }
 
-  /** Queues a message. Returns false if its class is full; the message is dropped then. */
+  /** Queues a message. Drops it and returns false if its queue (urgent or bulk) is full. */
   push(message: PeerMessage): boolean {
     const bulk = BULK_TYPES.has(message.type);
     const fifo = bulk ? this.#bulk : this.#urgent;

@@ -6,7 +6,8 @@
  * change the logical size. The third does the writes, all at one revision. Nothing changes before the third pass. Every
  * pass can stop after any window and continue in a later slice.
  *
- * A guard comes before all passes: a client that has lost its lock must learn that, and not try again after a conflict.
+ * The guard is checked before all passes, so that a client that has lost its lock is told so instead of getting a
+ * conflict and retrying.
  */
 import * as command from './command';
 import { Err } from '../errors';
@@ -153,7 +154,7 @@ export function stepsAhead(): u32 {
   return hasSteps(at) ? asOperation(at).valueLength : 0;
 }
 
-/** Whether a COMMIT is evaluating its steps. Meanwhile no record may move. */
+/** Whether a COMMIT is evaluating its steps. No record may be moved in memory during that time. */
 export function isValidatingSteps(): bool {
   return state.pass == STEPS_PASS && !list.isWriting();
 }

@@ -1,5 +1,5 @@
 /**
- * RANGE in a COMMIT: whether the keys of a range are still those that the transaction saw (docs/internals/formats.md,
+ * Checks a RANGE in a COMMIT: the range must still hold the keys that the transaction saw (docs/internals/formats.md,
  * "Ranges").
  */
 import { HEAD, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS } from '../validate';
@@ -13,7 +13,7 @@ import { RecordHeader } from '../../table/record';
 import { newest } from '../../table/version';
 import { asOperation } from './step-format';
 
-/** The digest of the keys compared so far, and where to go on. */
+/** The digest of the keys compared so far, and the position at which to resume. */
 @unmanaged
 class RangeState extends Digest {
   inProgress: u32; // 1: a comparison has started

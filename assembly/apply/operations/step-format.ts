@@ -28,7 +28,7 @@ export function asOperation(at: usize): Operation {
 
 export const STEP_DATA: u32 = 12;
 
-/** A stamp is the revision of the write in this many decimal digits: enough for 2^53 - 1, the largest revision. */
+/** Number of decimal digits in a stamp, which is the write's revision as text. The largest revision, 2^53 - 1, fits. */
 export const STAMP_DIGITS: u32 = 16;
 
 /** Data of a splice: u32 offset, u32 greatest length of the new value, the bytes. */
@@ -83,14 +83,13 @@ export function keepsValue(at: u32): bool {
   return effect == Effect.SPLICE && valueEnd(at) - dataOf(at) == SPLICE_BYTES && load<u32>(dataOf(at)) != AT_END;
 }
 
-/** The time of a STEP with TIME. */
+/** The time operand (ms) of a STEP that has the TIME flag. */
 export function timeOf(at: u32): i64 {
   return load<i64>(at + STEP_DATA + pad4(asOperation(at).keyLength + asOperation(at).valueLength));
 }
 
 /**
- * Whether a STEP is well-formed on its own. Its key and value and, if it has the flag TIME, its time must be within the
- * entry.
+ * Whether a STEP is well-formed in isolation. The caller must have checked that the whole STEP lies within the entry.
  */
 export function goodStep(at: u32): bool {
   if (!hasValidCodes(at) || !valueFits(at)) return false;

@@ -1,7 +1,7 @@
 /**
  * Serves a poll among the deferred reads (watcher.ts has the overview).
  *
- * Changes are committed facts, so a reply that has some needs no read barrier. A reply without any says that the
+ * A reply that contains changes needs no read barrier, because the changes are committed. An empty reply says that the
  * client is up to date, which a partitioned node cannot know. So an empty reply is sent only after a barrier that began
  * when the wait had ended.
  */
@@ -49,7 +49,7 @@ export function pollSlice(request: usize): bool {
   if (scan.count != 0) {
     advance(w, scan.first.revision - 1);
     w.hasChange = true;
-    // Touch events alone may be delayed, but only until they risk dropping out of the ring.
+    // Reply if a change ends the wait. Touch events alone are delayed, but only until they risk leaving the ring.
     if (scan.endsWait || scan.isTruncated || isTimedOut || w.after < ring.agedUpTo) return reply(c, w);
     return park(w);
   }

@@ -2,8 +2,8 @@
  * Sets of prefixes: hash tables that find the prefixes of a key in one pass over its bytes, however many they hold.
  * The hash grows byte by byte, and the table is probed only at the lengths that its prefixes have.
  *
- * Each watcher has a set of its own, and the front has one of all watchers' prefixes. In the front's set, only one of
- * several duplicates is in the chain of its bucket, so a popular prefix slows down no other key.
+ * Each watcher has its own set, and the front has a shared set with all watchers' prefixes. The shared set links only
+ * one copy of a duplicated prefix into its bucket, so a popular prefix does not slow down other lookups.
  */
 import { heapAllocate, heapFree } from '../heap';
 import { F_PREFIXES, OWN } from '../../layout';
@@ -16,7 +16,7 @@ export class Prefix {
   hash: u32;
   start: u32;
   length: u32;
-  /** In the front's set: the address of its watcher, and the circular list of its duplicates. */
+  /** Used in the front's shared set only: the watcher's address, and a circular list of equal prefixes. */
   owner: u32;
   duplicate: Prefix;
   prevDuplicate: Prefix;
@@ -102,12 +102,12 @@ export function addOwn(set: PrefixSet, prefix: Prefix, start: u32, length: u32):
 
 // ---- lookups
 
-/** The shortest prefix of the key that the set has; 0: none. */
+/** Returns the shortest prefix in `set` that matches the key, or 0. */
 export function firstPrefixOf(set: PrefixSet, key: u32, keyLength: u32): Prefix {
   return search(set, key, keyLength, 0, prefixes.seed);
 }
 
-/** The next longer prefix of the same key. */
+/** Continues `firstPrefixOf`: returns the next longer matching prefix, or 0. */
 export function nextPrefixOf(set: PrefixSet, key: u32, keyLength: u32): Prefix {
   const length = prefixes.length;
   if (length == keyLength) return none<Prefix>();
@@ -133,7 +133,7 @@ function search(set: PrefixSet, key: u32, keyLength: u32, length: u32, hash: u64
 
 // ---- the front's set
 
-/** Makes sure that the front's set has a bucket for each prefix after `more` are added. False: there is no memory. */
+/** Grows the front's shared set to make room for `more` prefixes. Returns false if out of memory. */
 export function reserveShared(more: u32): bool {
   const set = allPrefixes();
   const old = set.buckets;

@@ -26,7 +26,7 @@ export class Scan {
 }
 export const scan = changetype<Scan>(OWN);
 
-/** A scan examines at most this many changes. Examining 16 takes as long as listing a key. */
+/** Limit for the changes that one scan examines. CHANGES_PER_KEY changes cost as much as listing one key. */
 const MAX_EXAMINED: u32 = 16_384;
 const CHANGES_PER_KEY: u32 = 16;
 /** Soft limit for the key and value bytes in one reply. */
@@ -59,7 +59,7 @@ function changeAt(w: Watcher): Change {
  */
 export function scanRing(w: Watcher): void {
   const last = published();
-  // Escaping expands a byte to at most six.
+  // Use an eighth of the reply limit, because JSON escaping can expand one byte to six.
   const maxBytes = min(MAX_BYTES, front.maxReply >> 3);
   let count: u32 = 0;
   let bytes: u32 = 0;

@@ -1,6 +1,6 @@
 /**
- * CHANGES: begins a poll, and ends its wait. To *resume* a parked poll is to put it among the deferred reads, where
- * poll.ts evaluates it again. So resuming one without need is harmless.
+ * Starts the long polls of the CHANGES command, and wakes them. To *resume* a parked poll is to put it among the
+ * deferred reads, where poll.ts evaluates it again. A spurious resume is therefore harmless.
  */
 import { Cause, conn, Connection, connJoined, Flag } from '../conn';
 import { front } from '../front';
@@ -23,7 +23,7 @@ import { published } from '../../table/version';
 
 const MAX_WAIT: i64 = 60_000;
 const MAX_PREFIXES: u32 = 100_000;
-/** The front checks the deadlines of at most this many listeners per ms, so with many listeners a wait ends later. */
+/** Rate limit for listener deadline checks, per ms. With many listeners, polls therefore time out a little late. */
 const CHECKS_PER_MS: f64 = 128;
 
 export function pollsInit(): void {
@@ -90,7 +90,9 @@ function requestOf(w: Watcher): usize {
   return OWN + F_SCRATCH;
 }
 
-/** Resumes a parked poll. Without memory the poll fails, and the watcher is unlinked but keeps its `next`. */
+/**
+ * Resumes a parked poll. If memory is exhausted, the poll fails and the watcher is unlinked, but `w.next` stays valid.
+ */
 function resume(w: Watcher): void {
   if (!w.isParked) return;
   w.isParked = false;
@@ -114,7 +116,7 @@ export function notifyWatchers(): void {
 function notifyUpTo(last: u64): void {
   polls.pass += 2;
   for (let change = changeAfter(polls.notifiedUpTo); change && change.revision <= last; change = nextChange(change)) {
-    // Every listener scans from here on, so later changes need not be examined.
+    // A flush wakes every listener. Each then scans the ring from this revision, so later changes can be skipped here.
     if (change.type == CHANGE_FLUSH) return notifyAll(change.revision);
     notifyMatching(change);
   }
@@ -126,7 +128,7 @@ function notifyAll(revision: u64): void {
 
 /**
  * Notifies the listeners whose prefixes match a change. This work is not sliced, so each pass notifies a prefix's
- * listeners at most twice: for its first change, and for the first change that ends a wait. The same holds for
+ * listeners at most twice: for its first change, and for the first change that ends a wait. This limit also applies to
  * listeners whose position is ahead of this node.
  */
 function notifyMatching(change: Change): void {
@@ -156,7 +158,7 @@ function notify(w: Watcher, revision: u64, endsWait: bool): void {
   if (endsWait) resume(w);
 }
 
-// ---- other ends of a wait
+// ---- timeouts, cancellation and errors
 
 /** Resumes the polls that have timed out. */
 export function expireWaits(): void {
@@ -170,7 +172,7 @@ export function expireWaits(): void {
   polls.nextDeadline = max(earliest, front.now + checkedCount / CHECKS_PER_MS);
 }
 
-/** The time from which `ingest` may end a wait, in ms; infinite when no poll waits. */
+/** The earliest time (ms) at which a poll may time out, or Infinity if no poll is waiting. */
 export function waitsDue(): f64 {
   return polls.nextDeadline;
 }

@@ -1,6 +1,7 @@
 /**
  * Watchers: the front's state for a connection that has sent CHANGES. A watcher outlasts its poll, until the
- * connection ends or asks for other prefixes. So a client that polls again pays for a comparison, not for an index.
+ * connection ends or asks for other prefixes. So a client that polls again only has its prefixes compared, not indexed
+ * again.
  *
  * ```
  * block:  Watcher, its PrefixSet, a Word for each prefix after an unused one, two Prefix each, buckets, the bytes
@@ -13,7 +14,8 @@
  * - in a read batch, when it has nothing to report and its wait is over.
  *
  * A watcher *listens* from when its scan has reached the published revision until its next scan. Meanwhile the front
- * examines each new change once for all listeners. So the position of a listener on quiet prefixes advances at no cost.
+ * examines each new change once for all listeners. So the position of a listener whose keys do not change advances at
+ * no cost.
  */
 import { Connection, connSlot } from '../conn';
 import { heapAllocate, heapFree } from '../heap';
@@ -58,7 +60,7 @@ const WATCHER_BYTES = (<u32>offsetof<Watcher>() + 7) & ~7;
 const ARGS_AT = WATCHER_BYTES + <u32>offsetof<PrefixSet>();
 const PREFIX_BYTES = <u32>offsetof<Prefix>();
 
-/** The position of AFTER NOW, until a read barrier has shown which revision that is. */
+/** Placeholder position for AFTER NOW, used until a read barrier determines the current revision. */
 export const NOW: u64 = u64.MAX_VALUE;
 
 @unmanaged @at(F_POLLS)
@@ -67,7 +69,9 @@ export class Polls {
   notifiedUpTo: u64;
   /** The value of `ring.agedUpTo` when all listeners were last checked. */
   checkedAged: u64;
-  /** Increases by two whenever the front examines new changes. */
+  /**
+   * Number of the current notification pass. It advances by two, because a pass may notify a prefix twice (waits.ts).
+   */
   pass: u64;
   /** No wait ends before this time, in ms. */
   nextDeadline: f64;
@@ -131,7 +135,7 @@ function hasPrefixes(w: Watcher, first: u32): bool {
   return true;
 }
 
-/** Copies the prefixes to `at`, and enters them into both sets. */
+/** Copies the prefixes to `at`, and adds them to the watcher's own set and the front's shared set. */
 function addPrefixes(w: Watcher, first: u32, at: u32): void {
   for (let i: u32 = 0; i < w.count; i++) {
     const length = argAt(first + i).length;
@@ -175,14 +179,14 @@ export function stopListening(w: Watcher): void {
   else polls.listeners = w.next;
 }
 
-/** Moves the position of a listener to a revision, up to which no new change matched its prefixes. */
+/** Advances a listener's position to `revision`, unless a matching change is waiting to be reported. */
 export function advance(w: Watcher, revision: u64): void {
   if (w.hasChange || revision <= w.after) return;
   w.after = revision;
   w.skip = 0;
 }
 
-/** Stops listening, because the connection's poll gets an error. */
+/** Removes the connection's watcher from the listeners. Called when its poll fails. */
 export function abandonPoll(c: Connection): void {
   const w = watcherOf(c);
   if (w) stopListening(w);

@@ -38,7 +38,7 @@ export function waitOrRefuse(c: Connection, cause: u32): u32 {
   return isBusy && !connTimedOut(c) ? Cause.AGAIN : refuse(c, Err.REQUESTS_FULL);
 }
 
-/** Refuses a waiting command. In a transaction that can only be COMMIT, so the transaction is discarded. */
+/** Refuses a waiting command and discards any open transaction: inside a transaction, only COMMIT can get here. */
 function refuse(c: Connection, error: u32): u32 {
   const cause = replyWith(c, error);
   if (cause != Cause.NONE) return cause;

@@ -1,4 +1,4 @@
-/** An argument of a command (arg-list.ts). Its bytes are in the input, or in the buffer for texts. */
+/** An argument of a command (arg-list.ts). Its bytes are in the input, or in the buffer for unescaped arguments. */
 
 @unmanaged
 export class Arg {

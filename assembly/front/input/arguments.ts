@@ -1,4 +1,4 @@
-/** Arguments of commands: errors about them, options and numbers. */
+/** Helpers that parse option and number arguments, and report argument errors. */
 import { isMapped } from '../stored-keys';
 import { Msg } from '../messages';
 import { replyWithNumber, replyWithArg } from '../place';
@@ -32,12 +32,12 @@ export function valueError(c: Connection, w: Arg): u32 {
 
 // ---- options
 
-/** Whether an argument of four letters or more begins with these four, in either case. */
+/** Whether an argument begins with the four `letters`, ignoring case. It must be at least four bytes long. */
 export function beginsWith(w: Arg, letters: u32): bool {
   return (load<u32>(w.start) & 0xdfdfdfdf) == letters;
 }
 
-/** Whether an argument is this option, in either case. `name` is a little-endian u64 of up to 8 capital letters. */
+/** Whether an argument equals `name`, ignoring case. `name` is a little-endian u64 of up to 8 capital letters. */
 export function isOption(w: Arg, name: u64): bool {
   const rest = <u64>clz(name) & 56;
   return w.length == 8 - (<u32>rest >> 3) && (load<u64>(w.start) & (0xdfdfdfdfdfdfdfdf >> rest)) == name;
@@ -62,7 +62,7 @@ export function numberIn(w: Arg): i64 {
   return parseInteger(<u32>w.start, w.length);
 }
 
-/** The TTL in ms that an argument gives in units of `unit` ms; 0 when it is not a number within the bounds. */
+/** Parses a TTL given in units of `unit` ms. Returns it in ms, or 0 if it is not a number or is out of range. */
 export function timeToLive(w: Arg, unit: u64): u64 {
   if (!isNumber(w)) return 0;
   const number = numberIn(w);

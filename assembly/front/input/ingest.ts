@@ -8,9 +8,9 @@
  * ```
  *
  * `ingest` parses a chunk in place. It copies only the rest into the connection's own buffer: an incomplete last line,
- * or everything from a line on that must wait. When the rest of an incomplete line arrives, only that line is completed
- * in the buffer, and the remaining chunk is again parsed in place. The search for the newline covers only new bytes, so
- * the cost of a long line in many chunks is proportional to its length.
+ * or a line that must wait and everything after it. When the rest of an incomplete line arrives, only that line is
+ * completed in the buffer, and the remaining chunk is again parsed in place. The search for the newline covers only new
+ * bytes, so the cost of a long line in many chunks is proportional to its length.
  *
  * The error for a line that is too long, or for an incomplete last line before FIN, is sent in order, like the reply to
  * any other line.
@@ -82,7 +82,7 @@ export function maxStaging(): u32 {
   return F_STAGING_SIZE - 32;
 }
 
-/** Parses all input that can be parsed: first that of the ready connections, then the staged chunks. */
+/** Parses as much input as possible: first the ready connections' buffered input, then the staged chunks. */
 export function ingest(now: f64): void {
   readChannel();
   front.now = now;
@@ -187,8 +187,8 @@ function processRequests(c: Connection, p: usize, end: usize): void {
 }
 
 /**
- * Copies input into the connection's buffer. If there is no memory for it, the input is lost, and the connection ends
- * as after a line that is too long.
+ * Copies input into the connection's buffer. If there is no memory for it, the input is lost, and the connection is
+ * closed with an error.
  */
 function bufferInput(c: Connection, p: usize, end: usize): void {
   if (heldBytes(c) + <u32>(end - p) >= LARGE_BYTES) makeInputSpace();
@@ -217,9 +217,9 @@ function parseHeld(c: Connection): void {
 }
 
 /**
- * Parses complete lines from `p` on, until one is too long or must wait. In that case it records the cause. It also
- * stops after long immediate replies (reads in a transaction), so that other connections are served. Returns the
- * address at which it stopped.
+ * Parses complete lines from `p` on, until one is too long or must wait. If a line must wait, stores the reason in
+ * `c.cause`. It also stops after long immediate replies (reads in a transaction), so that other connections are served.
+ * Returns the address at which it stopped.
  */
 function parseRange(c: Connection, p: usize, end: usize): usize {
   const before = outputBytes();
@@ -249,7 +249,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
   return p;
 }
 
-/** Executes the command in the line from `p` to `end`. Returns the reason why it must wait. */
+/** Executes the command in the line from `p` to `end`. Returns `Cause.NONE`, or the `Cause` for which it must wait. */
 // @ts-ignore: decorator
 @inline
 function parseLine(c: Connection, p: usize, end: usize): u32 {

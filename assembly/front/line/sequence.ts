@@ -9,14 +9,15 @@ import { OpFlag } from '../../format';
 /** A result of `parseSequence`: no command follows. */
 export const NO_COMMAND: u32 = 0xffff;
 
-/** The number of a session or a sequence in an argument; 0 when the argument is not a valid one. */
+/** Parses a session number or sequence. Returns 0 if the argument is invalid. */
 export function numberAt(w: Arg): u64 {
   return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
 }
 
 /**
  * Consumes the SEQ prefix of a command with at least three arguments, and stores it in `front.seq`, which the caller
- * clears after the command. Returns 0; or, with nothing changed, NO_COMMAND or the index of a bad number.
+ * clears after the command. Returns 0 on success. On failure, changes nothing and returns NO_COMMAND or the index of
+ * the invalid argument.
  */
 export function parseSequence(): u32 {
   const number = numberAt(argAt(1));

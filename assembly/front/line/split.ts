@@ -56,7 +56,7 @@ function isBlank(byte: u32): bool {
   return byte == 32 || byte == 9;
 }
 
-/** Splits the line from `p` to `end`. Returns 0, or the message for the first bad argument. */
+/** Splits the line from `p` to `end`. Returns 0, or the error number for the first bad argument. */
 export function splitLine(p: usize, end: usize): u32 {
   clearArgs();
   // Each iteration ends at a blank or at the end of the line.
@@ -75,7 +75,7 @@ export function splitLine(p: usize, end: usize): u32 {
 }
 
 /**
- * Adds the argument after an opening quote. Returns the address after its closing quote, or the message for a bad
+ * Adds the argument after an opening quote. Returns the address after its closing quote, or the error number for a bad
  * argument.
  */
 function quotedArg(start: usize, end: usize): usize {
@@ -121,7 +121,7 @@ function escapeAt(p: usize, end: usize): u32 {
   return low >= 0xdc00 && low <= 0xdfff ? 12 : 0;
 }
 
-/** The byte for which `\kind` stands, or -1. */
+/** The byte that a backslash followed by the character `kind` stands for, or -1. */
 function simpleEscape(kind: u32): i32 {
   switch (kind) {
     case 34:

@@ -1,11 +1,11 @@
 /**
- * The frequent reads of hashes, sets, lists and sorted sets, for RESP. Their replies are those of the functions in
- * src/commands/, which answer every case that the kernel leaves out: a large field, a hash with a side tree,
- * a listing of more than the head, an element of several pages, and a reply beyond the limit.
+ * Serves the most common RESP reads of hashes, sets, lists and sorted sets in the kernel. The replies match those of
+ * the executor (src/commands/), which handles the remaining cases: a large field, a hash with a side tree, listing a
+ * collection that extends beyond its head, a multi-page element, and a reply over the limit.
  *
- * The head is examined twice. When the command is parsed, it tells whether the executor will be needed, so that a
- * pipeline of such reads goes there as one run. The state may change until the read is due, so a read that gives up
- * then is handed over alone (large.ts).
+ * The head is examined twice. The first check, at parse time, predicts whether the executor is needed, so that a
+ * pipeline of such reads can go there as one run. The second check happens when the read is answered. If the state has
+ * changed and the read now needs the executor, it is handed over alone (large.ts).
  */
 import { countReply, sendLocalReply } from '../answer';
 import { Cause, conn, Connection, Flag } from '../conn';
@@ -34,7 +34,10 @@ import { RecordHeader } from '../../table/record';
 import { wholeValue } from '../../table/value';
 import { asPackedArg } from '../../apply/packed-arg';
 
-/** Scratch array of a listing's entries in reply order, after the open `Tree`. MAX_LISTED fits any root. */
+/**
+ * Scratch array that holds a collection's entries in reply order, located after the open `Tree`. No root page has more
+ * than MAX_LISTED entries.
+ */
 const F_ORDER: usize = F_SCRATCH + 64;
 const MAX_LISTED: u32 = 512;
 const MAP_MARK: u32 = ascii('%');
@@ -125,7 +128,7 @@ export function answerCollection(request: usize, maxBytes: u32): bool {
   return true;
 }
 
-// ---- replies: these functions return false if they give up
+// ---- replies: these functions return false if the read must be deferred or handed to the executor
 
 function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
   const isResp3 = (conn(requestSlot(request)).flags & Flag.RESP3) != 0;
@@ -195,7 +198,7 @@ function setListed(place: u32, entry: u32): void {
   store<u32>(OWN + F_ORDER + (place << 2), entry);
 }
 
-/** Orders the entries by rank, or by the positions in a small hash's meta bytes. False if those are invalid. */
+/** Orders the entries by rank, or by the positions in a small hash's meta bytes. False if the positions are invalid. */
 function orderEntries(tree: Tree): bool {
   const size = tree.size;
   if (tree.metaBytes != 0 && tree.metaBytes != size) return false;
@@ -208,7 +211,10 @@ function orderEntries(tree: Tree): bool {
   return true;
 }
 
-/** Sorts members by value if all are integers. Those of one sign and length are already sorted by their magnitude. */
+/**
+ * Sorts set members numerically if all are integers. Compares only sign and length, because members with the same sign
+ * and length are already in order of magnitude.
+ */
 function orderIntegers(size: u32): void {
   for (let i: u32 = 0; i < size; i++) if (!isInteger(listedEntry(i) + 2, load<u8>(listedEntry(i)))) return;
   for (let i: u32 = 1; i < size; i++) {

@@ -1,18 +1,18 @@
 /**
- * Deferred reads. Their read index is applied, so any state that is published from now on may answer them. There are
- * two reasons to defer a read:
+ * Deferred reads. They have passed their read barrier, so they can be answered from any later published state. There
+ * are two reasons to defer a read:
  *
  * - The client does not accept replies at present (the host has paused the connection).
  * - The reply is long, or the read is a listing or a poll for changes. Short replies to other clients go first.
  *
  * Each connection keeps its reads in a list of its own (apply/requests.ts), in order. `deferredAt` is the offset of
  * the first unanswered one. Connections that can continue are in a queue, and each gets a quota of QUOTA_BYTES or one
- * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that asks
- * for much delays others by one reply at most.
+ * long reply. So for a client that does not read, the store keeps commands instead of replies, and a client that
+ * requests a lot of data delays other clients by one reply at most.
  *
- * Invariants: a connection with deferred reads has Flag.DEFERRED, and all its later reads are deferred too. It is
- * in the queue, or paused, or the host answers its first read (large.ts). Only the first read of a connection in the
- * queue can have a walk in progress (listing.ts).
+ * Invariants: a connection with deferred reads has Flag.DEFERRED, and all its later reads are deferred too. Such a
+ * connection is queued, paused, or waiting for the host to answer its first read (large.ts). Only the first read of a
+ * connection in the queue can have a walk in progress (listing.ts).
  */
 import { conn, connAnswered, Connection, connReplied, connRetire, connSlot, Flag } from '../conn';
 import { pollSlice } from '../changes/poll';
@@ -29,8 +29,8 @@ import { answerRead, ANY_LENGTH, refuseRead } from './published';
 import { needsPin, Listing } from '../listing/walks';
 
 /**
- * Results of `evalReads` and `resumeReads`: all reads are done; some are left, call again; the state half must pin
- * revisions first (table/holders.ts), then call again.
+ * Results of `evalReads` and `resumeReads`. READS_LEFT: call again. ALL: every read is done. ASK: call again after the
+ * state half has pinned revisions (table/holders.ts).
  */
 export const READS_LEFT: u32 = 0;
 export const ALL: u32 = 1;
@@ -42,13 +42,13 @@ export const LOOKUPS: u32 = 16_384;
 const LOOKUPS_PER_KEY: u32 = 4;
 /**
  * The lookup budget of one slice of deferred reads, equivalent to listing 1,000 keys. The node accepts and answers
- * writes between two slices, so one slice bounds their delay, however many clients list keys.
+ * writes between two slices, so one slice bounds the delay of writes, however many clients list keys.
  */
 const DEFERRED_LOOKUPS: u32 = 1_000 * LOOKUPS_PER_KEY;
 /** A connection's quota: after replies of this many bytes, the next connection is served. */
 export const QUOTA_BYTES: u32 = 64 << 10;
 
-/** The approximate cost of a read. The search for a field takes as long as several lookups. */
+/** The approximate cost of a read, in key lookups. Finding a collection field costs several lookups. */
 // @ts-ignore: decorator
 @inline
 export function lookupsOf(request: usize): u32 {

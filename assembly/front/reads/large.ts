@@ -1,6 +1,7 @@
 /**
- * Reads of large strings (table/large.ts). The line protocol returns those that fit in a reply: the front gathers
- * the pages in a buffer. A RESP connection may get much longer replies, so its read goes to the host instead.
+ * Reads of large strings (table/large.ts). On the line protocol, the front joins the string's pages in a buffer,
+ * provided that the string fits in a reply. A RESP connection may get much longer replies, so its read goes to the host
+ * instead.
  *
  * Only the first deferred read of a connection is handed over. It stays in the list, with the kind HANDED_OVER, until
  * the host has released the connection. So later reads wait behind it, and later writes wait for an idle connection.
@@ -27,7 +28,10 @@ import { asPackedArg } from '../../apply/packed-arg';
 /** Spare bytes at the end of the buffer, because encoders read 16 bytes at a time. */
 const SLACK: u32 = 16;
 
-/** Writes a large string as an outcome, which must be read at once. Returns 0; or an error, and then writes nothing. */
+/**
+ * Writes a large string as an outcome, which must be read at once. Returns 0, or an error number without writing
+ * anything.
+ */
 export function putJoined(o: usize, head: RecordHeader, revision: u64): u32 {
   const length = stringLength(head, revision);
   if (length > front.maxReply) return Err.REPLY_TOO_LONG;
@@ -36,7 +40,7 @@ export function putJoined(o: usize, head: RecordHeader, revision: u64): u32 {
   return 0;
 }
 
-/** The address of a copy of a large string, until the next call; 0 when memory is exhausted. */
+/** Copies a large string into one buffer, valid until the next call. Returns its address, or 0 if out of memory. */
 export function joinLarge(head: RecordHeader, length: u32, revision: u64): usize {
   dropJoined();
   front.joinBuffer = heapAllocate(length + SLACK);

@@ -1,5 +1,6 @@
 /**
- * Reads. One read batch gathers while another is in flight, until its read index is applied.
+ * Read batches. New reads gather in one batch while the previous batch is in flight, waiting for its read index to be
+ * applied.
  *
  * A batch is answered from the published state, in passes over 64 requests. Each pass first touches the slots and
  * records of all keys, so that the cache misses overlap, and then writes the replies. Reads with a long reply, reads of
@@ -28,11 +29,11 @@ export const GROUP: u32 = 64;
 /** A read with a longer reply than this, in bytes, is deferred, so that short replies go first. */
 const SHORT_REPLY: u32 = 16_384;
 
-/** Moves the gathering reads into flight. False when there are none, or when other reads are in flight. */
+/** Makes the gathered reads the in-flight batch. Returns false if there are none, or a batch is already in flight. */
 export function sealReads(): bool {
   const list = front.gathering;
   if (list == 0 || front.inFlight != 0) return false;
-  // Connections wait for free space only when the batch is full.
+  // If the batch was full, wake the connections that are waiting for space in it.
   if (listBytes(front.gatheringHolder) >= requests.MAX_REQUESTS) connWakeWaiting();
   front.inFlight = list;
   front.inFlightAt = list + requests.LIST_HEADER;

@@ -1,6 +1,7 @@
 /**
- * Tells the host which keys a tracking client reads (src/server/notifications/tracking.ts). That happens at each
- * attempt to answer the read, and not when it is parsed: a change in between would use up the key's invalidation.
+ * Tells the host which keys a tracking client reads (src/server/notifications/tracking.ts). Keys are reported when the
+ * read is answered, not when it is parsed. Otherwise a write in between would consume the key's single invalidation
+ * message before the client has cached the value.
  */
 import { prefixLength } from '../stored-keys';
 import * as requests from '../../apply/requests';

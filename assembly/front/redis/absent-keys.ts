@@ -1,7 +1,7 @@
 /**
  * The index of absent keys that connections watch (watch.ts). A deleted key leaves nothing in the state, so only the
- * ring of changes shows that such a key has existed in between. While the index has keys, the front looks up every
- * published write in it.
+ * ring of changes shows that such a key was created and deleted again after the WATCH. While the index has keys, the
+ * front looks up every published write in it.
  *
  * All watchers of a key share one entry. Entries hold the seeded 64-bit hash instead of the key: a collision can only
  * cause a needless conflict, which clients retry.
@@ -73,7 +73,7 @@ function append(entry: AbsentKey): void {
   last.next = entry;
 }
 
-/** Counts a watcher of a key that the published state lacks. False when memory is exhausted. */
+/** Registers one more watcher of an absent key. Returns false if memory is exhausted. */
 export function addAbsentKey(key: u32, length: u32): bool {
   const hash = stableHash(key, length);
   if (index.count == 0) index.scannedUpTo = published();

@@ -3,8 +3,8 @@
  * of RESP replies (resp/texts.ts): u32 number of commands, u32 0, then a RedisCommand for each.
  *
  * A name has only letters and underscores, and at most 24 of them. Setting bit 5 of each byte of an argument turns
- * exactly the upper-case letters into lower case, and no other byte into a letter. It changes an underscore too, so the
- * few names with one are found at the second attempt. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
+ * exactly the upper-case letters into lower case, and no other byte into a letter. It also changes underscores, so a
+ * failed lookup is retried with the underscores restored. A hash table of 1,024 bytes at F_REDIS_NAMES maps names to
  * commands: each byte is an index into the table plus 1, or 0. At most a quarter is in use, so searches are short.
  *
  * The eighth byte may also be a hyphen, as in RESTORE-ASKING. Setting bit 5 would turn a CR into a hyphen, so a CR is
@@ -58,7 +58,7 @@ function lowerCase(p: usize, length: u32): u64 {
   return (load<u64>(p) | LOWER) & mask;
 }
 
-/** An argument of at most 8 bytes in lower case, as a little-endian number; 0: it is longer, or empty. */
+/** Packs an argument into a lower-case little-endian u64. Returns 0 if it is empty or longer than 8 bytes. */
 export function shortName(w: Arg): u64 {
   return w.length > 8 ? 0 : lowerCase(w.start, w.length);
 }

@@ -1,7 +1,8 @@
 /**
  * Chooses between the kernel and the executor for reads of collections, and for the reads of a tracking client. The
- * commands around such a read often need the executor, and each change between the two waits for all earlier replies.
- * So a read at the start of a mixed pipeline begins a run (runs.ts), and the whole pipeline shares one commit.
+ * commands around such a read often need the executor, and each switch between kernel and executor waits for all
+ * earlier replies. So a read at the start of a mixed pipeline begins a run (runs.ts), and the whole pipeline shares one
+ * commit.
  */
 import { Connection, connIdle, Flag } from '../conn';
 import { Arg } from '../input/arg';
@@ -42,7 +43,7 @@ export function readsInKernel(c: Connection, code: u32, next: usize, end: usize)
   if (!connIdle(c) || code == RespCmd.DBSIZE) return true;
   const name = changetype<Arg>(OWN + F_SCRATCH);
   for (let i: u32 = 0; i < MAX_PEEKED && next < end; i++) {
-    // An inline command cannot be examined without losing the current arguments, so assume the worst.
+    // Choose the executor if an inline command follows: peeking at it would overwrite the current arguments.
     if (load<u8>(next) != ascii('*')) return false;
     next = peekRequest(next, end, name);
     const command: RedisCommand | null = next == 0 ? null : redisCommand(name);

@@ -60,9 +60,9 @@ export const EXEC: u32 = 2;
 export const LENGTH: u32 = 3;
 /** Replies with a substring of the value. The transform's data holds the first and last offset. */
 export const RANGE: u32 = 4;
-/** The name of a type, from its number; `none` for -1. */
+/** Replies with the type name for a type number, or `none` for -1. */
 export const TYPE_NAME: u32 = 5;
-/** A TTL in ms, shown in seconds. */
+/** Converts a TTL from ms to seconds. */
 export const SECONDS: u32 = 6;
 /** Replies with 1 for any count above 0. */
 export const AS_BOOLEAN: u32 = 7;
@@ -72,7 +72,7 @@ export const ARRAY: u32 = 8;
 export const COUNT_PRESENT: u32 = 9;
 /** Replies with the error stored in the transform's data, or with nil if the key is absent. */
 const REFUSAL: u32 = 10;
-/** The error of DELEX for an unknown condition, or 0 if the key is absent. */
+/** For DELEX with an unknown condition: replies with an error, or with 0 if the key is absent. */
 export const BAD_CONDITION: u32 = 11;
 /** Flag on a transform kind: unwrap the outcome from a one-element list first. */
 export const IN_LIST: u32 = 256;
@@ -172,7 +172,7 @@ export function assignTransform(c: Connection, kind: u32, elements: u32, bytes: 
   const oldEnd = listEndOf(c);
   addTransform(c.transformsHolder, kind, elements, bytes);
   numberTransform(c, oldEnd);
-  // The list may have been packed, but the transform is still the last one.
+  // `numberTransform` may have compacted the list, so locate the new transform's data from the list's end.
   return listEnd(c.transforms) - bytes;
 }
 
@@ -251,7 +251,7 @@ function isError(at: usize): bool {
   return kind == outcomes.ERROR || kind == outcomes.ERROR_WORD || kind == outcomes.ERROR_NUMBER;
 }
 
-/** Applies a transform to the outcome at `at`, or to several from there on. Returns the address after them. */
+/** Applies a transform to the outcome at `at`, or to several consecutive outcomes. Returns the address after them. */
 function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   let kind = transform.kind;
   if (kind == LOCAL_REPLY) {

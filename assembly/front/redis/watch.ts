@@ -2,15 +2,15 @@
  * The keys that a connection watches.
  *
  * WATCH notes the revision of each key, in the format in which a COMMIT checks it (`watched`). So a change of the value
- * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, and holds on
- * whichever node the other client wrote. After a WATCH that failed, EXEC executes nothing until UNWATCH: a client
- * that has sent both together relies on the check.
+ * or of the deadline is a conflict, and the steps have no effect. The check is part of the entry, so it detects writes
+ * made through any node. After a WATCH that failed, EXEC executes nothing until UNWATCH: a client that has pipelined
+ * WATCH and EXEC relies on the check.
  *
  * An absent key has revision 0, so a key that is created and deleted again would pass its check, and two clients could
  * both take an item that one of them has deleted. So the front notices creations itself (absent-keys.ts), and gives
  * such a key a check that fails. An EXEC with absent keys first passes a read barrier, after which this node has
- * applied every write that any client could have seen before EXEC was sent. A key that comes and goes later than that
- * can still pass, but the client cannot have acted on it.
+ * applied every write that any client could have seen before EXEC was sent. A key that is created and deleted after the
+ * barrier can still pass, but the client cannot have acted on it.
  */
 import { addAbsentKey, mayBeWrittenAfter, removeAbsentKey } from './absent-keys';
 import { conn, connAnswered, Connection, Flag } from '../conn';

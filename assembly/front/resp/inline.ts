@@ -2,12 +2,12 @@
  * Inline commands: a line of arguments, as a person types them. An argument may end with a part in quotes:
  *
  * ```
- * SET k "a b"          the words SET, k and a b
+ * SET k "a b"          the arguments SET, k and a b
  * "\n \r \t \b \a \x41 \\ \""     escapes in double quotes; before any other character the backslash is dropped
  * '\''                 the only escape in single quotes
  * ```
  *
- * An argument without quotes stays where it is. Others are assembled in a buffer (`textSpace`).
+ * An argument without quotes stays where it is. Quoted arguments are assembled in a buffer (`textSpace`).
  */
 import { RespMsg } from './messages';
 import { copyWithSlack } from '../front';
@@ -101,7 +101,7 @@ function escapedByte(p: usize, escapeBytes: u32): u32 {
   }
 }
 
-/** The value of a hexadecimal digit; at least 16 when it is none. */
+/** The value of a hexadecimal digit; at least 16 if the byte is not a hex digit. */
 function hexDigit(byte: u32): u32 {
   if (byte - 48 < 10) return byte - 48;
   const letter = (byte | 0x20) - 97;

@@ -1,9 +1,9 @@
 /**
  * One-shot modes hold for the next command only: CLIENT REPLY SKIP and CLIENT CACHING. The host applies them, but does
- * not see every command. So the front runs the next command alone, and reports the end of the mode before it begins
- * the one after.
+ * not see every command. So the front runs the next command alone, and reports the end of the mode before it starts
+ * another command.
  *
- * Invariant: in the output, that event follows the command's reply, and precedes all that later commands cause.
+ * Invariant: in the output, that event follows the command's reply, and precedes all output of later commands.
  */
 import { Cause, conn, Connection, connIdle, connSlot, Flag } from '../conn';
 import { emit, EVENT_ONE_SHOT } from '../output';
@@ -24,7 +24,7 @@ export function spendOneShots(c: Connection): void {
   c.nextModes &= ~c.lastModes;
 }
 
-/** Tells the host that the used modes have ended. Returns a cause if the next command must wait first. */
+/** Tells the host that the used modes have ended. Returns `Cause.IDLE` instead while replies are pending. */
 export function endOneShots(c: Connection): u32 {
   if (!connIdle(c)) return Cause.IDLE;
   emit(EVENT_ONE_SHOT, connSlot(c), c.lastModes);

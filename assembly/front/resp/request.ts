@@ -7,7 +7,7 @@ export class PartialRequest {
   rest: u32;
   /** Number of arguments still to parse. */
   args: u32;
-  /** Why the request is skipped, as the number of a message; 0: it is not. */
+  /** The error number for which the request is being skipped, or 0 if it is not skipped. */
   skipped: u32;
   /** The number shown in the `skipped` error: the oversized value's length. */
   shown: u32;
@@ -19,7 +19,7 @@ export const LAST_MESSAGE: usize = 255;
 /** Maximum length of a line: a count, a length or an inline command. */
 export const LONGEST_LINE: u32 = 64 << 10;
 
-/** Begins to skip the request, for which the client gets this message. */
+/** Marks the request as skipped. The client will get the error `message`. */
 export function skip(r: PartialRequest, message: u32, shown: u32): void {
   r.skipped = message;
   r.shown = shown;

@@ -2,8 +2,8 @@
  * The splitter of RESP: splits an array of bulk strings, or an inline command, into the arguments of a command.
  *
  * ```
- * *2 \r\n  $3 \r\n GET \r\n  $1 \r\n k \r\n        array: the number of words, then the length of each and its bytes
- * GET k \r\n                                       inline: words with blanks between them, in quotes if need be
+ * *2 \r\n  $3 \r\n GET \r\n  $1 \r\n k \r\n        array: the argument count, then each length and its bytes
+ * GET k \r\n                                       inline: arguments with blanks between them, in quotes if need be
  * ```
  *
  * A request may arrive in pieces. Its bytes stay where they are until it is complete, and the parser's state is in
@@ -12,11 +12,11 @@
  * The arguments are recorded only when the request is complete, because the buffer may move until then. A request that
  * arrives in one piece, as most do, is read only once.
  *
- * An argument that is too long for the front is not kept. So from there on the request is *skipped*: bytes before the
- * offset may be dropped, and the host takes it (large.ts) or the client gets an error. The connection stays open.
- * Malformed input is a protocol error, after which the connection is closed, because the start of the next request is
- * unknown. Limits, checks and their order are those of Redis 7.0. As in Redis, the two bytes at the end of a line or an
- * argument are counted and not compared.
+ * If an argument is too long for the front, the request is *skipped*: its bytes are not buffered, and either the host
+ * takes the request (large.ts) or the client gets an error. The connection stays open. Malformed input is a protocol
+ * error, after which the connection is closed, because the start of the next request is unknown. Limits, checks and
+ * their order are those of Redis 7.0. As in Redis, the two bytes at the end of a line or an argument are skipped
+ * without checking that they are CRLF.
  */
 import { RespMsg } from './messages';
 import { splitInline } from './inline';
@@ -37,10 +37,10 @@ const DOLLAR: u32 = 36;
 const STAR: u32 = 42;
 
 /**
- * Splits the request that begins at `p`. Returns the address after it, MORE if `end` comes first, or the
- * number of the message for a protocol error; RespMsg.BAD_MARK shows the byte at `r.rest`. `r` is the parser's state.
+ * Splits the request that begins at `p`. Returns the address after it, MORE if it is incomplete, or a protocol error
+ * number. For RespMsg.BAD_MARK, `r.rest` is the offending byte's offset. `r` is the parser's state.
  *
- * A request without arguments is valid, and gets no reply. If `r.skipped` is set after the end, the request was
+ * A request without arguments is valid, and gets no reply. If `r.skipped` is set on return, the request was
  * skipped.
  */
 export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
@@ -76,7 +76,7 @@ export function peekRequest(p: usize, end: usize, name: Arg): usize {
   return count > 0 ? at : 0;
 }
 
-/** Splits a request again that arrived in pieces and is now complete. */
+/** Parses a request again from its start, once all its pieces have arrived. */
 function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
   clearArgs();
   return splitArray(r, p, end);
@@ -120,8 +120,8 @@ function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32
 }
 
 /**
- * Reads a line from `$0` to `$999` without a loop; six bytes must be there. Returns the number times 256, plus the
- * bytes of the line; 0 for any other line.
+ * Fast path for the length lines `$0` to `$999`; six bytes must be readable. Returns `length << 8 | lineBytes`, or 0
+ * for any other line.
  */
 // @ts-ignore: decorator
 @inline

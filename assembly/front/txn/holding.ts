@@ -1,6 +1,6 @@
 /**
- * The revisions that open transactions and listings hold, seen from the front (table/holders.ts). The front asks
- * for them before it answers the reads that need them, so every BEGIN sees a state at least as new as its read index.
+ * The front's side of pinning revisions for transactions and listings (table/holders.ts). The front requests pins just
+ * before answering the reads that need them, so every BEGIN sees a state at least as new as its read index.
  */
 import { F_RELEASED, OWN } from '../../layout';
 import { ownChannel } from '../../memory/fronts';
@@ -23,7 +23,7 @@ export function heldTime(): u64 {
   return ownChannel().time;
 }
 
-/** Ends holding a revision. The state half learns of it at its next call. */
+/** Queues a pinned revision for release. The state half unpins it when it next runs. */
 export function releaseRevision(revision: u64): void {
   const n = ownChannel().releasedRevisions;
   store<u64>(OWN + F_RELEASED + (n << 3), revision);

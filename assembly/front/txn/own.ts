@@ -1,9 +1,9 @@
 /**
  * A transaction's own writes in the order of their keys, for its listings. They are a treap (Seidel and Aragon, 1996):
- * a search tree by key, in which no entry has a higher hash than the one above it. As the hash is seeded, the tree is
+ * a search tree by key, in which no entry has a higher hash than its parent. As the hash is seeded, the tree is
  * as deep as if the keys had come in random order.
  *
- * Only a listing needs the order, so writes enter the tree when one begins, some at a time. They never leave it.
+ * Only a listing needs the order, so writes enter the tree in batches when a listing begins. They are never removed.
  */
 import { entry, entryKey } from './txn';
 import { AFTER, BEFORE, LAST_KEY } from '../../order/walk';

@@ -1,12 +1,12 @@
 /**
  * Lets many large transactions share a nearly full heap. Two things would otherwise fill it, so that input is lost:
  *
- * - *Their buffers.* While clients exceed their budget, a large transaction waits before it grows. One at a time is
- *   admitted to overdraw until it ends, so partial transactions cannot deadlock. If it stalls, the next one is admitted
- *   too, because its client may be waiting for a reply on another connection.
- * - *Their snapshots,* which keep all that is overwritten or evicted while they wait. Before that takes the last
- *   quarter of the heap, they lose their old snapshots, and stay open (txn.ts). A small transaction keeps its snapshot
- *   until the next entry would ask for it anyway.
+ * - *Their buffers.* While clients exceed their budget, a large transaction waits before it grows. One transaction at a
+ *   time may exceed the budget until it ends, so partial transactions cannot deadlock. If it stalls, another
+ *   transaction is admitted too, because the stalled client may be waiting for a reply on another connection.
+ * - *Their snapshots,* which retain every record that is overwritten or evicted meanwhile. When less than a quarter of
+ *   the heap is free, large transactions lose their old snapshots but stay open (txn.ts). A small transaction keeps its
+ *   snapshot until the next entry needs that memory.
  *
  * Invariants: connections wait only while `front.overdraftTxn` is set. COMMIT and ROLLBACK never wait here.
  */
@@ -60,7 +60,7 @@ function releaseOldSnapshots(wantedBytes: u64): void {
   }
 }
 
-/** Whether a transaction counts as large. Withheld input implies that, since the host withholds only long input. */
+/** Whether a transaction counts as large. That includes having had input withheld, which happens only to long input. */
 function isLarge(txn: Transaction): bool {
   return txn.bytes >= LARGE_BYTES || txn.withheldAt != 0 || conn(txn.slot).cause == Cause.BUDGET;
 }
@@ -72,7 +72,7 @@ export function checkOverdraft(): void {
   if (txn.usedAt < front.now - MAX_IDLE_MS || front.overdrawingSince < front.now - MAX_TURN_MS) endOverdraft();
 }
 
-/** Whether transactions may wait for a time limit, so that the host must call `ingest` even without input. */
+/** Whether a gate or overdraft timeout is running. If so, the host must call `ingest` even without input. */
 export function transactionsWait(): bool {
   return activeGateCount() != 0 || front.overdraftTxn != null;
 }

@@ -2,7 +2,7 @@
  * Loads function libraries, and runs their functions.
  *
  * Invariant: no upvalue outlives a call, because each call runs the library's top level anew. Such state would differ
- * between nodes, keep what an undone run wrote, and grow without a bound. The top level registers the same functions
+ * between nodes, survive a rolled-back call, and grow without a bound. The top level registers the same functions
  * each time, because a library is accepted only if its top level uses no stateful global, such as `math`.
  */
 
@@ -22,9 +22,9 @@ import { type Registration, registerFunction, splitLibrary } from './registratio
 import { isOverrun, overrun, type Script, writeFlagError } from './run.js';
 
 const chunkName = 'user_function';
-/** Every FCALL reruns the top level, so the top level must leave most of a round's budget to the function. */
+/** Step limit for a library's top level. Every FCALL reruns it, so it must leave most of a round's budget unused. */
 const maxLoadSteps = 1_000_000;
-/** The compile steps that are not charged: about 60,000 tokens, as one library may hold a whole package's code. */
+/** Compile steps exempt from the budget, enough for about 60,000 tokens: a library may bundle a whole package. */
 const freeCompileSteps = 4_000_000;
 
 const notFound = new Failure('ERR Function not found');
@@ -53,7 +53,10 @@ function runTopLevel(main: LuaFunction, machine: Machine): ReadonlyMap<string, R
   }
 }
 
-/** Compiles a library and collects its functions. Returns a Failure if it is invalid, or `overrun`. */
+/**
+ * Compiles a library and collects its functions. Returns a Failure if it is invalid, and `overrun` if the budget runs
+ * out.
+ */
 export function libraryOf(source: string, budget: Budget): Library | Failure {
   const parts = splitLibrary(source);
   if (parts instanceof Failure) return parts;

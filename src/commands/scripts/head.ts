@@ -9,7 +9,9 @@ export interface Shebang {
   readonly allowsOom: boolean;
 }
 
-/** Only `no-writes` and `allow-oom` have an effect here. `allow-key-locking` is a flag of Upstash. */
+/**
+ * The accepted shebang flags. Only `no-writes` and `allow-oom` have an effect. `allow-key-locking` comes from Upstash.
+ */
 export const scriptFlags = [
   'no-writes',
   'allow-oom',

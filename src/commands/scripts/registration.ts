@@ -1,4 +1,4 @@
-/** What a function library declares: its name in the first line, and its functions by `redis.register_function`. */
+/** Parses a function library's declarations: its name in the shebang line, and its `redis.register_function` calls. */
 
 import { addCost } from '../../lua/deferred-cost.js';
 import { isText, type LuaFunction, LuaTable, toText, type Value } from '../../lua/values.js';
@@ -15,7 +15,7 @@ const badName =
   'Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 const isName = (text: string): boolean => /^\w+$/.test(text);
 
-/** Splits a source at the end of `#!lua name=…`. */
+/** Parses a library's `#!lua name=…` line, and separates it from the code. */
 export function splitLibrary(source: string): Omit<Library, 'functions'> | Failure {
   if (!source.startsWith('#!')) return new Failure('ERR Missing library metadata');
   const end = source.indexOf('\n');

@@ -19,12 +19,15 @@ export function isOverrun(error: unknown, budget: Budget): boolean {
   return error instanceof Overrun || (error instanceof RangeError && !budget.thread);
 }
 
-/** A script call. Create it with a single object literal: a spread plus a property gives each its own V8 shape. */
+/**
+ * A script call. Create it with a single object literal: with a spread plus a property, every object would get its own
+ * V8 shape.
+ */
 export interface Script {
   readonly source: string;
   /** True for an FCALL, where `source` is the function's name. */
   readonly isFunction?: boolean;
-  /** Set if every node has the source, so that a batch needs to carry only the digest. */
+  /** The source's SHA-1 digest. Set only if every node has the source, so that a batch can carry just the digest. */
   readonly digest?: string | undefined;
   readonly keys: readonly string[];
   readonly args: readonly string[];

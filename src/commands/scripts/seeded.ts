@@ -1,4 +1,7 @@
-/** Random numbers that are the same in every run of a script, on any thread, as key names may depend on them. */
+/**
+ * Seeded random numbers for scripts. A rerun of a call, on any thread, must get the same numbers, because key names may
+ * depend on them.
+ */
 import type { Random } from '../../env/env.js';
 
 function mixBits(word: number): number {
