@@ -31,7 +31,7 @@ export class BackupClient {
   readonly #onDone: () => void;
   #line = Buffer.alloc(0);
 
-  /** Calls `onDone` once, when the backup is complete or the connection has ended. */
+  /** Calls `done` once, when the backup is complete or the connection has ended. */
   constructor(cluster: SimCluster, node: SimNode, done: () => void = () => {}, login?: Login) {
     this.#name = `node ${node.id}`;
     this.#decoder = new FrameDecoder(this.#name);

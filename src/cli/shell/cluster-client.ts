@@ -90,7 +90,7 @@ export interface ClusterClientOptions {
 }
 
 export interface ClusterClientHandlers {
-  /** The reply to the oldest unanswered line, without a newline. `onSent` is that line. */
+  /** The reply to the oldest unanswered line, without a newline. `sent` is that line. */
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;

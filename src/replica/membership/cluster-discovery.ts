@@ -84,7 +84,7 @@ export class ClusterDiscovery {
     return toHex(this.#host.log.dataDir.identity);
   }
 
-  /** Calls `onUnclaimed` once every member that dialled this node has said that it does not know it. */
+  /** Calls `goOn` once every member that dialled this node has said that it does not know it. */
   unlessClaimed(goOn: () => void): void {
     if (!this.#hasNoCluster) return;
     if ([...this.#callers.values()].every((isStranger) => isStranger)) goOn();

@@ -143,7 +143,7 @@ export class Roster {
   /** Members that have moved: their address comes from a newer record than this node has. */
   readonly #movedMembers = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
-  /** `membersEntries`: what `scanMembers` found in the log. */
+  /** `settings`: what `scanMembers` found in the log. */
   constructor(host: ReplicaHost, settings: readonly MembersEntry[]) {
     this.#host = host;
     this.#membersEntries = settings;

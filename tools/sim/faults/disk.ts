@@ -176,7 +176,7 @@ function losePower(stage: Stage, node: SimNode, mode: CrashMode): void {
 }
 
 /**
- * Starts a node on a copy of another node's disk, on a machine without connections. `allowFailure`: the errors with
+ * Starts a node on a copy of another node's disk, on a machine without connections. `excuse`: the errors with
  * which it may stop.
  */
 function startIsolatedCopy(stage: Stage, lost: SimNode, excuse: RegExp | undefined): Heal | undefined {
