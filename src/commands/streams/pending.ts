@@ -113,6 +113,7 @@ function xclaim(keyspace: Keyspace, args: readonly string[]): Reply {
     if (value === undefined) group.acknowledge(id);
     else if (pending ? idleTime(keyspace, pending) >= claim.minIdle : forces)
       replies.push(transfer(keyspace, group, id, value, pending?.deliveries ?? 1n, claim));
+    else if (pending) group.correctFutureDelivery(pending);
   }
   if (replies.length === 0) group.notePoll(claim.consumer);
   group.save();
@@ -149,6 +150,7 @@ function xautoclaim(keyspace: Keyspace, args: readonly string[]): Reply {
       deleted.push(claim.limit.add(idText(id)));
     } else if (idleTime(keyspace, pending) >= claim.minIdle)
       claimed.push(transfer(keyspace, group, id, value, deliveries, claim));
+    else group.correctFutureDelivery(pending);
     [pending] = group.pending(undefined, 1, after(id));
   }
   if (claimed.length === 0) group.notePoll(claim.consumer);
