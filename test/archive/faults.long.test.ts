@@ -103,7 +103,7 @@ function check(values: Record<string, string>, writes: readonly Write[], momentM
   expect({ momentMs, lost, early }).toEqual({ momentMs, lost: [], early: [] });
 }
 
-it('restores 20 random moments', async () => {
+it('an archive written during kills and a storage outage restores a consistent state at 20 random times', async () => {
   const cluster = await Cluster.start({ args: ['--snapshot-log-bytes', '2MiB'] });
   onTestFinished(() => cluster.stop());
   await cluster.leader();

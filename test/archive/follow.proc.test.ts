@@ -113,7 +113,7 @@ it('backup follow takes a new base backup if the archive is moved away while it 
   expect(await valuesAt({ storage: await openStorage(folder), keys: {} })).toMatchObject({ tick: 'v' });
 });
 
-it('stores the writes of the last second when it is stopped', async () => {
+it('backup follow archives the writes of the last second when it is stopped', async () => {
   const folder = join(cluster.directory, 'stopped');
   const follower = follow(folder);
   await stored(folder);
@@ -141,7 +141,7 @@ it('verify fails on a damaged base, even though a restore can use an older base'
   expect(await runProgram(['backup', 'restore', folder, '--data-dir', `${folder}-node`])).toMatchObject({ code: 0 });
 });
 
-it('exits on a permanent storage error, and retries any other error', async () => {
+it('backup follow exits on a permanent storage error, and retries after any other error', async () => {
   const failures = [undefined, new CliError('passing'), new Permanent('lasting')];
   const storage = new MemoryStorage();
   const put = storage.put.bind(storage);

@@ -88,7 +88,7 @@ it('asks for --cluster if the lost cluster cannot be read', async () => {
   await expect(keysAt()).rejects.toThrow(new RegExp(`--cluster ${a} .*could not be read`));
 });
 
-it('chooses the later cluster if the sizes are similar, and mentions the earlier one', async () => {
+it('chooses the later of two clusters of similar size, and mentions the earlier cluster', async () => {
   const { keysAt, told } = await archiveOf([a, 'full'], [b, 'similar']);
   expect(await keysAt()).toBe(25);
   expect(told[0]).toMatch(new RegExp(`also holds cluster ${a}, up to 2100-01-01T00:00:01.000Z \\(\\d.*B\\)`));
@@ -96,7 +96,7 @@ it('chooses the later cluster if the sizes are similar, and mentions the earlier
   expect(told[2]).toContain(`also holds cluster ${b}`);
 });
 
-it('chooses a small cluster if it descends from the large one through any number of restores', async () => {
+it('chooses a small cluster over a large cluster from which it descends through restores', async () => {
   const ids = [a];
   while (ids.length < 5) ids.push(childOf(ids.at(-1)!));
   const { keysAt } = await archiveOf(...ids.map((id) => [id, id === a ? 'full' : 'empty'] as const));

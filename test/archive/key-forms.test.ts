@@ -23,8 +23,8 @@ function identitiesIn(content: string | Buffer): string[] {
   return readIdentities(join(folder, 'key'));
 }
 
-describe.each(Object.entries(savedForms))('saved as %s', (_, save) => {
-  it('an identity is read', () => {
+describe.each(Object.entries(savedForms))('in a file saved as %s', (_, save) => {
+  it('an age identity can be read', () => {
     for (const text of [identity, `# public key: ${recipient}\n${identity}`, `  KEY="${identity}" `])
       expect(identitiesIn(save(`${text}\n`))).toEqual([identity]);
   });

@@ -42,7 +42,7 @@ describe('retention', () => {
     [7 * 24 * hourMs, 'info', 'the last 7 days', 0, hourMs],
     [hourMs, 'info', 'the last 1 hour', 0, hourMs],
     [180_000, 'warn', 'the last 3 minutes', 180_000, 180_000],
-  ])('of %i ms logs at level %s with "%s", and prunes at intervals', async (keepMs, level, text, firstMs, gapMs) => {
+  ])('a period of %i ms is logged at level %s with "%s", and pruning runs at intervals', async (keepMs, level, text, firstMs, gapMs) => {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
     const log = vi.fn();
     const retention = new Retention(storageOf([]), keepMs, log);
@@ -66,7 +66,7 @@ describe('reading ahead', () => {
     [1, MAX_REQUESTS_AHEAD],
     [MAX_BYTES_AHEAD / 4, 4],
     [MAX_BYTES_AHEAD + 1, 1],
-  ])('with segments of %i bytes buffers %i segments at a time, and keeps their order', async (bytes, expected) => {
+  ])('if segments have %i bytes, buffers %i of them at a time, in order', async (bytes, expected) => {
     const objects = segments(100, bytes);
     const storage = storageOf(objects);
     const get = vi.spyOn(storage, 'get');

@@ -72,7 +72,7 @@ describe('rejected credentials', () => {
     [400, 'ExpiredToken'],
     [403, 'InvalidAccessKeyId'],
     [403, 'AccessDenied'],
-  ])('from a file are reloaded after %i %s', async (status, code) => {
+  ])('credentials from a file are reloaded after the response %i %s', async (status, code) => {
     const folder = temporaryDirectory();
     onTestFinished(() => removeDirectory(folder));
     for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
@@ -99,7 +99,7 @@ describe('rejected credentials', () => {
     await Promise.all([storage.put('k', []), bytesOf(storage.get('k'))]);
   });
 
-  it('from the environment are a permanent error after a minute without success', async () => {
+  it('credentials from the environment cause a permanent error after a minute of rejections', async () => {
     const expired = reply(400, error('ExpiredToken'));
     const { storage } = await serving(expired, reply(200), expired, reply(403, error('AccessDenied')), expired);
     const outcomes: unknown[] = [];

@@ -40,13 +40,13 @@ describe('a bucket', () => {
     expect(await keysIn('s3://bucket/many')).toEqual(manyKeys);
   });
 
-  it('gives a clear error if it does not exist or the secret key is wrong', async () => {
+  it('a missing bucket or a wrong secret key gives a clear error', async () => {
     await expect(keysIn('s3://absent/prod')).rejects.toThrow(/^cannot list s3:\/\/absent\/prod: .*NoSuchBucket/);
     vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'wrong');
     await expect(keysIn('s3://bucket/many')).rejects.toThrow('SignatureDoesNotMatch');
   });
 
-  it('reads its credentials from an AWS profile', async () => {
+  it('credentials are read from an AWS profile', async () => {
     const file = join(folder, 'credentials');
     writeFileSync(file, '[backup]\naws_access_key_id = dummy\naws_secret_access_key = dummy-secret\n');
     for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, undefined);

@@ -109,7 +109,7 @@ describe('a missing segment', () => {
     expect([await at(dateOf(1)), await at(dateOf(4))]).toEqual(['1', '4']);
   });
 
-  it('fails a restore of the latest state instead of restoring an older one', async () => {
+  it('restoring the latest state fails instead of returning an older state', async () => {
     await archive.storage.delete(own.segments[4]!.key);
     await expect(at()).rejects.toThrow(/cannot restore its newest moment: it has a gap/);
   });
@@ -138,7 +138,7 @@ describe('a damaged newest base', () => {
 
   it.each(
     Object.keys(damages),
-  )('that is %s is reported, and the restore uses an older base and its segments', async (how) => {
+  )('if the base is %s, the restore reports that and uses an older base and its segments', async (how) => {
     damage(own.bases[1]!, how);
     for (const target of [{}, { until: dateOf(5) }, { beforeIndex: own.segments[5]!.last + 1 }]) {
       const told: string[] = [];
@@ -165,7 +165,7 @@ describe('a damaged newest base', () => {
     await expect(at()).rejects.toThrow(`an earlier state is at --until ${new Date(dateOf(1)).toISOString()}`);
   });
 
-  it('is not confused with a storage failure, which causes no fallback', async () => {
+  it('a storage failure does not count as damage, so the restore does not fall back to an older base', async () => {
     const get = vi.spyOn(archive.storage, 'get').mockImplementation(() => {
       throw new CliError('no answer');
     });

@@ -37,7 +37,7 @@ describe('with TLS and users', () => {
   });
   afterAll(() => cluster.stop());
 
-  it('saves a backup from every node under load, including all writes acknowledged before it', async () => {
+  it('every node can save a backup under load, and the backup has all previously acknowledged writes', async () => {
     const { port } = cluster.node(1);
     const login = { host: '127.0.0.1', port, tls: { ca: issuer.cert }, user: 'app', password: 'secret' };
     const client = await Client.connect(login);
@@ -71,7 +71,7 @@ describe('with TLS and users', () => {
     expect(existsSync(join(folder, 'refused'))).toBe(false);
   });
 
-  it('leaves no file at the target path if killed midway, and can be repeated', async () => {
+  it('backup save leaves no file at the target path if killed midway, and can be repeated', async () => {
     const directory = join(folder, 'killed');
     mkdirSync(directory);
     const args = ['backup', 'save', join(directory, 'it')];
@@ -108,7 +108,7 @@ describe('with TLS and users', () => {
     }
   });
 
-  it('fails in one line when its node dies half-way, and then uses the next node', async () => {
+  it('backup save prints one error line if its node dies midway, and a second attempt uses the next node', async () => {
     const args = ['backup', 'save', '-', '--at', `${cluster.node(2).address},${cluster.node(1).address}`];
     const saving = new Program(args, { env: root });
     await once(saving.child.stdout!, 'data');

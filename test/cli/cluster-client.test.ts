@@ -177,7 +177,7 @@ describe('the CLI’s connection to a cluster', () => {
     expect(members[1]!.received).toEqual(['GET b', 'PING']);
   });
 
-  it('reports a lost transaction as rolled back, and sends none of its other lines', async () => {
+  it('reports a transaction on a lost connection as rolled back, and does not send its remaining commands', async () => {
     const { members, state } = await fakes(2);
     const { send, answered, notes, replies } = await talk([members[0]!.address]);
     send('BEGIN', 'SET a 1');
@@ -386,7 +386,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(members[0]!.received.slice(-4)).toEqual(['SESSION', 'BEGIN', 'SET a 1', 'SEQ 1 FROM 1 COMMIT']);
   });
 
-  it('sends a COMMIT or ROLLBACK without BEGIN unchanged, and all lines after a BEGIN that failed', async () => {
+  it('adds no sequence number to a COMMIT or ROLLBACK if BEGIN is missing or has failed', async () => {
     const { members, send, answered, replies } = await sequenced(1);
     send('COMMIT');
     members[0]!.script = (line) => (line === 'BEGIN' ? 'ERR no-leader none' : undefined);
@@ -403,7 +403,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(members[0]!.received.filter((line) => line.startsWith('SEQ'))).toEqual(['SEQ 1 FROM 1 SET a 1']);
   });
 
-  it('reports UNKNOWN for writes in flight if the session has expired meanwhile, and registers another one', async () => {
+  it('reports UNKNOWN for writes in flight if the session has expired, and registers a new session', async () => {
     const { members, sessions, send, answered, replies } = await sequenced();
     members[0]!.script = (line) => {
       if (!line.includes('INCR')) return undefined;
@@ -419,7 +419,7 @@ describe('a connection to a cluster that supports sessions', () => {
     expect(members[1]!.received).toEqual(['SESSION 100', 'GET a', 'SESSION', 'SEQ 1 FROM 1 INCR a']);
   });
 
-  it('without a session, reports ERR for unsent writes and UNKNOWN for writes already sent', async () => {
+  it('if it cannot get a session, reports ERR for unsent writes and UNKNOWN for sent writes', async () => {
     const { members, send, answered, replies } = await sequenced();
     members[0]!.script = (line) => (line.startsWith('SESSION') ? 'UNKNOWN timeout no majority' : undefined);
     members[1]!.script = (line) => (line === 'STATUS' ? '{"leader":null}' : undefined);
@@ -555,7 +555,7 @@ function cutOff(node: FakeNode, instead: (line: string) => string | undefined = 
 }
 
 describe('a connection to a partitioned member', () => {
-  it('begins with an address whose node knows a leader, if there is one', async () => {
+  it('prefers a node that knows a leader when it first connects', async () => {
     const { members } = await fakes(3);
     cutOff(members[0]!);
     cutOff(members[1]!);
@@ -564,7 +564,7 @@ describe('a connection to a partitioned member', () => {
     expect((await talk(all.slice(0, 2))).session.address).toBe(members[0]!.address);
   });
 
-  it('sends refused lines to another node in order, and says so', async () => {
+  it('resends refused commands to another node in order, and tells the user', async () => {
     const { members } = await fakes(3, new Map());
     const [first, second, third] = members;
     const { session, send, answered, notes } = await talk([first!.address]);
@@ -601,7 +601,7 @@ describe('a connection to a partitioned member', () => {
     expect(members.map((node) => node.received)).toEqual([['GET a'], ['GET a'], ['GET a']]);
   });
 
-  it('does not repeat a refused write after a later one has taken effect', async () => {
+  it('does not resend a refused write after a later write has taken effect', async () => {
     const { members } = await fakes(2, new Map());
     const [first, second] = members;
     const { send, answered } = await talk([first!.address]);
@@ -652,7 +652,7 @@ describe('a connection to a partitioned member', () => {
     expect(await answered()).toEqual(['(nil)']);
   });
 
-  it('ends with a QUIT after refused lines if it has lost the node', async () => {
+  it('still ends on QUIT if its node dies and the next node refuses the resent commands', async () => {
     const { members } = await fakes(2);
     const [first, second] = members;
     const { send, answered, events } = await talk([first!.address]);

@@ -51,7 +51,7 @@ describe("the CLI's display of a reply", () => {
       '[{"library_name":"a","functions":[{"name":"f","description":null,"flags":["no-writes"]}],"library_code":"b\\nc"}]',
       'library  function  flags      description\na        f         no-writes\n\nb\nc',
     ],
-  ])('to %s formats %s', (command, reply, expected) => {
+  ])('for the command %s, formats the reply %s', (command, reply, expected) => {
     expect(shown(command, reply)).toBe(expected);
   });
 
@@ -65,7 +65,7 @@ describe("the CLI's display of a reply", () => {
     expect(shown('SLOWLOG GET', JSON.stringify([entry]))).toMatch(/^([ -~…]+\n){2,6}the raw reply/);
   });
 
-  it('cuts a long cell, and leaves deep JSON as text', () => {
+  it('truncates a long table cell, and leaves deeply nested JSON unformatted', () => {
     expect(shown('HGETALL', `{"a":"${'x'.repeat(1 << 20)}"}`).split('\n')).toHaveLength(9);
     const deep = `"${'['.repeat(10_000)}${']'.repeat(10_000)}"`;
     expect(shown('GET', deep)).toBe(deep);

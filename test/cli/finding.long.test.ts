@@ -5,7 +5,7 @@ import { adviceFor } from '../../src/cli/shell/advice.js';
 import { Program, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 import { networkOf, ownNetwork } from '../support/containers.js';
 
-it("clients use the current directory's node, unless a node on port 8080 has served them so far", async () => {
+it('commands without --at choose between the node in the current directory, port 8080 and the environment variables', async () => {
   const [cwd, elsewhere] = [temporaryDirectory(), temporaryDirectory()];
   onTestFinished(() => [cwd, elsewhere].forEach(removeDirectory));
   const serve = async (...args: ConstructorParameters<typeof Program>): Promise<Program> => {

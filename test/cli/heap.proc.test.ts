@@ -36,7 +36,7 @@ async function idle(...args: readonly string[]): Promise<{ left: number; isCompi
   return { ...JSON.parse(stdout), stderr };
 }
 
-it('an idle process frees the memory of a burst, which V8 alone does not, and keeps its compiled code', async () => {
+it('an idle process frees the buffers left by a burst of work, and keeps its compiled code', async () => {
   const { left, ...rest } = await idle('quiet', '30000');
   expect(left).toBeLessThanOrEqual(8);
   expect(rest).toEqual({ isCompiled: true, stderr: '' });

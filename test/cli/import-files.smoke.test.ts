@@ -49,7 +49,7 @@ describe('JSON Lines', () => {
     await expect(read(`[${lines[0]},\n${lines[1]},`)).rejects.toThrow(/line 2: the array has no end/);
   });
 
-  it('deliver collections in bounded parts, and may spread a collection over several lines', async () => {
+  it('a collection is read in bounded parts, and may span several lines', async () => {
     const list = { key: 'l', type: 'list', value: Array(1_001).fill('x'), more: true };
     const objects = [
       list,
@@ -91,7 +91,7 @@ describe('JSON Lines', () => {
     ['{"key":"a","value":"b","ttlMs":-1}', 'whole number'],
     ['{"key":"a","value":"b","expires":"2030-01-31T12:00:00"}', 'with a zone'],
     ['{"key":"a","value":"\xeb"}', 'not UTF-8'],
-  ])('report the line number for %s', async (line, cause) => {
+  ])('the error gives the line number for %s', async (line, cause) => {
     const good = '{"key":"a","value":"b"}\r\n';
     const content = Buffer.from(`${good}\r\n${line}\r\n${good}`, 'latin1');
     await expect(read(content)).rejects.toThrow(new RegExp(`file, line 3: .*${cause}`));
@@ -111,7 +111,7 @@ describe('the output of etcdctl', () => {
     expect(await read('{"header":{"revision":1}}', etcdKeys)).toEqual([]);
   });
 
-  it('may have only empty values, with a warning, because --keys-only looks the same', async () => {
+  it('output with only empty values is accepted with a warning about --keys-only', async () => {
     const warnings: string[] = [];
     const reader = (path: string) => etcdKeys(path, (text) => warnings.push(text));
     const empty = output.replace(/,"value":"[^"]*"/g, '');

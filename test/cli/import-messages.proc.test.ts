@@ -22,7 +22,7 @@ it('explains that a component of the path is not a directory', async () => {
   expect(stderr).toMatch(/cannot read .*keys: a part of its path is not a directory/);
 });
 
-it('logs in to Redis as a user without a password, and escapes its error', async () => {
+it('logs in to Redis as a user without a password, and escapes control characters in the error reply', async () => {
   let request = '';
   const redis = createServer((socket) =>
     socket.on('data', (bytes) => {

@@ -128,7 +128,7 @@ describe('hash fields with a TTL', () => {
     expect(await own('HTTL', 'small', 'FIELDS', '2', 'token', 'name')).toEqual([expect.closeTo(600, -3), -1]);
   });
 
-  it('do not fail --strict by expiring between two pages', async () => {
+  it('--strict succeeds if a field expires between two pages of the scan', async () => {
     await fills.hash();
     const source = await proxy(async ([name, , , count, field]) => {
       if (name !== 'HPTTL') return undefined;
@@ -138,7 +138,7 @@ describe('hash fields with a TTL', () => {
     expect(await run(['import', source, '--strict'])).toMatchObject({ code: 0 });
   });
 
-  it('keep their absolute expiry times, as does the hash, however long the import batch takes', async () => {
+  it('the fields and the hash keep their absolute expiry times, however long the import batch takes', async () => {
     const dateMs = Date.now() + 1e6;
     const value = numbers(3_000).map((field, i) => [field, '', new Date(dateMs + i)]);
     await run(['import', '-'], {}, linesOf({ key: 'h', type: 'hash', value, expires: new Date(dateMs) }));
@@ -269,7 +269,7 @@ it('counts overwritten keys; --dry-run writes nothing, and --strict fails for a 
 it.each([
   ['expire', 0, 'deleted or expired'],
   ['change their type', 1, 'replaced'],
-])('--strict with keys that %s during the scan exits with %i', async (_, code, reason) => {
+])('if keys %s during the scan, --strict exits with %i', async (_, code, reason) => {
   // Each key is named after the command before which it changes.
   await redis('SET', 'MGET', 'v');
   const pending = new Set(['TYPE', 'HSCAN']);
@@ -324,7 +324,7 @@ describe('permissions', () => {
     await redis('XREADGROUP', 'GROUP', 'workers', 'ada', 'COUNT', '1', 'STREAMS', `${prefix}stream`, '>');
   }
 
-  it('listed in the manual are enough to import, and unreadable keys are skipped', async () => {
+  it('the permissions in the manual are enough to import, and unreadable keys are skipped', async () => {
     await redis(...wordsOnPage(/^(ACL SETUSER .*)$/m));
     const add = wordsOnPage(/`distributed (user add .*?)`/);
     expect(await run(add, {}, `${asImporter.DISTRIBUTED_PASSWORD}\n`)).toMatchObject({ code: 0 });
@@ -345,14 +345,14 @@ describe('permissions', () => {
     expect(await importing()).toMatchObject({ code: 1, stderr: expect.stringMatching(/NOPERM.*needs .*\+select\n$/) });
   });
 
-  it("need not include the commands that return a collection's length", async () => {
+  it('an import works without permission to read the length of a collection', async () => {
     await redis('ACL', 'SETUSER', 'pages', 'on', 'nopass', '~*', '+@read', '-llen');
     await redis('RPUSH', 'long', ...Array.from({ length: 5_000 }, (_, n) => `${n}`));
     expect(await run(['import', `redis://pages@${redisAt}`])).toMatchObject({ code: 0 });
     expect(await own('LLEN', 'long')).toBe(5_000);
   });
 
-  it('for writing alone are enough to import keys without pending entries', async () => {
+  it('write permission on the target is enough to import keys that have no pending stream entries', async () => {
     await own(
       'ACL',
       'SETUSER',
@@ -368,7 +368,7 @@ describe('permissions', () => {
     expect(stdout).toMatch(/^copied 2 keys, skipped 0\ncannot count all overwritten keys/);
   });
 
-  it('treat a single word before the @ of a URL as a password, or as a user without one', async () => {
+  it('a single word before the @ of a URL works as a password, or as the name of a passwordless user', async () => {
     await redis('ACL', 'SETUSER', 'open', 'on', 'nopass', '~*', '+@read');
     expect(await run(['import', `redis://open@${redisAt}`])).toMatchObject({ code: 0 });
     expect(await run(['import', `redis://absent@${redisAt}`])).toMatchObject({ code: 1 });

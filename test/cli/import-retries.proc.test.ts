@@ -20,14 +20,18 @@ async function start(script: FakeNode['script']): Promise<FakeNode> {
 const setsOf = ({ received }: FakeNode): string[][] =>
   received.filter((line) => line.startsWith('SET')).map((line) => line.split(' '));
 
-it.each([messages.noLeader, 'undecided', 'die'])('continues in order on the next node after: %s', async (fault) => {
+it.each([
+  messages.noLeader,
+  'undecided',
+  'die',
+])('import continues in order on the next node after this fault: %s', async (fault) => {
   const first = await start((line) => (line.startsWith('SET "b"') ? fault : undefined));
   const second = await start(() => undefined);
   expect(await run(first.address, second.address)).toMatchObject({ code: 0, stdout: 'copied 3 keys, skipped 0\n' });
   expect(setsOf(second).map(([, key]) => key)).toEqual(['"b"', '"c"']);
 });
 
-it("switches nodes only after the old node's last reply, so that a delayed SET cannot overwrite a later one", async () => {
+it('import waits for all replies before it switches nodes, so that a delayed SET cannot overwrite a later SET', async () => {
   const first = await start((line) =>
     line.startsWith('SET "b"') ? messages.noLeader : line.startsWith('SET "c"') ? 'silent' : undefined,
   );
@@ -57,7 +61,7 @@ it('waits for the reply to a large write only while the node reports a key reser
   expect(await outcome).toContain(`UNKNOWN ${node.address}: no answer for 30 s`);
 });
 
-it('sends the remaining TTL with each attempt', async () => {
+it('import sends a key’s remaining TTL with each retry', async () => {
   let refusals = 5;
   const node = await start((line) => (line.startsWith('SET "a"') && refusals-- > 0 ? messages.noLeader : undefined));
   expect(await run(node.address)).toMatchObject({ code: 0 });
@@ -81,7 +85,7 @@ it('waits for a node that has no cluster yet, but not for an address at which no
   expect(await run(address)).toMatchObject({ code: 1, stderr });
 });
 
-it('asks for a user if the node wants a login', async () => {
+it('import tells the user to log in if the node requires authentication', async () => {
   const node = await start((line) => (line === 'MEMBERS' ? messages.notLoggedIn : undefined));
   expect((await run(node.address)).stderr).toBe(
     `distributed: no node serves this user: ${node.address}: log in first: pass --user and the name of a user\n`,

@@ -30,7 +30,7 @@ describe('a change whose reply is lost', () => {
     expect(await sendAcl([await replying(''), await replying(':1\r\n')], 'DELUSER', 'bob')).toBe(1);
   });
 
-  it('is reported differently from a failed read or a refused change', async () => {
+  it('a failed read or a refused change is not reported as an unknown outcome', async () => {
     await expect(sendAcl([await replying('')], 'LIST')).rejects.toThrow(/^no node answers: /);
     expect(await sendAcl([await replying('ERR busy no slot\n'), await replying(':0\r\n')], 'DELUSER', 'bob')).toBe(0);
   });

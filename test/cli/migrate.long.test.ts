@@ -180,7 +180,7 @@ describe('from Redis', () => {
   });
   afterAll(() => stop());
 
-  it('copies each database to the same number, or one database to another number', async () => {
+  it('imports all databases under their own numbers, or a single database under a different number', async () => {
     const url = `redis://:p%40ss@127.0.0.1:${port}`;
     await run(['import', url, '--all-databases']);
     await run(['import', `${url}/2`, '--db', '5']);
@@ -208,7 +208,7 @@ describe('from Redis', () => {
     expect(Date.parse(lives.expires) - Date.now()).toSatisfy((ms: number) => ms > 700_000 && ms < 1_060_000);
   });
 
-  it('copies collections exactly, and so do export and import of a file', async () => {
+  it('collections are unchanged by an import, and by a round trip through an exported file', async () => {
     const expected = await contents(port, ['AUTH', 'p@ss'], ['SELECT', '2']);
     const own = Number(cluster.node(1).address.split(':').at(-1));
     expect(await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`])).toMatchObject({ code: 0 });
@@ -222,7 +222,7 @@ describe('from Redis', () => {
     expect(await contents(own)).toEqual(expected);
   });
 
-  it('says in one line why it cannot read, without the password', async () => {
+  it('explains in one line why Redis cannot be read, without printing the password', async () => {
     const cases = [
       [`redis://127.0.0.1:${port}`, 'NOAUTH.*REDISCLI_AUTH'],
       [`redis://:hidden@127.0.0.1:${port}`, 'WRONGPASS'],
@@ -238,7 +238,7 @@ describe('from Redis', () => {
   });
 });
 
-it('can be killed half-way and repeated, and continues when its node dies', async () => {
+it('an import can be killed midway and repeated, and continues when its node dies', async () => {
   const keys = 60_000;
   const file = fileOf(
     'many',

@@ -5,7 +5,7 @@ import { Cluster, freePort, runProgram } from '../support/cluster.js';
 import { addGuideUser } from '../support/guide-user.js';
 import { read } from '../support/sources.js';
 
-it('the guide for moving from Redis checks first, and then copies every database', async () => {
+it('the commands in the Redis migration guide first check, and then copy every database', async () => {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster.stop());
   const node = await cluster.leader();

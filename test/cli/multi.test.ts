@@ -5,7 +5,7 @@ import { FakeNode } from './fake-node.js';
 import { fakeNode, ScriptRun } from './script-run.js';
 
 describe('MULTI in the CLI', () => {
-  it('writes on EXEC but not after DISCARD, and prints its explanation once', async () => {
+  it('commits on EXEC, rolls back on DISCARD, and explains MULTI only once', async () => {
     const { node, map } = await fakeNode();
     const run = new ScriptRun(node);
     expect(await run.end('MULTI\nSET a 1\nDISCARD\n  multi\nSET b 2\nGET b\n"Exec"\n')).toBe(0);
@@ -31,7 +31,7 @@ describe('MULTI in the CLI', () => {
     expect(sent).toEqual(['COMMIT\r', undefined, undefined]);
   });
 
-  it('ignores an error before MULTI, and does not change how COMMIT behaves', async () => {
+  it('an error does not abort the transaction if it precedes MULTI, or if the transaction ends with COMMIT', async () => {
     const { node, map } = await fakeNode();
     await new ScriptRun(node).end('NONSENSE\nMULTI\nSET a 1\nEXEC\nMULTI\nNONSENSE\nSET b 2\nCOMMIT\n');
     expect([...map.keys()]).toEqual(['a', 'b']);

@@ -17,7 +17,10 @@ function temporaryFile(text: string): string {
 }
 
 describe('a failure to write to stdout', () => {
-  it.each(['EPIPE', 'ENOSPC'])('with %s stops a possibly endless script with exit code 1', async (code) => {
+  it.each([
+    'EPIPE',
+    'ENOSPC',
+  ])('the error %s stops a script whose input is still open, with exit code 1', async (code) => {
     const run = new ScriptRun((await fakeNode()).node, { output: failing(code) });
     run.input.write('SET a 1\n');
     expect(await run.code).toBe(1);
@@ -38,7 +41,7 @@ describe('a failure to write to stdout', () => {
     expect(map.size).toBe(100);
   });
 
-  it('gives any command that prints a result exit code 1', async () => {
+  it('makes a command that prints a result exit with code 1', async () => {
     // An output that is open for reading fails on every system.
     const within = ['sh', '-c', 'exec "$@" 1<"$0"', temporaryFile('')];
     const { code, stderr } = await runProgram(['--version'], { within });

@@ -237,7 +237,7 @@ describe('the package', () => {
 });
 
 describe('a fresh clone', () => {
-  it('serves from three nodes with npm start alone, Ctrl-C ends everything, the next start prepares nothing, and --ui builds the page', {
+  it('npm start runs three nodes until Ctrl-C, does not rebuild on the next start, and builds the web UI for --ui', {
     timeout: 600_000,
   }, async () => {
     const clone = makeClone();

@@ -104,7 +104,7 @@ describe('the CLI on a pipe', () => {
     expect(stderr).toMatch(/^distributed: the connection to .* was lost \(.*\); no node answers: .*\n$/);
   });
 
-  it('continues with another member, and says so on stderr', async () => {
+  it('fails over to another member when its node dies, and says so on stderr', async () => {
     const [first, second] = await fakes(2);
     first!.script = (line) => (line === 'SET b 2' ? 'die' : undefined);
     const { code, stdout, stderr } = await pipe(first!, 'SET a 1\nSET b 2\nGET a\nSET c 3\n');
@@ -184,7 +184,7 @@ describe('the CLI on a pipe', () => {
     ]);
   });
 
-  it('keeps the bytes of another encoding, and warns of them', async () => {
+  it('sends bytes that are not UTF-8 unchanged, with a warning', async () => {
     const [node] = await fakes(1);
     const { code, stderr } = await pipe(node!, [Buffer.from('PING\nSET a \xe9\n', 'latin1')]);
     expect(code).toBe(0);

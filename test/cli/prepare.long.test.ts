@@ -154,7 +154,7 @@ describe('prepare', () => {
     expect(kernels(folder)).toEqual(['release,debug']);
   });
 
-  it('builds only what is necessary: no test kernels for a start, and no kernel for a changed line of TypeScript', async () => {
+  it('skips the debug kernel with --runtime, and rebuilds no kernel after a TypeScript change', async () => {
     const folder = project();
     expect((await prepare(folder, '--runtime')).code).toBe(0);
     expect(await prepare(folder, '--runtime')).toMatchObject({ code: 0, text: '' });
@@ -167,7 +167,7 @@ describe('prepare', () => {
     expect(kernels(folder)).toEqual(['release', 'debug']);
   });
 
-  it('builds the page and CommonJS only on request, and apart from the program', async () => {
+  it('builds the web UI and the CommonJS library only on request, as separate steps', async () => {
     const folder = project();
     await prepare(folder, '--runtime');
     const extras = () => ['dist/ui/page', 'dist/cjs'].map((path) => existsSync(join(folder, path)));
@@ -201,7 +201,7 @@ describe('prepare', () => {
     expect(hasBundle()).toBe(true);
   });
 
-  it('builds the tools only on request, outside dist/, and on the modules of dist/', async () => {
+  it('builds the tools only with --tools, outside dist/, and makes them import from dist/', async () => {
     const folder = project();
     await prepare(folder, '--runtime');
     expect(existsSync(join(folder, 'build/tools'))).toBe(false);
@@ -211,7 +211,7 @@ describe('prepare', () => {
     expect(await prepare(folder, '--tools')).toMatchObject({ code: 0, text: '' });
   });
 
-  it('builds the kernel again if a table of commands has changed, or its generated numbers are missing', async () => {
+  it('rebuilds the kernel if a command table has changed or the generated constants are missing', async () => {
     const folder = project();
     await prepare(folder, '--runtime');
     mkdirSync(join(folder, 'src/protocol'));
@@ -341,7 +341,7 @@ describe('prepare', () => {
     expect(existsSync(join(folder, 'node_modules/commander/package.json'))).toBe(true);
   });
 
-  it('installs only the compilers for a start, adds what an installation lacks, and the packages for tests last', async () => {
+  it('installs only the compilers with --runtime, and adds missing packages and test packages when they are needed', async () => {
     const folder = project();
     const has = (name: string) => existsSync(join(folder, 'node_modules', name, 'package.json'));
     rmSync(join(folder, 'node_modules'));
@@ -365,7 +365,7 @@ describe('prepare', () => {
     expect(readFileSync(join(folder, 'package-lock.json'), 'utf8')).toBe(lockfile);
   });
 
-  it('installs and builds for npm pack, also in a dry run, which npm passes on to its scripts', async () => {
+  it('installs and builds for npm pack, even with --dry-run', async () => {
     const folder = project();
     keepPackages(folder, ['commander', 'typescript', ...ofMsgpackr]);
     rmSync(join(folder, 'node_modules'));

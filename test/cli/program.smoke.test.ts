@@ -121,7 +121,7 @@ describe('usage errors print one line and exit with 2', () => {
   });
 });
 
-describe('a flag can also come from an environment variable', () => {
+describe('environment variables for flags', () => {
   it.each([
     ['DISTRIBUTED_PORT', 'x', /'x' from env 'DISTRIBUTED_PORT' is invalid/],
     ['DISTRIBUTED_ID', 'x', /'DISTRIBUTED_ID' is invalid/],
@@ -143,13 +143,13 @@ describe('a flag can also come from an environment variable', () => {
     ['DISTRIBUTED_DATA_DIR', '', /'DISTRIBUTED_DATA_DIR' is invalid/],
     ['DISTRIBUTED_DATA_DIR', '', /'DISTRIBUTED_DATA_DIR' is invalid/, 'up'],
     ['DISTRIBUTED_RECONNECT', 'x', /'DISTRIBUTED_RECONNECT' is invalid/, 'cli'],
-  ])('%s', async (name, value, message, command = '') => {
+  ])('an invalid %s is a usage error', async (name, value, message, command = '') => {
     const { code, stderr } = await distributed(command, { [name]: value });
     expect(code).toBe(2);
     expect(stderr).toMatch(message);
   });
 
-  it('such as DISTRIBUTED_DATA_DIR and DISTRIBUTED_INSECURE', async () => {
+  it('a node reads DISTRIBUTED_DATA_DIR and DISTRIBUTED_INSECURE', async () => {
     const env = { DISTRIBUTED_DATA_DIR: '/nowhere/at/all', DISTRIBUTED_INSECURE: '1', DISTRIBUTED_HOST: '0.0.0.0' };
     // The program reads the directory and listens. A node 2 without a cluster then stops.
     const { code, stderr } = await distributed('--id 2 --port 0', env);
@@ -159,19 +159,19 @@ describe('a flag can also come from an environment variable', () => {
     );
   });
 
-  it('and a node whose --join names only itself is refused', async () => {
+  it('a node refuses to start if --join names only the node itself', async () => {
     const port = await freePort();
     const { code, stderr } = await distributed(`--port ${port} --join 127.0.0.1:${port} --data-dir /nowhere/at/all`);
     expect(code).toBe(1);
     expect(stderr).toContain(`distributed: --join 127.0.0.1:${port} names only this node itself`);
   });
 
-  it('and the flag has precedence', async () => {
+  it('a flag takes precedence over its variable', async () => {
     const { stderr } = await distributed('--id 7', { DISTRIBUTED_ID: 'x', DISTRIBUTED_PEERS: '2=127.0.0.1:8080' });
     expect(stderr).toMatch(/this node \(--id 7\)/);
   });
 
-  it('but the service variables that Kubernetes sets for the name "distributed" are ignored', async () => {
+  it('the variables that Kubernetes sets for a service named "distributed" are ignored', async () => {
     const service = {
       DISTRIBUTED_PORT: 'tcp://10.96.0.17:8080',
       DISTRIBUTED_PORT_8080_TCP: 'tcp://10.96.0.17:8080',
@@ -190,7 +190,7 @@ describe('a flag can also come from an environment variable', () => {
     expect((await distributed('--port tcp://10.96.0.17:8080')).code).toBe(2);
   });
 
-  it('but client commands ignore the variables that configure a node', async () => {
+  it('client commands ignore the variables that configure a node', async () => {
     const env = { DISTRIBUTED_PORT: 'x', DISTRIBUTED_ELECTION: 'x', DISTRIBUTED_STORE: 'x', DISTRIBUTED_INSECURE: 'x' };
     for (const command of ['status 127.0.0.1:1', 'cli 127.0.0.1:1', '--port 1 status 127.0.0.1:1'])
       expect(await distributed(command, env)).toMatchObject({
@@ -199,7 +199,7 @@ describe('a flag can also come from an environment variable', () => {
       });
   });
 
-  it('and nodes under `up` use them', async () => {
+  it('the variables also configure the nodes that `up` starts', async () => {
     const taken = createServer().listen(0, '127.0.0.1');
     await once(taken, 'listening');
     const { port } = taken.address() as AddressInfo;
@@ -212,7 +212,7 @@ describe('a flag can also come from an environment variable', () => {
     taken.close();
   });
 
-  it('and --peers overrides the conflicting variable for --join, and vice versa', async () => {
+  it('--peers overrides DISTRIBUTED_JOIN, and --join overrides DISTRIBUTED_PEERS', async () => {
     const peers = '1=127.0.0.1:9';
     const port = await freePort();
     const join = `127.0.0.1:${port}`;
@@ -224,19 +224,19 @@ describe('a flag can also come from an environment variable', () => {
     expect((await distributed('', { DISTRIBUTED_JOIN: join, DISTRIBUTED_PEERS: peers })).stderr).toMatch(/pass one/);
   });
 
-  it.each(['false', '0', 'No', ''])('and a boolean flag is off if its variable is %j', async (no) => {
+  it.each(['false', '0', 'No', ''])('a boolean flag is off if its variable is %j', async (no) => {
     const { code, stderr } = await distributed('--host 0.0.0.0', { DISTRIBUTED_INSECURE: no });
     expect(code).toBe(2);
     expect(stderr).toMatch(/--insecure/);
   });
 
-  it('and a boolean flag rejects an unrecognized value', async () => {
+  it('an unrecognized value in a boolean variable is rejected', async () => {
     const { code, stderr } = await distributed('--host 0.0.0.0', { DISTRIBUTED_INSECURE: 'banana' });
     expect(code).toBe(2);
     expect(stderr).toMatch(/^distributed: 'banana' from env 'DISTRIBUTED_INSECURE' is invalid\. [^\n]*\n$/);
   });
 
-  it.each(['cli', 'status'])('and %s tries the members in the list', async (command) => {
+  it.each(['cli', 'status'])('%s tries the members listed in DISTRIBUTED_PEERS', async (command) => {
     const peers = '1=127.0.0.1:1,2=127.0.0.1:2';
     const { code, stderr } = await distributed(command, { DISTRIBUTED_PEERS: peers });
     expect(code).toBe(1);

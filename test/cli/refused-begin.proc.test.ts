@@ -39,7 +39,7 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['b']);
   });
 
-  it('keeps a transaction that is open already', async () => {
+  it('an open transaction continues after a nested BEGIN is refused', async () => {
     const { node, map } = await fakeNode();
     await new ScriptRun(node).end('BEGIN\nSET a 1\nBEGIN\nSET b 2\nCOMMIT\n');
     expect([...map.keys()]).toEqual(['a', 'b']);
@@ -72,7 +72,7 @@ describe('a script whose BEGIN is refused', () => {
   });
 });
 
-describe('a sender that has waited for the refusal of BEGIN', () => {
+describe('a client that waits for the reply to a refused BEGIN', () => {
   it('may continue without a transaction', async () => {
     const { node } = await refusing();
     const run = new ScriptRun(node);
@@ -81,7 +81,7 @@ describe('a sender that has waited for the refusal of BEGIN', () => {
     expect(run.replies).toEqual(['ERR no-leader', 'OK']);
   });
 
-  it('may continue at the prompt too, but a pasted transaction does not run', async () => {
+  it('at the prompt, typed commands still run, but a pasted transaction does not', async () => {
     const { node, map } = await fakeNode();
     node.script = (line) => (line === 'BEGIN' ? 'ERR denied no' : undefined);
     const terminal = new PseudoTerminal(['cli', node.address], { DISTRIBUTED_HISTORY: '' });

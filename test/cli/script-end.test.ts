@@ -6,7 +6,7 @@ describe('a script that ends in a transaction', () => {
   it.each([
     ['before', 1],
     ['after', 0],
-  ])('warns on QUIT; if the input ends %s its reply, the code is %i', async (when, code) => {
+  ])('warns about the rollback on QUIT; if the input ends %s the reply to QUIT, exits with %i', async (when, code) => {
     const run = new ScriptRun((await fakeNode()).node);
     run.input.write('BEGIN\nSET a 1\nQUIT\n');
     if (when === 'before') run.input.end();

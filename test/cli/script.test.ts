@@ -36,7 +36,7 @@ describe('a line of a script', () => {
     expect(toldOf(line)).toEqual([expect.stringContaining(warning)]);
   });
 
-  it('is numbered counting blank lines and comments', () => {
+  it('line numbers in warnings count blank lines and comments', () => {
     const told: string[] = [];
     const script = new Script((text) => told.push(text));
     const commands = ['', '# comment', '  # indented', "SET a 'b'"].map((line) => script.command(Buffer.from(line)));
@@ -44,7 +44,7 @@ describe('a line of a script', () => {
     expect(told).toEqual([expect.stringMatching(/^line 4: /)]);
   });
 
-  it('with a 1 MiB binary value is cheap to check, compared with JSON', () => {
+  it('checking a line with a 1 MiB binary value takes less than half the CPU time of JSON.parse', () => {
     const quoted = quote(randomBytes(1_048_576).toString('latin1'));
     const line = Buffer.from(`SET a ${quoted}`, 'latin1');
     const script = new Script(() => {});

@@ -26,13 +26,13 @@ async function expectLogin(options: Parameters<typeof connect>[1]): Promise<void
   expect(await db.get('key')).toBe('value');
 }
 
-it.each(Object.entries(savedForms))('sets the password in a file that is %s', async (name, save) => {
+it.each(Object.entries(savedForms))('reads a new password from a file saved as %s', async (name, save) => {
   const user = name.replaceAll(' ', '-');
   expect(await add(user, save(`${password}\n`))).toMatchObject({ code: 0 });
   await expectLogin({ user, password });
 });
 
-it('accepts a whole UTF-8 file with a byte-order mark as the password that was set from it', async () => {
+it('the raw contents of a password file work for a login, even with a byte-order mark', async () => {
   const file = '\ufeffsecret\n';
   await add('marked', Buffer.from(file));
   const env = { DISTRIBUTED_USER: 'marked', DISTRIBUTED_PASSWORD: file };
@@ -46,7 +46,7 @@ it('keeps white space around a password, and warns of it', async () => {
   await expectLogin({ user: 'spaced', password: 'secret ' });
 });
 
-it('refuses a password in another encoding', async () => {
+it('refuses a password file in Latin-1 or UTF-32', async () => {
   for (const input of [Buffer.from('pässword\n', 'latin1'), Buffer.from('fffe0000700000000a000000', 'hex')])
     expect(await add('other', input)).toMatchObject({
       code: 2,

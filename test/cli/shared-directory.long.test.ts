@@ -22,7 +22,7 @@ describe('two nodes in containers that share one data directory', () => {
   it.each([
     ['with', ownNetwork],
     ['without', withoutFlock],
-  ])('never serve at the same time: %s the flock program, the second is refused until the first is gone', async (kind, within) => {
+  ])('%s the flock program, the second node cannot start until the first is gone', async (kind, within) => {
     const directory = join(root, `volume-${kind}`);
     const first = await place(directory);
     const second = await place(directory, within());

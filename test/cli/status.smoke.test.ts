@@ -109,7 +109,7 @@ describe('distributed status', () => {
     });
   });
 
-  it('waits longer for the login at its first node than for a status', async () => {
+  it('allows more time for the login at the first node than for a STATUS reply', async () => {
     const [node] = await cluster([status(1)]);
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     onTestFinished(() => void vi.useRealTimers());
@@ -138,7 +138,7 @@ describe('distributed status', () => {
     expect(out).toContain('follower');
   });
 
-  it('asks the next address if the node at one belongs to no cluster yet', async () => {
+  it('tries the next address if a node belongs to no cluster yet', async () => {
     const [first, ...members] = await cluster([status(1, undefined, 0, null), status(1), status(2)]);
     const alone = JSON.stringify([{ id: 3, address: first!.address, voter: false }]);
     first!.script = (line) => (line === 'MEMBERS' ? alone : status(3, undefined, 0, null));
@@ -174,7 +174,7 @@ describe('distributed status', () => {
     });
   });
 
-  it('names the member with less memory than the limit, once there is enough data to know', async () => {
+  it('names a member whose capacity is below the memory limit, once it holds enough data for an estimate', async () => {
     const holds = (answer: string, logical: number, capacity: number) =>
       answer.replace('"logical":1000', `"logical":${logical},"capacity":${capacity}`);
     const [data, much, little] = [300 * 1024 ** 2, 3 * 1024 ** 3, 512 * 1024 ** 2];

@@ -29,7 +29,7 @@ function piped(input: string, at = address) {
   return { program, prints };
 }
 
-it('a piped subscription follows the earlier replies, and ends when its reader has gone', async () => {
+it('a piped subscription starts after the earlier replies, and ends when the reader closes the pipe', async () => {
   const { program, prints } = piped('SET a 1\npsubscribe "n w*" x*\nSET a 2\n');
   await prints('"x*",2]');
   await other.ask(String.raw`PUBLISH "n ws" "one\ntwo\udcff"`);
@@ -57,7 +57,7 @@ it('SUBSCRIBE and MONITOR run as the user of an earlier AUTH, and the script con
   expect(code).toBe(1);
 });
 
-it('on a terminal, Ctrl-C ends a stream and returns to the prompt', async () => {
+it('on a terminal, Ctrl-C ends a streaming command and returns to the prompt', async () => {
   const terminal = new PseudoTerminal(['cli', address], { DISTRIBUTED_HISTORY: '' });
   onTestFinished(() => terminal.kill());
   const prints = (text: string) => until(`the screen has ${text}`, hangMs, () => terminal.screen.includes(text));

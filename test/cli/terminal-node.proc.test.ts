@@ -108,7 +108,7 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     await margin(address);
   });
 
-  it('searches the history, also for a line of several rows', async () => {
+  it('searches the history, even for a command that wraps over several rows', async () => {
     const { terminal, ask } = await open(columns);
     const long = `ECHO one-${'x'.repeat(columns)}`;
     for (const line of [long, 'ECHO one', 'PING']) await ask(line);
@@ -136,7 +136,7 @@ it('cancels a blocking command on Ctrl-C, without popping an element', async () 
   expect(await ask('LPOP queue')).toEqual(['"a"']);
 });
 
-it('shows the lines of the protocol with --raw, and no colours with NO_COLOR', async () => {
+it('prints unformatted protocol replies with --raw, and no colours with NO_COLOR', async () => {
   const { terminal, ask } = await open(80, ['--raw'], { NO_COLOR: '1' });
   expect(await ask('MGET json "user:3 x"')).toEqual([String.raw`["{\"a\":[1]}",${odd}]`]);
   expect(terminal.output).not.toMatch(/\x1b\[3\dm/);

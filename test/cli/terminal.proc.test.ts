@@ -176,7 +176,7 @@ describe('the CLI on a terminal', () => {
     expect(node!.received).toEqual(['SESSION', 'SET a "hello"', String.raw`SET a "{\"b\": 1}"`]);
   });
 
-  it('continues an unclosed quoted value on the next line, shows that in the prompt, and recalls the lines as one', async () => {
+  it('an unclosed value continues on the next line with a continuation prompt, and becomes one history entry', async () => {
     const [node] = await fakes(1);
     const history = join(folder(), 'history');
     const terminal = open(node!, history);

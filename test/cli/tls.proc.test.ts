@@ -58,7 +58,7 @@ describe('a cluster with TLS', () => {
     expect((await runProgram(['cluster', 'status', '--at', second, ...ca])).stdout).toContain(first);
   });
 
-  it('sends no plaintext to the other members for status --data-dir', async () => {
+  it('status --data-dir opens no plaintext connections to the other members', async () => {
     const { stdout } = await runProgram(['status', '--data-dir', cluster.node(1).directory]);
     expect(stdout.match(/:\d+ +(leader|follower)/g)).toHaveLength(3);
     for (const node of cluster.nodes) expect(node.run!.stderr).not.toContain('was refused');
@@ -78,7 +78,7 @@ describe('a cluster with TLS', () => {
     );
   });
 
-  it('tells a client which of its files is wrong', async () => {
+  it('the CLI says which of its TLS files is invalid', async () => {
     const { address } = cluster.nodes[0]!;
     const run = (...args: string[]) => runProgram(['status', address, ...args]);
     const [noCa, noPair] = await Promise.all([

@@ -108,7 +108,7 @@ describe('a typed line', () => {
     expect(read("SET a 'x", "y'z 'open", "it'").open).toBe("''");
   });
 
-  it('is escaped once, however many lines it has', () => {
+  it('a multi-line value is escaped only once', () => {
     const escaping = vi.spyOn(JSON, 'stringify');
     onTestFinished(() => escaping.mockRestore());
     const typed = new InputConverter();

@@ -120,7 +120,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('keeps a new cluster separate from individually started nodes, and finds an existing cluster', async () => {
+  it('keeps a new cluster’s data apart from that of individually started nodes, and reuses an existing cluster', async () => {
     const here = await place();
     const cwd = folders.at(-1)!;
     const up = (): Program => start(['up', '--ports', here.ports.join(',')], { cwd });
@@ -158,7 +158,7 @@ describe('distributed up', () => {
     await stop(waits);
   });
 
-  it('adds nodes for ports that the user names later, and says which members are missing if there are fewer ports', async () => {
+  it('adds nodes when restarted with more ports, and names the missing members when restarted with fewer', async () => {
     const here = await place();
     const run = async (ports: readonly number[], served: (up: Program) => Promise<void>) => {
       const up = start(['up', '--ports', ports.join(','), '--data-dir', here.dataDir]);
@@ -183,7 +183,7 @@ describe('distributed up', () => {
     });
   });
 
-  it('continues without node 1 if it accepted writes on its own, and says how to bring it back', async () => {
+  it('continues without node 1 if that node accepted writes on its own, and says how to bring the node back', async () => {
     const here = await place();
     const [port, second] = here.ports as [number, number, number];
     const folder = join(here.dataDir, 'node-1');
@@ -265,7 +265,7 @@ describe('distributed up', () => {
     await stop(up);
   });
 
-  it('exits with 1 if it may start none of the nodes', async () => {
+  it('exits with 1 if none of the nodes is allowed to start', async () => {
     const here = await place();
     const args = ['up', '--ports', `${here.ports[0]}`, '--data-dir', here.dataDir];
     const first = start(args);
@@ -331,7 +331,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('kills nodes that do not stop on a second Ctrl-C', async () => {
+  it('on a second Ctrl-C, kills the nodes that have not stopped', async () => {
     const here = await place();
     const up = start(here.args);
     await ready(up, here.ports);
@@ -376,7 +376,7 @@ describe('distributed up', () => {
     await until('the first is untouched', 10_000, async () => (await ask(here.ports[0]!, 'PING\n')) === 'PONG\n');
   });
 
-  it('names the right flags if there is a cluster that began on other ports', async () => {
+  it('suggests the right flags if the existing cluster was created on other ports', async () => {
     const here = await place();
     const first = start(here.args);
     await ready(first, here.ports);
@@ -436,7 +436,7 @@ describe('distributed up', () => {
     await expectNothingLeft(here);
   });
 
-  it('says on a terminal why it does not serve if a majority of the directories is lost', async () => {
+  it('explains on a terminal why the cluster is unavailable after most data directories are lost', async () => {
     const here = await place();
     const first = start(here.args);
     await ready(first, here.ports);
@@ -508,7 +508,7 @@ describe('a single node', () => {
     expect(node.stderr).toMatch(new RegExp(`^distributed: port ${port} on 127\\.0\\.0\\.1 is in use.*\\n$`));
   });
 
-  it('with an id other than 1 and an empty directory tries node 1 for 10 s, then exits with 1 and suggests --join', async () => {
+  it('a new node 2 without --join tries to reach node 1 for 10 s, then exits with 1 and suggests --join', async () => {
     folders.push(temporaryDirectory());
     const place = ['--id', '2', '--port', `${await freePort()}`, '--data-dir', join(folders.at(-1)!, 'none')];
     const node = start([...place, '--first-node', `127.0.0.1:${await freePort()}`]);

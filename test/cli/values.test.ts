@@ -75,7 +75,7 @@ describe('an address', () => {
     expect(() => parseAddress(text)).toThrow(`"${text}" is not an address; it should be host:port, such as ${meant}`);
   });
 
-  it('of a member must be one that other machines can connect to', () => {
+  it('a member’s address must be reachable from other machines', () => {
     for (const text of ['10.0.0.5:8080', '127.0.0.1:8080', 'db-1:8080', '[fd00::5]:8080'])
       expect(formatAddress(values.memberAddress(text))).toBe(text);
     for (const host of ['0.0.0.0', '0', '[::]', '[0:0:0:0:0:0:0:0]', '[::ffff:0.0.0.0]'])
@@ -91,7 +91,7 @@ describe('an address', () => {
     expect(['0.0.0.0', '::', '10.0.0.1', '127.evil.example', 'example.org'].some(isLoopback)).toBe(false);
   });
 
-  it('causes a warning if it is in --peers and does not fit --host', () => {
+  it('a node warns if its address in --peers does not match --host', () => {
     const peers = [
       { id: 1, address: '10.0.0.1:9001' },
       { id: 2, address: '127.0.0.1:9002' },
@@ -106,7 +106,7 @@ describe('an address', () => {
     expect(unreachablePeerWarning({ id: 1, host: '127.0.0.1', peers: undefined })).toBeUndefined();
   });
 
-  it('causes a warning if its name is a loopback address here, because other machines do not reach it', async () => {
+  it('a node warns if its host name resolves to a loopback address', async () => {
     const lookup = vi.spyOn(dns.promises, 'lookup');
     const resolvesTo = (address: string) =>
       lookup.mockImplementation((async () => ({ address, family: 4 })) as unknown as typeof dns.promises.lookup);
@@ -131,7 +131,7 @@ describe('an address', () => {
     ['box.example:8080', '127.0.0.1', undefined],
     ['10.0.0.2:9001', '127.0.0.1', '--port 9001 --host 10.0.0.2 --insecure'],
     ['10.0.0.2:9001', '10.0.0.2', '--port 9001'],
-  ])('of %s reaches a node on %s, port 8080, given the suggested flags %s', (known, host, flags) => {
+  ])('for the address %s and a node listening on %s, port 8080, the suggested flags are %s', (known, host, flags) => {
     expect(flagsToMatchAddress(known, host, 8080)).toBe(flags);
   });
 });

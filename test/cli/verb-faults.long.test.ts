@@ -66,7 +66,7 @@ describe('lock', () => {
   it.each([
     'SIGKILL',
     'SIGSTOP',
-  ] as const)("ends the command's process group before the next holder starts, if it gets %s", async (signal) => {
+  ] as const)("if the lock process gets %s, the command's process group ends before the next holder starts", async (signal) => {
     const { run, pids } = await hold(signal);
     run.signal(signal);
     await expectNextHolderAlone(signal, pids);

@@ -146,7 +146,7 @@ it('del --prefix deletes only after a confirmation', async () => {
   expect(await shell('d del --prefix old/ --yes --json; d list old')).toBe('{"deleted":2}\nolder\n');
 });
 
-it('du sums what MEMORY USAGE reports, over pages and for each kind of record', async () => {
+it('du totals match MEMORY USAGE, across several pages and for each kind of record', async () => {
   const many = (count: number, word: (n: number) => string) =>
     Array.from({ length: count }, (_, n) => word(n)).join(' ');
   await client.ask(`MSET ${many(4_500, (n) => `dü/many:${n} 1`)} dü/plain 1 dü/tiny/a 1 "dü/z\\u001b\\udcff/a" 1`);

@@ -54,7 +54,7 @@ const writes = (space: Space<unknown>, options: WriteOptions) => [
   space.sadd('h', [1], options).catch(({ code }) => Promise.reject({ code })),
 ];
 
-it('a write on a collection gives the same result with a fence, and does nothing once the lock is lost', () =>
+it('a fenced collection write behaves like an unfenced write, and has no effect once the lock is lost', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster);
     const fence = await db.lock('l');
@@ -68,7 +68,7 @@ it('a write on a collection gives the same result with a fence, and does nothing
     expect(await db.deletePrefix('late:')).toBe(0);
   }));
 
-it.each(['get', 'rpush'])('a fenced write is denied to a user without %s', (rule) =>
+it.each(['get', 'rpush'])('a fenced write is denied to a user without permission for %s', (rule) =>
   inCluster(async (cluster) => {
     const fence = await tapped(cluster).db.lock('l');
     await redis(cluster, `ACL SETUSER app on >secret ~* +@all -${rule}`);
@@ -79,7 +79,7 @@ it.each(['get', 'rpush'])('a fenced write is denied to a user without %s', (rule
 it.each([
   ['Date', { at: [new Date(0)] }],
   ['Map', new Map([[1, 2]])],
-])('a client warns once when JSON loses a %s', (type, value) =>
+])('a client warns once that JSON does not preserve the type %s', (type, value) =>
   inCluster(async (cluster) => {
     const { db, warnings } = tapped(cluster);
     await db.json.set('k', { at: new Date(0).toISOString(), empty: {} });

@@ -91,7 +91,7 @@ function startKeeping(): { client: Client; written: Buffer[] } {
 }
 
 describe('requests that are sent at once', () => {
-  it('are batched in order after the first, except large ones, which are written separately', async () => {
+  it('the first request and large requests are written separately, and the rest are batched in order', async () => {
     const { client, written } = startKeeping();
     const lost = [...'abcdef'].map((key) =>
       client.set(key, key === 'd' ? Buffer.alloc(100_000, 'x') : key).catch(() => {}),
@@ -162,7 +162,7 @@ class SlowNode extends FakeNode {
 }
 
 describe.each(ways)('a node that does not answer a client $way', ({ connect }) => {
-  it('loses its connection after the timeout, and all requests on it fail', async () => {
+  it('the client disconnects after the reply timeout, and fails all pending requests', async () => {
     const node = await startFake();
     node.script = () => 'silent';
     const client = await connect(node, 200);
@@ -175,7 +175,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     await until('the connection is closed', 10_000, () => node.connections === 0);
   });
 
-  it('loses its connection even if the client keeps sending', async () => {
+  it('the client times out even if it keeps sending requests', async () => {
     const node = await startFake();
     node.script = () => 'silent';
     const client = await connect(node, 200);
@@ -189,7 +189,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
   it.each([
     '{"longRequests":1,"reservedMs":null}',
     '{"longRequests":0,"reservedMs":20000}',
-  ])('keeps its connection while it reports %s, and loses it afterwards', async (busy) => {
+  ])('the client keeps waiting while the node reports %s, and times out afterwards', async (busy) => {
     const node = await startFake();
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     try {
@@ -219,7 +219,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     ['{"requestTimeoutMs":5000}', 30_000],
     ['{}', 30_000],
     ['silent', 30_000],
-  ])('gets a timeout based on its own request timeout: for %s, %i ms', async (status, limitMs) => {
+  ])('the client derives its reply timeout from the node’s request timeout: for %s, %i ms', async (status, limitMs) => {
     const node = await startFake();
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     try {
@@ -246,7 +246,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     }
   });
 
-  it('is not confused with a slow node that keeps answering', async () => {
+  it('the client does not time out while a slow node keeps answering', async () => {
     const client = await connect(await startFake(new SlowNode()), 300);
     const started = performance.now();
     const replies = await Promise.all(Array.from({ length: 12 }, () => client.line('PING')));
@@ -254,7 +254,7 @@ describe.each(ways)('a node that does not answer a client $way', ({ connect }) =
     expect(performance.now() - started).toBeGreaterThan(300);
   });
 
-  it('keeps its connection if the timeout is disabled', async () => {
+  it('the client stays connected if its reply timeout is disabled', async () => {
     const client = await connect(await startFake(), Infinity);
     expect(await client.line('PING')).toBe('PONG');
   });
@@ -302,7 +302,7 @@ describe('a node that answers while the application is busy', () => {
     expect(await reply).toBe('PONG');
   });
 
-  it('is connected even though the connect timeout has passed', async () => {
+  it('connecting succeeds even if the event loop was blocked past the connect timeout', async () => {
     const { address } = await startAnswering();
     const connecting = Client.connect(address, 50);
     // The client dials in the next tick.

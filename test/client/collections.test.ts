@@ -70,7 +70,7 @@ describe('collections', () => {
         expect(await call).toBeUndefined();
     }));
 
-  it('check their arguments at the call', () =>
+  it('invalid arguments throw synchronously', () =>
     withDb(async (db) => {
       expect(() => db.rpush('l', 'a' as never)).toThrow('elements must be an array');
       expect(() => db.hset('h', new Map() as never)).toThrow('fields must be a plain object');
@@ -81,7 +81,7 @@ describe('collections', () => {
       expect(() => db.lpop('l', { fence: 1 } as never)).toThrow('fence must be a lock');
     }));
 
-  it('pop only once when a reply is lost, and reject if the session did not keep the reply', () =>
+  it('a pop whose reply is lost runs only once, and rejects if the reply was too large for the session to keep', () =>
     withDb(async (db, loseReply) => {
       await db.rpush('l', ['short', 'x'.repeat(2_000), 'next', 'last']);
       loseReply();

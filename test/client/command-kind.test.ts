@@ -28,7 +28,7 @@ describe('the kind of a line', () => {
     ['seq 1 commit', 'commit'],
     ['SEQ 1 COMMIT now', 'write'],
     ['SEQ 1 DEL COMMIT', 'write'],
-  ])('of "%s" is %s, however many blanks it has', (line, kind) => {
+  ])('"%s" is classified as %s, however many blanks it has', (line, kind) => {
     for (let count = 1; count < 140; count++) {
       const blanks = ' '.repeat(count);
       for (const text of [blanks + line, line.replaceAll(' ', blanks), `\t${line}${blanks}\r`])
@@ -41,7 +41,7 @@ describe('the kind of a line', () => {
     expect(lines.map((line) => kindOf(Buffer.from(line)))).toEqual(['rollback', 'begin', 'commit', 'write', 'write']);
   });
 
-  it('decides that only Redis commands that may write get a sequence number', () => {
+  it('only Redis commands that may write get a sequence number', () => {
     const lines = ['mset a 1', 'EVALSHA x 0', 'FLUSHALL', 'STRLEN a', 'EVAL_RO x 0', 'PUBLISH c m', 'SCRIPT FLUSH'];
     expect(lines.filter((line) => takesSequence(Buffer.from(line)))).toEqual(lines.slice(0, 3));
   });

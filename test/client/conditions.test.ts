@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { faked } from './faked.js';
 
-describe('a condition on the value of a key that does not exist', () => {
+describe('a write conditional on the value undefined, as read from a missing key', () => {
   it('is refused by every call, and nothing is sent', async () => {
     const { client, node } = await faked();
     const old = await client.get('a');

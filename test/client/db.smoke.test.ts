@@ -31,7 +31,7 @@ describe('plain calls', () => {
       { store },
     ));
 
-  it('keep TTLs and revisions', () =>
+  it('set supports a TTL and a revision condition', () =>
     withDb(async (db, cluster) => {
       await db.set('a', '1', { ttlMs: 1_000 });
       await db.increment('n', 1, { ttlMs: 1_000 });
@@ -60,7 +60,7 @@ describe('plain calls', () => {
       await expect(db.json.get('b')).rejects.toMatchObject({ code: 'bad-value' });
     }));
 
-  it('list a prefix page by page, after more writes than a session keeps replies for', () =>
+  it('list returns all of 1,300 keys under a prefix, across pages and in both directions', () =>
     withDb(async (db) => {
       const keys = Array.from({ length: 1_300 }, (_, at) => `k/${String(at).padStart(4, '0')}`);
       for (const key of ['k', 'k0', ...keys]) void db.set(key, '');
@@ -182,7 +182,7 @@ describe('bad input', () => {
   /** What a caller without types may pass. */
   const untyped = (value: unknown): never => value as never;
 
-  it('throws a TypeError at once that names the argument', () =>
+  it('an invalid argument synchronously throws a TypeError that names the argument', () =>
     withDb(async (db) => {
       const cases: [() => unknown, string][] = [
         [() => db.get(untyped(1)), 'key must be a string, not 1'],

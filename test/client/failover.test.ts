@@ -80,7 +80,7 @@ describe('a client', () => {
     });
   });
 
-  it('sends the calls of one tick in one packet, using two timers in total and none when idle', async () => {
+  it('batches the calls of one tick into one packet, creates only two timers, and leaves no timer when idle', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       await db.set('a', '0');
@@ -111,7 +111,7 @@ describe('a client', () => {
     });
   });
 
-  it('frees finished calls that are queued behind one waiting through an outage', async () => {
+  it('frees finished calls even while an earlier call is still waiting through an outage', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       cluster.kill(await cluster.leader());
       const db = cluster.db({ timeoutMs: 10 });
@@ -141,7 +141,7 @@ describe('a client', () => {
     });
   });
 
-  it('continues in a new session when its own is gone', async () => {
+  it('registers a new session if the server has closed the old session', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const { db, seen } = observed(cluster);
       const node = cluster.node(1);
@@ -187,7 +187,7 @@ describe('a write with an unknown outcome', () => {
     transaction: (db, value, options) => db.transaction((tx) => tx.set('a', value), options),
   };
 
-  it('is not reported as the conflict of an earlier attempt', async () => {
+  it('a transaction reports the unknown outcome of its last attempt, not the conflict of an earlier attempt', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       let attempts = 0;
       const { db } = observed(cluster, (packet) => attempts === 2 && packet.includes('COMMIT'));
@@ -222,7 +222,7 @@ describe('a write with an unknown outcome', () => {
         });
   });
 
-  it('is reported for an aborted call only if the write was already sent', async () => {
+  it('an aborted write has an unknown outcome only if it was already sent', async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       const db = cluster.db();
       await db.set('a', '0');

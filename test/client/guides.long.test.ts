@@ -130,7 +130,10 @@ it.each([
   expect(Number((await second.text()).split(' ')[1])).toBeGreaterThan(1);
 });
 
-it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before the store waits for it', async (name) => {
+it.each([
+  'redis',
+  'redis-5',
+])('sessions: a web server using %s waits for the cluster if it starts first', async (name) => {
   const port = await freePort();
   const run = start('sessions', () =>
     withConnectRedis()
@@ -145,12 +148,12 @@ it.each(['redis', 'redis-5'])('sessions: with %s, a server that starts before th
   await prints(run, 'listening');
 });
 
-it('job queue: the worker on connect does the job', async () => {
+it('job queue: the worker that uses connect() processes and acknowledges the job', async () => {
   const run = start('job-queue', (code) => code.replace(/await db.xack.*\)/, "console.log('acknowledged', $&)"));
   await prints(run, 'welcome, ann\nacknowledged 1');
 });
 
-it('job queue: the worker does the job, and the queue lists it', async () => {
+it('job queue: the BullMQ worker processes the job, and appears in getWorkers()', async () => {
   const listing = "while ((await queue.getWorkers()).length === 0); console.log('listed');";
   const run = start('job-queue', (code) => code + listing, 1);
   await prints(run, 'welcome, ann');

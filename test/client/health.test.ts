@@ -12,7 +12,11 @@ function eventsOf(db: Db): string[] {
   return events;
 }
 
-it.each(['kill', 'powerOff', 'partition'] as const)('stays ready through a failover by %s', async (fault) => {
+it.each([
+  'kill',
+  'powerOff',
+  'partition',
+] as const)('the client stays ready through a failover caused by %s', async (fault) => {
   await simulate({ nodes: 3 }, async (cluster) => {
     const leader = await cluster.leader();
     const db = cluster.db({ nodes: [leader] });
@@ -71,7 +75,7 @@ it('sends heartbeats only from the first read of db.state until close, and does 
   });
 });
 
-it('reports a refused login at once, and recovers; once and off remove listeners', async () => {
+it('emits `unavailable` for a refused login and `ready` after recovery, and supports once() and off()', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const admin = cluster.db();
     await admin.set('a', '1');

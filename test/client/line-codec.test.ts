@@ -19,7 +19,7 @@ function ask(harness: Harness, slot: number, ...words: Word[]) {
 const word = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.string({ unit: 'binary', maxLength: 40 }));
 
 describe('arguments', () => {
-  it.each([JsStore, WasmStore])('of any bytes and characters come back unchanged from a %o', (AnyStore) => {
+  it.each([JsStore, WasmStore])('arbitrary bytes and characters round-trip through a %o', (AnyStore) => {
     const harness = new Harness(new AnyStore(testOptions()));
     const slot = harness.open();
     fc.assert(
@@ -53,7 +53,7 @@ describe('a value of 1 MiB', () => {
     ['zeros', Buffer.alloc(size)],
     ['bytes that are no text', Buffer.alloc(size, 0xff)],
     ['newlines', Buffer.alloc(size, '\n')],
-  ])('costs no more than with JSON, in both directions: %s', (_, value) => {
+  ])('takes less than three times as long to encode and decode as with JSON: %s', (_, value) => {
     const quoted = quote(value.toString('latin1'));
     const reply = Buffer.from(quoted, 'latin1');
     const read = parseReply(reply);
@@ -67,7 +67,7 @@ describe('a value of 1 MiB', () => {
     expect(minRatio(3, own, json)).toBeLessThan(3);
   });
 
-  it('costs the same for random and for regular bytes', () => {
+  it('takes about as long to decode for random bytes as for zeros', () => {
     const quoted = (value: Buffer) => Buffer.from(quote(value.toString('latin1')), 'latin1');
     const [random, zeros] = [quoted(randomBytes(size)), quoted(Buffer.alloc(size))];
     const read = (line: Buffer) => () =>
@@ -99,7 +99,7 @@ describe('replies', () => {
     expect(parseReply(Buffer.from(line))).toEqual(reply);
   });
 
-  it('that are errors have a code, and say whether the failure is definite', () => {
+  it('an error reply has a code, and says whether the failure is definite', () => {
     for (const [line, code, definite] of [
       ['ERR conflict key "a" has changed', 'conflict', true],
       ['UNKNOWN timeout no majority', 'timeout', false],
@@ -116,7 +116,7 @@ describe('replies', () => {
     }
   });
 
-  it('that are invalid are refused', () => {
+  it('a malformed reply is rejected', () => {
     for (const line of [
       'HTTP/1.1 400 Bad Request',
       '"a',
@@ -159,7 +159,7 @@ describe('lines', () => {
     );
   });
 
-  it('that are too long are discarded without being buffered', () => {
+  it('an oversized line is discarded without being buffered', () => {
     let dropped = 0;
     const splitter = new LineSplitter(10, { line: () => expect.fail(), tooLong: () => dropped++ });
     for (let i = 0; i < 1_000; i++) splitter.push(Buffer.alloc(1_000, 'x'));

@@ -26,14 +26,14 @@ it('passes addresses, name, TLS and login to both the sentinel and the leader co
   });
 });
 
-it("sets no timeout, which would abandon a BLPOP, and lets ioredis resend only a queue's commands", () => {
+it('sets no command timeout, which would abandon a BLPOP, and lets ioredis resend commands only with `queue: true`', () => {
   const [plain, queue] = [ioredisOptions('a:1'), ioredisOptions('a:1', { queue: true })];
   for (const options of [plain, queue]) expect(options).not.toHaveProperty('commandTimeout');
   expect([queue.autoResendUnfulfilledCommands, queue.maxRetriesPerRequest]).toEqual([undefined, null]);
   expect(plain.autoResendUnfulfilledCommands).toBe(false);
 });
 
-it("slows a queue's attempts to reconnect after five seconds, and never gives up", () => {
+it('with `queue: true`, reconnects more slowly after five seconds, and never gives up', () => {
   const { retryStrategy, sentinelRetryStrategy } = ioredisOptions('a:1', { queue: true });
   for (const delayMs of [retryStrategy!, sentinelRetryStrategy!])
     expect([undefined, 1, 50, 51, 1e6].map(delayMs)).toEqual([100, 100, 100, 1_000, 1_000]);

@@ -140,7 +140,7 @@ describe('the store alone', () => {
     expect(await call('get', 'id')).toBeNull();
   });
 
-  it('compareAndSet replaces a session with any text, and deletes one whose cookie has expired', async () => {
+  it('compareAndSet handles sessions with arbitrary text, and deletes a session whose cookie has expired', async () => {
     const session = { text: '\ud83d \\ud83d 😀 \0', nested: { __fastifySessionMetadata: { generation: 'other' } } };
     await call('set', 'id', session);
     await expect(call('compareAndSet', 'id', 'other', {})).rejects.toMatchObject({ code: 'ENOENT' });

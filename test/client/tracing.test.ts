@@ -58,7 +58,7 @@ it("counts a call's attempts through a failover, and reports the node that answe
   });
 });
 
-it('reports the outcomes of transactions and locks, even if calls have no subscriber', async () => {
+it('traces the outcomes of transactions and locks, even if the channel for calls has no subscriber', async () => {
   await simulate({ nodes: 1 }, async (cluster) => {
     const db = cluster.db();
     const traces = finished('transaction', 'lock');

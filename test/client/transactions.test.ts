@@ -28,7 +28,7 @@ async function useAll<T, In>(view: Collections<T, In>, name: string, [a, b]: rea
 }
 
 describe('collections in a transaction', () => {
-  it('give the same results as outside it, in every view', () =>
+  it('calls give the same results inside and outside a transaction, in every view', () =>
     withDb(async (db) => {
       const useViews = async (client: typeof db | Transaction, name: string) => [
         await useAll(client, `${name}/text/`, ['a', 'ä "\n']),
@@ -40,7 +40,7 @@ describe('collections in a transaction', () => {
       expect(await db.hgetall('inside/space/h')).toEqual({ b: '2', n: '2' });
     }));
 
-  it('let competing orders sell each stock item exactly once', () =>
+  it('competing orders sell each stock item exactly once', () =>
     withDb(async (db) => {
       await db.hset('stock', { apple: '5' });
       const ids = Array.from({ length: 12 }, (_, id) => String(id));
@@ -51,7 +51,7 @@ describe('collections in a transaction', () => {
       expect(await db.command('COUNT', 'orders/')).toBe(5);
     }));
 
-  it('need no retry for 200 concurrent appends to one list and one stream', () =>
+  it('200 concurrent transactions append to the same list and stream without a retry', () =>
     withDb(
       async (db) => {
         const allAppended = Array.from({ length: 200 }, () => {
@@ -73,7 +73,7 @@ describe('collections in a transaction', () => {
       { poolSize: 200 },
     ));
 
-  it('resolve appends without a result, and read nothing for an empty append', () =>
+  it('an append resolves without a result, and an empty append reads nothing', () =>
     withDb(async (db, _, packets) => {
       const results = await db.transaction(async (tx) => {
         expectTypeOf(tx.json.rpush).returns.toEqualTypeOf<Promise<unknown>>();
@@ -84,7 +84,7 @@ describe('collections in a transaction', () => {
       expect([results, packets.join('').includes('LLEN')]).toEqual([[undefined, undefined], false]);
     }));
 
-  it('write nothing after a call fails, even one that is not awaited', () =>
+  it('the transaction writes nothing if a call fails, even if that call is not awaited', () =>
     withDb(async (db) => {
       await db.set('text', 'a');
       const calls = [(tx: Transaction) => tx.rpush('text', ['a']), (tx: Transaction) => tx.command('SADD', 'text', 1)];
@@ -95,7 +95,7 @@ describe('collections in a transaction', () => {
       expect(await db.hlen('h')).toBe(0);
     }));
 
-  it('keep a popped element that cannot be decoded, and say so', () =>
+  it('popping an undecodable element fails the transaction, and the error says that the element is kept', () =>
     withDb(async (db) => {
       await db.rpush('l', ['{']);
       const refusal = { code: 'bad-value', definite: true, cause: Buffer.from('{') };
@@ -103,14 +103,14 @@ describe('collections in a transaction', () => {
       expect(await db.llen('l')).toBe(1);
     }));
 
-  it('commit once if the reply to COMMIT is lost', () =>
+  it('the transaction commits exactly once if the reply to COMMIT is lost', () =>
     withDb(async (db, loseReply) => {
       await db.hset('stock', { apple: '5' });
       await db.transaction((tx) => order(tx, 'a').then(loseReply));
       expect([await db.hget('stock', 'apple'), await db.lrange('outbox')]).toEqual(['4', ['a']]);
     }));
 
-  it('are covered by the fence of the transaction', () =>
+  it('the transaction’s fence also guards its collection writes', () =>
     withDb(async (db) => {
       await db.hset('stock', { apple: '5' });
       const fence = await db.lock('shop');

@@ -65,7 +65,7 @@ it.each([
   ['the leader, whose refusal is lost once,', 'oldLeader', 2, true],
   ["the client's node", 'oldFollower', 2, false],
   ["the leader, which is the client's node,", 'oldLeader', 1, false],
-] as const)('if %s runs 0.7, only transactions on strings commit', async (name, cluster, id, losesReply) => {
+] as const)('if %s runs 0.7, a transaction commits only if it writes no collection', async (name, cluster, id, losesReply) => {
   const { db, hasLost } = open(clusters[cluster].node(id), losesReply);
   const refusal = { code: 'unsupported', definite: true, message: expect.stringContaining('finish the upgrade') };
   // The client sends its second COMMIT in another form.

@@ -150,7 +150,9 @@ it('a node keeps a large data set through a kill, a backup and a restore', { tim
   await startAndCheck('started from the restored snapshot', node, batches);
 });
 
-it('an emptied member rejoins under writes, without an election', { timeout: 3 * deadlineMs }, async () => {
+it('a member with a wiped data directory rejoins during writes, without causing an election', {
+  timeout: 3 * deadlineMs,
+}, async () => {
   const { cluster, batches } = await filled(3, 4_096);
   const leader = await cluster.leader();
   const { term } = await leader.status();

@@ -7,7 +7,7 @@ let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
 
 it(
-  'every audit finds the same sum while transfers conflict, leaders die and transactions are idle',
+  'the total of all accounts stays constant despite conflicting transfers, leader failures and idle transactions',
   async () => {
     cluster = await Cluster.start({ args: (id) => (id === 2 ? ['--store', 'js'] : []) });
     const report = await runBank(cluster, {

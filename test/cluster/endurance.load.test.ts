@@ -24,7 +24,7 @@ const MB = 1e6;
 
 describe('under full load', () => {
   it(
-    'there is no election, directories stay under 300 MiB, and memory does not grow, over more than five million overwrites',
+    'five million overwrites cause no election and no memory growth, and data directories stay under 300 MiB',
     async () => {
       cluster = await Cluster.start();
       await load(cluster, { clients: 48, pipeline: 64, seconds: 2 });

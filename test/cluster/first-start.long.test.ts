@@ -60,7 +60,7 @@ function expectOneLine(stderr: string, ...names: readonly (string | RegExp)[]): 
 }
 
 describe('a cluster started with --peers', () => {
-  it('waits for a late member, prints its ready lines meanwhile, and then serves on all nodes', async () => {
+  it('nodes print their ready lines while waiting for a late member, and all serve once that member starts', async () => {
     const cluster = await idleCluster();
     const [one, two, three] = cluster.nodes as [NodePlace, NodePlace, NodePlace];
     await Promise.all([one.start(), two.start()]);
@@ -168,7 +168,7 @@ describe('a single node', () => {
     expect((await node.status()).stateHash).toBe(stateHash);
   });
 
-  it('uses the address it was started with, even if it had another one before', async () => {
+  it('adopts its new address when restarted on another port', async () => {
     const first = await single();
     await first.start();
     expect(await reply(first, 'SET a 1')).toBe('OK\n');
@@ -334,7 +334,7 @@ describe('a cluster without a quorum', () => {
 });
 
 describe('a node with a channel to its supervisor', () => {
-  it('stops when the channel closes, even if it closed before the node had started', async () => {
+  it('stops when the channel closes, even if that happens before the node is ready', async () => {
     for (const ready of [false, true]) {
       const args = ['--port', String(await freePort()), '--data-dir', join(folder(), 'node')];
       const node = new Program(args, { ipc: true });

@@ -133,7 +133,7 @@ describe('a small disk', () => {
     120_000,
   );
 
-  it('accepts deletions when it is full of data, and then new data; the node starts on the full disk too', async () => {
+  it('a node whose data fills the disk can still restart, delete keys, and then store new data', async () => {
     cluster = await together(1, 12);
     const node = cluster.nodes[0]!;
     let client = await node.connect(20_000);
@@ -158,7 +158,7 @@ describe('a small disk', () => {
 });
 
 describe('a full disk', () => {
-  it('on the leader causes a failover, writes continue, and the node catches up once space is freed', async () => {
+  it('if the leader’s disk is full, another node takes over, and the old leader catches up once space is freed', async () => {
     cluster = await three();
     const full = await cluster.leader();
     const [other, third] = cluster.nodes.filter((node) => node !== full) as [NodePlace, NodePlace];
@@ -183,7 +183,7 @@ describe('a full disk', () => {
     for (const node of cluster.nodes) await writer.verify(node);
   });
 
-  it('on all nodes refuses writes but not reads, and writes resume within 2 s of freeing space', async () => {
+  it('if all disks are full, writes fail but reads work, and writes resume within 2 s of freeing space', async () => {
     cluster = await three();
     const writers = await Promise.all(
       cluster.nodes.map(async (node) => new Writer(await node.connect(20_000), `w${node.id}`)),

@@ -59,7 +59,7 @@ describe('the JavaScript heap', () => {
     }
   });
 
-  it('does not get a full GC mark for every few megabytes of external buffers', async () => {
+  it('external buffers cause fewer than one full garbage collection per 20 MB written', async () => {
     cluster = await Cluster.start({ nodeArgs: ['--import', probe], ipc: true });
     const targets = cluster.nodes.map(({ port }) => ({ host: '127.0.0.1', port }));
     const fixed = { clients: 48, pipeline: 32, readRatio: 0, valueSize: 1000, keys: 10_000, warmupSeconds: 0 };
@@ -92,7 +92,7 @@ function probed(node: NodePlace, request: 'start' | 'stop'): Promise<Allocated> 
 }
 
 describe('a node', () => {
-  it('opens its log segment with O_DSYNC, as the kernel’s flags show', async () => {
+  it('opens its log segment with O_DSYNC, according to /proc', async () => {
     cluster = await Cluster.start();
     for (const node of cluster.nodes) {
       const flags = openFiles(node).filter((file) => file.path.startsWith(node.directory) && file.writable);

@@ -144,7 +144,7 @@ describe('nodes that are started one by one', () => {
     expect(table.stdout.trimEnd().split('\n')).toHaveLength(4);
   });
 
-  it('add a fourth node under load, remove one and change leaders, with no lost write or failed request', async () => {
+  it('adding a node, removing a node and changing the leader under load lose no write and fail no request', async () => {
     // A transfer ends after the shortest election timeout, which must outlast a node that stands still. If the last
     // handover fails for that reason, requests must outlast an election.
     const [one, two, three_, four] = await three(['--election', '4000-6000', '--request-timeout', '30s']);
@@ -210,8 +210,8 @@ describe('a node with --join', () => {
   });
 });
 
-describe('a member whose directory was deleted, on a machine whose default first node belongs to another cluster', () => {
-  it('returns to its own cluster', async () => {
+describe('a member with a deleted data directory', () => {
+  it('rejoins its own cluster, even if the default join address belongs to another cluster', async () => {
     const [stranger, ...members] = (await standBy(4)) as [NodePlace, NodePlace, NodePlace, NodePlace];
     await stranger.start();
     expect(await reply(stranger, 'SET whose strange')).toBe('OK\n');
@@ -245,7 +245,7 @@ describe('a member whose directory was deleted, on a machine whose default first
 });
 
 describe('distributed cluster', () => {
-  it('removes, adds and lists members; a removed id is refused with any directory until it is invited', async () => {
+  it('removes, adds and lists members, and a removed node id cannot rejoin until it is invited', async () => {
     const [one, two, three_] = await three();
     const leader = await leaderOf([one, two, three_]);
     const gone = three_ === leader ? two : three_;

@@ -117,21 +117,21 @@ describe('the CLI on a pipe', () => {
 });
 
 describe('the end of a connection', () => {
-  it('comes after the answers to everything that was sent before FIN', async () => {
+  it('the node answers everything sent before FIN, and then closes the connection', async () => {
     const lines = Array.from({ length: 1000 }, (_, i) => `SET fin-${i % 10} ${i}\nGET fin-${i % 10}\n`).join('');
     const { text, endedByServer } = await exchange((await follower()).port, [lines]);
     expect(endedByServer).toBe(true);
     expect(text).toBe(Array.from({ length: 1000 }, (_, i) => `OK\n"${i}"\n`).join(''));
   });
 
-  it('discards a last line that was cut off', async () => {
+  it('the node does not run an unterminated last line', async () => {
     const { text, endedByServer } = await exchange(cluster.nodes[0]!.port, ['SET whole 1\nSET cut 1']);
     expect(endedByServer).toBe(true);
     expect(text).toMatch(/^OK\nERR syntax the last line has no newline[^\n]*\n$/);
     expect((await exchange(cluster.nodes[0]!.port, ['GET whole\nGET cut\n'])).text).toBe('"1"\n(nil)\n');
   });
 
-  it('follows QUIT, and the node runs nothing after that', async () => {
+  it('the node closes the connection after QUIT, and runs no later command', async () => {
     const { text, endedByServer } = await exchange(cluster.nodes[0]!.port, ['PING\nQUIT\nSET late 1\n'], {
       fin: false,
     });
@@ -139,7 +139,7 @@ describe('the end of a connection', () => {
     expect((await exchange(cluster.nodes[0]!.port, ['GET late\n'])).text).toBe('(nil)\n');
   });
 
-  it('rolls back the transaction of the connection', async () => {
+  it('the node rolls back the open transaction', async () => {
     const node = cluster.nodes[0]!;
     const client = await node.connect();
     expect(await client.askAll(['BEGIN', 'SET dropped 1'])).toEqual(['OK', 'OK']);
@@ -170,7 +170,7 @@ describe('a connection that starts with a foreign protocol gets one error line a
     expect((await exchange(node.port, ['GET evil\n'])).text).toBe('(nil)\n');
   });
 
-  it('and for an HTTP client, the node logs the remedy', async () => {
+  it('the node logs a hint when an HTTP client connects', async () => {
     const node = cluster.nodes[1]!;
     await expect(fetch(`http://${node.address}/get/key`)).rejects.toThrow();
     await until('the warning', 60_000, () => node.run!.stderr.includes('for HTTP use --rest-port'));
@@ -274,7 +274,7 @@ describe('bad input gets one line of explanation, and the connection stays open'
     client.close();
   });
 
-  it('a line that is too long, after which the connection closes', async () => {
+  it('as an exception, an oversized line closes the connection after the error', async () => {
     const { text, endedByServer } = await exchange(
       cluster.nodes[0]!.port,
       ['PING\n', 'x'.repeat(8 * 1024 * 1024 + 10), '\nSET toolong 1\n'],
@@ -287,7 +287,7 @@ describe('bad input gets one line of explanation, and the connection stays open'
 });
 
 describe('values and keys', () => {
-  it('of the largest sizes are accepted, and another node returns them', async () => {
+  it('a key and a value of the maximum size can be written, and read from another node', async () => {
     const [key, value] = ['K'.repeat(65_536), 'V'.repeat(1_048_576)];
     const [one, two] = [await cluster.nodes[0]!.connect(), await cluster.nodes[1]!.connect()];
     expect(await one.ask(`SET ${key} ${value}`)).toBe('OK');
@@ -296,7 +296,7 @@ describe('values and keys', () => {
     two.close();
   });
 
-  it('of a transaction of nearly 16 MiB are committed from any node while another client writes', async () => {
+  it('a transaction of nearly 16 MiB commits on any node while another client writes', async () => {
     for (const node of cluster.nodes) {
       const [client, other] = [await node.connect(), await node.connect()];
       expect(await client.ask('BEGIN')).toBe('OK');
@@ -310,7 +310,7 @@ describe('values and keys', () => {
     }
   });
 
-  it('that are not valid UTF-8 come back as escapes of the same bytes', async () => {
+  it('bytes that are not valid UTF-8 are returned as escapes', async () => {
     const port = cluster.nodes[0]!.port;
     const raw = Buffer.concat([
       Buffer.from('SET raw '),

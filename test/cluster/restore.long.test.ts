@@ -124,7 +124,7 @@ it('a backup taken under load restores a cluster that lost all three data direct
   expect(Number(JSON.parse(await answer(first, 'GET count', /^"/)))).toBeGreaterThanOrEqual(before);
 }, 400_000);
 
-it('recover rebuilds a cluster from the last data directory, and an old member that returns stops', async () => {
+it('recover rebuilds a cluster from the only surviving data directory, and a returning old member shuts down', async () => {
   const cluster = await closedCluster();
   const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   const old = await statusOf(third);

@@ -89,7 +89,7 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-it('rotates a password under load, with both valid for a while', async () => {
+it('rotates a password under load, with the old and new passwords both valid for a while', async () => {
   await sendAcl(admin(), 'SETUSER', 'app', '>second');
   await goOn();
   password = 'second';

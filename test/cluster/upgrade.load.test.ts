@@ -90,7 +90,7 @@ async function askNewCommands(node: NodePlace): Promise<void> {
   connection.close();
 }
 
-it('commands that an older leader lacks are refused, or served as reads by the upgraded member', async () => {
+it('an upgraded follower refuses commands that its older leader lacks, unless it can serve them as reads', async () => {
   const { started } = await startReleased('e03d795');
   await upgrade(started, started.node(1));
   await handOver(started, started.node(3));

@@ -54,7 +54,7 @@ async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedNo
 }
 
 describe('an embedded node', () => {
-  test('has readers whose getMany sees one revision, although a write arrives meanwhile', async () => {
+  test('a reader’s getMany sees a single revision, even during concurrent writes', async () => {
     const node = await start();
     const client = node.client();
     await client.set('n', '0');
@@ -72,7 +72,7 @@ describe('an embedded node', () => {
     }
   });
 
-  test('has readers that see what its client wrote', async () => {
+  test('a reader sees the writes of the node’s client', async () => {
     const node = await start();
     const client = node.client();
     await client.set('a', 'one');
@@ -300,7 +300,7 @@ describe('a reader of an embedded node', () => {
     }
   });
 
-  test('can wait for a revision where only users with a password may read', async () => {
+  test('can wait for a revision even if the cluster requires a login for reads', async () => {
     const node = await start();
     const client = node.client();
     await client.set('k', 'v');
@@ -320,7 +320,7 @@ describe('a reader of an embedded node', () => {
     expect(reader.get('k')).toEqual(Buffer.from('v'));
   });
 
-  test('returns values that stay valid when another value is transferred to a thread', async () => {
+  test('transferring one returned value to another thread does not invalidate other values', async () => {
     const node = await start();
     await node.client().set('k', 'v');
     const reader = new Reader(await node.reader());
@@ -336,7 +336,7 @@ describe('a reader of an embedded node', () => {
     expect(other).toEqual(Buffer.from('v'));
   });
 
-  test('needs a handle of its own, which is free again when its thread has ended', async () => {
+  test('needs its own handle, which becomes reusable when the reader’s thread ends', async () => {
     const node = await start();
     await node.client().set('k', 'v');
     const handle = await node.reader();
@@ -360,7 +360,7 @@ describe('a reader of an embedded node', () => {
     expect(next.revision).toBe(revision);
   });
 
-  test('keeps no old values in memory, and has nothing to read when the node has stopped', async () => {
+  test('does not keep old values in memory, and throws NotReadyError once the node has stopped', async () => {
     const node = await start({ memoryLimitBytes: 64 * 1024 ** 2 });
     const client = node.client();
     const reader = new Reader(await node.reader());
@@ -387,7 +387,7 @@ describe('a reader of an embedded node', () => {
     expect(() => new Reader(handle)).toThrow('the node has stopped');
   });
 
-  test('is refused above the reader limit, and rejects invalid arguments', async () => {
+  test('exceeding the reader limit or passing invalid arguments throws', async () => {
     const node = await start();
     const reader = new Reader(await node.reader());
     const revision = node.revision();

@@ -4,7 +4,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { expect, test } from 'vitest';
 import { PortStream } from '../../src/embed/port-stream.js';
 
-test('the client side of the stream ends with the node, so the node need not wait for it', async () => {
+test('the client ends its side of the stream automatically when the node ends its side', async () => {
   const { port1, port2 } = new MessageChannel();
   const [node, client] = [new PortStream(port1, { allowHalfOpen: true }), new PortStream(port2)];
   node.resume();

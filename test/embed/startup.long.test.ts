@@ -32,7 +32,7 @@ async function start(options: Partial<EmbeddedOptions>): Promise<EmbeddedNode> {
 }
 
 describe('the limits of an embedded node', () => {
-  it('follow the memory of its container', async () => {
+  it('the memory limit is derived from the container’s memory', async () => {
     vi.spyOn(process, 'constrainedMemory').mockReturnValue(512 * 1024 ** 2);
     const warnings: string[] = [];
     const node = await start({
@@ -46,7 +46,7 @@ describe('the limits of an embedded node', () => {
     ]);
   });
 
-  it('follow the limit of open files', async () => {
+  it('the connection limit is derived from the open-file limit', async () => {
     const code = `import { checkedOptions } from './dist/embed/options.js';
       console.log(checkedOptions({ dataDir: 'data' }, () => {}).maxConnections);`;
     const script = 'ulimit -n 256 && exec "$0" --input-type=module -e "$1"';
@@ -55,7 +55,7 @@ describe('the limits of an embedded node', () => {
   });
 });
 
-it('a node that listens on all addresses announces the name of its machine, as with the flags', () => {
+it('an embedded node that listens on all addresses advertises the machine’s host name', () => {
   const options = { dataDir: 'data', host: '0.0.0.0', insecure: true };
   expect(checkedOptions(options, () => {}).publicHost).toBe(hostname());
   expect(checkedOptions({ ...options, publicHost: 'db1' }, () => {}).publicHost).toBe('db1');
@@ -92,7 +92,7 @@ describe('a reader before the first leader', () => {
     expect(String(reader.get('a'))).toBe('1');
   });
 
-  it('stops waiting when the node stops', async () => {
+  it('a pending node.ready() rejects when the node stops', async () => {
     const [port, other] = [await freePort(), await freePort()];
     const peers = [port, other].map((one, i) => ({ id: i + 1, address: `127.0.0.1:${one}` }));
     const node = await start({ port, peers, read: 'stale' });

@@ -18,7 +18,10 @@ afterAll(() => removeDirectory(folder));
 const node = async (...args: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, args, { cwd: folder })).stdout;
 
-it.each(['es', 'cjs'] as const)('a bundle (%s) says to keep the package external', async (format) => {
+it.each([
+  'es',
+  'cjs',
+] as const)('bundling the package (%s) gives an error that says to keep it external', async (format) => {
   const input = join(folder, 'app.mjs');
   writeFileSync(
     input,
@@ -131,7 +134,7 @@ describe('the tools in test/embed/tools', () => {
     expect(await node(`${module}.js`)).toBe('function function function true\n');
   });
 
-  it("Yarn 4 runs the program and embedded nodes from its archive, with Plug'n'Play", async () => {
+  it("Yarn 4 with Plug'n'Play runs the program and embedded nodes from the zipped package", async () => {
     const cwd = join(folder, 'yarn');
     mkdirSync(cwd);
     const npm = async (...args: readonly string[]) => (await promisify(execFile)('npm', args, { cwd })).stdout.trim();

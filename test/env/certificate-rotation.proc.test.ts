@@ -96,7 +96,7 @@ describe('a new certificate', () => {
     expect(await rotate(next, chained(between, root))).toEqual([expect.stringMatching(/^info reloaded/)]);
   });
 
-  it('that was not yet valid is checked again once its validity starts', async () => {
+  it('is checked again when its validity period starts', async () => {
     const { rotate, look, lines } = open(own);
     await rotate(await leaf({ notBefore: new Date(Date.now() + 3_600_000) }));
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_700_000);
@@ -126,7 +126,7 @@ describe('the expiry of a certificate', () => {
     ['root', 2, 3, 4],
     ['between', 3, 2, 4],
     [undefined, 3, 4, 2],
-  ])('is the earliest in its chain, here that of %s', async (expiringAuthority, ...days) => {
+  ])('is the earliest expiry in the certificate chain (expiring CA: %s)', async (expiringAuthority, ...days) => {
     const top = await caBelow(undefined, 'root', inDays(days[0]));
     const between = await caBelow(top, 'between', inDays(days[1]));
     const last = await leaf(inDays(days[2]), between);

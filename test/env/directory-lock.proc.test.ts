@@ -240,7 +240,7 @@ describe('the lock on a directory', () => {
   it.each([
     'with',
     'without',
-  ])('leaves no socket in the directory, which would break some copy tools, %s the flock program', async (kind) => {
+  ])('%s the flock program, releasing the lock leaves no socket file, which would break some copy tools', async (kind) => {
     if (kind === 'without') process.env.PATH = newFolder();
     const folder = newFolder();
     for (let i = 1; i < 4; i++) {
@@ -268,7 +268,7 @@ describe('the lock on a directory', () => {
     expect(await answer(locker(renamed, { within: ownNetwork(), stay: false }))).toBe('1 held');
   });
 
-  it('leaves alone the lock of a directory that has replaced a renamed one', async () => {
+  it('releasing the lock of a renamed directory does not unlock a new directory at the old path', async () => {
     const folder = newFolder();
     const lock = await lockDataDir(folder);
     renameSync(folder, `${folder}-renamed`);
@@ -286,7 +286,7 @@ describe('the lock on a directory', () => {
     expect(child.exitCode).toBe(0);
   });
 
-  it('is not taken on a lock file that was removed or replaced meanwhile, because that excludes no process', async () => {
+  it('is not acquired if the lock file is removed or replaced during locking', async () => {
     const folder = newFolder();
     const file = join(folder, LOCK_FILE);
     for (const script of [`rm '${file}'`, `rm '${file}'; touch '${file}'`]) {
@@ -337,7 +337,7 @@ it('locks a directory on Windows, where stat and fstat may differ in the number 
 });
 
 describe('the lock of the first release', () => {
-  it('and the current lock exclude each other', async () => {
+  it('the old lock and the current lock exclude each other', async () => {
     const folder = newFolder();
     const old = await asFirstRelease(folder);
     expect(await lockDataDir(folder)).toBeUndefined();
@@ -349,7 +349,7 @@ describe('the lock of the first release', () => {
     (await asFirstRelease(folder))!.release();
   });
 
-  it('is not taken on a Node.js that gives all abstract sockets one name; each directory can still be locked', async () => {
+  it('is skipped on Node.js versions that give all abstract sockets the same name, and directories can still be locked', async () => {
     const { versions } = process;
     Object.defineProperty(process, 'versions', { value: { ...versions, node: '20.7.0' }, configurable: true });
     try {
@@ -363,7 +363,7 @@ describe('the lock of the first release', () => {
     }
   });
 
-  it("is a pid file where there are no abstract sockets, and a live process's pid blocks the lock", async () => {
+  it('uses a pid file on systems without abstract sockets, and a live pid in that file prevents locking', async () => {
     const folder = newFolder();
     const file = join(folder, LOCK_FILE);
     const dead = spawn(process.execPath, ['-e', '0']);

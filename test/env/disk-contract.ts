@@ -150,7 +150,7 @@ export function diskContract(name: string, make: () => { disk: Disk; folder: str
       expect(() => disk.open(`${folder}/none`)).toThrow(`${folder}/none`);
     });
 
-    it('removes a file in the background, and a process that has it open can still read it', async () => {
+    it('removes a file in the background, and the file stays readable through an open handle', async () => {
       const { disk, folder } = made();
       const file = disk.open(`${folder}/f`, { create: true });
       file.writeSync(bytes('left'), 0);

@@ -14,7 +14,7 @@ const newFolder = (): string => join(root, `folder-${++folders}`);
 
 diskContract('The real disk', () => ({ disk: realDisk(), folder: newFolder() }));
 
-it('writes beyond 4 GiB, and replaces and removes such a file at once, with no descriptor left', async () => {
+it('writes a file beyond 4 GiB, and replaces and removes it without leaking a descriptor', async () => {
   const disk = realDisk();
   const folder = newFolder();
   disk.mkdir(folder);

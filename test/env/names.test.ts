@@ -62,7 +62,7 @@ describe('a DNS lookup', () => {
     expect(service.peak).toBe(1);
   });
 
-  it('uses the last good address if the system is slow', async () => {
+  it('uses the last known address if the system resolver is slow', async () => {
     const first = names.find('a');
     await service.answer('a', at('127.0.0.2'));
     expect(await first).toEqual(at('127.0.0.2'));
@@ -73,7 +73,7 @@ describe('a DNS lookup', () => {
     await slow;
   });
 
-  it('asks the name servers if the system is slow and the name has no address yet', async () => {
+  it('queries the name servers directly if the system resolver is slow and no address is cached', async () => {
     service.served.set('a', '127.0.0.2');
     const slow = names.find('slow');
     expect(await names.find('a')).toEqual(at('127.0.0.2'));
@@ -86,7 +86,7 @@ describe('a DNS lookup', () => {
     expect(await names.find('a')).toEqual(at('127.0.0.9'));
   });
 
-  it('follows an address change, and keeps the last address if it fails', async () => {
+  it('follows an address change, and keeps the last address if a later lookup fails', async () => {
     for (const address of ['127.0.0.2', '127.0.0.3']) {
       const found = names.find('a');
       await service.answer('a', at(address));

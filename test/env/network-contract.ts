@@ -103,7 +103,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       return [client, accepted.at(-1)!.listen()];
     }
 
-    it('chooses a free port for 0, and refuses a taken one with a ListenError that names it', async () => {
+    it('chooses a free port for port 0, and throws a ListenError with the port number if a port is in use', async () => {
       expect(listener.port).toBeGreaterThan(0);
       const second = harness.network.listen(harness.host, listener.port, () => {}).catch((error: unknown) => error);
       await harness.settle();
@@ -240,7 +240,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect([client.error, server.error]).toEqual([undefined, undefined]);
     });
 
-    it('reports a destroyed socket to both ends, and gives it no more data', async () => {
+    it('destroying a socket notifies both ends, and the destroyed socket receives no more data', async () => {
       const [client, server] = await pair();
       client.socket.destroy();
       server.socket.writeLatin1('too late');
@@ -277,7 +277,7 @@ export function describeNetwork(name: string, make: () => NetworkHarness): void 
       expect([client.text, server.text]).toEqual(['', '']);
     });
 
-    it('holds data back while paused, counts what the sender has queued, and drains when it is read', async () => {
+    it('while the receiver is paused, the sender counts its queued bytes, and emits `drain` once they are read', async () => {
       const [client, server] = await pair();
       server.socket.pause();
       await harness.settle();

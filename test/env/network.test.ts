@@ -66,7 +66,7 @@ describe('the real network', () => {
     });
   });
 
-  it('listens on 127.0.0.1 for localhost, even where that stands for ::1 first', async () => {
+  it('listens on 127.0.0.1 for localhost, even if localhost resolves to ::1 first', async () => {
     const lookup = vi.spyOn(dns, 'lookup');
     lookup.mockImplementation(((host: string, ...rest: unknown[]) => {
       const found = rest.at(-1) as (error: null, ...result: unknown[]) => void;

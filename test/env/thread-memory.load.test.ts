@@ -20,7 +20,7 @@ it.each([
 it.each([
   [20, { output: 2e6 }],
   [1_000, { end: 'memory' }],
-])('a modest task in a process that is full for %i measurements ends as %j', async (measurements, result) => {
+])('if process memory appears full for %i measurements, a task with 16 MB of data ends as %j', async (measurements, result) => {
   const thread = realThreads(512 * 1024 ** 2).open({ module, run: meetFullProcess, stackMb: 4 });
   onTestFinished(() => thread.stop());
   expect(await new Promise((done) => thread.call(measurements, 60_000, done))).toEqual(result);

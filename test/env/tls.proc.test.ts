@@ -110,7 +110,7 @@ describe('the certificate of a client', () => {
     expect(await isOfNodes(issuer, issuer, lower, upper)).toBe(false);
   });
 
-  it('is read without the call that leaks its chain in Node.js 20 and 22', async () => {
+  it('is normally read without getPeerX509Certificate, which leaks memory in Node.js 20 and 22', async () => {
     const leaking = vi.spyOn(TLSSocket.prototype, 'getPeerX509Certificate');
     closing.push(() => leaking.mockRestore());
     await seenOf(own);
@@ -179,7 +179,7 @@ describe('the certificate of a client', () => {
 });
 
 describe('a handshake', () => {
-  it('that ends early is reported with its reason', async () => {
+  it('a failed or timed-out handshake is reported with its reason', async () => {
     const credentials = new Credentials(filesOf(issuer, own), () => {});
     const { port, failures } = await listen(new RealTls(credentials, everything, 100));
     const hello = Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]);
@@ -212,7 +212,7 @@ describe('a handshake', () => {
     await until(() => ready[0]);
   });
 
-  it('is reported once for each client, also for those that were gone before it began', async () => {
+  it('a failed handshake is reported once per client, even if the client left before the handshake began', async () => {
     const credentials = new Credentials(filesOf(issuer, own), () => {});
     const { port, failures } = await listen(new RealTls(credentials, everything, 100));
     // While this process waits for the other one, the system accepts the connections.
@@ -328,7 +328,7 @@ describe('a name with several addresses', () => {
   ];
   const names = new NameResolver({ system: async () => addresses, servers: async () => addresses });
 
-  it('is dialled at its next address if the first refuses', async () => {
+  it('a node dials the next address if the first refuses the connection', async () => {
     const tls = tlsOf(issuer, own);
     const { port } = await listen(tls);
     const dialled = await new Promise<Socket>((resolve, reject) => {
@@ -339,7 +339,7 @@ describe('a name with several addresses', () => {
     expect(dialled.encryption?.certificate?.holder).toBe('server');
   });
 
-  it('gets the same fallback in the client library', async () => {
+  it('the client library dials the next address if the first refuses the connection', async () => {
     const { port } = await listen(tlsOf(issuer, own));
     const tls = { ca: issuer.cert, serverName: '127.0.0.1' };
     const { socket, opens } = dialAsClient({ host: 'several.test', port, tls }, { lookup: names.lookup });

@@ -84,7 +84,7 @@ it("very long names, which collide in V8's hash tables, are refused or never put
   ]);
 });
 
-it('messages keep their order while their patterns are matched over several loop iterations', async () => {
+it('published messages keep their order when pattern matching spans several event loop iterations', async () => {
   const [idle, subscriber] = [connect(), connect()];
   await all(
     cluster,

@@ -104,7 +104,7 @@ it('FUNCTION STATS shows a long-running function, and FUNCTION KILL ends it from
   expect([reply, await ask('GET k')]).toEqual([expect.stringContaining('FUNCTION KILL'), '(nil)']);
 });
 
-it('lets a user without @write call functions, but change none', async () => {
+it('a user without @write can call functions, but cannot change them', async () => {
   const { cluster, follower, ask } = await started('users');
   await ask(`FUNCTION LOAD ${library('f', "return redis.call('GET',args[1])")}`);
   expect(await ask('ACL SETUSER app on nopass ~app:* +@read +@scripting')).toBe('OK');

@@ -15,7 +15,7 @@ async function subscribe(cluster: Queues): Promise<() => Promise<string[]>> {
   return async () => (await subscriber.ask()).map((push) => push.split('\r\n').at(-2)!);
 }
 
-describe('the number of log entries', () => {
+describe('log entries per pipeline', () => {
   it.each<[string, (db: Db, key: string) => Promise<unknown>[]]>([
     ['set and hset', (db, key) => [db.set(key, 'v', { ttlMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['get and hset', (db, key) => [db.get(key), db.hset('h', { [key]: 'v' })]],
@@ -24,7 +24,7 @@ describe('the number of log entries', () => {
     ['limit and hset', (db, key) => [db.limit(key, { max: 5, windowMs: 9_000 }), db.hset('h', { [key]: 'v' })]],
     ['sadd and expire', (db, key) => [db.sadd(key, ['v']), db.expire(key, { ttlMs: 9_000 })]],
     ['getMany, delete and sadd', (db, key) => [db.getMany([key, 'k']), db.delete(key), db.sadd('s', [key])]],
-  ])('is at most 10 for 100 pipelined repetitions of %s through the client library', async (name, calls) => {
+  ])('100 repetitions of %s through the client library need at most 10 entries', async (name, calls) => {
     const cluster = await Queues.start(name);
     const db = cluster.db();
     const before = await cluster.entries();
@@ -39,7 +39,7 @@ describe('the number of log entries', () => {
     'HSET h f #,PUBLISH news #',
     'MULTI,SET k #,PUBLISH news #,EXEC',
     'MULTI,PUBLISH news #,HSET h f #,SPUBLISH shard #,EXEC',
-  ])('is at most 10 for 200 pipelined repetitions of %s', async (commands) => {
+  ])('200 repetitions of %s need at most 10 entries', async (commands) => {
     const cluster = await Queues.start(commands);
     const heard = await subscribe(cluster);
     const before = await cluster.entries();
@@ -75,7 +75,7 @@ describe('a PUBLISH in a pipeline', () => {
     expect(await heard()).toEqual([]);
   });
 
-  it('does not wait for a later blocking command, and is authorized only after an earlier one ends', async () => {
+  it('does not wait for a later blocking command, and has its permissions checked only after an earlier blocking command ends', async () => {
     const cluster = await Queues.start('blocked');
     const heard = await subscribe(cluster);
     const client = new RawClient(cluster, 2);
@@ -90,7 +90,7 @@ describe('a PUBLISH in a pipeline', () => {
 });
 
 describe('a line-protocol command in an executor run', () => {
-  it("gets a read's timeout error, not a write's, if it only reads", async () => {
+  it('a read that times out gets the read timeout error, even between writes', async () => {
     const cluster = await Queues.start('timeout');
     cluster.partition(cluster.node(2));
     const { writeTimeout, readTimeout } = messages;
@@ -98,7 +98,7 @@ describe('a line-protocol command in an executor run', () => {
     expect(replies).toEqual([writeTimeout, readTimeout, writeTimeout, readTimeout]);
   });
 
-  it("gets the kernel's error for a reply that is too long", async () => {
+  it('an oversized reply gives the same error as in the kernel', async () => {
     const wire = new Wire(await Queues.start('too long'), 'line');
     const reads = ['GET k', 'MGET k k k k k k'];
     // Each zero byte takes six bytes in a reply.

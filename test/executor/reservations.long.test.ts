@@ -148,7 +148,9 @@ it.each([
   cluster.assertHealthy();
 });
 
-it.each([200, 2_000])('equal TTLs of %i keys all start when the last part of the commit arrives', async (count) => {
+it.each([
+  200, 2_000,
+])('the TTLs that a long script sets on %i keys all start when the last part of its commit arrives', async (count) => {
   const { cluster, holder, ask } = await started('lifetimes');
   const { upload } = ReservationHolder.prototype;
   let uploadedAt = 0;
@@ -174,7 +176,7 @@ it.each([200, 2_000])('equal TTLs of %i keys all start when the last part of the
   cluster.assertHealthy();
 });
 
-it("a script's key listing conflicts if a listed key expires in an entry that is only partly applied at the check", async () => {
+it('a script that listed a key conflicts if the key expires in a log entry that is only partly applied', async () => {
   // No empty entry removes the key, so the MSET does. Its entry stands still after that, as if for a snapshot.
   const expiry = vi.spyOn(ExpiryClock.prototype, 'tick').mockReturnValue();
   const pauses = { until: 0, count: 0 };
@@ -195,7 +197,7 @@ it("a script's key listing conflicts if a listed key expires in an entry that is
   expect([await counting, pauses.count > 0]).toEqual(['(integer) 0', true]);
 });
 
-it("a read-only rerun commits after an earlier run's uploaded writes were discarded", async () => {
+it('a script whose uploaded writes were discarded still succeeds if its rerun only reads', async () => {
   const { cluster, holder, ask } = await started('in vain');
   const { upload } = ReservationHolder.prototype;
   const uploads = vi.spyOn(ReservationHolder.prototype, 'upload').mockImplementationOnce(async function (
@@ -312,7 +314,7 @@ describe('a long script that lists by a pattern', () => {
     expect((await stopMatching()).longestMs).toBeGreaterThan(200);
   });
 
-  it('detects a new matching key after it has deleted keys and listed them by another pattern', async () => {
+  it('detects a newly created matching key, even after a deletion and a second listing with another pattern', async () => {
     const { cluster, holder, other, ask } = await started('two patterns');
     await ask(other, 'MSET 1:a: 1 3:a: 1');
     const list = "redis.call('del', '1:a:', '3:a:') redis.call('keys', '*:a:*') local n = #redis.call('keys', '*:b:*')";

@@ -32,7 +32,7 @@ describe('rounds', () => {
     ['the leader', 1, 'wasm'],
     ['a follower', 2, 'wasm'],
     ['a follower of the TypeScript store', 2, 'js'],
-  ] as const)('run 1,000 scripts on one key from %s exactly once each, in fewer than 50 entries', async (name, id, store) => {
+  ] as const)('1,000 scripts on one key, sent to %s, run once each in fewer than 50 log entries', async (name, id, store) => {
     const cluster = await start(name, store);
     const before = await entries(cluster);
     const runs = vi.spyOn(Keyspace.prototype, 'finish');
@@ -45,7 +45,7 @@ describe('rounds', () => {
     cluster.assertHealthy();
   });
 
-  it.each([1, 2])('commit 600 transactions of one connection to node %i in at most 30 entries', async (id) => {
+  it.each([1, 2])('600 transactions on one connection to node %i commit in at most 30 log entries', async (id) => {
     const cluster = await start('transactions');
     const before = await entries(cluster);
     const lines = Array.from({ length: 600 }, (_, i) => ['MULTI', `SET k${i} v`, `SADD keys k${i}`, 'EXEC']);
@@ -57,7 +57,7 @@ describe('rounds', () => {
     expect(revisions.every((revision, i) => revision > (revisions[i - 1] ?? 0))).toBe(true);
   });
 
-  it('give transactions the same replies whether pipelined or sent one by one, even if they abort, fail or need a thread', async () => {
+  it('transactions get the same replies pipelined as one by one, even if they abort, fail or need a thread', async () => {
     const cluster = await start('mixed transactions');
     const long = script("for i = 1, 3000000 do end return redis.call('incr', KEYS[1])", 'n');
     const odd = [long, `EVALSHA ${'0'.repeat(40)} 0`, 'GET', 'LPUSH n a', 'BLPOP none 0', 'KEYS n', 'PING'];
@@ -69,7 +69,7 @@ describe('rounds', () => {
     expect(await pipeline(cluster, cluster.node(2), lines)).toEqual(single);
   });
 
-  it('keep the order of a pipeline that spans many rounds, during plain writes on every node', async () => {
+  it('a pipeline that spans many rounds keeps its order during plain writes on every node', async () => {
     const cluster = await start('order');
     const slow = script("for i = 1, 20000 do end return redis.call('incr', KEYS[1])", 'own');
     const lines = Array.from({ length: 200 }, (_, i) => (i % 3 === 2 ? 'INCR own' : slow));
@@ -88,9 +88,7 @@ describe('rounds', () => {
     expect(plain).not.toContain('"200"');
   });
 
-  it.each([
-    1, 2,
-  ])('are not needed, nor are empty entries, to read collections on node %i of an idle cluster', async (id) => {
+  it.each([1, 2])('reading collections on node %i of an idle cluster appends no log entry', async (id) => {
     const cluster = await start('quiet');
     const ask = (...lines: readonly string[]) => pipeline(cluster, cluster.node(id), lines);
     await ask('HSET h f v', 'RPUSH l a', 'SADD s a', 'ZADD z 1 a', 'XADD x 1 f v', 'EXPIRE h 20');
@@ -110,7 +108,7 @@ describe('rounds', () => {
     expect(await ask('HGET h f')).toEqual(['(nil)']);
   });
 
-  it('are not needed for read-only requests', async () => {
+  it('read-only requests need no round', async () => {
     const cluster = await start('reads');
     await cluster.ask(cluster.node(1), 'SET key value');
     const get = script("return redis.call('get', KEYS[1])", 'key').replace('EVAL', 'EVAL_RO');
@@ -121,7 +119,7 @@ describe('rounds', () => {
     expect((await entries(cluster)) - before).toBeLessThan(5);
   });
 
-  it('send a script that counts subscribers back to its node, with the rest of its run', async () => {
+  it('a script that counts subscribers is returned to its origin node, with the rest of its run', async () => {
     const cluster = await start('questions');
     const subscriber = cluster.client(cluster.node(3), 'resp');
     await subscriber.ask('SUBSCRIBE news');
@@ -130,7 +128,7 @@ describe('rounds', () => {
     expect(replies).toEqual(['(integer) 1', '(integer) 101', '(integer) 3']);
   });
 
-  it('answer a repeated sequence number on any node without running it again', async () => {
+  it('a request with a repeated sequence number is answered on any node without running again', async () => {
     const cluster = await start('sessions');
     const [first, second] = [cluster.client(cluster.node(2)), cluster.client(cluster.node(3))];
     const session = (await first.ask('SESSION'))!.split(' ')[1];
@@ -145,7 +143,7 @@ describe('rounds', () => {
     expect(await second.ask('SEQ 4 ORDERED DECR n')).toBe('(integer) 1');
   });
 
-  it('reply UNKNOWN for a script that may have reached the leader, and refuse one that has not', async () => {
+  it('a script gets UNKNOWN if it may have reached the leader, and CLUSTERDOWN if it cannot have', async () => {
     const cluster = await start('outcomes');
     const client = cluster.client(cluster.node(1), 'resp');
     cluster.partition(cluster.node(1));
@@ -156,7 +154,7 @@ describe('rounds', () => {
     expect(await client.ask(incr('never'))).toBe('(integer) 1');
   });
 
-  it("continue after the leader's own batch timed out while waiting for a round", async () => {
+  it('the leader keeps serving after its own batch times out while waiting for a round', async () => {
     const cluster = await start('given up');
     const leader = cluster.node(1);
     const ends = cluster.nodes.map((node) => node.slowDisk(8_000, 8_000));
@@ -169,7 +167,7 @@ describe('rounds', () => {
     expect(await pipeline(cluster, leader, [incr('other')])).toEqual(['(integer) 1']);
   });
 
-  it('answer the first scripts of a run while later ones have yet to run', async () => {
+  it('the first scripts of a run are answered before the later scripts have run', async () => {
     const cluster = await start('early replies');
     const client = cluster.client(cluster.node(1), 'resp');
     const runs = vi.spyOn(Keyspace.prototype, 'finish');
@@ -181,7 +179,7 @@ describe('rounds', () => {
     expect(Math.max(...ahead)).toBeLessThan(25);
   });
 
-  it('send long replies before their run has finished', async () => {
+  it('long replies are sent before their run has finished', async () => {
     const cluster = await start('long replies');
     await pipeline(cluster, cluster.node(2), ['SETRANGE big 500000 x']);
     const lines = Array.from({ length: 12 }, () => script("return redis.call('get', 'big')"));

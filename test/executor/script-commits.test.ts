@@ -40,7 +40,7 @@ it.each([
   ['a script', [script(copies, 'big')], /^ERR too-large /],
   ['a script on a snapshot', [script(`redis.call('dbsize') ${copies}`, 'big')], /^ERR too-large /],
   ['an EXEC', ['MULTI', ...Array.from({ length: 600 }, (_, i) => `COPY big copy${i}`), 'EXEC'], /^ERR EXECABORT /],
-])('%s that writes more than a string can hold is refused, and the node continues', async (_, lines, error) => {
+])('%s that writes 600 MiB is refused, and the node keeps serving', async (_, lines, error) => {
   const client = connect(1);
   await client.ask('SETRANGE big 1048575 x');
   expect((await Promise.all(lines.map((line) => client.ask(line)))).at(-1)).toMatch(error);
@@ -49,7 +49,7 @@ it.each([
   cluster.assertHealthy();
 });
 
-it('a script on a snapshot edits a long binary value, and keeps its TTL', async () => {
+it('a script running on a snapshot edits a long binary value, and the key keeps its TTL', async () => {
   const client = connect(1);
   const bytes = 'local t = {} for i = 0, 255 do t[i + 1] = string.char(i) end local all = table.concat(t):rep(4096)';
   await client.ask(script(`${bytes} redis.call('set', 'binary', all, 'EX', 100)`));
@@ -73,7 +73,7 @@ it('an EXEC whose server-call replies are too long still takes effect, and its U
   expect(await connect(1).ask('GET docs')).toBe('"1"');
 });
 
-it('an EXEC runs a script that it has loaded', async () => {
+it('EVALSHA finds a script that was loaded earlier in the same MULTI', async () => {
   const source = 'return(7)';
   expect(await execOf([`SCRIPT LOAD ${source}`, `EVALSHA ${sha1(source)} 0`])).toMatch(/,"\(integer\) 7"\]$/);
 });

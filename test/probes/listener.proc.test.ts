@@ -107,7 +107,7 @@ describe('the HTTP listener', () => {
     for (let i = 0; i < 40; i++) expect(await get(port, '/livez')).toEqual([200, 'ok\n']);
   });
 
-  it('names a port that is in use', async () => {
+  it('the node exits with an error that names the HTTP port if that port is in use', async () => {
     const port = await freePort();
     const other = createServer().listen(port, '127.0.0.1');
     onTestFinished(() => void other.close());
@@ -119,7 +119,7 @@ describe('the HTTP listener', () => {
   });
 });
 
-it('a node with an unresponsive thread is unready after 3 s, and dead after 60 s unless it is still starting', async () => {
+it('if the node’s thread is unresponsive, readiness fails after 3 s, and liveness after 60 s except during startup', async () => {
   let now = 0;
   const timeOuts: (() => void)[] = [];
   const after = (_: number, call: () => void) => ({ cancel: () => {}, at: timeOuts.push(call) });

@@ -27,7 +27,7 @@ it('control characters in a message do not reach the terminal', async () => {
   expect(stderr).toContain('/\\u001b[2J\\u000d\\u009b');
 });
 
-it('with --log-format json every line of a node is an object, also the first and the last', async () => {
+it('with --log-format json, every output line is a JSON object, including the first and the last', async () => {
   const port = await freePort();
   const flags = ['--port', `${port}`, '--log-format', 'json'];
   const node = new Program([...flags, '--data-dir', folder()]);

@@ -47,7 +47,7 @@ describe('commands and errors', () => {
     expect(counts(follower, 'errors_total')).toEqual({ syntax: 3, 'not-an-integer': 1, 'no-transaction': 1 });
   });
 
-  it('are counted in RESP, never under a client-chosen label', async () => {
+  it('RESP commands and errors are counted, and no metric label contains client-supplied text', async () => {
     const { cluster, leader } = await start('resp');
     const scripts = ["EVAL return(redis.call('set','k','v')) 0", "EVAL return{err='SECRET'} 0"];
     const lines = ['SET a x', 'INCR a', 'SECRET', 'GET', 'PUBLISH c 1', 'SPUBLISH c 2', 'PUBLISH c 3', 'AUTH secret p'];
@@ -58,14 +58,14 @@ describe('commands and errors', () => {
     expect(JSON.stringify(leader.running!.metrics())).not.toMatch(/secret/i);
   });
 
-  it('include writes with an unknown outcome', async () => {
+  it('a write with an unknown outcome is counted as an error', async () => {
     const { cluster, leader } = await start('unknown');
     cluster.partition(leader);
     expect(await cluster.ask(leader, 'SET a 1')).toMatch(/^UNKNOWN /);
     expect(counts(leader, 'errors_total')).toEqual({ 'unknown-outcome': 1 });
   });
 
-  it('are timed per batch, not per command', async () => {
+  it('latency is recorded per batch, not per command', async () => {
     const { cluster, leader } = await start('batches');
     const add = vi.spyOn(Histogram.prototype, 'add');
     const client = cluster.client(leader);
@@ -77,7 +77,7 @@ describe('commands and errors', () => {
 });
 
 describe('the metrics of a cluster', () => {
-  it('show a slow disk in writes and commits, and not in reads', async () => {
+  it('a slow disk raises the write and commit latency, but not the read latency', async () => {
     const { cluster, leader } = await start('latency');
     const slow = (name: string): number => {
       const { count, buckets } = figure<Distribution>(leader, `${name}_seconds`);
@@ -108,7 +108,7 @@ describe('the metrics of a cluster', () => {
     expect(figure(follower, 'leader_changes_total')).toBe(2);
   });
 
-  it.each(['wasm', 'js'] as const)('are the reply to METRICS, with the store %s', async (store) => {
+  it.each(['wasm', 'js'] as const)('METRICS returns all metrics with the %s store', async (store) => {
     const cluster = new SimCluster('command', [store]);
     cluster.startAll();
     await cluster.ask(cluster.node(1), 'SET a 1');

@@ -83,7 +83,7 @@ it('scripts on all nodes make progress while other clients keep writing the same
   expect(await ask(connections[0]!, ['INCRBY', 'hot', '0'])).toBe(`:${others + 15}\r\n`);
 });
 
-it('does nothing, and publishes nothing, when a watched key has changed', async () => {
+it('an EXEC writes and publishes nothing if a watched key has changed', async () => {
   const [mine, other, subscriber] = connections as [RespConnection, RespConnection, RespConnection];
   await ask(subscriber, ['SUBSCRIBE', 'news']);
   for (const last of [['TIME'], ['RENAME', 'w', 'v'], ['DBSIZE']]) {

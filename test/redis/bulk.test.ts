@@ -54,7 +54,7 @@ describe('a request with very many arguments', () => {
     expect(await cluster.run(`SCAN 0 ${'MATCH x '.repeat(many / 2)}MATCH l`, 2)).toMatch(/"l\\/);
   });
 
-  it('runs as an EXEC, with the replies of scripts, errors and server commands in order', async () => {
+  it('a large EXEC returns the replies of scripts, failed commands and server commands in order', async () => {
     const cluster = await Queues.start('exec');
     const adds = Array.from({ length: 1_000 }, (_, i) => `SADD s ${i % 500}${' x'.repeat(maxArgs / 1_000)}`);
     const others = ['SCRIPT LOAD return\t7', `EVALSHA ${sha1('return\t7')} 0`, 'EVALSHA none 0', 'UNWATCH', 'LLEN s'];
@@ -104,7 +104,7 @@ describe('a request with very many arguments', () => {
     }
   });
 
-  it('checks the last of very many watched keys', async () => {
+  it('EXEC detects a change to the last of very many watched keys', async () => {
     const cluster = await Queues.start('watch');
     const client = cluster.client(cluster.node(2), 'resp');
     for (const [change, reply] of [
@@ -118,7 +118,7 @@ describe('a request with very many arguments', () => {
     }
   });
 
-  it('has its watched keys checked in slices', async () => {
+  it('the watched keys of an EXEC are checked in slices, not all at once', async () => {
     const cluster = await Queues.start('precheck');
     const client = cluster.client(cluster.node(2), 'resp');
     const { revisionOf } = WasmStore.prototype;
@@ -142,7 +142,7 @@ describe('a request with very many arguments', () => {
     expect(counts.most).toBeLessThan(many / 4);
   });
 
-  it('blocks until its timeout, an element, or the end of its connection', async () => {
+  it('a BLPOP blocks until it times out, an element arrives, or its connection closes', async () => {
     const cluster = await Queues.start('blocks');
     expect(await lastReply(cluster, [`BLPOP ${keys(many)} 0.1`])).toBe('(nil)');
     const [left, served] = [
@@ -156,7 +156,7 @@ describe('a request with very many arguments', () => {
     expect(await cluster.repliesOf(served)).toEqual([array(`k${many - 1}`, 'a')]);
   });
 
-  it('does not block on a retry if its session has stored the reply', async () => {
+  it('a retried BLPOP gets the reply stored in its session, and does not block', async () => {
     const cluster = await Queues.start('session');
     const client = cluster.client(cluster.node(2));
     expect(await client.ask('SESSION')).toMatch(/^\(integer\) /);
@@ -165,7 +165,7 @@ describe('a request with very many arguments', () => {
   });
 });
 
-it("a short script with as many arguments as a round's budget allows needs no thread", async () => {
+it('a short script with 131,072 arguments runs without a worker thread', async () => {
   const cluster = await Queues.start('short');
   const script = "EVAL return\tredis.call('rpush',KEYS[1],#ARGV) 1 l";
   expect(await cluster.run(`${script}${' x'.repeat(2 ** 17)}`, 2)).toBe('(integer) 1');
@@ -173,7 +173,7 @@ it("a short script with as many arguments as a round's budget allows needs no th
   vi.clearAllMocks();
 });
 
-it('very many subscriptions are confirmed before their messages, and end with RESET or the connection', async () => {
+it('a very large SUBSCRIBE is confirmed before any message arrives, and is undone by RESET or a disconnect', async () => {
   const cluster = await Queues.start('subscriptions');
   const count = 3 * itemsPerSlice;
   const subscribe = vi.spyOn(PubSub.prototype, 'subscribe');

@@ -41,7 +41,7 @@ it.each(['redis-4', 'redis-5'])('%s connects again although a node still names a
   expect((await run(process.execPath, args, { cwd: root, timeout: 120_000 })).stdout).toBe('OK\n');
 });
 
-it.each(['1', '32'])('redis-benchmark -P %s, and redis-cli', async (depth) => {
+it.each(['1', '32'])('redis-benchmark -P %s runs, and redis-cli reads the resulting counter', async (depth) => {
   const at = (id: number) => ['-h', '127.0.0.1', '-p', String(cluster.node(id).port)];
   const load = ['-t', 'set,get,incr,mset', '-n', '640', '-c', '10', '-P', depth, '--csv'];
   const { stdout, stderr } = await run('redis-benchmark', [...at(1), ...load]);

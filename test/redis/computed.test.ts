@@ -36,7 +36,7 @@ it("bitmap and HyperLogLog updates keep the key's TTL", () => {
   }
 });
 
-it('refuses LCS above its size limit, and ends a slow one below it by the time budget', () => {
+it('LCS is refused above its size limit, and a slow LCS within the limit is stopped by the time budget', () => {
   const values = { a: 'a'.repeat(8_192), b: 'b'.repeat(16_384), c: 'c'.repeat(16_385) };
   expect(caller(values)('LCS', 'a', 'c')).toMatch(/^-ERR too-large LCS/);
   const request = { program: ['LCS', 'a', 'b'], permissions: 'all' } as const;
@@ -45,7 +45,7 @@ it('refuses LCS above its size limit, and ends a slow one below it by the time b
   expect(runRequest(request, keyspaceOver(new MapSource(values)), budget).kind).toBe('overrun');
 });
 
-it('SORT moves to a thread if its patterns read much data, and stores up to the write limit', () => {
+it('SORT moves to a thread if its patterns read a lot of data, and SORT STORE is refused above the write limit', () => {
   const values = { w1: 'v'.repeat(1024 ** 2) };
   const push = ['RPUSH', 'l', ...Array<string>(65).fill('1')];
   const sort = ['SORT', 'l', 'BY', 'w*', 'ALPHA'];

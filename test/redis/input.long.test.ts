@@ -21,7 +21,9 @@ const beginsRun = new RegExp(`\\b(${ofExecutor.join('|')})\\b`, 'i');
 const endingRun = (request: Buffer): Buffer[] =>
   beginsRun.test(request.toString('latin1')) ? [request, Buffer.from('*1\r\n$4\r\nPING\r\n')] : [request];
 
-it.each(fixtureFiles())('%s: the same replies whole, byte by byte, and cut anywhere', (file) => {
+it.each(
+  fixtureFiles(),
+)('%s: requests get the same replies when sent whole, byte by byte, or split at random', (file) => {
   const dice = new Dice(1);
   for (const { steps, place } of readCases(file)) {
     const bytes = Buffer.concat(

@@ -158,7 +158,7 @@ const long: Readonly<Record<string, string>> = {
 
 it.each(
   Object.keys(long),
-)('a request with %s takes less than 500 ms of CPU time per loop iteration, in pieces of any size', (name) => {
+)('a request with %s uses under 500 ms of CPU time per event loop iteration, whatever the chunk size', (name) => {
   const request = Buffer.from(long[name]!, 'latin1');
   for (const piece of [100, 1_400, 65_536, request.length]) {
     const limiter = new ConnectionLimiter();

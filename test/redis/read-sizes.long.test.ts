@@ -33,7 +33,14 @@ async function ask(...commands: string[]): Promise<string> {
 const outline = (reply: string): string => reply.replace(/vvvvv+/g, ({ length }) => `<${length}>`);
 
 // The largest value has 64 MiB, so its reply is just above that.
-describe.each([MIB - 200, MIB + 200, 8 * MIB - 200, 8 * MIB + 200, 64 * MIB - 200, 64 * MIB])('%i bytes', (bytes) => {
+describe.each([
+  MIB - 200,
+  MIB + 200,
+  8 * MIB - 200,
+  8 * MIB + 200,
+  64 * MIB - 200,
+  64 * MIB,
+])('reading %i bytes', (bytes) => {
   const bulk = (length: number): string => `$${length}\r\n<${length}>\r\n`;
   const eighths = ' eighth'.repeat(8);
   const restore = async () => expect(await ask('COPY original k REPLACE')).toBe(':1\r\n');
@@ -80,7 +87,7 @@ describe.each([MIB - 200, MIB + 200, 8 * MIB - 200, 8 * MIB + 200, 64 * MIB - 20
   });
 });
 
-it('answers STRLEN behind a write while another client sets the key to 64 MiB', async () => {
+it('answers a STRLEN pipelined after a write while another client grows the value to 64 MiB', async () => {
   const writer = new RespConnection(cluster.nodes[0]!.port);
   await ask('DEL k');
   writer.send(respRequest(['SETRANGE', 'k', String(64 * MIB - 1), 'x']));

@@ -72,7 +72,7 @@ describe('one node', () => {
     });
   });
 
-  it('the documented client settings work for a maximum-length script, an idle subscriber and typical redis-py use', async () => {
+  it('the documented client settings work for a script that reaches its time limit, an idle subscriber and redis-py', async () => {
     const args = ['test/redis/failover/patient.mjs', String(cluster.node(1).port)];
     const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });
     expect(JSON.parse(stdout)).toEqual({ error: expect.stringContaining('took more than 5000 ms'), closes: 0 });

@@ -8,7 +8,7 @@ import { until } from '../support/cluster.js';
 import { smallNode } from './small-node.js';
 import { call, result } from './support.js';
 
-it('serves pops, reads and shorter bodies while slow uploads use up the budget', async () => {
+it('serves pops, reads and small request bodies while slow uploads exhaust the memory pool for large bodies', async () => {
   const { url, restPort, pools } = await smallNode();
   const job = 'j'.repeat(20_000);
   await call(url, ['RPUSH', 'jobs', ...Array(20).fill(job)]);
@@ -46,7 +46,7 @@ it.each([
   expect(await call(`${url}/get/n`)).toEqual(result(count));
 });
 
-it('reads bodies of unknown length that together exceed the pool, and releases them', async () => {
+it('accepts chunked uploads that together exceed the memory pool, and releases their memory', async () => {
   const { url, pools } = await smallNode();
   const upload = async () => {
     const body = Readable.toWeb(Readable.from(Array(60).fill(Buffer.alloc(100_000, 'v')))) as ReadableStream;

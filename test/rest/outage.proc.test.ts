@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { Cluster, freePort } from '../support/cluster.js';
 import { call } from './support.js';
 
-it('fails a long pipeline after one request timeout, and not one for each batch', async () => {
+it('a long pipeline fails after a single request timeout, instead of timing out once per batch', async () => {
   const restPort = await freePort();
   const args = ['--rest-port', `${restPort}`, '--request-timeout', '500ms'];
   const cluster = await Cluster.start({ idle: true, args });

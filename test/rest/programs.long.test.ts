@@ -34,7 +34,7 @@ it('the examples of the HTTP guide run as written', async () => {
   expect(stdout).toBe(program!.match(/(?<= \/\/ ).*\n/g)!.join(''));
 });
 
-it('counts each answered INCR of 200 clients once, through a killed leader', async () => {
+it('each acknowledged INCR from 200 Upstash clients counts exactly once when the leader is killed', async () => {
   expect((await run(process.execPath, ['programs/upstash.mjs', '200', '4'], { cwd })).stdout).toBe('800\n');
 });
 
@@ -58,7 +58,7 @@ it('a cross-origin web page can neither read nor write through the REST port', a
   expect(await call(`${restUrl}/dbsize`)).toEqual(result(0));
 });
 
-it("obeys the node's TLS and its limit of connections, and ends with the node", async () => {
+it("the REST port uses the node's TLS settings and connection limit, and closes when the node stops", async () => {
   const restPort = await freePort();
   const tls = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
   const node = await startNode({ dataDir: temporaryDirectory(), port: 0, restPort, tls, maxConnections: 4, log() {} });

@@ -115,7 +115,7 @@ it('a null argument fails only its own command in a pipeline, but the whole of a
   ]);
 });
 
-it('rejects a byte-order mark before JSON with a clear error, and preserves one in a value', async () => {
+it('rejects a byte-order mark before a JSON body with a clear error, but preserves the mark inside a value', async () => {
   const utf16 = () => Buffer.from('\ufeff["PING"]', 'utf16le');
   for (const body of ['\ufeff["PING"]', utf16(), utf16().swap16()])
     for (const path of ['/', '/pipeline'])
@@ -197,13 +197,16 @@ it('applies the size limit to each command of a pipeline, not to their sum', asy
   expect(await call(`${url}/exists/long`)).toEqual(result(1));
 });
 
-it.each(['pipeline', 'multi-exec'])('runs nothing of a long /%s whose end is malformed', async (path) => {
+it.each([
+  'pipeline',
+  'multi-exec',
+])('runs no command of a long /%s request whose last element is malformed', async (path) => {
   const commands = Array(2_000).fill(['INCR', path]);
   expect(await call(`${url}/${path}`, [...commands, {}])).toEqual(failure(400, /^ERR expected/));
   expect((await call(`${url}/${path}`, commands)).body).toEqual(commands.map((_, at) => ({ result: at + 1 })));
 });
 
-it('keeps the known replies of a pipeline whose connection ends, and says which commands did not run', async () => {
+it('if a pipeline is cut off midway, returns the replies so far and says which commands did not run', async () => {
   const { as } = await userWith('brief', '~*', '+@all');
   const counts = Array(600).fill(['INCR', 'brief']);
   const { body } = await call(`${url}/pipeline`, [...counts, ['ACL', 'SETUSER', 'brief', 'off'], ...counts], as);
@@ -216,7 +219,7 @@ it('keeps the known replies of a pipeline whose connection ends, and says which 
   expect(await call(`${url}/get/brief`)).toEqual(result('600'));
 });
 
-it("limits a token to its user's permissions, and rejects it once revoked", async () => {
+it("a token has only its user's permissions, and stops working once it is revoked", async () => {
   const { as, revoke } = await userWith('app', '~app:*', '+@read', '+@write', '>a-long-password');
   expect(await call(`${url}/set/other/1`, '', { agent: as.agent })).toEqual(result('OK'));
   for (const path of ['get/other', 'acl/list', 'subscribe/news'])
@@ -277,7 +280,7 @@ it('accepts an arbitrary token only for a loopback host name, and only while `de
   expect(await call(restUrl, ['PING'], bearer(`default:${secret}`))).toEqual(result('PONG'));
 });
 
-it('denies each command by its own rule, alone, in a pipeline and in a transaction', async () => {
+it('an ACL rule that denies a command applies to single requests, pipelines and transactions', async () => {
   const { as } = await userWith('limited', '~*', '&*');
   let denials = 0;
   for (const { name, args } of sampleCommands) {

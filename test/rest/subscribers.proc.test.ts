@@ -22,7 +22,10 @@ async function listen(stream: Readable): Promise<() => string[]> {
   return () => text.match(/<\d+>/g) ?? [];
 }
 
-it.each(['subscribe', 'psubscribe'])('joins a pipeline of messages into few writes after %s', async (command) => {
+it.each([
+  'subscribe',
+  'psubscribe',
+])('pipelined messages reach %s clients in only a few socket writes', async (command) => {
   const { url, port } = await smallNode();
   const sockets = Array.from({ length: 50 }, () => connect(port, '127.0.0.1'));
   for (const socket of sockets) socket.write(respRequest([command, 'news']));

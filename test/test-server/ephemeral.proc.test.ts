@@ -22,7 +22,7 @@ async function ephemeral(args: readonly string[] = [], env = {}) {
   return { node, cwd, address, url: `redis://${address}` };
 }
 
-it("--ephemeral serves at once, warns that nothing is kept, and writes no file, even with the image's variables", async () => {
+it('--ephemeral serves at once, warns that data is not kept, and writes no file even if DISTRIBUTED_DATA_DIR is set', async () => {
   const env = { DISTRIBUTED_DATA_DIR: 'data', DISTRIBUTED_PEERS: `1=127.0.0.1:${await freePort()}` };
   const server = await ephemeral(['--id', '2', '--first-node', `127.0.0.1:${await freePort()}`], env);
   expect(await redis(server, 'EVAL', "return redis.call('RPUSH', 'list', 'x')", '0')).toBe('1');
@@ -46,7 +46,12 @@ it('an ephemeral node refuses joins, peer connections and invitations', async ()
   expect(await redis(server, 'INCR', 'n')).toBe('1');
 });
 
-it.each(['--peers 1=ADDRESS', '--join ADDRESS', '--data-dir data', '--moved'])('refuses %s', async (flag) => {
+it.each([
+  '--peers 1=ADDRESS',
+  '--join ADDRESS',
+  '--data-dir data',
+  '--moved',
+])('--ephemeral cannot be combined with %s', async (flag) => {
   const args = flag.replace('ADDRESS', `127.0.0.1:${await freePort()}`).split(' ');
   const { node } = launch(['--ephemeral', '--port', '0', ...args]);
   expect((await node.finish(120_000)).code).toBe(2);

@@ -48,7 +48,7 @@ it('closes the connections of a killed node, and restarts it with its data', asy
   expect(await redis(server, 'DBSIZE')).toBe('100');
 });
 
-it('says when no majority is left, and recovers from that', async () => {
+it('calls fail with an explanation once the majority is lost, and work again after restart()', async () => {
   const server = await started({ nodes: 5 });
   const failed = await Promise.all([server.killLeader(), server.freezeLeader(), server.killLeader()]);
   expect(new Set(failed).size).toBe(3);

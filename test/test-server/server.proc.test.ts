@@ -31,7 +31,7 @@ it('writes no file, prints nothing, and lets the process end, even without stop(
   expect(await outputOf('await (await startTestServer()).stop(); await (await startTestServer()).reset();')).toBe('');
 });
 
-it('ends its thread after the last server, and starts another for the next', async () => {
+it('the worker thread ends when the last server stops, and the next server starts a new thread', async () => {
   const code = `const ended = new Promise((end) => process.once('worker', (worker) => worker.once('exit', end)));
     const alive = setInterval(() => {}, 1000);
     const first = await startTestServer();
@@ -65,7 +65,7 @@ it('runs long scripts, and accepts more data than fits in its log', async () => 
   expect(await redis(server, 'DBSIZE')).toBe('0');
 });
 
-it('finishes earlier calls in stop(), closes connections, and refuses later calls', async () => {
+it('stop() waits for earlier calls and closes connections, and later calls are refused', async () => {
   const server = await started();
   const client = await clientOf(server.address);
   await Promise.all([server.reset(), server.stop(), server[Symbol.asyncDispose]()]);

@@ -81,7 +81,7 @@ it('compare finds no difference after an import, and then finds each difference 
   expect([text.code, json.code]).toEqual([1, 1]);
 });
 
-it('ignores order, the form of scores and counters, idle times, and a small difference of TTLs', async () => {
+it('compare ignores element order, score and HyperLogLog encoding, idle times, and small TTL differences', async () => {
   const pending = stream.map((line) => line.replace(' K', ' x'));
   await redis('HSET h a 1 b 2', 'SADD s b a', 'ZADD z 0.1 a 1e30 b -inf c', 'PFADD p a b', 'PFCOUNT p', ...pending);
   await own('HSET h b 2 a 1', 'SADD s a b', 'ZADD z 0.1 a 1e30 b -inf c', 'PFADD p b a', ...pending);
@@ -99,7 +99,7 @@ it("compare tolerates the importer's shifted expiry times only while an import i
   expect(Object.keys(await found())).toEqual(['b']);
 });
 
-it('compares the TTLs of fields, also shifted ones', async () => {
+it('compare checks hash field TTLs, including those that the importer has shifted', async () => {
   // Redis 7.0 has none, so a second database of the node stands in for it.
   const date = Date.now() + 1_000_000;
   const hash = (key: string, at?: number) => `HSETEX ${key} ${at ? `PXAT ${at} ` : ''}FIELDS 1 f v`;
@@ -120,7 +120,7 @@ it('compares the TTLs of fields, also shifted ones', async () => {
   expect(results.map((one) => one?.what)).toEqual([undefined, undefined, ofField, ofField]);
 });
 
-it('rereads a differing key, since the copy may catch up, and reports one that keeps changing as undecided', async () => {
+it('compare rereads a differing key in case the copy catches up, and reports a constantly changing key as undecided', async () => {
   await Promise.all([redis('MSET late 2 hot 100 stale 100'), own('MSET late 1 hot 0 stale 0')]);
   // Between the first reading and the others.
   const onProgress = (side: string): void => {
@@ -131,7 +131,7 @@ it('rereads a differing key, since the copy may catch up, and reports one that k
   expect(await found({ onProgress, db: 0 })).toEqual({ hot: 'undecided: the value', stale: 'different: the value' });
 });
 
-it('compares one database of Redis with another of the cluster', async () => {
+it('compares a Redis database with a cluster database that has a different number', async () => {
   await Promise.all([redis('SET x 1', 'SELECT 2', 'SET a 1'), own('SET y 1', 'SELECT 5', 'SET a 1')]);
   const { code, stdout } = await run('compare', `${url}/2`, '--db', '5');
   expect([code, stdout.split(':')[0]]).toEqual([0, '1 key in Redis, 1 here']);

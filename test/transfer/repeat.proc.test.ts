@@ -23,7 +23,7 @@ function fromPipe(flag: string) {
 }
 
 describe('--delete-extra', () => {
-  it('deletes what Redis lacks in the imported databases, after a dry run that only counts', async () => {
+  it('deletes keys that Redis lacks, only in the imported databases, while a dry run just counts them', async () => {
     await redis('SET a 1', 'HSET h f 1', 'SELECT 2', 'SET b 1');
     await own('MSET a 0 b 0 "\xff\n 0', 'SADD s x', 'SELECT 2', 'MSET a 0 b 0', 'SELECT 3', 'SET c 0');
     const dry = await run('import', url, '--delete-extra', '--dry-run');
@@ -35,7 +35,7 @@ describe('--delete-extra', () => {
     expect([await keysIn(0), await keysIn(2), await keysIn(3)]).toEqual([['a', 'h'], ['b'], []]);
   });
 
-  it('deletes nothing for a damaged file, and for an intact file also deletes the keys that have expired in it', async () => {
+  it('deletes nothing if the RDB file is damaged, and treats expired keys in an intact file as extra', async () => {
     await redis('SET a 1', 'SET old 1 PX 500', 'SAVE');
     await own('MSET old 0 extra 0', 'SELECT 1', 'SET other 0');
     await until('the key has expired', hangMs, async () => (await redis('EXISTS old')) === 0);
@@ -57,7 +57,7 @@ describe('--delete-extra', () => {
     expect([...extra.pages()]).toEqual([[0, ['extra']]]);
   });
 
-  it('deletes only within the prefix and the database of an export, which Redis still loads', async () => {
+  it('with a partial export as the source, deletes only within that export’s prefix and database', async () => {
     const exported = (...args: string[]) =>
       writeFileSync(
         dump,
@@ -184,7 +184,7 @@ describe('--if-absent', () => {
 });
 
 describe('--dry-run', () => {
-  it('reports the commands, eviction policy and ACL rules that would not migrate, and what it may not read', async () => {
+  it('reports the commands, eviction policy and ACL rules that would not migrate, and the checks it lacks permission for', async () => {
     await redis('CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru', 'PFADD p a', 'PFDEBUG TODENSE p');
     await redis('ACL SETUSER app on >pw ~app:* ~*:cart +@read -keys (~x*)', 'ACL SETUSER reader on >pw ~* +@read');
     const { code, stdout } = await run('import', url, '--dry-run', '--strict');
@@ -200,7 +200,7 @@ describe('--dry-run', () => {
   it.each([
     ['redis_version:8.8.0', ['vectorset', 'ReJSON']],
     ['valkey_version:9.1.0', ['lua']],
-  ])('leaves out the built-in modules of %s', (version, modules) => {
+  ])('does not report the built-in modules of %s as unsupported', (version, modules) => {
     const info = [version, ...[...modules, 'own'].map((name) => `module:name=${name},ver=1`)].join('\r\n');
     expect(serverFindings(info).at(-1)).toMatch(/lacks: own$/);
   });

@@ -145,8 +145,8 @@ describe('Cluster', () => {
   });
 });
 
-describe('a shortage', () => {
-  it('of memory is shown with its remedy and the limit, until it ends', async () => {
+describe('resource shortages', () => {
+  it('the page shows a memory shortage with the limit and a remedy, until the shortage ends', async () => {
     const lone = await Cluster.start({ size: 1, args: ['--memory-limit', '1MiB'] });
     onTestFinished(() => lone.stop());
     const [ui, client] = [await Served.start(['ui', '--at', lone.node(1).address]), await lone.node(1).connect()];
@@ -206,7 +206,7 @@ describe('Keys', () => {
     expect(await page.locator('main img, main script').count()).toBe(0);
   });
 
-  it('shows a value of db.cache without its header byte, which an edit keeps', async () => {
+  it('shows a db.cache value without its header byte, but includes that byte in the editor', async () => {
     await db.cache('cached/', { ttlMs: 600_000 }).set('a', { n: 1 });
     await browse('cached/');
     await page.getByRole('cell', { name: '{"n":1}', exact: true }).waitFor();
@@ -234,7 +234,7 @@ describe('Keys', () => {
     await run('GET bytes/a', '"b\\udcff\\r\\n"');
   });
 
-  it('shows a page at a time, and follows writes, deletions and TTLs', async () => {
+  it('lists keys one page at a time, with live updates for writes, deletions and TTLs', async () => {
     await Promise.all(Array.from({ length: 60 }, (_, i) => db.set(`many/${100 + i}`, '{"n":[1]}')));
     await browse('many/');
     const keys = () => region('Keys').locator('tbody button').allInnerTexts();
@@ -276,7 +276,7 @@ describe('Keys', () => {
     await region('Delete by prefix').waitFor({ state: 'hidden' });
   });
 
-  it('opens a stream at its newest entry, and shows the TTLs of fields, which an edit keeps', async () => {
+  it('opens a stream at its newest entry, and shows hash field TTLs and preserves them in an edit', async () => {
     await send('XADD new/s 1-1 a old', 'XADD new/s 2-1 a new', 'HSET new/h a 1 b 2', 'HEXPIRE new/h 37800 FIELDS 1 b');
     await page.goto(`${served.url}#keys?prefix=new/&key=new/s`);
     await shows(region('Key'), /2-1\s+a new.*1-1\s+a old/s);
@@ -406,7 +406,7 @@ describe('Queues', () => {
   const node = (): string => at.split(',')[0]!;
   const aged = (hours: number, more = {}) => ({ timestamp: Date.now() - hours * hourMs, ...more });
 
-  it("appears with BullMQ's keys, and counts the jobs of each queue by state", async () => {
+  it('the view appears only once BullMQ keys exist, and counts each queue’s jobs by state', async () => {
     await send('HSET user:1:meta a 1', 'SET user:2:meta 1');
     expect(await served.post('queues', { prefix: '' })).toEqual({ queues: [], isComplete: true, isCut: false });
     await page.goto(served.url);
@@ -532,7 +532,7 @@ it('shows all holders of a semaphore', async () => {
   for await (const permit of permits) await permit.release();
 });
 
-it('shows an open transaction in the console, and recalls lines but no password', async () => {
+it('the console shows an open transaction, and its history omits passwords', async () => {
   await page.goto(`${served.url}#console`);
   await health('Healthy');
   await run('AUTH ada secret-word', 'ERR');

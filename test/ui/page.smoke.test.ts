@@ -18,7 +18,7 @@ it('the web page is under 100 kB compressed', () => {
   expect(bytes).toBeLessThan(100_000);
 });
 
-it('never writes HTML from a string', () => {
+it('the page’s source never uses innerHTML, outerHTML or insertAdjacentHTML', () => {
   const files = filesUnder('src/ui/page', '.ts', '.tsx');
   expect(files.length).toBeGreaterThan(5);
   expect(files.flatMap((path) => linesWith(path, /(inner|outer|Adjacent)HTML/i))).toEqual([]);
@@ -63,7 +63,7 @@ it('shows sizes and TTLs in a fitting unit', () => {
   ]);
 });
 
-it('recognises the values of db.cache, and no string that only resembles one', () => {
+it('recognises db.cache values, but not ordinary strings that only resemble them', () => {
   const shown = (text: string, isInCache: boolean, ttlMs: number | null = 1_000, isCut = false) => {
     const value = cachedValue({ text, isCut, ttlMs }, isInCache);
     return value && `${value.format} ${value.text}`;

@@ -107,7 +107,7 @@ describe('the server', () => {
 });
 
 describe('keys', () => {
-  it('come in pages of a prefix, with a bounded preview', async () => {
+  it('keys under a prefix are listed in pages, each key with a truncated preview of its value', async () => {
     await Promise.all(numbered(70).map((n) => client.set(`page/${n}`, `a${'é'.repeat(500)}`, { ttlMs: 900_000 })));
     await client.set('page0', 'outside');
     const first = await served.post('keys', { prefix: 'page/' });
@@ -118,7 +118,7 @@ describe('keys', () => {
     expect(first.rows[0]!.ttlMs).toBeGreaterThan(1_000);
   });
 
-  it('may be any bytes, as may values', async () => {
+  it('keys and values may contain arbitrary bytes', async () => {
     const prefix = 'bin\udcff';
     const [key, text] = [`${prefix}\0"\n 💀`, '\udc80\r\n\\💀'];
     await write(key, 0, { action: 'set', text });
@@ -130,7 +130,7 @@ describe('keys', () => {
     expect((await read(prefix)).elements).toContainEqual({ name: text, value: text });
   });
 
-  it('are edited only at the revision that was read, and keep their TTL', async () => {
+  it('an edit succeeds only at the revision that was read, and keeps the key’s TTL', async () => {
     await write('text', 0, { action: 'set', text: 'one', ttlMs: 900_000 });
     const { revision } = await read('text');
     await write('text', revision, { action: 'set', text: 'two' });
@@ -150,7 +150,7 @@ describe('keys', () => {
     ['set', (n: string) => `SADD set m${n}`, { name: 'm0007', value: '' }],
     ['zset', (n: string) => `ZADD zset ${Number(n)} m${n}`, { name: 'm0007', value: '7' }],
     ['stream', (n: string) => `XADD stream 1-${Number(n)} f v${n}`, { name: '1-592', value: '["f","v0592"]' }],
-  ])('show a %s in pages, and edit it unless it has changed', async (key, add, element) => {
+  ])('a %s is read in pages, and can be edited unless it has changed since the read', async (key, add, element) => {
     await Promise.all(numbered(600).map((n) => client.line(add(n))));
     const pages = await allElements(key);
     expect(pages.flat()).toHaveLength(600);
@@ -171,7 +171,7 @@ describe('keys', () => {
     expect(await client.exists(key)).toBe(0);
   });
 
-  it('truncate huge elements, and refuse an edit that cannot be checked for conflicts', async () => {
+  it('huge elements are truncated, and an edit that cannot be checked for conflicts is refused', async () => {
     await client.command('SADD', 'old', 'a');
     const { revision } = await read('old');
     const huge = 'x'.repeat(1 << 20);
@@ -186,12 +186,12 @@ describe('keys', () => {
     await expect(write('old', revision, { action: 'delete' })).rejects.toMatchObject({ code: 'conflict' });
   });
 
-  it('come in smaller pages if only their escapes make a reply too long', async () => {
+  it('a page of elements shrinks if escaping would make the reply too long', async () => {
     for (const field of numbered(2)) await client.command('HSET', 'binary-hash', field, '\0'.repeat(750_000));
     expect(await allElements('binary-hash')).toMatchObject([[{ name: '0000' }], [{ name: '0001' }]]);
   });
 
-  it('report their changes, or a gap if there are too many', async () => {
+  it('a watch reports key changes, or a gap if there are too many changes', async () => {
     await served.post('watch', { tab: events.tab, prefix: 'live/' });
     const from = events.all.length;
     await Promise.all([client.set('elsewhere', '1'), client.set('live/a', '1')]);
@@ -206,7 +206,7 @@ describe('keys', () => {
     expect(events.of('changes')).toHaveLength(3);
   });
 
-  it('omit lock keys from the reported changes', async () => {
+  it('a watch does not report changes to lock keys', async () => {
     await served.post('watch', { tab: events.tab, prefix: 'quiet/' });
     const [from, key] = [events.all.length, `quiet/job\0lock:${'0'.repeat(24)}`];
     await client.set(key, '1');
@@ -218,7 +218,7 @@ describe('keys', () => {
     expect(changes).toMatchObject([{ key: 'quiet/a' }]);
   });
 
-  it('are grouped by prefix beyond the first page, and the list says when it is truncated', async () => {
+  it('the folder list covers keys beyond the first page, and says when it is truncated', async () => {
     const long = `${'z'.repeat(40)}:`;
     const keys = [...numbered(1_000).map((n) => `f/big/${n}`), 'f/plain', `f/${long}1`];
     await client.command('MSET', ...[...keys, ...numbered(30).map((n) => `g/${n}/a`)].flatMap((key) => [key, '1']));
@@ -228,7 +228,7 @@ describe('keys', () => {
 });
 
 describe('locks', () => {
-  it('show the holder and the waiters by token', async () => {
+  it('the list shows each lock’s holder and waiters with their tokens', async () => {
     const db = connect(cluster.node(1).address);
     const held = await db.lock('jobs/nightly');
     const waiting = db.lock('jobs/nightly');
@@ -247,7 +247,7 @@ describe('locks', () => {
     await db.close();
   });
 
-  it('report the progress of a search that takes several requests, and say when the list is truncated', async () => {
+  it('a search that spans several requests reports its progress, and says when its result is truncated', async () => {
     const names = numbered(500).map((n) => `${n}\0lock:${'0'.repeat(24)}`);
     const pages = [...numbered(29).map(() => ['a', 'b']), names];
     const read = async (command: string, from: string, _to: string, option: string) => {
@@ -271,7 +271,7 @@ describe('the console', () => {
     expect((await run('KEYS typed/*')).advice).toMatch(/use KEYS typed\/$/);
   });
 
-  it('has a transaction for each tab, which ends with the tab', async () => {
+  it('each browser tab has its own transaction, which ends when the tab closes', async () => {
     const other = await served.open();
     const run = ({ tab }: Events, line: string) => served.post('console', { tab, line });
     await run(other, 'BEGIN');

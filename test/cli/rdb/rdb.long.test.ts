@@ -142,7 +142,7 @@ afterAll(async () => {
   removeDirectory(folder);
 });
 
-it('imports from Redis 7.0 through a pipe, and exports a file that it loads', async () => {
+it('imports an RDB stream from Redis 7.0 through a pipe, and exports a file that Redis loads', async () => {
   expect((await shell(`redis-cli -p ${redis} --rdb - | distributed import -`)).stdout).toBe(
     'copied 42 keys, skipped 0\n',
   );
@@ -171,7 +171,7 @@ it.each([
   ]);
 });
 
-it('exchanges function libraries with Redis: by import, in a file, and as payloads', async () => {
+it('function libraries move to and from Redis by import, RDB file and FUNCTION DUMP', async () => {
   const source = `#!lua name=lib\n--${'x'.repeat(100_000)}\nredis.register_function('f', function() return '\xff' end)`;
   const call = async (port: number, ...before: Words[]) => (await ask(port, [...before, ['FCALL', 'f', '0']])).at(-1);
   const flush = ['FUNCTION', 'FLUSH'];
@@ -184,7 +184,7 @@ it('exchanges function libraries with Redis: by import, in a file, and as payloa
   expect(await call(redis, flush, ['FUNCTION', 'RESTORE', await dumpOf(ours)])).toBe('\xff');
 });
 
-it('exchanges payloads with Redis, with the times of groups and deleted pending entries', async () => {
+it('DUMP payloads move to and from Redis, including consumer timestamps and deleted pending entries', async () => {
   const keys = await keysAt(redis);
   const groups = async (port: number) => {
     const [info] = await ask(port, lines('XINFO STREAM stream1 FULL'));
@@ -207,7 +207,7 @@ it('exchanges payloads with Redis, with the times of groups and deleted pending 
   }
 });
 
-it('imports a stream whose last id is below a deleted one, and skips one with too long a name', async () => {
+it('imports a stream whose last id is below its highest deleted id, and skips a stream with an oversized group name', async () => {
   await ask(
     redis,
     lines(`FLUSHALL; XADD s 1-1 a b; XADD s 9-9 a b; XDEL s 9-9; XSETID s 5-5;
@@ -239,20 +239,20 @@ it('accepts RESTORE-ASKING with short or long payloads, and inside MULTI', async
 
 const failing = (pattern: RegExp) => ({ code: 1, stdout: expect.stringMatching(pattern) });
 
-it('reports the pending ids that it drops', async () => {
+it('reports that it drops the pending ids of deleted stream entries', async () => {
   await ask(redis, lines('XREADGROUP GROUP g ada STREAMS stream1 >; XDEL stream1 1-9 1102-9; SAVE'));
   expect(await importFile(dumpFile, '--strict', '--dry-run')).toMatchObject(failing(/would drop 2 pending ids/));
   expect(await importFile(`redis://127.0.0.1:${redis}`, '--strict')).toMatchObject(failing(/dropped 2 pending ids/));
 });
 
-it('reports the files of an appendonlydir', async () => {
+it('explains the problem when given the base file or the log of a Redis appendonlydir', async () => {
   writeFileSync(dumpFile, fileOf(`\xfa\x08aof-base\xc0\x01${recordOf('\0\x01v')}`), 'latin1');
   expect.soft(await importFile(dumpFile, '--strict')).toMatchObject(failing(/^copied 1 key.*\n.*only the base/));
   writeFileSync(dumpFile, request('SELECT', '0'));
   expect((await importFile(dumpFile)).stderr).toContain('Redis append-only log');
 });
 
-it('reports in a dry run that the keys cannot fit', async () => {
+it('a dry run reports that the keys exceed the memory limit', async () => {
   const small = await startTestServer();
   onTestFinished(() => small.stop());
   const run = (...args: string[]) => runProgram([...args, '--at', small.address], { deadlineMs: 60_000 });
@@ -275,7 +275,10 @@ it('imports nothing from a truncated file, but keeps the keys already read from 
   await expect(shell('distributed import - < dump.rdb')).rejects.toThrow(/cut short.*42 keys were copied/);
 });
 
-it.each([true, false])('exports the strings of other databases (streamed as they arrive: %s)', async (keeps) => {
+it.each([
+  true,
+  false,
+])('exports string keys from databases other than 0 (streamed as they arrive: %s)', async (keeps) => {
   await ask(
     ours,
     many(3_000, (i) => ['SET', `${i}`, 'v'.repeat(1_000)]),

@@ -42,7 +42,10 @@ describe('values', () => {
     }),
   );
 
-  it.each(['json', 'msgpack'] as const)('in %s keep __proto__ as data, and nested objects private', (encoding) =>
+  it.each([
+    'json',
+    'msgpack',
+  ] as const)('with %s encoding, __proto__ is stored as data, and callers do not share nested objects', (encoding) =>
     inCluster(async (cluster) => {
       const { cache } = app(cluster, { encoding });
       for (const depth of [0, 100]) {
@@ -55,7 +58,7 @@ describe('values', () => {
       }
     }));
 
-  it('that do not survive JSON encoding cause one warning, but are preserved by MessagePack', () =>
+  it('a value that JSON cannot preserve causes one warning, and MessagePack preserves it', () =>
     inCluster(async (cluster) => {
       const packed = app(cluster, { encoding: 'msgpack' });
       const lossy = [
@@ -83,7 +86,7 @@ describe('values', () => {
       expect(() => packed.cache.set('k', Object.assign(value, { value }))).toThrow(/circular/);
     }));
 
-  it('of unusual types are preserved, refused or reported, but never silently changed', () =>
+  it('a value of an unusual type is preserved, refused or reported, but never silently changed', () =>
     inCluster(async (cluster) => {
       const [json, { cache }] = [app(cluster), app(cluster, { encoding: 'msgpack' })];
       const texts = [-0, `\ufeff${'x'.repeat(300)}`, { '\ud800': `\udc00${'x'.repeat(300)}` }];
@@ -100,7 +103,7 @@ describe('values', () => {
       expect(json.warnings[0]).toContain('URLSearchParams');
     }));
 
-  it('that are too large for a listing are still iterated by the Keyv store', () =>
+  it('the Keyv iterator also yields values that are too large for a listing reply', () =>
     inCluster(
       async (cluster) => {
         const store = new KeyvDistributed(app(cluster).db, 'é/', { ttlMs: 60_000, timeoutMs: 10_000 });
@@ -114,7 +117,7 @@ describe('values', () => {
     ));
 
   it(
-    'written by other programs are misses, and undefined is not stored',
+    'a value written by another program is a miss, and undefined is not stored',
     withTwo(async (cluster, { db, cache }) => {
       expect(await cache.getOrSet('k', () => undefined)).toBeUndefined();
       await cluster.sleep(1_500);
@@ -127,7 +130,7 @@ describe('values', () => {
   );
 
   it(
-    'expire, and clear removes them but leaves the locks',
+    'values expire, and clear() removes values but not locks',
     withTwo(async (cluster, { db, cache }) => {
       await Promise.all([cache.set('short', 1, { ttlMs: 200 }), cache.set('k', 1), db.lock('é/lock')]);
       expect([await cache.get('short'), await cache.get('k')]).toEqual([1, 1]);
@@ -138,7 +141,7 @@ describe('values', () => {
   );
 
   it(
-    'and options are validated when the method is called',
+    'invalid values and options throw synchronously',
     withTwo(async (_, { db, cache }) => {
       expect(() => db.cache('', { ttlMs: 1 })).toThrow(/prefix must not be empty/);
       expect(() => db.cache('p', undefined as never)).toThrow(/ttlMs must be/);
@@ -209,7 +212,7 @@ describe('the value for a cache miss', () => {
   it.each([
     false,
     true,
-  ])('replaces the marker left by an undefined result, unless the key was deleted meanwhile: %s', (isDeleted) =>
+  ])('overwrites the marker of an earlier undefined result, unless the key is deleted meanwhile (deleted: %s)', (isDeleted) =>
     withTwo(async (cluster, a, b) => {
       await a.cache.getOrSet('k', () => undefined);
       const call = b.cache.getOrSet('k', slow(cluster, 7_000, 'v'));
@@ -234,7 +237,7 @@ describe('the value for a cache miss', () => {
       expect([await cache.get('k'), cache.stats.expiredLeases, reports.length]).toEqual(expected);
     }));
 
-  it.each([0, 1])('is stored despite a hung function (waiter in process %i)', (at) =>
+  it.each([0, 1])('is computed and stored by a waiter in process %i if the first computation hangs', (at) =>
     withTwo(async (cluster, ...apps) => {
       void apps[0].cache.getOrSet('k', hangs);
       await cluster.sleep(100);
@@ -255,7 +258,7 @@ describe('the value for a cache miss', () => {
 
 describe('a local copy', () => {
   it(
-    'serves hits without a request, keeps its key recently used, and is dropped when the cache is idle',
+    'serves hits without a request, marks its key as recently used on the server, and is dropped when the cache is idle',
     withTwo(async (cluster, a) => {
       await a.cache.set('k', 1);
       for (let call = 0; call < 100; call++, await cluster.sleep(100)) expect(await a.cache.get('k')).toBe(1);
@@ -322,7 +325,7 @@ describe('a local copy', () => {
     }));
 
   it(
-    'needs only one request for 200 concurrent reads, and one for 100 touches',
+    '200 concurrent reads of a key share one request, and keys are touched in batches of 100',
     withTwo(async (cluster, { cache, sent }) => {
       const keys = Array.from({ length: 1_000 }, (_, n) => `${n}`);
       await Promise.all(keys.map((key) => cache.set(key, 1)));
@@ -334,7 +337,7 @@ describe('a local copy', () => {
     }),
   );
 
-  it('of each Keyv namespace shares one feed and one budget, and survives the clearing of another', () =>
+  it('Keyv namespaces share one change feed and one byte limit, and clearing a namespace leaves the others intact', () =>
     inCluster(async (cluster) => {
       const { db, polling } = tapped(cluster);
       const stores = Array.from(
@@ -388,7 +391,7 @@ describe('a write that fails in an outage', () => {
     })());
 
   it(
-    'hides the old value from a later read whose reply comes before the failure',
+    'a later read does not return the old value, even if it is answered before the write fails',
     withTwo(async (cluster, { cache }) => {
       await cache.set('k', 'old');
       const failing = vi.spyOn(Engine.prototype, 'write').mockImplementationOnce(async () => {
@@ -433,7 +436,7 @@ describe('a write that fails in an outage', () => {
   it.each([
     ['denied', 0],
     ['disk-full', 1],
-  ] as const)('is dropped with a warning or stays pending, depending on the error that its retry gets: %s', (code, kept) =>
+  ] as const)('the pending delete is kept, or dropped with a warning, depending on the retry’s error: %s', (code, kept) =>
     withTwo(async (cluster, a) => {
       await fail(cluster, a, () => a.cache.delete('k'));
       const refusing = vi.spyOn(Engine.prototype, 'write').mockRejectedValue(new DistributedError(code, 'refused'));
@@ -482,7 +485,7 @@ describe('under failures', () => {
   );
 
   it(
-    'reads continue after one timeout, writes reject, and the cache recovers',
+    'in an outage, reads miss after a single timeout and writes reject; afterwards the cache recovers',
     withTwo(async (cluster, { cache, host }) => {
       await cache.set('k', 'stored');
       await cache.get('k');
@@ -502,7 +505,7 @@ describe('under failures', () => {
     }),
   );
 
-  it('a burst that outlasts the timeout is stored', () =>
+  it('all writes of a burst are stored, even if the whole burst takes longer than the timeout', () =>
     inCluster(async (cluster) => {
       const { db, cache } = app(cluster);
       const { write } = Engine.prototype;
@@ -588,7 +591,7 @@ describe('under failures', () => {
     ));
 
   it(
-    'an undeclared prefix gets one warning',
+    'the client warns once if the prefix is not declared as a cache',
     withTwo(async (cluster, a) => {
       await change(cluster, cacheRequest('é', true, 2));
       const declared = app(cluster, {}, 2);

@@ -37,7 +37,7 @@ async function expectOneComputation(all: readonly Program[]): Promise<void> {
 
 it('400 concurrent misses compute once', async () => expectOneComputation(await start(4, 'once')));
 
-it('another process takes over from one that is killed', async () => {
+it('another process takes over the computation if the computing process is killed', async () => {
   const all = await start(4, 'killed');
   await signalComputer(all, 'SIGKILL');
   await expectOneComputation(all.filter((one) => !computing(all).includes(one)));

@@ -8,7 +8,7 @@ const bad = (value: unknown) => value as never;
 /** Rejects with an AbortError of Node.js. */
 const stoppedBy = ({ signal }: { signal: AbortSignal }) => once(new EventTarget(), 'never', { signal });
 
-it('a client that has never reached a node fails its waits, and names the address', () =>
+it('waiting calls fail with the node’s address if the client has never reached a node', () =>
   inCluster(async (cluster) => {
     const { db, host } = tapped(cluster, { timeoutMs: 3_000 });
     isolate(cluster, host);
@@ -40,7 +40,7 @@ it('close() does not release a lock while its work is running, and that work can
     expect([working.value, next.isSettled, closing.isSettled]).toEqual([true, true, true]);
   }, one));
 
-it('close awaited inside withLock releases the lock at the deadline', () =>
+it('awaiting close() inside withLock does not deadlock, and releases the lock after the timeout', () =>
   inCluster(async (cluster) => {
     const db = cluster.db({ timeoutMs: 1_000 });
     await expect(db.withLock('a', () => db.close())).rejects.toMatchObject({ code: 'closed' });
@@ -57,7 +57,7 @@ it('withLock rejects with lock-lost if its work is aborted by losing the lock', 
     expect(working.error).toMatchObject({ code: 'lock-lost', definite: false, cause: { name: 'AbortError' } });
   }, one));
 
-it('a mirror reports a change after a given revision, whether it has already arrived or arrives later', () =>
+it('waiting for a mirror’s change after a revision resolves whether the change has arrived or arrives later', () =>
   inCluster(async (cluster) => {
     const db = cluster.db();
     const mirror = await db.mirror('p/');

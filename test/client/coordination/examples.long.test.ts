@@ -128,7 +128,7 @@ it('the program at the top of docs/reference/coordination.md runs', async () => 
   await prints(run, 'delete config/theme undefined ');
 });
 
-it('a job that loses its lock in an outage exits without close', async () => {
+it('a program that loses its lock in an outage exits without calling close()', async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => removeDirectory(folder));
   const program = join(folder, 'job.mjs');

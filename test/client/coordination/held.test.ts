@@ -30,7 +30,7 @@ async function reserve(cluster: SimCluster, seconds: number) {
 const statusOf = async (cluster: SimCluster) => JSON.parse((await cluster.ask(cluster.node(1), 'STATUS'))!);
 const patient = { timeoutMs: 120_000 };
 
-it('a leader stays elected while its own write waits 30 s for a script, and that write is sent once', async () => {
+it('an election winner keeps its leadership while its write waits 30 s for a script, and sends the write once', async () => {
   await inCluster(async (cluster) => {
     const { db, sent } = tapped(cluster, {}, [cluster.node(2)]);
     const held = [await db.election('chief').campaign('a'), await db.lease('alive', 'a', { ttlMs: 4_000 })];

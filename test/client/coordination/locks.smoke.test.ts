@@ -231,7 +231,7 @@ it.each([2, 65])('a semaphore allows %d holders at a time, whichever of them rel
     expect(await waiters()).toEqual([true, true, true]);
   }, one));
 
-it('an election has one leader, which observers see, through resigning and a partition', () =>
+it('observers see one election leader at a time, through a resignation and a partition', () =>
   inCluster(async (cluster) => {
     const ann = tapped(cluster);
     const [first, second, third] = [ann.db, cluster.db(), cluster.db()].map((db) => db.election('e', { ttlMs: 1_000 }));
@@ -317,7 +317,7 @@ it('calls fail instead of waiting if the nodes do not support the coordination c
       await expect(call(), `${call}`).rejects.toMatchObject({ code: 'unsupported', definite: true });
   }));
 
-it('bad input gets a TypeError at the call, which names the argument', () =>
+it('an invalid argument synchronously throws a TypeError that names the argument', () =>
   inCluster(async (cluster) => {
     const bad = (value: unknown) => value as never;
     const calls: [string, (db: Db) => unknown][] = [

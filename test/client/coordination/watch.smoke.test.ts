@@ -109,7 +109,7 @@ describe('a watch', () => {
       expect(letters.join('')).toBe('ABCDEFGHIJKLMNOP');
     }, one));
 
-  it('receives a transaction larger than one reply as a unit, and so does a mirror', () =>
+  it('a watch and a mirror receive a transaction as one unit, even if it spans several replies', () =>
     inCluster(
       async (cluster) => {
         const db = cluster.db();

@@ -88,7 +88,7 @@ it('serves later calls after a message was cancelled behind a write in flight', 
     expect([read.value, sent('PUBLISH')]).toEqual(['new', 0]);
   }));
 
-it('waits for a write that has timed out while it is still in flight', () =>
+it('publish waits for an earlier write that has timed out but is still in flight', () =>
   inCluster(async (cluster) => {
     const { db, sent } = await publisher(cluster);
     cutOffFirstNode(cluster);
@@ -101,7 +101,7 @@ it('waits for a write that has timed out while it is still in flight', () =>
 it.each([
   'the client',
   'the cluster',
-])('publishing switches nodes with the other calls when a node is cut off from %s', (side) =>
+])('the publishing connection fails over with the main connection when their node is cut off from %s', (side) =>
   inCluster(async (cluster) => {
     const { db, host } = await publisher(cluster);
     const { items } = collect(await tapped(cluster, {}, [cluster.node(2)]).db.subscribe(['c']));

@@ -49,7 +49,10 @@ it('subscriptions of one client share a connection, and each gets the channels o
     ]);
   }));
 
-it.each([false, true])('unsubscribes from a name that no other subscription has (patterns: %s)', (patterns) =>
+it.each([
+  false,
+  true,
+])('ending a subscription unsubscribes only from channels that no other subscription uses (patterns: %s)', (patterns) =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster);
     const staying = await db.subscribe(['a'], { patterns });

@@ -144,7 +144,7 @@ describe('a full cache', () => {
       expect(refused).toBe(1);
     }));
 
-  it('accepts a pipeline larger than the space left by other data', () =>
+  it('accepts a pipeline of cache writes that is larger than the space left by non-cache data', () =>
     withCache(4, async ({ cluster, client }) => {
       await send(client, 3_650, sets('d/'));
       await cluster.sleep(1_100);
@@ -170,7 +170,7 @@ describe('a full cache', () => {
   it.each([
     ['SET', sets('d/')],
     ['HSET', (n: number) => `HSET d/${n} f ${value}`],
-  ])('is evicted to make space for non-cache data, so %s fails only once the cache is empty', (_, line) =>
+  ])('non-cache writes evict cache keys, so %s fails only once the cache is empty', (_, line) =>
     withCache(2, async ({ client, count }) => {
       await send(client, 3_000, sets('c/'));
       let written = 0;
@@ -280,8 +280,8 @@ describe('a lowered memory limit', () => {
     }));
 });
 
-describe('the evicted keys', () => {
-  it('are the least recently written keys across all caches', () =>
+describe('eviction', () => {
+  it('removes the least recently written keys across all caches', () =>
     withCache(4, async ({ cluster, client, count }) => {
       await declare(cluster, 'old/');
       await send(client, 1_000, sets('old/'));
@@ -295,7 +295,7 @@ describe('the evicted keys', () => {
     ['SET c/hot# 1', 'MGET absent c/hot#'],
     ['SET c/hot# 1', "EVAL return(redis.call('get','c/hot#')) 0"],
     ['HSET c/hot# f 1', 'HGET c/hot# f'],
-  ])('are not the keys that a follower reads: %s, %s', (write, read) =>
+  ])('spares keys that are read on a follower: %s, %s', (write, read) =>
     withCache(2, async ({ cluster, client, count }) => {
       await send(client, 100, (n) => write.replace('#', String(n)));
       for (let lap = 0; lap < 6; lap++) {
@@ -310,7 +310,7 @@ describe('the evicted keys', () => {
     ['a lower limit', { request: 'limit', bytes: 3 * MIB }],
     ['a higher limit', { request: 'limit', bytes: 6 * MIB }],
     ['another leader', { request: 'transfer' }],
-  ])('are not the keys that were read before %s', (_, change) =>
+  ])('spares keys that were read before %s', (_, change) =>
     withCache(5, async ({ cluster, client, count }) => {
       const reader = cluster.client(await cluster.leader(), 'resp');
       await send(client, 200, sets('c/hot'));
@@ -323,7 +323,7 @@ describe('the evicted keys', () => {
       expect(await count('c/hot')).toBe(200);
     }));
 
-  it('cost the same to find with or without a million non-cache keys', async () => {
+  it('examines about the same number of keys with or without a million non-cache keys', async () => {
     const keysExamined: number[] = [];
     for (const others of [0, 1_000_000]) {
       const program = async ({ cluster, client, stores }: Scene) => {

@@ -7,7 +7,7 @@ import { Migration, refusal, start, withEvents } from './servers.js';
 
 const dryRun = ['--follow', '--dry-run'];
 
-it('a dry run fails if Redis refuses PSYNC or the subscription, and never makes it fork', async () => {
+it('a dry run fails if Redis refuses PSYNC or the event subscription, and never makes Redis fork', async () => {
   const { redis, migration } = await start(...withEvents);
   expect(await migration.run(...dryRun)).toMatchObject({ code: 0 });
   expect(await redis.info('sync_full')).toBe('0');
@@ -38,7 +38,7 @@ it('logs in with a REDISCLI_AUTH that ends in a line break, whether or not the R
   }
 });
 
-it('--finish refuses while a health check still writes to Redis, and names its key', async () => {
+it('--finish refuses while a health check still writes to Redis, and names the written key', async () => {
   const { redis, migration } = await start();
   const importer = await migration.follow();
   const check = setInterval(() => void redis.call('INCR', 'ping'), 100);
@@ -71,7 +71,7 @@ it('--finish notices a write that comes after the comparison', async () => {
   expect(await migration.position()).toContain('"phase":"following"');
 });
 
-it('--finish accepts the rounding of STOREDIST, and no larger difference', async () => {
+it('--finish tolerates rounding differences in STOREDIST scores, but no larger difference', async () => {
   const { redis, migration, target } = await start();
   const importer = await migration.follow();
   await redis.all(

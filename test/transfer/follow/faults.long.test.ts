@@ -105,7 +105,7 @@ async function startPrograms(port: number) {
 it.each([
   ['PSYNC', []],
   ['scan', ['--scan']],
-])('a copy by %s is exact after kills of the importer and the leader, and a second importer', async (mode, flags) => {
+])('a copy by %s stays exact when the importer and the leader are killed, and when a second importer takes over', async (mode, flags) => {
   const [cluster, redis] = await Promise.all([startCluster(3), startRedis(...withEvents)]);
   const settings = await redis.call('CONFIG', 'GET', '*');
   const migration = new Migration(cluster, redis);

@@ -29,7 +29,7 @@ it('follows with TLS and a password, and status warns until the import is finish
   expect(await migration.run('--finish')).toMatchObject(refusal('no unfinished import'));
 });
 
-it('copies commands with many arguments, large values, functions, flushes and distant expiry times, and reconnects without a fork', async () => {
+it('--follow replicates large commands, functions, flushes and distant expiry times, and reconnects without a Redis fork', async () => {
   const { redis, migration, target } = await start();
   const library = (name: string) => `#!lua name=${name}\nredis.register_function('${name}', function() return 7 end)`;
   await redis.all([
@@ -54,7 +54,7 @@ it('copies commands with many arguments, large values, functions, flushes and di
   expect(await redis.info('sync_full')).toBe('1');
 });
 
-it('follows a replica in the database that its primary has selected, and through its promotion', async () => {
+it('--follow on a Redis replica writes to the database that the primary selected, and survives the replica’s promotion', async () => {
   const { cluster, redis: primary, target } = await start();
   const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
   await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');
@@ -76,7 +76,7 @@ it('follows a replica in the database that its primary has selected, and through
   expect(await replica.info('sync_full')).toBe('1');
 });
 
-it('stops permanently at a command that the cluster refuses, until --replace', async () => {
+it('a command that the cluster refuses stops the import until it is restarted with --replace', async () => {
   const { redis, migration, target } = await start();
   const importer = await migration.follow();
   await target.call('SET', 'list', 'of another client');
@@ -99,7 +99,7 @@ it('stops permanently at a command that the cluster refuses, until --replace', a
   await migration.finish();
 });
 
-it('refuses to finish with a value that another client has changed, until --repair', async () => {
+it('--finish requires --repair if another client has changed a copied value', async () => {
   const { redis, migration, target } = await start();
   for (const server of [redis, target]) await server.call('SELECT', 2);
   await redis.call('SET', 'owner', 'Ada');
@@ -121,7 +121,7 @@ it('says that --skip-compare has not compared the values', async () => {
   expect(await migration.finish('--skip-compare')).toContain('the values were not compared');
 });
 
-it('finishes although an entry was read again, a consumer is idle, a TTL has grown, and keys expire', async () => {
+it('--finish succeeds despite a redelivered stream entry, an idle consumer, an extended TTL and expiring keys', async () => {
   const { redis, migration, target } = await start();
   await redis.all([...deletedPending.slice(0, 3), ['SET', 'session', 'Ada', 'EX', 3_600]]);
   await migration.follow();
@@ -152,7 +152,7 @@ it('the import stops at the memory limit, and resumes once there is space', asyn
   expect(await differences(redis, target)).toEqual({ keys: 300, different: [] });
 });
 
-it('does not make Redis fork when its backlog is gone', async () => {
+it('the importer fails instead of starting a full resync if its offset has left the replication backlog', async () => {
   const { redis, migration } = await start('--repl-backlog-size', '16kb');
   const importer = await migration.follow();
   importer.signal('SIGKILL');
@@ -176,7 +176,7 @@ it('drops the pending ids of deleted stream entries only with --drop-deleted-pen
   expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: expect.stringContaining('1 pending id') });
 });
 
-it('an import by scan also needs --drop-deleted-pending to drop those ids', async () => {
+it('an import with --scan also drops the pending ids of deleted entries only with --drop-deleted-pending', async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.all(deletedPending);
   await migration.follow('--scan');
@@ -212,7 +212,7 @@ it('suggests --scan if PSYNC is blocked, and --finish repairs changes that had n
   expect(await target.call('EXISTS', POSITION_KEY)).toBe(0);
 });
 
-it('keeps a hash field that is renewed while the import lags, where Redis has field TTLs', async () => {
+it('keeps a hash field whose TTL is renewed while the import lags (needs a Redis with field TTLs)', async () => {
   const { redis, migration, target } = await start();
   const expire = (ms: number, ...fields: string[]) => ['HPEXPIRE', 'cart', ms, 'FIELDS', fields.length, ...fields];
   await redis.all([['HSET', 'cart', 'old', 1, 'new', 2, 'gone', 3, 'plain', 4], expire(3_600_000, 'old')]);

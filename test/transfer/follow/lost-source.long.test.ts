@@ -19,7 +19,7 @@ async function editPosition(target: Client, changes: object): Promise<void> {
   await target.call('SET', POSITION_KEY, `stamp ${JSON.stringify(position)}`);
 }
 
-it.each(modes)('finishes a copy by %s after Redis is gone', async (mode, flags) => {
+it.each(modes)('--finish --without-source completes a copy by %s after Redis is gone', async (mode, flags) => {
   const { cluster, redis, migration, target } = await start(...withEvents);
   await redis.all(sessions(1));
   const [beganMs, importer] = [Date.now(), await migration.follow(...flags)];
@@ -37,7 +37,7 @@ it.each(modes)('finishes a copy by %s after Redis is gone', async (mode, flags) 
   expect(await migration.position()).toBeNull();
 });
 
-it('lets the importer commit its spool first, even past a change of the function libraries', async () => {
+it('--without-source waits for the importer to commit its spooled writes, including those after a function change', async () => {
   const { redis, migration, target } = await start();
   await migration.follow();
   const pid = Number(await target.info('process_id'));
@@ -100,7 +100,7 @@ async function restart(redis: Client, importer: Program, commands: readonly Args
 
 const ending = async (importer: Program) => ({ ...(await importer.finish()), stderr: importer.stderr });
 
-it('names a restart as the cause, and --replace needs --yes if Redis has far fewer keys', async () => {
+it('the importer reports a Redis restart, and --replace then needs --yes if Redis has far fewer keys', async () => {
   const { redis, migration, target } = await start();
   await redis.all(sessions(100));
   const importer = await migration.follow();
@@ -118,7 +118,7 @@ it('names a restart as the cause, and --replace needs --yes if Redis has far few
   expect(await migration.finish()).toContain('has 1 key');
 });
 
-it('a scan keeps the copy when Redis restarts empty, even after the application has refilled it', async () => {
+it('an import with --scan keeps its copy when Redis restarts empty, even after the application has refilled Redis', async () => {
   const { redis, migration, target } = await start(...withEvents);
   await redis.all([
     ...sessions(100),
@@ -135,7 +135,7 @@ it('a scan keeps the copy when Redis restarts empty, even after the application 
   expect(await migration.finish('--yes')).toMatch(/^deleted 100 keys that Redis lacks\n.* has 90 keys/);
 });
 
-it('a scan follows a new server with a similar number of keys, as after a failover', async () => {
+it('an import with --scan follows a new Redis server with a similar number of keys, as after a failover', async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.all(sessions(100));
   const importer = await migration.follow('--scan');
@@ -144,7 +144,9 @@ it('a scan follows a new server with a similar number of keys, as after a failov
   expect(await migration.finish()).toContain('has 90 keys');
 });
 
-it.each(modes)('keeps a copy by %s of a replica whose primary has restarted empty', async (_, flags) => {
+it.each(
+  modes,
+)('an import by %s from a Redis replica keeps its copy when the replica’s primary restarts empty', async (_, flags) => {
   // --finish waits for the next PING of a replica's primary.
   const pings = ['--repl-ping-replica-period', '1'];
   const primary = await startRedis(...pings);
@@ -176,7 +178,7 @@ it('distinguishes an expired backlog from a Redis restart', async () => {
   expect(await migration.run('--follow')).toMatchObject(refusal('backlog has expired; raise its repl-backlog-ttl'));
 });
 
-it('counts the keys written by applications that switched before --finish, and asks on a terminal before deleting them', async () => {
+it('--finish counts the keys that applications wrote to the cluster early, and --repair asks before deleting them', async () => {
   const { redis, migration, target } = await start();
   await redis.all(sessions(2));
   await migration.follow();
@@ -193,7 +195,7 @@ it('counts the keys written by applications that switched before --finish, and a
 it.each([
   ['this version', [2 ** 31 - 1, 100 * 31_536_000, 9_999_999_999]],
   ['0.7', [2 ** 31 - 1, 2 ** 32 - 1, 9_999_999_999]],
-])('does not shift the long TTLs that applications set, in an import that %s began', async (version, ttls) => {
+])('finishing an import that %s began does not shift long TTLs that applications set in the cluster', async (version, ttls) => {
   const { redis, migration, target } = await start();
   await redis.all([...sessions(1), ['SET', 'never', 1, 'EX', 100 * 31_536_000]]);
   await migration.follow();

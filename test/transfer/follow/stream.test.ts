@@ -47,11 +47,11 @@ describe('the replication stream', () => {
     }
   });
 
-  it('ends exactly at an offset', async () => {
+  it('reading stops exactly at the requested offset', async () => {
     expect((await batchesOf([text], ends[1])).map(({ offset }) => offset)).toEqual([ends[1]]);
   });
 
-  it('bounds a batch, except for a transaction', async () => {
+  it('batches have a command limit, but a transaction is never split', async () => {
     const many = Array<string>(batchCommands + 5).fill('incr n');
     const sizes = async (...lines: string[]) =>
       (await batchesOf([encoded('SELECT 0', ...lines)])).map((batch) => batch.lines.length);
@@ -104,7 +104,7 @@ describe('rewriting replicated commands', () => {
     ['XADD k LATER 2-0 f v', '"LATER"'],
     ['ZINTERSTORE k 1 z aggregate count', 'AGGREGATE COUNT'],
     ['GEOSEARCHSTORE k g bypolygon 3 10 30 20 30 15 45', 'BYPOLYGON'],
-  ])('stops at %j, and names the option', async (line, option) => {
+  ])('rejects %j, and names the unsupported option', async (line, option) => {
     await expect(rewritten(line)).rejects.toThrow(`"k": Distributed does not have its option ${option};`);
   });
 
@@ -120,7 +120,7 @@ describe('rewriting replicated commands', () => {
     expect(rewriter.notes).toEqual({ hasFieldDates: true });
   });
 
-  it('keeps the earliest and latest expiry times in the shifted range, and counts the one that it clamps', async () => {
+  it('extreme expiry times stay within the shifted range, and a clamped time is counted', async () => {
     const rewriter = new Rewriter(false);
     for (const time of ['1', '9223372036854775807']) {
       const [line] = await rewritten(`PEXPIREAT k ${time}`, rewriter);
@@ -136,7 +136,7 @@ describe('rewriting replicated commands', () => {
   });
 });
 
-it('a spool keeps its order when it wraps, blocks the writer when full, and reports a failure after its data', async () => {
+it('a spool keeps bytes in order when it wraps, blocks the writer when full, and delivers buffered data before an error', async () => {
   const spool = new Spool(10);
   const text = 'abcdefghijklmnopqrstuvwxyz'.repeat(3);
   const write = async () => {
