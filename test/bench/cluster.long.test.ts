@@ -13,7 +13,7 @@ function expectServed(runs: readonly LoadResult[]): void {
 }
 
 describe('distributed bench cluster without addresses', () => {
-  it('starts three nodes, benchmarks them against a bare server, and its counts match the commands served', async () => {
+  it('benchmarks three new nodes against a bare server, and counts exactly the commands served', async () => {
     const args = ['bench', 'cluster', '--clients', '20', '--pipeline', '8', '--read-ratio', '0.5', '--seconds', '1'];
     const run = await runProgram([...args, '--baseline', '--json'], { deadlineMs: 60_000 });
     expect(run.stderr).not.toMatch(/ERR|UNKNOWN/);
@@ -31,7 +31,7 @@ describe('distributed bench cluster without addresses', () => {
     expect(report.counters.commands.gets).toBeGreaterThan(1000);
   });
 
-  it('compares a cluster with TLS and a user to a plain one, ignoring connection settings in the environment', async () => {
+  it('compares a secured cluster (TLS and login) with a plain cluster, ignoring connection environment variables', async () => {
     const args = ['bench', 'cluster', '--clients', '10', '--seconds', '0.5', '--read-ratio', '0.5', '--secure'];
     const env = {
       DISTRIBUTED_TLS_CA: filesOf(issuer, issuer).ca,
@@ -50,7 +50,7 @@ describe('distributed bench cluster without addresses', () => {
 });
 
 describe('distributed bench cluster with an address', () => {
-  it('changes no key of the cluster, and leaves none behind, even after Ctrl-C', async () => {
+  it('changes no existing key and leaves no benchmark key behind, even after Ctrl-C', async () => {
     const cluster = await Cluster.start({ size: 1 });
     onTestFinished(() => cluster.stop());
     const client = await cluster.node(1).connect();

@@ -38,7 +38,7 @@ describe('requests at a fixed rate', () => {
     expect(new Set(latencies.values())).toEqual(new Set([1]));
   });
 
-  it('each include the wait for a stalled server in their latency', () => {
+  it('the latency of each request includes its wait for a stalled server', () => {
     const latencies = run(new OpenLoop(100, 0, 1000), 1, [200, 700], 2000);
     expect(latencies.size).toBe(100);
     // The request in flight waits for the whole stall, the next for 10 ms less, and so on.
@@ -62,7 +62,7 @@ describe('requests at a fixed rate', () => {
     expect(sent).toEqual(['b 5', 'a 6', 'b 7']);
   });
 
-  it('are abandoned, with their scheduled time, if no connection was free', () => {
+  it('skipping an overdue request returns its scheduled time', () => {
     const loop = new OpenLoop(1000, 0, 3);
     expect(loop.skipNext(0)).toBe(0);
     expect(loop.skipNext(0)).toBeUndefined();

@@ -35,14 +35,14 @@ describe.each([
     }
   });
 
-  it('are quoted if they are errors', () => {
+  it('the text of each error reply is recorded', () => {
     const errors = protocol === 'line' ? ['ERR no-leader now', 'UNKNOWN timeout'] : ['ERR no', 'UNKNOWN timeout'];
     expect(read(protocol, Buffer.from(text), text.length).errors).toEqual(errors);
   });
 });
 
 describe('requests', () => {
-  it('have the form of their protocol', () => {
+  it('are encoded correctly for each protocol', () => {
     expect(String(requestOf('line', 'k', 'v'))).toBe('SET k v\n');
     expect(String(requestOf('line', 'k'))).toBe('GET k\n');
     expect(String(requestOf('resp', 'key', 'v'))).toBe('*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$1\r\nv\r\n');
@@ -105,7 +105,7 @@ describe('gRPC, against an HTTP/2 server of Node.js', () => {
     }
   });
 
-  it('sends values that are larger than the windows of the server, and reads such replies', async () => {
+  it('sends and receives values larger than the HTTP/2 flow-control windows', async () => {
     const size = 300_000;
     const { result, calls } = await load((stream) => succeed(stream, Buffer.alloc(size)), { valueSize: size });
     expect(result.errors).toBe(0);

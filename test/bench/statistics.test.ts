@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { formatCompact, Histogram, median, spread, table, Xorshift32 } from '../../src/bench/statistics.js';
 
 describe('the histogram', () => {
-  it('gives any quantile within 1/64 of the exact one, and never less', () => {
+  it('overestimates a quantile by at most 1/64, and never underestimates it', () => {
     const values = fc.array(fc.integer({ min: 0, max: 2 ** 40 }), { minLength: 1, maxLength: 300 });
     fc.assert(
       fc.property(values, fc.double({ min: 0, max: 1, noNaN: true }), (list, q) => {
@@ -39,7 +39,7 @@ describe('the histogram', () => {
     expect([sum.count, sum.mean, sum.max]).toEqual([all.count, all.mean, all.max]);
   });
 
-  it('is 0 when empty', () => {
+  it('reports 0 for quantiles and the mean when empty', () => {
     expect([new Histogram().quantile(0.99), new Histogram().mean]).toEqual([0, 0]);
   });
 });
@@ -73,7 +73,7 @@ describe('summaries', () => {
 });
 
 describe('the random number generator', () => {
-  it('is the same for the same seed, stays below its bound, and is a permutation', () => {
+  it('generates reproducible numbers below a bound, and valid permutations', () => {
     const [a, b] = [new Xorshift32(5), new Xorshift32(5)];
     const drawn = Array.from({ length: 1000 }, () => a.below(10));
     expect(drawn).toEqual(Array.from({ length: 1000 }, () => b.below(10)));

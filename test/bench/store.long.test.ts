@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { StoreReport } from '../../src/bench/store.js';
 import { runProgram } from '../support/cluster.js';
 
-it('distributed bench store measures all three stores on the same bytes, with one row for each store, operation and batch', async () => {
+it('distributed bench store reports one row for each store, operation and batch size', async () => {
   const args = ['bench', 'store', '--keys', '2000', '--value-size', '50', '--seconds', '0.01', '--json'];
   const run = await runProgram(args, { deadlineMs: 50_000 });
   expect(run.code, run.stderr).toBe(0);

@@ -41,7 +41,7 @@ describe('the command lists of the store benchmark', () => {
     expect(map.size).toBe(1000);
   });
 
-  it('have transactions that write two keys each, checking the revisions recorded earlier', () => {
+  it('each transaction writes two keys and checks the revisions recorded earlier', () => {
     const map = filled();
     const { batches, transactions } = makeList('txn', shape, 16);
     expect(transactions!.count).toBe(16 * batches.length);

@@ -36,7 +36,7 @@ describe('sets', () => {
 });
 
 describe('HyperLogLog', () => {
-  it('has the same bytes and counts after small additions as after one large one', () => {
+  it('adding elements in small batches gives the same bytes and count as adding them all at once', () => {
     const keyspace = keyspaceOver();
     const elements = series(2_400, (i) => `element${i}`);
     const forms = new Set<string>();

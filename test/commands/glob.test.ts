@@ -62,7 +62,7 @@ it.each([
   ['many stars', `${'a*'.repeat(1_000)}b*`],
   ['a long suffix with wildcards', `*${'a?'.repeat(4_096)}b`],
   ['the longest part with wildcards', `*${'a?'.repeat(127)}ab*`],
-])('the work for %s is linear in the name', (_, pattern) => {
+])('matching %s takes work linear in the length of the key name', (_, pattern) => {
   let work = 0;
   const spend = (more: number) => {
     work += more;

@@ -58,7 +58,7 @@ describe('the changes of a request', () => {
     expect(done(keyspace, scriptOf(source)).changes).toMatchObject({ onlyDeletes: true, effects: { length: 2 } });
   });
 
-  it('and its messages are kept up to a Lua error', () => {
+  it('writes and published messages from before a Lua error are kept', () => {
     const { changes } = done(
       keyspaceOver(),
       scriptOf("redis.call('incr', 'a') redis.call('publish', 'c', 'm') error()"),
@@ -194,7 +194,7 @@ it.each([
   expect(watching(1)).toBe(kind);
 });
 
-it('a request that needs server state returns all its server calls, and changes nothing', () => {
+it('a request that needs server state changes nothing, and returns the list of server calls that it needs', () => {
   const keyspace = keyspaceOver();
   const script = scriptOf(`redis.call('publish', 'unheard', 'm')
     return {redis.call('incr', 'n'), redis.call('publish', 'a', 'm'), redis.call('publish', 'b', 'm')}`);

@@ -112,12 +112,12 @@ it.each([
   "redis.call('mget', unpack(t))",
   "redis.acl_check_cmd('mget', unpack(t))",
   'cmsgpack.pack(unpack(t))',
-])('%s does not copy more than a string can hold', (call) => {
+])('%s fails instead of building a string above the maximum length', (call) => {
   expect(reply(`${unread} ${call}`)).toBe('overrun');
   expect(reply(`${unread} ${call}`, holding(), threadBudget())).toMatch(/^-ERR .*not enough memory/);
 });
 
-it('a thread checks its memory when a script first reads lazily built strings', () => {
+it('a worker thread checks its memory use when a script first reads a lazily concatenated string', () => {
   const looksOf = (source: string): number => {
     let looks = 0;
     stepsIn(source, new Budget(5_000_000, { depth: 200, mayContinue: () => ++looks > 0 }));
@@ -201,7 +201,7 @@ it('an EXEC of cheap commands stays on the main thread, even past its time budge
   expect(reply({ parts: [['incr', 'k'], ['dbsize']] }, holding(), late)).toBe('*2\r\n:1\r\n:1001\r\n');
 });
 
-it('a command that overwrites many long values moves off the main thread past its time budget', () => {
+it('a command that overwrites many long values moves off the main thread when it exceeds its time budget', () => {
   const long = 'v'.repeat(1e6);
   const keyspace = keyspaceOver(new MapSource(Object.fromEntries(keys.map((key) => [key, long]))));
   const words = ['MSET', ...keys.slice(0, 100).flatMap((key) => [key, '1'])];
@@ -246,7 +246,7 @@ it.each([
   expect(reply(source, holding(), budget)).toMatch(/^\$\d+\r\n.*not enough memory: .* \d+ bytes; process the data/);
 });
 
-it('scripts get a larger step budget in a round than commands, within the time budget', () => {
+it('in a round, a script may take more steps than a command, but is still bound by the time budget', () => {
   const medium = (msALook = 0) => {
     let now = 0;
     const clock = { monotonic: () => (now += msALook), cpu: () => now };

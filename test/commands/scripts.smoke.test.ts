@@ -53,7 +53,7 @@ describe('a script that the node aborts', () => {
     ['unpacks what is nested too deep', 'cmsgpack.unpack(string.char(145):rep(1e5))', /^-ERR Maximum call stack/],
     ['has a long pattern', 'local s = ("a"):rep(20000) return s:match(s)', /^-ERR Maximum call stack/],
     ['returns too much', 'return ("x"):rep(9e6)', /^-ERR reply of more than/],
-  ])('because it %s changes nothing, and affects no other script', (_, end, error) => {
+  ])('changes nothing and affects no other script (the script %s)', (_, end, error) => {
     const keyspace = newKeyspace();
     expect(reply("return redis.call('set', 'k', 'first')", keyspace)).toBe('+OK\r\n');
     const writes = "redis.call('set', 'k', 'second') redis.call('del', 'k') redis.call('publish', 'c', 'm')";

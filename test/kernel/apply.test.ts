@@ -53,7 +53,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     return { kernel, stage, data, last: () => index };
   }
 
-  test("an entry uses one revision for its origin's record, and one for each command that has an effect", () => {
+  test('the revision advances once per entry and once more for each command that changes data', () => {
     const { kernel, data } = start();
     const operations = [
       set('a', '1'),
@@ -79,7 +79,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(stats.logical).toBe(logicalSize(originKey, ' '.repeat(16)) + logicalSize('n', 'yes'));
   });
 
-  test("an entry takes effect only if it is next in its incarnation's sequence, or first in a higher incarnation", () => {
+  test("an entry is applied only if it has its origin's next sequence number, or is the first after the origin restarts", () => {
     const { kernel, data } = start();
     const attempt = (starts: number, nonce: number, sequence: number) => {
       const before = kernel.stats().revision;
@@ -154,7 +154,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     }
   });
 
-  test('a GET between two writes of a batch sees the first', () => {
+  test('a GET between two writes in a batch returns the value of the first write', () => {
     const kernel = new TestKernel(build);
     const { lines } = kernel.run(get('k'), set('k', 'one'), get('k'), set('k', 'two'), get('k'), del('k'), get('k'));
     expect([lines[2], lines[4], lines[5]]).toEqual(['"one"', '"two"', '(integer) 1']);
@@ -415,7 +415,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.records).toBe(count + 2);
   });
 
-  test('a node without memory for the next entry stops before it, with its state unchanged', () => {
+  test('apply stops before an entry that does not fit in memory, leaving the state unchanged', () => {
     const kernel = new TestKernel(build, 3, 940);
     const big = 'x'.repeat(1_000_000);
     let outcome = Outcome.done;
@@ -485,7 +485,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(near).toEqual([...near].sort((a, b) => b - a));
   });
 
-  describe('the pages reserved before an entry starts are enough', () => {
+  describe('an entry allocates no more pages than were reserved for it', () => {
     const expire: StepFields = { deadline: { ttl: 1_000_000 } };
     // Records of a little more than a page take two.
     const value = 'v'.repeat(65_500);
@@ -512,7 +512,7 @@ describe.each(builds)('apply in the %s kernel', (build) => {
       expect(Number(kernel.call64('recordPages'))).toBeGreaterThanOrEqual(taken);
     });
 
-    test('for existing values that a round copies, and for sequenced commands whose session stores long replies', () => {
+    test('when a round copies existing values, or a session stores long replies', () => {
       const { kernel, stage, last } = start();
       stage(EntryType.config, configPayload({ key: 'version', value: u64(6n) }));
       const apply = (type: number, body: Uint8Array, leastPages: number) => {

@@ -257,7 +257,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     expect(both.small.call('usedRecords')).toBe(both.small.call('tableKeys'));
   });
 
-  test('moves long values too, to make space for longer ones', () => {
+  test('compaction moves long values to make space for even longer values', () => {
     const both = new Both(build, 250);
     for (const [round, size] of [60_000, 200_000, 100_000, 400_000, 150_000, 70_000, 300_000].entries()) {
       fillAndThin(both, `r${round}`, size, LIMIT * 0.7, 3);
@@ -391,7 +391,7 @@ describe.each(builds)('a %s kernel with little memory', (build) => {
     both.compareContents();
   });
 
-  test('stops before an entry if it is full of unmovable data, and resumes when there is space', () => {
+  test('pauses apply when compaction cannot free enough memory, and resumes when there is space', () => {
     const both = new Both(build);
     both.entry(EntryType.config, config(0));
     let outcome: number = Outcome.done;

@@ -132,7 +132,7 @@ describe.each(builds)('deadlines (%s)', (build) => {
     expect(timed.kernel.stats()).toMatchObject({ revision: 5, keys: 1 });
   });
 
-  test('everything that was written with a deadline is freed when it has expired', () => {
+  test('all memory of keys with a TTL is freed after they expire', () => {
     const timed = new Timed(build);
     timed.apply(1, 1, set('kept', '1'));
     const { kernel } = timed;

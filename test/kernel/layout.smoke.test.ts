@@ -39,13 +39,13 @@ describe('a kernel struct', () => {
     expect([sizeOf(name), constant(size)]).toEqual([bytes, bytes]);
   });
 
-  test('at a fixed address uses at most half of its STATE section, leaving the rest for its arrays', () => {
+  test('a struct at a fixed address uses at most half of its STATE section, leaving the rest for arrays', () => {
     const states = [...code.matchAll(/const \w+ = changetype<(\w+)>\(\w+_STATE\)/g)].map(([, name]) => name!);
     expect(states.length).toBeGreaterThan(20);
     for (const name of states) expect(sizeOf(name), name).toBeLessThanOrEqual(512);
   });
 
-  test('does not overlap the next one', () => {
+  test('does not overlap the next struct in memory', () => {
     expect(constant('AS_PAGES') + 4 * constant('LISTS')).toBeLessThanOrEqual(constant('OWNER'));
     expect(constant('OWNER') + sizeOf('Owner')).toBeLessThanOrEqual(1024);
     expect(constant('F_CHANNEL') + sizeOf('Channel')).toBeLessThanOrEqual(constant('F_STATE'));

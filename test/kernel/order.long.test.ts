@@ -38,7 +38,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     ['short keys', short, 1_500, 40],
     ['numbered keys', numbered, 2_500, 25],
     ['long keys', long, 300, 8],
-  ] as const)('holds the keys of the table in order, whatever is set and deleted: %s', (_, key, maxLength, numRuns) => {
+  ] as const)("lists the hash table's keys in order after random sets and deletes: %s", (_, key, maxLength, numRuns) => {
     const operation = fc.tuple(fc.integer({ min: 0, max: 9 }), key);
     const operations = fc.array(operation, { minLength: maxLength / 4, maxLength, size: 'max' });
     fc.assert(
@@ -148,7 +148,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(kernel.records).toBe(live.size);
   });
 
-  test("rebuilds an inner node's heads when a new key lacks their common prefix", () => {
+  test("rebuilds an inner tree node's cached key bytes when a new key lacks the common prefix", () => {
     // Before all other keys, and after them.
     for (const first of ['!', '~']) {
       const kernel = new TestKernel(build);
@@ -158,7 +158,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     }
   });
 
-  test("rebuilds an inner node's heads when its only key is replaced", () => {
+  test("rebuilds an inner tree node's cached key bytes when its only key is replaced", () => {
     const kernel = new TestKernel(build);
     const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => number(from + i));
     const remove = (keys: string[]): void => {
@@ -175,7 +175,7 @@ describe.each(builds)('the index of keys in the %s kernel', (build) => {
     expect(new OrderCheck(kernel).keys()).toContain(number(3_000));
   });
 
-  test('lists deleted keys, and no newer keys, at an older pinned revision', () => {
+  test('a listing at a pinned revision includes keys deleted since, and omits keys added since', () => {
     const kernel = new TestKernel(build);
     const dice = new Dice(5);
     const live = new Set<string>();

@@ -225,7 +225,7 @@ function expectToWait(build: Build, state: string, lock: string, changed: string
 }
 
 describe.each(builds)('readers on other threads, %s', (build) => {
-  test('do not find a key in the old table after it was deleted in the new one', () => {
+  test('during a resize, a key deleted from the new hash table is not found in the old table', () => {
     const { kernel, readerSlot, keys } = growing(build);
     const gone = keys.filter((_, i) => i % 40 === 0);
     kernel.run(...gone.map((key) => del(key)));
@@ -278,7 +278,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(keys.filter((key) => found(kernel, readerSlot, key) === 0)).toEqual([]);
   });
 
-  test('validate only values that were correct at their revision, whatever the writer does between their steps', () => {
+  test('a read that passes validation is correct for its revision, however writes interleave with it', () => {
     for (let seed = 1; seed <= 4; seed++) {
       const dice = new Dice(seed);
       const writer = new Writer(build, dice);
@@ -296,7 +296,7 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     }
   });
 
-  test('keep a deletion record that they have found from being freed, even if the next entry adds no revision', () => {
+  test('a deletion record is not freed while a reader uses it, even if the next entry adds no revision', () => {
     const kernel = new TestKernel(build);
     kernel.call('allowReaders');
     const readerSlot = kernel.call('newReaderSlot') >>> 0;
@@ -344,11 +344,11 @@ describe.each(builds)('readers on other threads, %s', (build) => {
     expect(behind.equals(kernel.kernel.u8.slice(readerSlot + size, readerSlot + size + length))).toBe(true);
   });
 
-  test('wait while table growth updates its multi-word state', () => {
+  test('wait while the writer is partway through switching to a larger hash table', () => {
     expectToWait(build, 'TABLE_STATE', 'TS_LOCK', 'TS_SLOTS');
   });
 
-  test('wait while a publication updates its multi-word state', () => {
+  test('wait while the writer is partway through publishing a revision', () => {
     expectToWait(build, 'VERSION_STATE', 'VS_LOCK', 'VS_PUBLISHED');
   });
 });

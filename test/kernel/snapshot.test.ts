@@ -113,7 +113,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
     kernel.call('snapshotEnd');
   });
 
-  test('of a nearly empty table examine a bounded number of slots per call', () => {
+  test('each call examines a bounded number of slots, even in a nearly empty table', () => {
     const kernel = new TestKernel(build);
     const count = 150_000;
     fill(kernel, count, () => '');

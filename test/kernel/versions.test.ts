@@ -114,7 +114,7 @@ describe.each(builds)('record versions in the %s kernel', (build) => {
     );
   });
 
-  test('an update under a pin keeps exactly one old version however often it is repeated', () => {
+  test('repeated updates of a key keep exactly one old version for a pinned revision', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('hot', 'first'));
     const pin = kernel.pin();
@@ -164,7 +164,7 @@ describe.each(builds)('record versions in the %s kernel', (build) => {
     expect(kernel.getCurrent('key 77')).toBe('new');
   });
 
-  test('a deleted key stays visible to a pin, and leaves only a tombstone after its release', () => {
+  test('a deleted key stays visible at a pinned revision, and only a tombstone remains once the pin is released', () => {
     const kernel = new TestKernel(build);
     kernel.run(set('a', '1'), set('b', '2'));
     const pin = kernel.pin();

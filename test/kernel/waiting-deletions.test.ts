@@ -28,7 +28,7 @@ function expectOnly(kernel: TestKernel, keys: string[]): void {
 }
 
 describe.each(builds)('pending deletions in the %s kernel', (build) => {
-  test('are freed along with the other records after a wipe, and keys that are written again survive', () => {
+  test('a wipe frees pending deletions too, without losing keys that are written again', () => {
     const kernel = withWaiting(build);
     kernel.run(wipe(), ...sets(range(0, 3)));
     expect(kernel.call('leavingKeys')).toBe(WAITING - 3);
@@ -36,7 +36,7 @@ describe.each(builds)('pending deletions in the %s kernel', (build) => {
     expectOnly(kernel, range(0, 3));
   });
 
-  test('are removed before a sweep lists records, so that it lists no freed record', () => {
+  test('are completed before a sweep starts, so the sweep visits no freed record', () => {
     const kernel = new TestKernel(build);
     const hashOf = (key: string) => BigInt.asUintN(64, kernel.call64('hashKey', kernel.put(bytesOf(key)), key.length));
     const keys = range(0, 100);

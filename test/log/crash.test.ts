@@ -10,7 +10,7 @@ const SWEEP = { timeout: 600_000 };
 
 describe('a crash', () => {
   it(
-    'at any step loses no acknowledged entry and invents none, whichever unsynced sectors survive',
+    'no acknowledged entry is lost and no entry is invented, for any crash point and any surviving unsynced sectors',
     SWEEP,
     async () => {
       for (const seed of [1, 2]) {
@@ -44,7 +44,7 @@ describe('a crash', () => {
     }
   });
 
-  it('at any step of recovery loses nothing either (every 7th crash point)', SWEEP, async () => {
+  it('a second crash during recovery loses nothing (every 7th crash point)', SWEEP, async () => {
     const { workload, points } = await crashPoints(4, 40, true);
     let checked = 0;
     for (let number = 0; number < points.length; number += 7) {
@@ -100,7 +100,7 @@ describe('a torn batch at the start of its segment', () => {
     expect(contents(await open(disk, SMALL))).toEqual([...whole, told(more)]);
   });
 
-  it('is cut off even if another crash interrupts that at any step', async () => {
+  it('is truncated even if a second crash interrupts the truncation at any step', async () => {
     const { disk, whole } = await torn();
     const inner: SimDisk[] = [];
     disk.onStep = () => inner.push(disk.fork(simOptions()));

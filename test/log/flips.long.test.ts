@@ -129,32 +129,28 @@ describe(`a single flipped bit (sampling 1 in ${every}, LOG_FLIP_SEED=${seed})`,
     }
   });
 
-  it(
-    'in any file still lets repair mode recover a prefix of the log, with a warning (100 samples)',
-    SWEEP,
-    async () => {
-      const from = await compacted();
-      const random = seeded(7);
-      const names = from.disk.list(FOLDER).filter((name) => name !== 'meta');
-      for (let i = 0; i < 100; i++) {
-        const path = `${FOLDER}/${names[Math.floor(random() * names.length)]}`;
-        const bit = Math.floor(random() * from.disk.content(path).length * 8);
-        const [plain, repaired] = [from.disk.fork(simOptions()), from.disk.fork(simOptions())];
-        for (const disk of [plain, repaired]) disk.flipBit(path, bit);
-        const sound = await opens(plain, SMALL, () => true);
-        const log = await open(repaired, { ...SMALL, repair: true });
-        if (log.damaged === sound) throw new Error(`bit ${bit} of ${path}: sound ${sound}, damaged ${log.damaged}`);
-        expect(contents(log)).toEqual(from.all.slice(log.firstIndex() - 1, log.lastIndex()));
-        if (sound) expect(log.lastIndex()).toBe(20);
-        if (log.snapshot) expect(snapshotContent(log)).toEqual(from.content);
-        else expect(log.firstIndex()).toBe(1);
-      }
-    },
-  );
+  it('repair mode recovers a prefix of the log and warns, whichever file is damaged (100 samples)', SWEEP, async () => {
+    const from = await compacted();
+    const random = seeded(7);
+    const names = from.disk.list(FOLDER).filter((name) => name !== 'meta');
+    for (let i = 0; i < 100; i++) {
+      const path = `${FOLDER}/${names[Math.floor(random() * names.length)]}`;
+      const bit = Math.floor(random() * from.disk.content(path).length * 8);
+      const [plain, repaired] = [from.disk.fork(simOptions()), from.disk.fork(simOptions())];
+      for (const disk of [plain, repaired]) disk.flipBit(path, bit);
+      const sound = await opens(plain, SMALL, () => true);
+      const log = await open(repaired, { ...SMALL, repair: true });
+      if (log.damaged === sound) throw new Error(`bit ${bit} of ${path}: sound ${sound}, damaged ${log.damaged}`);
+      expect(contents(log)).toEqual(from.all.slice(log.firstIndex() - 1, log.lastIndex()));
+      if (sound) expect(log.lastIndex()).toBe(20);
+      if (log.snapshot) expect(snapshotContent(log)).toEqual(from.content);
+      else expect(log.firstIndex()).toBe(1);
+    }
+  });
 });
 
 describe('a failed read', () => {
-  it('stops the start, does not mark the directory as damaged, and the next start succeeds', async () => {
+  it('fails the startup without marking the data directory as damaged, so the next startup succeeds', async () => {
     const { disk, all } = await compacted();
     let failures = 0;
     for (const repair of [false, true]) {
@@ -177,7 +173,7 @@ describe('a failed read', () => {
     expect(failures).toBeGreaterThan(20);
   });
 
-  it('of an old entry or a snapshot throws an error to the caller', async () => {
+  it('the caller gets a disk error when reading an old entry or a snapshot', async () => {
     const { disk } = await compacted();
     const log = await open(disk, { ...SMALL, cacheBytes: 0 });
     disk.fail('read', 1, 'io');
@@ -191,7 +187,7 @@ describe('a failed read', () => {
 });
 
 describe('a lost rename', () => {
-  it('of a snapshot is noticed if the log before it was dropped', async () => {
+  it('a lost snapshot is detected if the log entries that it covers were dropped', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     log.saveVote({ term: 2, vote: 1, starts: 1 });
@@ -209,7 +205,7 @@ describe('a lost rename', () => {
     await expect(open(disk, SMALL)).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('of an installed snapshot is noticed as soon as an entry follows', async () => {
+  it('a lost installed snapshot is detected if an entry was appended after it', async () => {
     const disk = simDisk();
     const log = await open(disk, SMALL);
     log.saveVote({ term: 2, vote: 1, starts: 1 });

@@ -124,14 +124,14 @@ describe('the log on a full disk', () => {
     expect((await open(simDisk(), SMALL)).hasSpace).toBe(true);
   });
 
-  it('keeps its last segment in reserve for entries that are appended after it has reported no space', async () => {
+  it('still appends entries to its last segment after reporting that the disk is full', async () => {
     const { log, reports } = await cramped();
     expect(log.checkSpace()).toBe(false);
     for (let index = 1; index <= 7; index++) await persist(log, [entry(index, 1, 40)]);
     expect([log.lastIndex(), reports]).toEqual([7, []]);
   });
 
-  it('holds a batch while no segment can be created, still serves reads, and writes the batch once there is space', async () => {
+  it('keeps a batch readable in memory while no segment can be created, and writes it once there is space', async () => {
     const { disk, log, reports } = await cramped();
     const entries = [entry(1, 1, 6000), entry(2, 1, 6000), entry(3, 1, 100)];
     await persist(log, [entries[0]!]);
@@ -291,7 +291,7 @@ describe('the log on a full disk', () => {
     }
   });
 
-  describe('that wrongly reports plenty of free space', () => {
+  describe('when the disk wrongly reports plenty of free space', () => {
     /** Makes the next writes of new segments find the disk full. */
     const refuse = (disk: SimDisk, times: number): void => {
       for (let nth = 1; nth <= times; nth++) disk.fail('complete', nth, 'full', (path) => path.includes('.seg.tmp'));
@@ -316,7 +316,7 @@ describe('the log on a full disk', () => {
         expect([log.hasSpace, reports, disk.exists(SECOND_SEGMENT)]).toEqual([true, [], true]);
       });
 
-    it('detects free space within a minute after two writes failed for lack of it', async () => {
+    it('notices within a minute that space is available again after two out-of-space errors', async () => {
       const disk = simDisk();
       disk.capacity = 2 ** 30;
       const log = await open(disk, SMALL);
@@ -474,7 +474,7 @@ describe('a snapshot that a newer one has replaced', () => {
     return log;
   };
 
-  it('takes disk space while it is still being read, until the log needs that space', async () => {
+  it('keeps its disk space while a reader has it open, until the log reclaims the space', async () => {
     const disk = simDisk();
     const log = await four(disk);
     const metas = [randomBytes(8), randomBytes(8)];

@@ -121,7 +121,7 @@ describe('the documented layout', () => {
     expect(decodeSnapshotHeader(bytes, new Uint8Array(16), crc32c)).toContain('another directory');
   });
 
-  it("of a snapshot's blocks and trailer is correct, and they are valid only in that snapshot", () => {
+  it('snapshot blocks and the trailer are encoded as documented, and are valid only in their own snapshot', () => {
     const key = { index: 5, term: 2, stateHash: '0123456789abcdef', meta: Uint8Array.of(1, 2, 3) };
     const keyBytes = new Uint8Array(44);
     keyBytes.set(identity);
@@ -222,7 +222,7 @@ describe('the documented layout', () => {
     expect(bytes.subarray(1212).every((byte) => byte === 0)).toBe(true);
   });
 
-  it('of a fill-pattern sector is correct, and the sector is valid only at its own position', () => {
+  it('a fill-pattern sector is encoded as documented, and is valid only at its own position', () => {
     const file = new Uint8Array(4 * SECTOR);
     fillPattern(place, 0, file);
     const view = new DataView(file.buffer);
@@ -269,7 +269,7 @@ describe('a segment', () => {
     }
   });
 
-  it('has a header with directory, generation, number and size', () => {
+  it("has a header that records its data directory's identity, generation, number and size", () => {
     const file = new Uint8Array(2048);
     file.set(encodeSegmentHeader(place, 2048, crc32c));
     expect(segmentFault(file, place, crc32c)).toBeUndefined();

@@ -92,7 +92,7 @@ describe('the log', () => {
     ]);
   });
 
-  it('writes at most batchBytes at a time, and a larger record alone', async () => {
+  it('writes at most batchBytes at a time, except for a single record that is larger', async () => {
     const disk = simDisk();
     const log = await open(disk, { batchBytes: 1000, segmentBytes: 16_384 });
     const persisted: number[] = [];
@@ -175,7 +175,7 @@ describe('the log', () => {
     expect(contents(await open(disk, { segmentBytes: 4096, cacheBytes: 0 }))).toEqual(entries.map(told));
   });
 
-  it('creates the next segment in few writes when entries wait for it, because each write may take long', async () => {
+  it('preallocates the next segment in only a few writes when entries are waiting for it', async () => {
     const disk = simDisk();
     const segmentBytes = 16 * 2 ** 20;
     const log = await open(disk, { segmentBytes });
@@ -193,7 +193,7 @@ describe('the log', () => {
     await written;
   });
 
-  it('creates a larger segment for a record that fits in none, whether or not the spare is ready', async () => {
+  it('creates a larger segment for an oversized record, whether or not a spare segment is ready', async () => {
     for (const wait of [true, false]) {
       const disk = simDisk();
       const log = await open(disk, { segmentBytes: 4096 });
@@ -306,7 +306,7 @@ describe('term, vote and bootstrap record', () => {
     expect(() => again.found(bootstrap)).toThrow('already');
   });
 
-  it('never go backwards, and a vote cannot change within its term', async () => {
+  it('the term and start counter never decrease, and a vote cannot change within its term', async () => {
     const log = await open(simDisk());
     log.saveVote({ term: 3, vote: 0, starts: 1 });
     log.saveVote({ term: 3, vote: 2, starts: 1 });
@@ -333,7 +333,7 @@ describe('term, vote and bootstrap record', () => {
     return found;
   };
 
-  it('are used to detect that a second process has opened the data directory, whose values are not overwritten', async () => {
+  it("the log detects that a second process has opened the data directory, and does not overwrite that process's vote", async () => {
     const disk = sharedDisk();
     const first = await open(disk);
     first.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -350,7 +350,7 @@ describe('term, vote and bootstrap record', () => {
     expect((await open(disk)).vote).toEqual({ term: 3, vote: 0, starts: 2 });
   });
 
-  it('are used to detect a second process that started at the same moment with the same start counter', async () => {
+  it('the log detects a second process that started at the same moment with the same start counter', async () => {
     const disk = sharedDisk();
     const random = seededRandom(5);
     const [first, second] = [await open(disk, { random }), await open(disk, { random })];
@@ -363,7 +363,7 @@ describe('term, vote and bootstrap record', () => {
     expect(await checked(first)).toMatchObject(refusal);
   });
 
-  it('are reread by one check at a time, however slow the disk is, and never after close', async () => {
+  it('checks of the vote files never overlap on a slow disk, and stop when the log closes', async () => {
     const disk = sharedDisk();
     const log = await open(disk);
     log.saveVote({ term: 1, vote: 1, starts: 1 });
@@ -464,7 +464,7 @@ describe('a log whose disk fails', () => {
     expect(persisted).toBe(false);
   });
 
-  it('warns if there is no space for a spare segment, although the disk reported some, and makes the spare later', async () => {
+  it('warns if the spare segment unexpectedly does not fit on the disk, and creates it later', async () => {
     const disk = simDisk();
     disk.free = () => 1_000_000;
     const warnings: string[] = [];
@@ -515,7 +515,7 @@ describe('a data directory', () => {
     await (await open(disk)).close();
   });
 
-  it('does not open for another node; the error names its owner', async () => {
+  it('cannot be opened with a different node ID, and the error names both IDs', async () => {
     const disk = simDisk();
     await (await open(disk)).close();
     const message = expect.stringMatching(/node 1;.*node 2/);
@@ -523,7 +523,7 @@ describe('a data directory', () => {
     await (await open(disk)).close();
   });
 
-  it('drops a segment whose creation was interrupted', async () => {
+  it('a partly created segment is deleted at the next open', async () => {
     const disk = simDisk();
     await (await open(disk)).close();
     disk.plant(`${SECOND_SEGMENT}.tmp`, new Uint8Array(1000));

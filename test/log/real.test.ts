@@ -25,7 +25,7 @@ describe('the log on real files', () => {
     expect(openFlags(join(directory, 'vote-1'))).toEqual([]);
   });
 
-  it('keeps everything over restarts, with segments of the default size and small ones', async () => {
+  it('keeps entries and the vote across restarts, with default and small segment sizes', async () => {
     const directory = join(root, 'restarts');
     const entries = Array.from({ length: 60 }, (_, i) => entry(i + 1, 1, 3000));
     for (let start = 0; start < 3; start++) {

@@ -92,7 +92,7 @@ describe('the header of a record', () => {
     );
   });
 
-  it('is refused with any bit flipped, any byte missing, or no space', () => {
+  it('verification fails for a record with a flipped bit or missing bytes', () => {
     const record = sealed(new Uint8Array([9, 8, 7, 6]));
     for (let bit = 0; bit < record.length * 8; bit++) {
       record[bit >> 3]! ^= 1 << (bit & 7);

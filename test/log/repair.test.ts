@@ -165,7 +165,7 @@ describe('a directory that is opened for repair', () => {
     expect((await open(disk, SMALL)).lastIndex()).toBe(0);
   });
 
-  it('is not marked as damaged if only a snapshot is damaged and the log is complete; the snapshot is quarantined', async () => {
+  it('a damaged snapshot is quarantined without marking the directory as damaged if the log is complete', async () => {
     for (const options of [SMALL, REPAIR]) {
       const disk = changed(whole, (fork) => fork.flipBit(whole.snapshot, 8 * 700));
       const log = await open(disk, options);
@@ -174,7 +174,7 @@ describe('a directory that is opened for repair', () => {
     }
   });
 
-  it('uses the newest term found, no vote and a new start counter if both vote files are damaged', async () => {
+  it('if both vote files are damaged, repair uses the newest term found, clears the vote and picks a new start counter', async () => {
     const lost = (fork: SimDisk): void => {
       fork.flipBit(`${FOLDER}/vote-1`, 200);
       fork.flipBit(`${FOLDER}/vote-2`, 300);
@@ -199,7 +199,7 @@ describe('a directory that is opened for repair', () => {
     }
   });
 
-  it('belongs to no cluster if its bootstrap record is damaged or missing, until it gets another one', async () => {
+  it('a damaged or missing bootstrap record leaves the node without a cluster until a new record is saved', async () => {
     for (const change of [
       (fork: SimDisk) => fork.flipBit(`${FOLDER}/${BOOTSTRAP_FILE}`, 300),
       (fork: SimDisk) => fork.unlink(`${FOLDER}/${BOOTSTRAP_FILE}`),

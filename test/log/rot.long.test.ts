@@ -101,7 +101,7 @@ describe('damage on disk', () => {
     expect(made.offsets.at(-1)).toBeLessThan(SIZE - SECTOR);
   });
 
-  it('in any one bit of a log of 4 KiB never gives a wrong entry, and loses none unnoticed', SWEEP, async () => {
+  it('flipping any bit of a 4 KiB log never yields a wrong entry or silently loses an entry', SWEEP, async () => {
     const end = made.offsets.at(-1)!;
     for (let bit = 0; bit < SIZE * 8; bit++) {
       const came = await opened(made, (disk) => disk.flipBit(FIRST_SEGMENT, bit), bit % 64 === 0);
@@ -111,7 +111,7 @@ describe('damage on disk', () => {
     }
   });
 
-  it('in any one bit of meta or the bootstrap record stops the node', async () => {
+  it('flipping any bit of the meta file or the bootstrap record stops the node', async () => {
     for (const name of [META_FILE, BOOTSTRAP_FILE]) {
       const bits = made.disk.content(`${FOLDER}/${name}`).length * 8;
       for (let bit = 0; bit < bits; bit++) {
@@ -121,26 +121,22 @@ describe('damage on disk', () => {
     }
   });
 
-  it(
-    'in any one bit of a copy of the vote is repaired from the other; in both copies it stops the node',
-    SWEEP,
-    async () => {
-      const random = seeded(3);
-      for (let bit = 0; bit < 512 * 8; bit++) {
-        const [one, other] = bit % 2 === 0 ? ['vote-1', 'vote-2'] : ['vote-2', 'vote-1'];
-        const flip = (disk: SimDisk, name = one): void => disk.flipBit(`${FOLDER}/${name}`, bit);
-        expect(await opened(made, flip)).toBe(3);
-        if (bit % 8 !== 0) continue;
-        const both = (disk: SimDisk): void => {
-          flip(disk);
-          disk.flipBit(`${FOLDER}/${other}`, Math.floor(random() * 4096));
-        };
-        expect(await opened(made, both)).toBe('corrupt');
-      }
-    },
-  );
+  it('a flipped bit is repaired if only one vote file has it, and stops the node if both do', SWEEP, async () => {
+    const random = seeded(3);
+    for (let bit = 0; bit < 512 * 8; bit++) {
+      const [one, other] = bit % 2 === 0 ? ['vote-1', 'vote-2'] : ['vote-2', 'vote-1'];
+      const flip = (disk: SimDisk, name = one): void => disk.flipBit(`${FOLDER}/${name}`, bit);
+      expect(await opened(made, flip)).toBe(3);
+      if (bit % 8 !== 0) continue;
+      const both = (disk: SimDisk): void => {
+        flip(disk);
+        disk.flipBit(`${FOLDER}/${other}`, Math.floor(random() * 4096));
+      };
+      expect(await opened(made, both)).toBe('corrupt');
+    }
+  });
 
-  it('that makes a sector of any batch but the last look unwritten is reported as corruption, not as a torn write', async () => {
+  it('an apparently unwritten sector before the last batch is reported as corruption, not as a torn write', async () => {
     const [first, second] = made.offsets;
     const place = { identity: made.identity, generation: 1, segment: 1 };
     const unwritten = (from: number, to: number) => (disk: SimDisk) => {
@@ -157,7 +153,7 @@ describe('damage on disk', () => {
     expect(await opened(made, unwritten(SECTOR, SIZE))).toBe(0);
   });
 
-  it("in a segment's whole last batch is detected from the next batch's number", async () => {
+  it("the loss of a segment's last batch is detected from the gap in batch numbers", async () => {
     const disk = simDisk();
     const log = await open(disk, OPTIONS);
     await persist(log, [entry(1, 1, 100)]);
@@ -173,7 +169,7 @@ describe('damage on disk', () => {
     await expect(open(disk, OPTIONS)).rejects.toMatchObject({ code: 'corrupt', message });
   });
 
-  it('that removes a file stops the node', async () => {
+  it('a missing required file stops the node', async () => {
     for (const name of [META_FILE, BOOTSTRAP_FILE, 'wal-0000000001-0000000001.seg']) {
       expect(await opened(made, (disk) => disk.unlink(`${FOLDER}/${name}`))).toBe('corrupt');
     }
@@ -190,7 +186,7 @@ describe('damage on disk', () => {
     expect(await opened(made, all)).toBe('corrupt');
   });
 
-  it('that truncates a file at any offset stops the node', SWEEP, async () => {
+  it('a file truncated at any offset stops the node', SWEEP, async () => {
     for (const path of [FIRST_SEGMENT, SECOND_SEGMENT, `${FOLDER}/${META_FILE}`, `${FOLDER}/${BOOTSTRAP_FILE}`]) {
       const whole = made.disk.content(path);
       for (let length = 0; length < whole.length; length++) {
@@ -200,7 +196,7 @@ describe('damage on disk', () => {
     }
   });
 
-  it('that shortens or lengthens a copy of the vote is repaired', async () => {
+  it('a vote file of the wrong length is repaired from the other copy', async () => {
     const whole = made.disk.content(`${FOLDER}/vote-1`);
     for (const bytes of [whole.slice(0, 0), whole.slice(0, 100), new Uint8Array([...whole, 0])]) {
       const disk = made.disk.fork(simOptions());
@@ -210,7 +206,9 @@ describe('damage on disk', () => {
     }
   });
 
-  it.each([40, 20_000])('of a record of %d bytes is found, even if its batch is valid', async (bytes) => {
+  it.each([
+    40, 20_000,
+  ])('a damaged record of %d bytes is detected even if its batch checksum is valid', async (bytes) => {
     const disk = simDisk();
     const log = await open(disk, { segmentBytes: 65_536 });
     const { identity } = log.dataDir;
@@ -229,7 +227,7 @@ describe('damage on disk', () => {
 });
 
 describe('a log whose last three batches are cut off at any byte', () => {
-  it('is cut to whole batches, or is corrupt if a sector is half written', SWEEP, async () => {
+  it('is truncated to its complete batches, or reported as corrupt if a sector is half written', SWEEP, async () => {
     const made = await sample();
     const place = { identity: made.identity, generation: 1, segment: 1 };
     const whole = made.disk.content(FIRST_SEGMENT);
@@ -257,7 +255,7 @@ describe('a log whose last three batches are cut off at any byte', () => {
 });
 
 describe('foreign bytes in the data directory', () => {
-  it('are refused if they are a segment of another directory, generation or number', async () => {
+  it('a segment with the wrong directory identity, generation or number is refused', async () => {
     const [made, other] = [await sample(1), await sampleOfAnotherFolder()];
     const foreign = other.disk.content(FIRST_SEGMENT);
     expect(await opened(made, (disk) => disk.plant(FIRST_SEGMENT, foreign))).toBe('corrupt');
@@ -274,7 +272,7 @@ describe('foreign bytes in the data directory', () => {
     expect(await opened(made, (disk) => disk.plant(SECOND_SEGMENT, shifted))).toBe('corrupt');
   });
 
-  it('are refused if they are a vote of another directory', async () => {
+  it('a vote file from another data directory is not accepted', async () => {
     const [made, other] = [await sample(1), await sampleOfAnotherFolder()];
     const foreign = other.disk.content(`${FOLDER}/vote-1`);
     expect(await opened(made, (disk) => disk.plant(`${FOLDER}/vote-1`, foreign))).toBe(3);
@@ -286,7 +284,7 @@ describe('foreign bytes in the data directory', () => {
     expect(await opened(made, (disk) => disk.plant(`${FOLDER}/${BOOTSTRAP_FILE}`, bootstrap))).toBe('corrupt');
   });
 
-  it('are overwritten before an append if they lie beyond the end of the log', async () => {
+  it('stray bytes beyond the end of the log are overwritten before the next append', async () => {
     const made = await sample();
     const disk = made.disk.fork(simOptions());
     const file = disk.content(FIRST_SEGMENT);
@@ -299,7 +297,7 @@ describe('foreign bytes in the data directory', () => {
     expect(disk.content(FIRST_SEGMENT).subarray(SIZE - SECTOR)).toEqual(pattern);
   });
 
-  it('are removed if they are an empty segment of a later generation, and refused if that segment has a batch', async () => {
+  it('a segment of a later generation is deleted if empty, and refused if it contains a batch', async () => {
     const { disk, identity, states } = await sample();
     const later = `${FOLDER}/wal-0000000002-0000000001.seg`;
     const place = { identity, generation: 2, segment: 1 };
@@ -318,7 +316,7 @@ describe('foreign bytes in the data directory', () => {
     await expect(open(disk, OPTIONS)).rejects.toMatchObject({ code: 'corrupt', message });
   });
 
-  it('are refused if they are a directory of a later format, and the error names the format', async () => {
+  it('a data directory in a newer format is refused with an error that names the format', async () => {
     const { disk } = await sample();
     const meta = disk.content(`${FOLDER}/${META_FILE}`);
     const view = new DataView(meta.buffer, meta.byteOffset);

@@ -199,7 +199,7 @@ describe('a snapshot', () => {
     }
   });
 
-  it('is gone after a restart that interrupted it', async () => {
+  it('a partly written snapshot is deleted at the next start', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     await done((then) => log.beginSnapshot(snapshotOf(log, 2)).write(randomBytes(BLOCK_BYTES), then));
@@ -285,7 +285,7 @@ describe('compaction', () => {
     expect(contents(log)).toEqual(all.slice(log.firstIndex() - 1));
   });
 
-  it('bounds files and memory under endless writes and restarts', async () => {
+  it('keeps the segment count and log size bounded across repeated writes and restarts', async () => {
     const disk = simDisk();
     let log = await filled(disk, 1);
     for (let round = 0; round < 30; round++) {
@@ -304,7 +304,7 @@ describe('compaction', () => {
     expect(log.lastIndex()).toBe(301);
   });
 
-  it('leaves a log that opens, whichever files remain after a crash during it', async () => {
+  it('the log still opens after a crash during compaction, whichever files remain', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const disk = simDisk(seed);
       const log = await filled(disk, 30);
@@ -335,7 +335,7 @@ describe('compaction', () => {
     expect([again.lastIndex(), again.snapshot?.index]).toEqual([2, 2]);
   });
 
-  it("past the snapshot's index is detected as corruption at the next open", async () => {
+  it('a gap between the snapshot and the compacted log is reported as corruption at the next open', async () => {
     const disk = simDisk();
     const log = await filled(disk, 30);
     await take(log, snapshotOf(log, 3), randomBytes(100));
@@ -390,7 +390,7 @@ describe('a received snapshot', () => {
     expect(segments(disk).every((name) => name.startsWith('wal-0000000003-'))).toBe(true);
   });
 
-  it('keeps the later entries of a log that contains its last entry (§7)', async () => {
+  it("later entries are kept if the log already contains the snapshot's last entry (§7)", async () => {
     const disk = simDisk();
     const log = await filled(disk, 10);
     const all = contents(log);
@@ -406,7 +406,7 @@ describe('a received snapshot', () => {
     expect(again.snapshot).toEqual(remote(6, content, 1));
   });
 
-  it('discards a log that has a conflicting entry at its last index', async () => {
+  it("the log is discarded if it conflicts with the snapshot's last entry", async () => {
     const disk = simDisk();
     const log = await filled(disk, 10);
     await install(log, remote(6, randomBytes(5, 1), 3), randomBytes(5, 1));
@@ -439,7 +439,7 @@ describe('a received snapshot', () => {
     expect(partials(disk)).toEqual([]);
   });
 
-  it('is rewritten when a new process resumes it, because its first part may be only in the page cache', async () => {
+  it('resuming after a restart rewrites the part already received, which may be only in the page cache', async () => {
     const content = randomBytes(2 * BLOCK_CONTENT);
     const info = remote(50, content);
     const disk = simDisk();
@@ -458,7 +458,7 @@ describe('a received snapshot', () => {
     expect(Buffer.compare(snapshotContent(last)!, content)).toBe(0);
   });
 
-  it('is verified when it is resumed, and discarded when a different snapshot arrives', async () => {
+  it('a partial file is verified on resume, and discarded when a different snapshot arrives', async () => {
     const disk = simDisk();
     const log = await filled(disk, 2);
     const content = randomBytes(3 * BLOCK_CONTENT);
@@ -508,7 +508,7 @@ describe('a received snapshot', () => {
     expect(() => receiver.install(() => {})).toThrow('99 bytes of a snapshot of 100');
   });
 
-  it('is installed after the write in flight, dropping unwritten entries and refusing new ones meanwhile', async () => {
+  it('installation waits for the log write in flight, drops unwritten entries and refuses new appends', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const persisted: number[] = [];
@@ -533,7 +533,7 @@ describe('a received snapshot', () => {
     expect(persisted).toEqual([5, 51]);
   });
 
-  it('is kept, along with the log, if there is no space to install it', async () => {
+  it('if installation runs out of disk space, both the received file and the log are kept', async () => {
     const disk = simDisk();
     const log = await filled(disk, 4);
     const before = contents(log);
@@ -624,20 +624,20 @@ describe('a damaged snapshot', () => {
     expect(log.snapshot?.index).toBe(25);
   });
 
-  it('makes the directory corrupt if the log before it is gone', async () => {
+  it('is reported as corruption if the entries that it covers were compacted', async () => {
     const { disk, path } = await sample(true);
     disk.flipBit(path, 8 * 700);
     const message = expect.stringContaining(path);
     await expect(open(disk, NO_TAIL)).rejects.toMatchObject({ code: 'corrupt', message });
   });
 
-  it('that is missing also makes the directory corrupt if the log before it is gone', async () => {
+  it('a missing snapshot is reported as corruption if the entries that it covered were compacted', async () => {
     const { disk, path } = await sample(true);
     disk.unlink(path);
     await expect(open(disk, NO_TAIL)).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('makes the data directory corrupt if it came from a leader, even if an older snapshot and its log remain', async () => {
+  it('damage to a snapshot from the leader is reported as corruption, even if an older snapshot and log remain', async () => {
     const { disk } = await sample(false);
     const log = await open(disk, NO_TAIL);
     const older = disk.fork({ schedule: queueMicrotask, random: Math.random });
@@ -662,7 +662,7 @@ describe('a damaged snapshot', () => {
     expect(() => reader.read(0, new Uint8Array(10))).toThrow(expect.objectContaining({ code: 'corrupt' }));
   });
 
-  it('still lets the log detect that its whole last batch is lost', async () => {
+  it('the log is reported as corrupt if losing its last batch makes it end before the snapshot', async () => {
     const disk = simDisk();
     const log = await open(disk, { tailBytes: 0 });
     log.saveVote({ term: 1, vote: 1, starts: 1 });

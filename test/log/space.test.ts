@@ -15,7 +15,7 @@ describe('the disk space budget of a log', () => {
     }
   });
 
-  it('depends on the available space, regardless of how much of it the log already uses', () => {
+  it('is the same however the available space is split between log files and free space', () => {
     const all = [0, 10, 30, 60].map((held) =>
       spaceOf({ free: (64 - held) * MIB, held: held * MIB, reserve: 4 * MIB, segmentBytes }),
     );

@@ -257,7 +257,7 @@ const kinds = [
 ];
 
 describe('malformed input', () => {
-  it.each(kinds)('throws nothing and leaves no memory behind: $what', { timeout }, ({ what, harness, run }) => {
+  it.each(kinds)('causes no unexpected exception and leaks no memory: $what', { timeout }, ({ what, harness, run }) => {
     run(new Dice(1), 10_000);
     const before = held(harness);
     const longest = run(new Dice(firstSeed), inputs);

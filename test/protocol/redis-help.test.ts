@@ -18,7 +18,7 @@ it('the help table has a row for exactly the subcommands that the node handles',
   expect(rows.toSorted()).toEqual(handled.toSorted());
 });
 
-it('describes arguments for exactly those commands and subcommands that take some', () => {
+it('the help lists arguments for exactly the commands and subcommands that take arguments', () => {
   for (const { name, arity, usage, subcommands } of redisRows.values()) {
     // QUIT ignores its arguments, and Redis 7.0 names none for GETKEYS.
     const takes = arity !== name.split('|').length && subcommands.length === 0 && !/^quit$|getkeys$/.test(name);
@@ -45,6 +45,6 @@ it('HELP shows each subcommand with its arguments and what it does', () => {
   expect(encode(helpOf('client'), false)).toContain('+LIST [TYPE NORMAL|MASTER|REPLICA|PUBSUB] [ID client-id ...]\r\n');
 });
 
-it.each(['[key', 'choice(A|B', 'A|B'])('the usage %s is refused', (usage) => {
+it.each(['[key', 'choice(A|B', 'A|B'])('the malformed usage string %s is refused', (usage) => {
   expect(() => argumentsIn(usage)).toThrow('not understood');
 });

@@ -30,7 +30,7 @@ describe('the first bytes of a connection', () => {
     for (const line of lines) expect([line, kind(line)]).toEqual([line, 'line']);
   });
 
-  it('are refused as HTTP once the whole first line is there, with one line of explanation', () => {
+  it('an HTTP request is refused with a one-line explanation once its first line is complete', () => {
     const requests = ['GET / HTTP/1.1\r\n', 'GET / HTTP/1.0\n', 'POST /x?y=z HTTP/1.1\r\n', 'PROPFIND /a HTTP/1.1\r\n'];
     requests.push('COPY /a HTTP/1.1\r\n');
     requests.push('OPTIONS * HTTP/1.1\r\n', 'CONNECT a:443 HTTP/1.1\r\n', 'HEAD http://a/ HTTP/1.1\r\nSET a b\r\n');
@@ -59,7 +59,7 @@ describe('the first bytes of a connection', () => {
     for (const line of lines) expect([line, kind(line)]).toEqual([line, 'line']);
   });
 
-  it('are RESP if they begin with an array, which no command of the line protocol does', () => {
+  it('a leading "*" selects RESP', () => {
     for (const bytes of ['*', '*1\r\n$4\r\nPING\r\n', '*x\n', '*\x00\xff'])
       expect([bytes, kind(bytes)]).toEqual([bytes, 'resp']);
   });
@@ -86,11 +86,11 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('may be arbitrary after the command name', () => {
+  it('binary bytes after the command name still select the line protocol', () => {
     for (const text of ['SET \xff\x00\x01 b\n', 'GET \xd1DST\n', 'SET a \x16\x03\n']) expect(kind(text)).toBe('line');
   });
 
-  it('select the peer protocol if they are its magic number, even byte by byte', () => {
+  it('the peer magic number selects the peer protocol, even if it arrives byte by byte', () => {
     expect(TRANSPORT_MAGIC).toBe(PEER_MAGIC);
     for (let length = 1; length < 4; length++)
       expect(sniff(Uint8Array.from(PEER_MAGIC.slice(0, length))).kind).toBe('more');
@@ -98,7 +98,7 @@ describe('the first bytes of a connection', () => {
     expect(sniff(Uint8Array.of(...PEER_MAGIC, 1, 2, 3)).kind).toBe('peer');
   });
 
-  it('need more bytes only while the first word is incomplete, and within a bound', () => {
+  it('protocol detection waits for more input while the start is ambiguous, but decides within SNIFF_BYTES', () => {
     expect(['', 'G', 'GET', ' ', ' \t GE', 'GET ', 'GET /a', '\x16', '\xd1D'].map(kind)).toEqual(Array(9).fill('more'));
     for (const start of ['', 'GET ', 'POST /', 'SET ', ' ', 'POST / HTTP/1.']) {
       expect(kind(start + 'A'.repeat(SNIFF_BYTES - start.length))).not.toBe('more');
@@ -106,7 +106,7 @@ describe('the first bytes of a connection', () => {
     }
   });
 
-  it('cannot smuggle a command in a POST with a very long first line', () => {
+  it('a POST with a very long first line is rejected, so its body cannot run as a command', () => {
     for (let pad = SNIFF_BYTES - 40; pad < SNIFF_BYTES + 40; pad++) {
       expect(kind(`POST /${'a'.repeat(pad)} HTTP/1.1\r\nHost: x\r\n\r\nSET a b\r\n`)).toBe('reject');
     }

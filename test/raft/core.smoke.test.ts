@@ -49,7 +49,7 @@ describe('disk write completions', () => {
     expect(only('appendResponse', host.sync())).toMatchObject([{ to: 3, ok: true, index: 3 }]);
   });
 
-  test('a leader does not count a late completion for entries that have replaced the written ones', () => {
+  test('a late completion of an old disk write does not make a leader count the replacement entries as persisted', () => {
     const host = new Host();
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1]) }));
     host.write();
@@ -131,7 +131,7 @@ describe('reads', () => {
     ]);
   });
 
-  test('a lost round is sent again after a heartbeat interval', () => {
+  test('a lost heartbeat round is sent again after a heartbeat interval', () => {
     const host = settledLeader(new Host({ heartbeatTicks: 4 }));
     host.raft.readIndex(1);
     host.iterate();
@@ -156,7 +156,7 @@ describe('reads', () => {
     ]);
   });
 
-  test('a single voter answers at once', () => {
+  test('the only voter of a cluster confirms a read at once', () => {
     const host = new Host({ voters: [1] });
     host.tick();
     host.sync();
@@ -165,7 +165,7 @@ describe('reads', () => {
     expect(host.reads).toEqual([{ id: 5, index: 1 }]);
   });
 
-  test('a leader that loses its leadership fails all its reads, whatever they wait for', () => {
+  test('a leader that steps down fails all its pending reads', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
     host.iterate();
@@ -211,7 +211,7 @@ describe('reads', () => {
     ]);
   });
 
-  test('a follower sends a lost request again after a heartbeat interval, and when the link is back', () => {
+  test('a follower resends a lost read request after a heartbeat interval, and when its link reconnects', () => {
     const host = new Host({ heartbeatTicks: 3 });
     host.step(heartbeat(host, 2, 1));
     host.raft.readIndex(1);
@@ -376,7 +376,7 @@ describe('flow control', () => {
     ).toEqual([false, true]);
   });
 
-  test('a follower whose link is down gets heartbeats only; when it is back, it gets all that it lacks and the commit index', () => {
+  test('an unreachable follower is sent only heartbeats, and gets the missing entries once it is reachable', () => {
     const host = settledLeader(new Host());
     host.raft.unreachable(2);
     host.propose(sized(1), sized(1));
@@ -409,7 +409,7 @@ describe('flow control', () => {
     expect(only('append', host.iterate())).toMatchObject([{ to: 2, prevIndex: 500 }]);
   });
 
-  test('followers that have an entry learn of its commit at once: by an append if there is one, otherwise by a heartbeat', () => {
+  test('the leader announces a commit at once, in a pending append or else in a heartbeat', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
     host.sync();
@@ -505,7 +505,7 @@ describe('roles', () => {
     expect(host.iterate()).toMatchObject([{ type: 'vote', to: 2, pre: false, term: 1 }]);
   });
 
-  test('a candidate that a majority refuses waits for its next timeout as a follower', () => {
+  test('a candidate rejected by a majority becomes a follower until its next election timeout', () => {
     const host = new Host();
     host.raft.campaign();
     host.step(voteFor(host, 2, true, false));
@@ -548,7 +548,7 @@ describe('roles', () => {
     expect(host.raft.ready()).toBeUndefined();
   });
 
-  test('a node ignores misaddressed messages, its own messages, and responses and requests from non-members', () => {
+  test('a node ignores messages that are misaddressed, from itself, or from non-members', () => {
     const host = new Host();
     const message = request(host, 2, 5);
     const strange: Message[] = [
@@ -613,7 +613,7 @@ describe('the node stops on an invariant violation:', () => {
     expect(() => host.step(append(host, 2, 2, { entries: entriesOf([2]) }))).toThrow(/entries up to 2 must not change/);
   });
 
-  test('entries out of order, of falling terms, or of a later term than their leader’s', () => {
+  test("entries that are out of order, have decreasing terms, or have a term above the leader's", () => {
     for (const entries of [[entry(2, 1)], entriesOf([2, 1]), entriesOf([3]), [entry(1, 1), entry(3, 1)]]) {
       const host = new Host();
       expect(() => host.step(append(host, 2, 2, { entries }))).toThrow(/sent entry/);

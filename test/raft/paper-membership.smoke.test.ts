@@ -70,7 +70,7 @@ describe('the active membership', () => {
     expect(host.raft.membership).toEqual({ index: 2, membership, committed: false });
   });
 
-  test('dissertation §4.1 the leader may not begin a change before the one before it has committed', () => {
+  test('dissertation §4.1 the leader may not begin a membership change until the previous change has committed', () => {
     const host = settledLeader(new Host());
     expect(host.change(members([1, 2, 3], [], [4]))).toBe(2);
     expect(host.change(members([1, 2, 3], [], [4, 5]))).toBe('under-way');
@@ -122,7 +122,7 @@ describe('joint consensus', () => {
     [[4, 5], false],
     [[2, 4], true],
     [[3, 5], true],
-  ])('§6 agreement for entry commitment requires separate majorities of the old and the new: leader and %j: %s', (ids, commits) => {
+  ])('§6 a commit requires majorities of both the old and the new configuration: leader and %j: %s', (ids, commits) => {
     const host = joint();
     host.step(...ids.map((id) => ack(host, id, 2)));
     expect(host.raft.commit).toBe(commits ? 2 : 1);
@@ -132,7 +132,7 @@ describe('joint consensus', () => {
     [[2, 3], 'candidate'],
     [[4, 5], 'candidate'],
     [[2, 4], 'leader'],
-  ])('§6 agreement for elections requires separate majorities of the old and the new: own vote and %j: %s', (ids, role) => {
+  ])('§6 an election requires majorities of both the old and the new configuration: own vote and %j: %s', (ids, role) => {
     const membership = members([1, 4, 5], [1, 2, 3]);
     const host = new Host({ membership });
     host.raft.campaign();
@@ -159,7 +159,7 @@ describe('joint consensus', () => {
     }
   });
 
-  test('§6 once the joint entry has been committed, the leader creates the entry of the new configuration alone', () => {
+  test('§6 once the joint entry is committed, the leader appends an entry with only the new configuration', () => {
     const host = joint();
     expect(host.leaveJoint).toBeUndefined();
     host.step(ack(host, 2, 2), ack(host, 4, 2));
@@ -171,7 +171,7 @@ describe('joint consensus', () => {
     expect(host.raft.commit).toBe(3);
   });
 
-  test('dissertation §4.3 a new leader that finds a committed joint configuration ends it, once it knows that it is committed', () => {
+  test('dissertation §4.3 a new leader leaves a joint configuration only after learning that the joint entry is committed', () => {
     const membership = members([1, 4, 5], [1, 2, 3]);
     const host = new Host({ id: 2, voters: [1, 2, 3] });
     host.step(append(host, 1, 1, { entries: [{ ...entry(1, 1), membership }], commit: 1 }));
@@ -236,7 +236,7 @@ describe('joining and leaving', () => {
     expect(host.raft.term).toBe(0);
   });
 
-  test('dissertation §4.1 a server without a configuration accepts a leader’s log, its only source for one', () => {
+  test("dissertation §4.1 a joining server learns its first configuration from the leader's log", () => {
     const hosts = cluster([1, 2, 3], [4]);
     const leader = leading(hosts);
     leader.propose(record(), record());
@@ -295,7 +295,7 @@ describe('joining and leaving', () => {
     expect(host.raft.caughtUp(4)).toBe(true);
   });
 
-  test('dissertation §4.2.1 a learner that does not take new entries falls behind', () => {
+  test('dissertation §4.2.1 a learner that stops acknowledging new entries no longer counts as caught up', () => {
     const host = settledLeader(new Host());
     host.change(members([1, 2, 3], [], [4]));
     host.step(ack(host, 4, 2));
@@ -343,7 +343,7 @@ describe('joining and leaving', () => {
     expect(only('vote', host.sent).filter(({ term }) => term > 1)).toEqual([]);
   });
 
-  test('dissertation §4.2.2, figure 4.6: a server still campaigns if only it has the entry that removes it', () => {
+  test('dissertation §4.2.2, figure 4.6: a server being removed still campaigns if no other server has the removal entry', () => {
     const entries = [
       { ...entry(1, 1), membership: members([2], [1, 2]) },
       { ...entry(2, 1), membership: members([2]) },
@@ -396,7 +396,7 @@ describe('joining and leaving', () => {
     }
   });
 
-  test('§6, a removed leader’s cluster continues without it', () => {
+  test('§6 the cluster elects a new leader and keeps committing after its leader is removed', () => {
     const hosts = cluster([1, 2, 3]);
     const leader = leading(hosts);
     change(leader, hosts, members([2, 3], [1, 2, 3]));

@@ -40,7 +40,7 @@ function ask(host: Host, id: number): number | undefined {
 }
 
 describe('ReadIndex', () => {
-  test('dissertation §6.4 while memberships are joint, a majority of each confirms a read', () => {
+  test('dissertation §6.4 in a joint membership, a read needs majorities of both the old and the new voters', () => {
     const host = settledLeader(new Host());
     host.change(members([1, 4, 5], [1, 2, 3]));
     host.iterate();
@@ -52,7 +52,7 @@ describe('ReadIndex', () => {
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
   });
 
-  test('dissertation §6.4 a learner asks the leader like any follower, and its own confirmation does not count', () => {
+  test('dissertation §6.4 a learner can request a read index, but does not count towards confirming the leader', () => {
     const host = settledLeader(new Host({ membership: members([1, 2, 3], [], [4]) }));
     host.step({ type: 'readIndex', from: 4, to: 1, term: 1, id: 77, confirms: true });
     host.step(heartbeatResponse(host, 4, 1));
@@ -64,13 +64,13 @@ describe('ReadIndex', () => {
 
   const confirming = { type: 'readIndex', from: 2, to: 1, term: 1, id: 5, confirms: true } as const;
 
-  test("a follower's read request confirms the leadership if the two nodes form a majority", () => {
+  test("a follower's read request needs no heartbeat round if that follower and the leader form a majority", () => {
     expect(settledLeader(new Host()).step(confirming)).toMatchObject([
       { type: 'readIndexResponse', to: 2, id: 5, index: 1 },
     ]);
   });
 
-  test("a follower's read request is not enough with five voters, a joint membership, or before the first commit", () => {
+  test("a follower's read request is not answered at once with five voters, a joint membership, or before the first commit", () => {
     const five = settledLeader(new Host({ membership: members([1, 2, 3, 4, 5]) }));
     const joint = settledLeader(new Host());
     joint.change(members([1, 4, 5], [1, 2, 3]));
@@ -128,7 +128,7 @@ describe('leases', () => {
     expect(only('heartbeat', host.tick()).every(({ round }) => round === 1)).toBe(true);
   });
 
-  test('dissertation §6.4.1 let the leader answer reads without a round, once a majority has acknowledged its heartbeats', () => {
+  test('dissertation §6.4.1 after a majority acknowledges its heartbeats, the leader answers reads without another round', () => {
     const { host, clock } = leased();
     expect(ask(host, 1)).toBeUndefined();
     beat(host, clock, [2]);
@@ -138,7 +138,7 @@ describe('leases', () => {
     expect(host.sent.length).toBe(before);
   });
 
-  test('dissertation §6.4.1 begin when the heartbeats were sent, not when they were answered', () => {
+  test('dissertation §6.4.1 a lease starts when the heartbeats were sent, not when they were answered', () => {
     const { host, clock } = leased();
     clock.time = 100;
     const [one] = only('heartbeat', host.tick());
@@ -150,7 +150,7 @@ describe('leases', () => {
     expect(ask(host, 2)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 end when too few followers answer, and do not begin with too few answers', () => {
+  test('dissertation §6.4.1 a lease starts and is renewed only if a majority answers heartbeats', () => {
     const { host, clock } = leased({ voters: [1, 2, 3, 4, 5] });
     for (let i = 0; i < 5; i++) beat(host, clock, [2]);
     expect(ask(host, 1)).toBeUndefined();
@@ -162,7 +162,7 @@ describe('leases', () => {
     expect([ask(host, 4), host.reads.find(({ id }) => id === 3)?.index]).toEqual([1, 1]);
   });
 
-  test('have expired when a stalled process wakes up, even though it has counted only one tick', () => {
+  test('a lease expires during a process stall, even though the stall counts as only one tick', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     beat(host, clock, [2, 3]);
@@ -172,7 +172,7 @@ describe('leases', () => {
     expect(ask(host, 2)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 end permanently when the leader hands over, because another node may be elected at any time', () => {
+  test('dissertation §6.4.1 a leader stops using leases once it starts a leadership transfer, even if the transfer fails', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     host.propose(new Uint8Array(1));
@@ -190,7 +190,7 @@ describe('leases', () => {
     expect(ask(host, 3)).toBeUndefined();
   });
 
-  test('dissertation §6.4.1 keep a restarted voter from voting for one election timeout', () => {
+  test('dissertation §6.4.1 a restarted voter does not vote for one election timeout', () => {
     const clock = new Clock();
     const host = new Host({ lease: clock.lease });
     host.step(append(host, 2, 1, { entries: entriesOf([1]) }));
@@ -207,7 +207,7 @@ describe('leases', () => {
     expect(other.step(request(other, 3, 2, { transfer: true }))).toMatchObject([{ granted: true }]);
   });
 
-  test("dissertation §6.4.1 keep a follower from voting during its leader's lease, even after it has seen a higher term", () => {
+  test("dissertation §6.4.1 a follower does not vote during its leader's lease, even after seeing a higher term", () => {
     const host = new Host({ lease: new Clock().lease });
     host.step(heartbeat(host, 2, 1));
     // The late refusal of a pre-vote of its own.
@@ -221,7 +221,7 @@ describe('leases', () => {
     expect(host.step(asks[1]!)).toMatchObject([{ term: 4, granted: true }]);
   });
 
-  test('do not help a new leader until an entry of its term is committed', () => {
+  test('a new leader serves no lease read until an entry of its term is committed', () => {
     const clock = new Clock();
     const host = new Host({ terms: [1, 1], lease: clock.lease });
     elect(host);
@@ -233,7 +233,7 @@ describe('leases', () => {
     expect([ask(host, 2), host.reads.find(({ id }) => id === 1)?.index]).toEqual([3, 3]);
   });
 
-  test('also serve reads of followers', () => {
+  test("the leader answers followers' read requests from its lease too", () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     beat(host, clock, [2, 3]);
@@ -242,7 +242,7 @@ describe('leases', () => {
     ]);
   });
 
-  test('keep a node that is becoming the only voter from electing itself while its leader may hold a lease', () => {
+  test('a node that becomes the only voter does not elect itself while the old leader may hold a lease', () => {
     const host = new Host({ lease: new Clock().lease });
     const entries = [
       { ...entry(1, 1), membership: members([1], [1, 2]) },
@@ -256,7 +256,7 @@ describe('leases', () => {
     expect([host.raft.role, host.raft.term]).toEqual(['leader', 2]);
   });
 
-  test('do not outlive the term', () => {
+  test('a lease from an earlier term is not valid after re-election', () => {
     const { host, clock } = leased();
     beat(host, clock, [2, 3]);
     beat(host, clock, [2, 3]);

@@ -29,7 +29,7 @@ function oneBehind(): [Host, Host, Host] {
 }
 
 describe('a log that begins after a snapshot', () => {
-  test('§7 the snapshot includes the last included index and term, which the consistency check of the first entry needs', () => {
+  test("§7 the consistency check for the first entry uses the snapshot's last included index and term", () => {
     const host = new Host({ snapshot: snapshotOf(5, 2), hardState: { term: 2, vote: 0 } });
     const fits = append(host, 2, 3, { prevIndex: 5, prevTerm: 2, entries: [entry(6, 3)] });
     host.step(fits);
@@ -75,7 +75,7 @@ describe('a log that begins after a snapshot', () => {
     expect(() => host.step(message)).toThrow("leader 2 has term 1 at 5, but this node's snapshot has term 2");
   });
 
-  test('a log that begins after committed or persisted entries is refused', () => {
+  test("the core refuses to start with a commit index below the snapshot's index", () => {
     const snapshot = snapshotOf(5, 2);
     expect(() => new Host({ snapshot, hardState: { term: 2, vote: 0 }, commit: 4 })).toThrow(/before the log/);
   });
@@ -118,7 +118,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     return host;
   }
 
-  test('§7 when the leader has already discarded the next log entry that it needs to send, the core requests one snapshot, and sends no appends', () => {
+  test('§7 the leader requests one snapshot transfer and stops sending appends to that follower', () => {
     const host = ordered();
     expect(host.orders).toEqual([{ to: 3, least: 15 }]);
     expect(host.raft.peers()[1]).toMatchObject({ id: 3, state: 'snapshot', match: 0 });
@@ -130,7 +130,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect([host.orders.length, host.raft.caughtUp(3)]).toEqual([1, false]);
   });
 
-  test('dissertation §5.1 still gets heartbeats, so that it does not campaign', () => {
+  test('dissertation §5.1 the follower still gets heartbeats, so that it does not campaign', () => {
     const host = ordered();
     expect(only('heartbeat', host.tick(3)).filter(({ to, commit }) => to === 3 && commit === 0).length).toBe(3);
   });
@@ -145,7 +145,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(host.raft.peers()[1]).toMatchObject({ match: 19, state: 'replicating' });
   });
 
-  test('is probed until it answers if no entry follows the delivered snapshot', () => {
+  test('after delivering a snapshot of its whole log, the leader sends empty appends until the follower answers', () => {
     const host = ordered();
     host.step(ack(host, 2, 19));
     host.compact(19);
@@ -160,7 +160,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(only('append', host.tick(5))).toEqual([]);
   });
 
-  test('may report the installed snapshot itself, by acknowledging its index', () => {
+  test("replication resumes as soon as the follower acknowledges the snapshot's index", () => {
     const host = ordered();
     host.propose(record());
     host.iterate();
@@ -196,7 +196,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     ]);
   });
 
-  test('keeps receiving its snapshot when the link breaks', () => {
+  test('a broken link does not make the leader restart the snapshot transfer', () => {
     const host = ordered();
     host.raft.unreachable(3);
     host.raft.reachable(3);
@@ -204,7 +204,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
     expect(host.orders.length).toBe(1);
   });
 
-  test('gets no snapshot as long as the log has the entries', () => {
+  test('the leader sends no snapshot while its log still has the needed entries', () => {
     const host = settledLeader(new Host());
     host.propose(...Array.from({ length: 5 }, record));
     host.sync();
@@ -226,7 +226,7 @@ describe('a follower that needs entries which the leader has dropped', () => {
 });
 
 describe('a snapshot that is installed', () => {
-  test('§7 if the snapshot holds what is not in the recipient’s log, the follower discards its entire log', () => {
+  test("§7 the follower discards its entire log if the log lacks the snapshot's last entry", () => {
     const host = new Host({ terms: [1, 1, 1], hardState: { term: 1, vote: 0 } });
     host.step(heartbeat(host, 2, 4));
     host.install(snapshotOf(2, 3, members([1, 2], [], [3])));
@@ -237,7 +237,7 @@ describe('a snapshot that is installed', () => {
     expect([host.terms, host.commit]).toEqual([[4], 3]);
   });
 
-  test('§7 rule 6: if an existing entry has the same index and term as its last included one, what follows is retained', () => {
+  test("§7 rule 6: if a log entry matches the snapshot's last index and term, the entries after it are kept", () => {
     const host = new Host({ terms: [1, 1, 1, 1], hardState: { term: 1, vote: 0 } });
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1, 1, 1]) }));
     host.install(snapshotOf(2, 1));
@@ -266,7 +266,7 @@ describe('a snapshot that is installed', () => {
     expect(host.raft.membership).toEqual({ index: 2, membership: trioMembers, committed: true });
   });
 
-  test('makes the core ignore the completion of an in-flight write of the replaced entries', () => {
+  test('the core ignores a late disk write completion for entries that the snapshot replaced', () => {
     const host = new Host();
     host.step(append(host, 2, 2, { entries: entriesOf([1, 1, 2]) }));
     host.write();
@@ -288,7 +288,7 @@ describe('a snapshot that is installed', () => {
     expect(leader.raft.caughtUp(4)).toBe(true);
   });
 
-  test('is refused if the host breaks the rules of types.ts', () => {
+  test('the core throws if the host reports an installed snapshot before updating the log', () => {
     const host = new Host({ terms: [1], hardState: { term: 1, vote: 0 } });
     expect(() => host.raft.installed(3, 1, trioMembers)).toThrow('but the log does not follow it');
     host.raft.step(append(host, 2, 1, { prevIndex: 1, prevTerm: 1, entries: [entry(2, 1)] }));

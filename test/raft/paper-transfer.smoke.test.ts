@@ -21,7 +21,7 @@ describe('transfer of leadership', () => {
     expect(host.raft.lastIndex).toBe(1);
   });
 
-  test('dissertation §3.10 (2) the prior leader first brings the target server’s log up to its own', () => {
+  test("dissertation §3.10 (2) the prior leader first brings the target server's log up to date", () => {
     const host = settledLeader(new Host());
     host.propose(record());
     host.iterate();
@@ -50,7 +50,7 @@ describe('transfer of leadership', () => {
     expect([second.propose(record()), third.raft.commit]).toEqual([4, 3]);
   });
 
-  test('dissertation §3.10 if it does not complete within an election timeout, the prior leader resumes', () => {
+  test('dissertation §3.10 the prior leader accepts proposals again if the transfer takes over an election timeout', () => {
     const host = settledLeader(new Host());
     host.raft.transfer(2);
     const told: number[] = [];
@@ -84,7 +84,7 @@ describe('transfer of leadership', () => {
     ]);
   });
 
-  test('only the leader can make a node campaign', () => {
+  test('a timeoutNow message is ignored unless it comes from the current leader', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1));
     expect(host.step({ type: 'timeoutNow', from: 3, to: 1, term: 1 })).toEqual([]);
@@ -128,7 +128,7 @@ describe('transfer of leadership', () => {
     expect(new Host().raft.chooseSuccessor()).toBe(0);
   });
 
-  test('dissertation §4.2.2 a leader that was removed hands over to a node that can lead at once', () => {
+  test('dissertation §4.2.2 a removed leader transfers leadership, so its successor need not wait for a timeout', () => {
     const hosts = trio();
     const [leader] = hosts;
     leader.change(members([2, 3], [1, 2, 3]));
@@ -184,7 +184,7 @@ describe('avoiding needless elections', () => {
     ]);
   });
 
-  test.each([0, 20])('a node that returns %i entries behind raises no term and takes no vote', (missing) => {
+  test.each([0, 20])('a node that reconnects %i entries behind changes neither the term nor the leader', (missing) => {
     const hosts = trio();
     const [leader, second, third] = hosts;
     leader.propose(...Array.from({ length: missing }, record));
@@ -210,7 +210,7 @@ describe('avoiding needless elections', () => {
     expect(third.disk).toEqual(leader.disk);
   });
 
-  test('dissertation §9.6 a voter with a later log refuses a pre-vote, so an old node does not raise the term', () => {
+  test('dissertation §9.6 a voter refuses a pre-vote from a node with an outdated log', () => {
     const host = new Host({ terms: [1, 1] });
     const old = new Host({ id: 3, terms: [1], hardState: { term: 1, vote: 0 } });
     const votes = only('vote', old.tick(20)).filter(({ to }) => to === 1);

@@ -80,7 +80,7 @@ describe('terms', () => {
     expect([leader.raft.role, leader.raft.term, leader.raft.leader]).toEqual(['follower', 9, 0]);
   });
 
-  test('§5.1 if a server receives a request with a stale term number, it rejects the request and tells its own', () => {
+  test('§5.1 a server rejects a request with a stale term, and replies with its current term', () => {
     const host = new Host({ terms: [4], hardState: { term: 4, vote: 0 } });
     const sent = host.step(
       request(host, 2, 3, { lastIndex: 9, lastTerm: 3 }),
@@ -322,7 +322,7 @@ describe('replication', () => {
     expect(host.raft.commit).toBe(commits ? 1 : 0);
   });
 
-  test('§5.3 this also commits all preceding entries in the leader’s log, including those created by previous leaders', () => {
+  test('§5.3 committing an entry also commits all preceding entries, including those of previous leaders', () => {
     const host = new Host({ terms: [1, 1, 2] });
     elect(host);
     host.sync();
@@ -331,7 +331,7 @@ describe('replication', () => {
     expect(host.commit).toBe(4);
   });
 
-  test('§5.3 the leader includes the index it knows to be committed in future messages, so that the others find out', () => {
+  test("§5.3 followers learn the commit index from the leader's later messages", () => {
     const hosts = trio();
     const [leader] = hosts as [Host, Host, Host];
     leader.raft.campaign();
@@ -341,7 +341,7 @@ describe('replication', () => {
     expect(hosts.map(({ commit }) => commit)).toEqual([2, 2, 2]);
   });
 
-  test('§5.3 once a follower learns that an entry is committed, it applies it, in log order, and not what is beyond its log', () => {
+  test('§5.3 a follower applies committed entries in order, and never commits past the end of its log', () => {
     const host = new Host();
     host.step(append(host, 2, 1, { entries: entriesOf([1, 1, 1]), commit: 2 }));
     expect(host.commit).toBe(2);
@@ -352,7 +352,7 @@ describe('replication', () => {
     expect(host.commit).toBe(4);
   });
 
-  test('§5.3, figure 2: commitIndex becomes min(leaderCommit, index of last new entry): later entries may be another leader’s', () => {
+  test('§5.3, figure 2: a follower sets commitIndex to min(leaderCommit, index of last new entry)', () => {
     const host = new Host({ terms: [1, 1, 2, 2, 2] });
     host.step(append(host, 3, 3, { prevIndex: 1, prevTerm: 1, entries: [entry(2, 1)], commit: 4 }));
     expect([host.commit, host.terms]).toEqual([2, [1, 1, 2, 2, 2]]);
@@ -374,7 +374,7 @@ describe('replication', () => {
     expect(host.terms).toEqual(ok ? [...terms.slice(0, prevIndex), 3] : terms);
   });
 
-  test('§5.3 if an existing entry conflicts with a new one, it and all that follow it are deleted', () => {
+  test('§5.3 a follower deletes a conflicting entry and all entries after it', () => {
     const host = new Host({ terms: [1, 1, 2, 2, 2] });
     host.step(append(host, 3, 3, { prevIndex: 1, prevTerm: 1, entries: entriesOf([1, 3], 2) }));
     expect([host.terms, host.raft.lastIndex]).toEqual([[1, 1, 3], 3]);
@@ -495,7 +495,7 @@ describe('replication', () => {
     expect(s3.terms.slice(0, 2)).toEqual([1, 3]);
   });
 
-  test('dissertation §10.2.1 the leader writes to its disk in parallel with the followers, which may commit without it', () => {
+  test("dissertation §10.2.1 a majority of followers can commit an entry before the leader's own disk write completes", () => {
     const host = new Host();
     elect(host);
     expect(host.disk.length).toBe(0);
@@ -505,7 +505,7 @@ describe('replication', () => {
     expect(host.raft.commit).toBe(1);
   });
 
-  test('dissertation §10.2.1 the leader’s own disk counts when its write has completed', () => {
+  test('dissertation §10.2.1 the leader counts itself towards a majority only after its disk write completes', () => {
     const host = new Host();
     elect(host);
     host.step(ack(host, 2, 1));
@@ -548,7 +548,7 @@ describe('client interaction, reads', () => {
     expect(host.raft.commit).toBe(2);
   });
 
-  test('dissertation §6.4 (1) a leader that has not yet committed an entry of its term waits until it has', () => {
+  test('dissertation §6.4 (1) a new leader delays reads until it has committed an entry of its term', () => {
     const host = new Host({ terms: [1, 1] });
     elect(host);
     host.raft.readIndex(7);
@@ -579,7 +579,7 @@ describe('client interaction, reads', () => {
     expect(host.reads).toEqual([{ id: 1, index: 1 }]);
   });
 
-  test('dissertation §6.4 (2) a read takes the commit index at its arrival, not a later one', () => {
+  test('dissertation §6.4 (2) the read index is the commit index at the time the read arrives', () => {
     const host = settledLeader(new Host());
     host.raft.readIndex(1);
     host.propose(record());

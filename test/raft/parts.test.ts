@@ -98,7 +98,7 @@ describe('the log view', () => {
     expect(read(5, 20)).toEqual([5, 6]);
   });
 
-  test('finds the last entry of at most a given term, like a linear search', () => {
+  test('finds the last entry whose term is at most a given term, as a linear search would', () => {
     const logs = fc
       .array(fc.integer({ min: 1, max: 6 }), { maxLength: 40 })
       .map((terms) => terms.sort((a, b) => a - b));
@@ -146,7 +146,7 @@ describe('the quorum', () => {
 
   const set = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 7 });
 
-  test('a joint membership decides nothing without a majority of each half, and two decisions share a member in each half', () => {
+  test('a joint quorum requires a majority of both the old and the new voters', () => {
     fc.assert(
       fc.property(set, set, fc.array(fc.nat(9), { minLength: 9, maxLength: 9 }), (voters, outgoing, matches) => {
         const quorum = new Quorum(members(voters, outgoing));
@@ -163,7 +163,7 @@ describe('the quorum', () => {
     );
   });
 
-  test('an election under a joint membership is won in both halves, or lost in one', () => {
+  test('in a joint membership, a candidate must win among both old and new voters, and loses if either set rejects it', () => {
     const answers = fc.dictionary(fc.constantFrom('1', '2', '3', '4', '5', '6', '7', '8', '9'), fc.boolean());
     fc.assert(
       fc.property(set, set, answers, (voters, outgoing, given) => {
@@ -187,7 +187,7 @@ describe('the quorum', () => {
     ]);
   });
 
-  test('an election is lost once the outstanding votes cannot win it', () => {
+  test('an election is lost once the outstanding votes can no longer make a majority', () => {
     const quorum = new Quorum(members([1, 2, 3, 4]));
     const stats = (...votes: [number, boolean][]): string => quorum.voteResult(new Map(votes));
     expect(stats([1, true], [2, true])).toBe('open');
@@ -200,7 +200,7 @@ describe('the quorum', () => {
 describe('memberships', () => {
   const now = members([1, 2, 3], [], [4]);
 
-  test('change in one or two steps, and a new change cannot start before the previous one ends', () => {
+  test('any membership can be reached in at most two valid steps', () => {
     const ids = fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(ids, ids, ids, (before, voters, more) => {
@@ -226,11 +226,11 @@ describe('memberships', () => {
     ['an id twice', now, members([1, 2, 3], [], [4, 4])],
     ['id 0', now, members([1, 2, 3], [], [0])],
     ['the end of a joint membership with other learners', members([2, 3], [1, 2], [4]), members([2, 3])],
-  ])('are refused: %s', (_name, current, next) => {
+  ])('an invalid membership change is refused: %s', (_name, current, next) => {
     expect(isSingleStep(current, next)).toBe(false);
   });
 
-  test('that are invalid get an error that names the problem', () => {
+  test('an invalid membership gets an error that names the problem', () => {
     expect(membershipProblem(members([1, 1]))).toMatch(/at most once/);
     expect(membershipProblem(members([], [], [1]))).toBe('there are no voters');
     expect(membershipProblem(members([70_000]))).toMatch(/1 to 65535/);
@@ -238,7 +238,7 @@ describe('memberships', () => {
     expect(() => noMembers().add(3, members([]))).toThrow('there are no voters');
   });
 
-  test('follow the log: the newest membership is active, and a truncation restores the previous one', () => {
+  test('the newest membership in the log is active, and truncating its entry restores the previous membership', () => {
     const all = new Memberships(members([1]), [{ index: 3, membership: members([1, 2], [1]) }], 0);
     expect([all.newest.index, all.joint, all.committed]).toEqual([3, true, false]);
     all.add(5, members([1, 2]));
@@ -249,7 +249,7 @@ describe('memberships', () => {
     expect([all.has(2), all.has(3), all.quorum.ids]).toEqual([true, false, [1, 2]]);
   });
 
-  test('let a voter that is being removed stand for election until its removal is committed', () => {
+  test('a voter that is being removed may stand for election until its removal is committed', () => {
     const all = new Memberships(members([1, 2], [1, 2, 3]), [{ index: 7, membership: members([1, 2]) }], 6);
     expect([all.has(3), all.mayLead(3)]).toEqual([false, true]);
     all.dropSuperseded(7);

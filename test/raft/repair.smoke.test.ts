@@ -93,7 +93,7 @@ describe('a member that repairs its log', () => {
     expect(host.raft.abstaining).toBe(false);
   });
 
-  test('confirms reads for its leader, unless it has also lost its term, because that leader could be stale', () => {
+  test('confirms reads for the leader unless its stored term and vote were lost too', () => {
     const beat = (round: number) =>
       ({ type: 'heartbeat', from: 1, to: 3, term: 2, commit: 0, round, isNotice: false }) as const;
     for (const votesLost of [false, true]) {
@@ -133,7 +133,7 @@ describe('a leader whose follower repairs its log', () => {
     return host;
   }
 
-  test('forgets what the member had acknowledged, and appends an entry that the others can commit without it', () => {
+  test("resets the follower's match index, and appends a new entry for the other members to commit", () => {
     const host = leader();
     expect(host.raft.lastIndex).toBe(4);
     expect(host.raft.peers()[1]).toMatchObject({ id: 3, match: 0, abstains: true });
@@ -142,7 +142,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(only('append', sent).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 1 }]);
   });
 
-  test('does not count what the member acknowledges', () => {
+  test("does not count the repairing follower's acknowledgements towards a commit", () => {
     const host = leader();
     host.sync();
     host.step(abstaining(host, 3, 4));
@@ -152,7 +152,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.commit).toBe(4);
   });
 
-  test('sends a cleared index once a new entry of its term commits, repeats it with each heartbeat, then counts the member', () => {
+  test('sends `cleared` once a new entry commits, and repeats it with each heartbeat until the follower rejoins the quorum', () => {
     const host = leader();
     expect(only('cleared', host.sync())).toEqual([]);
     expect(only('cleared', host.step(ack(host, 2, 4)))).toEqual([
@@ -168,7 +168,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.commit).toBe(5);
   });
 
-  test("sends no `cleared` index from before the repair, because the member's lost acknowledgement may have committed it", () => {
+  test('does not send `cleared` when an entry from before the repair commits', () => {
     const host = settledLeader(new Host());
     host.propose(record(), record());
     host.sync();
@@ -191,7 +191,7 @@ describe('a leader whose follower repairs its log', () => {
     expect(host.raft.peers()[1]).toMatchObject({ abstains: true, match: 0 });
   });
 
-  test('starts again when the member begins a second repair', () => {
+  test("a second repair resets the follower's match index again, and needs a new commit before `cleared` is sent", () => {
     const host = leader();
     host.sync();
     host.step(abstaining(host, 3, 4), ack(host, 2, 4));
@@ -216,7 +216,7 @@ describe('a leader whose follower repairs its log', () => {
     expect([host.raft.lastIndex, host.raft.peers()[1]?.abstains]).toEqual([5, true]);
   });
 
-  test('lets the member confirm reads, because the member has kept its term', () => {
+  test('lets the repairing follower confirm reads, because that follower has kept its term', () => {
     const host = leader();
     host.raft.readIndex(1);
     host.iterate();

@@ -62,7 +62,7 @@ test('a cluster under faults keeps every safety property of figure 3, answers no
   expect(counts.repairs).toBeGreaterThan(seeds / 20);
 });
 
-test('a cluster under faults keeps the same properties in a long run', () => {
+test("a cluster under faults keeps Raft's safety properties over 5,000 ticks", () => {
   const seeds = 40;
   const counts = runAll(100_001, seeds, 5000);
   expect(counts.commits).toBeGreaterThan(1_250 * seeds);

@@ -66,7 +66,7 @@ it('frees old record versions when a transaction ends, without waiting for anoth
   await cluster.until(() => store.stats().usedBytes < usedBytes + 100_000, 1_000);
 });
 
-it('stops a node whose store says that it is done, but has not applied its entries', async () => {
+it('a node stops if its store reports "done" without having applied all entries', async () => {
   const { cluster, client, store } = await started('idle store');
   store.apply = () => 'done';
   client.sendRaw(Buffer.from('SET key new\n'));

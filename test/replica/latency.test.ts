@@ -105,7 +105,7 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     { ids: [1], perMs: 5 },
     { ids: [2], perMs: 2 },
     { ids: [1, 2, 3], perMs: 4 },
-  ])('independently arriving requests have at most 10 percent more latency: %j', async ({ ids, perMs }) => {
+  ])('batching adds at most 10 percent to the latency of randomly arriving requests: %j', async ({ ids, perMs }) => {
     const gathered = await independent(ids, load, perMs);
     withoutGathering();
     const ratio = gathered / (await independent(ids, load, perMs));

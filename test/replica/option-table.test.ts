@@ -97,7 +97,7 @@ describe('a row of the option table', () => {
       if (row.default !== undefined) expect(checkOf(row)[1](row.default), key).toBe(true);
   });
 
-  it('replaces its flag with the startNode option name in error messages', () => {
+  it('error messages for startNode use option names instead of flags', () => {
     expect(flagsToOptionNames('pass --data-dir (--memory-limit), --tls-peer-ca, --log-level or --ports')).toBe(
       "pass 'dataDir' ('memoryLimitBytes'), 'tls.peerCa', --log-level or --ports",
     );

@@ -105,7 +105,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([2]);
   });
 
-  it('resends only once for a gap, however many later entries report it', () => {
+  it('resends only once per sequence gap, however many later entries reveal that gap', () => {
     const { outbox, write, sequences } = setUp();
     for (let now = 0; now < 10 * 20; now += 20) {
       write(now);
@@ -144,7 +144,7 @@ describe('the outbox', () => {
     expect(sequences()).toEqual([1, 2]);
   });
 
-  it('never reuses a record whose header a leader filled in, and sends a later leader a copy', () => {
+  it('resends a copy of a record whose header an earlier leader has filled in', () => {
     const { outbox, sent, state, write } = setUp();
     state.way = 'proposed';
     write(0);
@@ -157,7 +157,7 @@ describe('the outbox', () => {
     expect(sent[2]!.record[0]).toBe(0);
   });
 
-  it('times out waiting entries with a definite error if never sent, otherwise with an unknown outcome', () => {
+  it('a timed-out entry gets a definite error if it was never sent, and an unknown outcome otherwise', () => {
     const { outbox, store, sent, state, write, sequences } = setUp();
     write(0);
     state.way = 'no-leader';

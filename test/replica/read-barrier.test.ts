@@ -58,7 +58,7 @@ describe('the read barrier', () => {
     expect(asked).toEqual([1]);
   });
 
-  it('continues with deferred reads, and the next batch does not wait for them', () => {
+  it('resumes deferred reads without delaying the next batch', () => {
     const { store, barrier, asked } = setUp();
     store.gatheredReads = 1;
     store.deferredConnections = 3;
@@ -102,7 +102,7 @@ describe('the read barrier', () => {
     expect(store.log).not.toContain('evaluated');
   });
 
-  it('asks again when no node could answer: after a pause, or at once when there is a new leader', () => {
+  it('retries a failed read index request after a pause, or at once when there is a new leader', () => {
     const { store, barrier, asked } = setUp();
     store.gatheredReads = 1;
     barrier.start(0);
@@ -146,7 +146,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('failed timeout');
   });
 
-  it('delays a read batch that depends on log time until log time is recent, and requests one entry to advance it', () => {
+  it('a batch that depends on log time waits for a recent entry, and requests that entry only once', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gatheredReads: 1, applied: 7, logTime: 400, readsShowTime: true });
     barrier.start(0);
@@ -174,7 +174,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('evaluated');
   });
 
-  it('waits for the next entry if the leader reports no log time, and batches that follow soon share that wait', () => {
+  it('if the leader reports no log time, a batch waits for the next entry, which also serves batches that follow soon', () => {
     const { store, barrier } = setUp();
     Object.assign(store, { gatheredReads: 1, applied: 7, slices: 9, readsShowTime: true });
     const ask = (id: number, now: number) => {
@@ -195,7 +195,7 @@ describe('the read barrier', () => {
     expect(store.log.pop()).toBe('time wanted');
   });
 
-  it('uses the current log time if no entry arrives, and does not wait again until one does', () => {
+  it('falls back to the current log time if no entry arrives, and later batches skip the wait until an entry arrives', () => {
     const { store, barrier } = setUp();
     const ask = (id: number, now: number) => {
       Object.assign(store, { gatheredReads: 1, slices: 1, readsShowTime: true });

@@ -138,7 +138,7 @@ async function start(world: World, id: number): Promise<Member> {
   return member;
 }
 
-it('replicates opaque entries in one order, through the loss of its leader, and serves reads and peers', async () => {
+it('replicas without a server apply entries in the same order across a leader failure', async () => {
   const world = new World('replicas alone');
   let members: Member[] = [];
   const until = async (condition: () => boolean): Promise<void> => {

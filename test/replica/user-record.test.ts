@@ -25,7 +25,7 @@ describe('the user record', () => {
     expect(parseUsers(bytes)).toEqual(users);
   });
 
-  it('of another format is refused', () => {
+  it('a user record in a newer format is refused', () => {
     expect(() => parseUsers(Buffer.from('{"format":2,"users":[]}'))).toThrow('written by a newer version');
   });
 });
@@ -57,7 +57,7 @@ describe('ACL rules', () => {
     expect(changed(rule)).toMatch(/^ERR Error in ACL SETUSER modifier '/);
   });
 
-  it('that allow everything need no permission checks', () => {
+  it('a user that is allowed everything skips permission checks', () => {
     expect(permissionsOf(unrestrictedDefault)).toBe('all');
     expect(permissionsOf(changed('allkeys +@all') as User)).toMatchObject({ categories: EVERY_CATEGORY });
   });

@@ -119,7 +119,7 @@ it('CLIENT LIST shows the idle time and the last command', async () => {
 });
 
 describe('SLOWLOG', () => {
-  it("logs reads, rounds, listings and EXEC on the client's node, without commit time or secrets", async () => {
+  it("records slow commands on the client's node, excluding commit time and secrets", async () => {
     await ask('CONFIG SET slowlog-log-slower-than 0', 'CLIENT SETNAME me', 'HSET h f v');
     expect(await ask('SLOWLOG GET')).toEqual([
       [expect.any(Number), expect.any(Number), 0, ['HSET', 'h', 'f', 'v'], expect.stringContaining(':'), 'me'],
@@ -133,7 +133,7 @@ describe('SLOWLOG', () => {
     expect(await connect(1).ask('SLOWLOG LEN')).toBe(0);
   });
 
-  it.each([40, 70_000])('truncates the logged arguments of a request that has %i of them', async (count) => {
+  it.each([40, 70_000])('truncates the logged argument list of a request with %i arguments', async (count) => {
     await ask('CONFIG SET slowlog-log-slower-than 0', ['SADD', 's', 'x'.repeat(2_000), ...times(count - 3, 'y')]);
     expect(await slow()).toEqual([
       ['SADD', 's', `${'x'.repeat(128)}... (1872 more bytes)`, ...times(28, 'y'), `... (${count - 31} more arguments)`],
@@ -159,7 +159,7 @@ describe('SLOWLOG', () => {
   it.each([
     'commits',
     'is killed',
-  ])('any node shows the request that holds a key reservation, and the request is logged when it %s', async (end) => {
+  ])('a request that holds a key reservation is visible from any node, and is logged when it %s', async (end) => {
     const script = "for i = 1, 3000 do redis.call('set', ARGV[1] .. i, 1) end for i = 1, 1e7 do end return 1";
     const client = connect();
     client.send(['EVAL', script, '0', 'private']);
@@ -213,7 +213,7 @@ describe('MONITOR', () => {
     expect(String(await ask('MULTI', 'MONITOR', 'EXEC', 'CLIENT INFO'))).toContain('flags=N');
   });
 
-  it('shows no password, even of a malformed command', async () => {
+  it('hides passwords, even in malformed commands', async () => {
     const { lines } = await monitor();
     const commands = ['auth secret', 'AUTH a b secret', 'ACL SETUSER a >secret', 'ACL SETUSR a >secret', 'AUHT secret'];
     await ask(

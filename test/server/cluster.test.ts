@@ -53,7 +53,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('does not flood a former leader with messages if it restarts as a follower before the other nodes notice', async () => {
+  it('followers do not flood a restarted node that they still believe to be the leader', async () => {
     const { cluster } = three('storm');
     const old = await leader(cluster);
     const follower = cluster.nodes.find((node) => node !== old)!;
@@ -73,7 +73,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(packets).toBeLessThan(5_000);
   });
 
-  it('stops a node that cannot make its bootstrap record durable', async () => {
+  it('a node stops if it cannot persist its bootstrap record', async () => {
     const cluster = new SimCluster('founding', ['js', 'js', 'js']);
     const [one] = cluster.nodes as [SimNode, SimNode, SimNode];
     one.disk.fail('rename', 1, 'io', (path) => path.includes('founding'));
@@ -81,7 +81,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.world.play(() => one.failure !== undefined, 5_000)).toBe(true);
   });
 
-  it('waits a few seconds for a previous process to release the data directory', async () => {
+  it('a starting node waits a few seconds for the previous process to release the data directory', async () => {
     const { cluster, nodes } = three('started again at once');
     const [one] = nodes;
     expect(await cluster.ask(one, 'SET a 1')).toBe('OK');
@@ -109,7 +109,7 @@ describe('a cluster of three in a simulated world', () => {
 
   it.each([
     1, 2,
-  ])('sends a large entry over a slow link once, and commits a small one right after it (seed %i)', async (seed) => {
+  ])('a large entry crosses a slow link only once, and a small entry commits right after it (seed %i)', async (seed) => {
     const { cluster, nodes } = three(`large ${seed}`, { requestTimeoutMs: 60_000 });
     const client = cluster.client(await leader(cluster));
     const bytes = 4_000_000;
@@ -127,7 +127,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('stops a node with a reason when Raft cannot begin after the bootstrap', async () => {
+  it('a node stops with an explanation if Raft fails to start after the bootstrap', async () => {
     const cluster = new SimCluster('begin', ['wasm', 'js', 'wasm']);
     const unreadable = (): never => {
       throw new Error('the log cannot be read');
@@ -140,7 +140,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.ask(first, 'SET a 1')).toBe('OK');
   });
 
-  it('answers GET STALE without a leader at once, with the revision', async () => {
+  it('a node without a leader answers GET STALE at once, with the revision', async () => {
     const { cluster, nodes } = three('stale');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     expect(await cluster.ask(nodes[1], 'GET a')).toBe('"1"');
@@ -188,7 +188,7 @@ describe('a cluster of three in a simulated world', () => {
     expect(await reads()).toBe(32);
   });
 
-  it('at the connection limit, replies ERR busy to new clients, closes those that send nothing, and still accepts peers', async () => {
+  it('a node at its connection limit turns away new clients, but still accepts peers', async () => {
     const { cluster, nodes } = three('full', { maxConnections: 2 });
     await leader(cluster);
     const node = nodes[0];
@@ -220,7 +220,7 @@ describe('a cluster of three in a simulated world', () => {
     cluster.assertHealthy();
   });
 
-  it('sends no vote before it is on disk', async () => {
+  it('a node sends its vote only after persisting it', async () => {
     // Each world runs twice, with the same first election. So the voter is once the node whose disk fails.
     for (const [seed, failing] of [1, 2, 3].flatMap((n) => [0, 1].map((place) => [`vote ${n}`, place] as const))) {
       const { cluster } = three(seed);
@@ -236,7 +236,7 @@ describe('a cluster of three in a simulated world', () => {
     }
   });
 
-  it('reports a lost quorum within the request timeout: UNKNOWN for a write that was already sent, ERR for the rest', async () => {
+  it('after quorum loss, a write already sent gets UNKNOWN and other commands get ERR, within the request timeout', async () => {
     const { cluster } = three('quorum');
     const last = await leader(cluster);
     expect(await cluster.ask(last, 'SET a 1')).toBe('OK');
@@ -293,7 +293,7 @@ describe('a single node in a simulated world', () => {
     expect(number(await cluster.ask(node, 'STATUS'), 'commit') - before).toBeLessThan(60);
   });
 
-  it('stops with a clear reason, and without an answer to clients, when its store has no memory for an entry', async () => {
+  it('stops with an out-of-memory error, without replying to clients, when an entry does not fit in its store', async () => {
     const { cluster, node } = one('js');
     expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
     const client = cluster.client(node);

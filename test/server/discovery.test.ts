@@ -30,7 +30,7 @@ it('after the leader dies, clients learn the new leader, and no dead member is r
   });
 });
 
-it('a node that is cut off sends clients to another one', async () => {
+it('a partitioned node answers CLUSTERDOWN promptly, so that clients try another node', async () => {
   const cluster = new SimCluster('cut off', ['wasm', 'wasm', 'wasm']);
   cluster.startAll();
   await cluster.leader();

@@ -70,7 +70,7 @@ it('list(), watch() and a mirror report a large string instead of skipping it', 
   db.close();
 });
 
-it('appends to a large string in a MULTI that a node has queued before it knew the data version', async () => {
+it('APPEND to a large string works in a MULTI that was queued before the node knew the data version', async () => {
   const cluster = new SimCluster('early', ['wasm', 'wasm', 'wasm'], tiny);
   cluster.startAll();
   await cluster.until(() => cluster.node(2).running !== undefined, 1_000);

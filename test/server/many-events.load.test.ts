@@ -12,7 +12,7 @@ const memoryMiB = 1_024;
 const container = `data:text/javascript,process.constrainedMemory = () => ${memoryMiB * 1024 ** 2}`;
 const writing = (keys: number) => `EVAL "for i = 1, ${keys} do redis.call('set', 'key:' .. i, i) end return 1" 0`;
 
-it('delivers the events of a large script without an election, and within the memory of a node', async () => {
+it("a large script's keyspace events are delivered without causing an election or exhausting a node's memory", async () => {
   const cluster = await Cluster.start({ nodeArgs: ['--import', container] });
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));

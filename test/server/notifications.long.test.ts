@@ -108,7 +108,7 @@ describe('client tracking', () => {
     expect(JSON.stringify(clients.map(([, { pushes }]) => pushes))).not.toMatch(/secret|filler/);
   });
 
-  it('invalidates a read key once, in any database, and all keys after a flush or an overflow', async () => {
+  it('invalidates a tracked key only once, and invalidates all keys after a flush or a change ring overflow', async () => {
     const cluster = await Queues.start('once', { changeRingBytes: 4_096 });
     const client = await connected(cluster, 2, 'SELECT 1', 'CLIENT TRACKING ON', 'MULTI', 'HGET h f', 'EXEC');
     await client.ask('SET k 1 PX 300');
@@ -192,7 +192,7 @@ describe('client tracking', () => {
 describe('keyspace events', () => {
   const texts = ({ pushes }: Caching) => pushes.map((push) => push.slice(-2).join(' '));
 
-  it('reach each node once and in order, with the keys that a user may read', async () => {
+  it("reach each node's subscribers once and in order, filtered by the user's key permissions", async () => {
     const cluster = await Queues.start('events');
     await cluster.run(addUser);
     expect(await cluster.run('CONFIG SET notify-keyspace-events KEx', 2)).toBe('OK');
@@ -246,7 +246,7 @@ describe('keyspace events', () => {
     expect(texts(client)).toEqual(['__keyevent@0__:expired new']);
   });
 
-  it('are not delivered to a subscriber from before the log replay, which is disconnected', async () => {
+  it('a client that subscribed before a log replay is disconnected instead of receiving replayed events', async () => {
     const cluster = await beforeReplay();
     const clients: Caching[] = [];
     for (const pattern of ['__keyevent@*', '*', '*:chat'])
@@ -257,7 +257,7 @@ describe('keyspace events', () => {
     expect(clients.map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
   });
 
-  it('report the expiry of a key that is overwritten after its deadline but before its removal', async () => {
+  it('an expired event is sent even if the expired key is overwritten before it is removed', async () => {
     const cluster = await Queues.start('overwritten');
     const client = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE __key*');
     await cluster.run("EVAL for\ti=1,9000\tdo\tredis.call('set',i,1,'px',500)end 0");
@@ -268,7 +268,7 @@ describe('keyspace events', () => {
     expect([client.pushes.length, new Set(texts(client)).size]).toEqual([9_000, 9_000]);
   });
 
-  it('name each evicted key', async () => {
+  it('an event is sent for each evicted key', async () => {
     const cluster = await Queues.start('evictions', { memoryLimitBytes: 1024 ** 2 });
     await cluster.ask(cluster.node(1), encodeRequest(cacheRequest('', true)).trimEnd());
     const client = await connected(
@@ -289,7 +289,7 @@ describe('FLUSHDB', () => {
 
   it.each([
     100, 20_000,
-  ])('of %i keys sends invalidations only to clients that may have read those keys', async (count) => {
+  ])('flushing %i keys sends invalidations only to clients that may have read those keys', async (count) => {
     const cluster = await Queues.start('flush', { changeRingBytes: 65_536 });
     const writer = await connected(cluster, 2, 'SELECT 1', fill(count));
     const clients: Caching[] = [];
@@ -308,7 +308,7 @@ describe('FLUSHDB', () => {
     expect(clients[0]!.pushes).toEqual([['invalidate', ['1']]]);
   });
 
-  it('loses no event or change of another database, where keys expire all the time', async () => {
+  it('loses no keyspace event or change in another database whose keys keep expiring', async () => {
     const cluster = await Queues.start('flush', { changeRingBytes: 262_144 });
     const writer = await connected(cluster, 2, 'SELECT 1', fill(20_000), 'CONFIG SET notify-keyspace-events Ex');
     const subscriber = await connected(cluster, 2, 'PSUBSCRIBE __keyevent@*');
@@ -368,7 +368,7 @@ describe('keyspace events for writes', () => {
       expect(await eventsOf(`CONFIG SET notify-keyspace-events ${classes}`, ...writes)).toBe(events);
   });
 
-  it('are sent once for a long request, even if it commits as a chain or has no net effect, and never for undone writes', async () => {
+  it('a long request sends each event exactly once, and undone writes send no events', async () => {
     const { eventsOf } = await start('EA');
     expect(await eventsOf(lua(`redis.call('incr', 'a') ${slowly}`))).toBe('incrby a');
     expect(await eventsOf(lua(`${slowly} for i = 1, 5 do redis.call('incr', i) end`))).toBe(
@@ -379,7 +379,7 @@ describe('keyspace events for writes', () => {
     expect(await eventsOf(undone, 'RPUSH l x', 'BLMOVE l m LEFT LEFT never')).toBe('rpush l');
   });
 
-  it('that still wait for delivery do not reach a client that subscribes meanwhile', async () => {
+  it('a new subscriber does not receive events that were queued before it subscribed', async () => {
     const { cluster, writer, subscriber } = await start('E$');
     const late = await connected(cluster, 2);
     const slowDelivery = new Promise<number>((resolve) => cluster.clients.timers.after(1_000, () => resolve(1)));
@@ -391,7 +391,7 @@ describe('keyspace events for writes', () => {
     expect([late.pushes, late.isClosed]).toEqual([[], false]);
   });
 
-  it('disconnect their subscribers if one request causes too many events, except for a large FLUSHDB', async () => {
+  it('subscribers are disconnected if one request, other than FLUSHDB, causes too many events', async () => {
     const { writer, subscriber, eventsOf } = await start('Eg', { changeRingBytes: 4_096 });
     await writer.ask('SET other 1', 'SELECT 1');
     for (let n = 0; n < 40; n++) await writer.ask(`SET ${String(n).padEnd(100, 'k')} 1`);
@@ -400,7 +400,7 @@ describe('keyspace events for writes', () => {
     expect([subscriber.isClosed, await writer.ask('GET k')]).toEqual([true, '100001']);
   });
 
-  it('disconnect their subscribers if the configured event classes change during a long request', async () => {
+  it('subscribers are disconnected if notify-keyspace-events changes during a long request', async () => {
     const { cluster, writer, subscriber } = await start('El');
     writer.send(lua("redis.call('incr', 'a') for i = 1, 3e6 do end"));
     await cluster.sleep(50);

@@ -31,7 +31,7 @@ it('INCRBYFLOAT on several nodes at once loses no increment', async () => {
   expect(await cluster.ask(two, 'GET sum')).toBe('"3"');
 });
 
-it('RENAME on several nodes at once moves a key once, with its deadline', async () => {
+it('concurrent RENAMEs on several nodes move a key only once, and keep its TTL', async () => {
   await cluster.ask(one, 'SET from value PX 100000');
   const replies = await together(['RENAME from a', 'RENAME from b', 'RENAME from c']);
   expect(replies.toSorted()).toEqual(['ERR no such key', 'ERR no such key', 'OK']);
@@ -65,7 +65,7 @@ it('a stream of scripts on one node loses no write made through another node', a
   expect(await cluster.ask(two, 'GET busy')).toBe('"240"');
 });
 
-it('a transfer script preserves the total, as seen by all other clients', async () => {
+it('no client sees a wrong total while scripts move amounts between two keys', async () => {
   const move = "local\tn=redis.call('get',KEYS[1]);redis.call('set',KEYS[1],n-1);return(redis.call('incr',KEYS[2]))";
   await cluster.ask(one, 'SET left 100');
   const sum = "return(redis.call('get','left')+(redis.call('get','right')or(0)))";
@@ -87,7 +87,7 @@ it('CLIENT KILL closes the matching clients, and closes the caller only after th
   expect(third!.closed).toBe(false);
 });
 
-it('a member keeps its links even if its channel names exceed one peer message', async () => {
+it("a member's links stay up even if its channel list is too large for one peer message", async () => {
   const lost = () => cluster.nodes.flatMap(({ lines }) => lines).filter((line) => line.includes('lost the link'));
   const [asker, , subscriber] = clients();
   const before = lost().length;
@@ -121,7 +121,7 @@ describe('SCAN', () => {
     expect([...new Set(await scanned(all))].toSorted()).toEqual(keys.toSorted());
   });
 
-  it('finds keys of any bytes, and FLUSHALL deletes them', async () => {
+  it('finds keys that contain arbitrary bytes, and FLUSHALL deletes such keys', async () => {
     for (const key of ['"\\udcff\\u0000"', '"ä😀"', '" "', '""'])
       expect(await cluster.ask(one, `SET ${key} 1`)).toBe('OK');
     const client = cluster.client(two, 'resp');
@@ -133,7 +133,7 @@ describe('SCAN', () => {
   });
 });
 
-it('KEYS lists any number of keys, alone and in scripts, beside other requests', async () => {
+it('KEYS lists over 32 MiB of keys, directly or in a script, while other requests run', async () => {
   // More than 32 MiB of keys, and a few others.
   const names = Array.from({ length: 600 }, (_, i) => `many:${i}${i < 560 ? 'x'.repeat(60_000) : ''}`);
   const client = cluster.client(one, 'resp');

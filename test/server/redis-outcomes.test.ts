@@ -93,7 +93,7 @@ describe('without a majority', () => {
     cluster.assertHealthy();
   });
 
-  it('a leader that has already sent a write replies UNKNOWN', async () => {
+  it('a leader replies UNKNOWN to a write that it had already begun to replicate', async () => {
     const { cluster, leader } = await start('unknown');
     const others = cluster.nodes.filter((node) => node !== leader);
     cluster.partition(leader);

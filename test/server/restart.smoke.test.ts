@@ -27,7 +27,7 @@ describe.each(['wasm', 'js'] as const)('a restarted node without a leader (%s)',
     expect(await cluster.ask(one, 'GET a STALE')).toMatch(/^{"revision":\d+,"value":"1"}$/);
   });
 
-  it('lets reads wait for a leader also with --read stale', async () => {
+  it('does not serve reads until there is a leader, even with --read stale', async () => {
     const [cluster, one] = await restartedAlone({ read: 'stale' });
     for (const read of ['GET a', 'MGET a', 'EXISTS a', 'COUNT', 'KEYS a', 'TTL a', 'BEGIN'])
       expect(await cluster.ask(one, read), read).toMatch(/^ERR no-leader /);
@@ -35,13 +35,13 @@ describe.each(['wasm', 'js'] as const)('a restarted node without a leader (%s)',
     expect(await cluster.ask(one, 'GET a')).toBe('"1"');
   });
 
-  it('serves the state of its snapshot, with its revision', async () => {
+  it("serves stale reads from its snapshot, with the snapshot's revision", async () => {
     const [cluster, one] = await restartedAlone({ read: 'stale', snapshotLogBytes: 4_096 }, true);
     expect(await cluster.ask(one, 'GET a STALE')).toMatch(/^{"revision":[1-9]\d*,"value":"1"}$/);
     expect(await cluster.ask(one, 'GET a')).toBe('"1"');
   });
 
-  it('is distinguished from a new node, which serves stale reads of its empty state', async () => {
+  it('a brand-new node, unlike a restarted node, serves stale reads of its empty state', async () => {
     const cluster = new SimCluster('new', [store, store, store], { read: 'stale' });
     cluster.start(cluster.node(1));
     expect(await cluster.ask(cluster.node(1), 'GET a STALE')).toBe('{"revision":0,"value":null}');

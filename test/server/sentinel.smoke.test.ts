@@ -74,7 +74,7 @@ describe('the announcement of a new leader', () => {
       expect(listener.received, name).toEqual(heads.map((head) => [...head, texts[head.at(-1)!]]));
   });
 
-  it('uses the master name that each connection asked for, and is sent after the replies to clients waiting for a leader', async () => {
+  it("uses each connection's master name, and is sent only after waiting clients have been told the new leader", async () => {
     const { cluster, leader, followers, ask } = await started('names');
     const [node] = followers;
     const jedis = await listen(cluster, node, 'SENTINEL GET-MASTER-ADDR-BY-NAME any', 'SUBSCRIBE +switch-master');
@@ -149,7 +149,7 @@ describe('a cluster with a steady leader', () => {
     expect(listener.texts()).toEqual(['ring']);
   });
 
-  it('lists its master with the fields that redis-py and Lettuce read', async () => {
+  it('SENTINEL MASTERS includes the fields that redis-py and Lettuce read', async () => {
     const { leader, followers, ask } = steady;
     const [listed] = (await ask(followers[0], 'SENTINEL MASTERS')) as RespValue[];
     const wanted = { name: 'shop', ip: leader.host.name, port: '8080', flags: 'master', 'num-other-sentinels': '2' };
@@ -166,7 +166,7 @@ describe('a cluster with a steady leader', () => {
   });
 });
 
-it('PSUBSCRIBE * receives, and is counted for, only the channels that its user may access', async () => {
+it('PSUBSCRIBE * counts as a subscription only to the channels that its user may access', async () => {
   const { cluster, leader, followers, ask } = await started('wildcard');
   const listener = await listen(cluster, followers[0], login, 'PSUBSCRIBE *');
   const counts = async () => [

@@ -34,7 +34,7 @@ function three(seed: string, certificates: readonly (SimCertificate | undefined)
 const linesOf = (node: SimNode): string => node.lines.join('\n');
 
 describe('a cluster with TLS', () => {
-  it('serves clients whose certificate names a user at every node, and no others', async () => {
+  it("every node serves a client only if the client's certificate names a user", async () => {
     const cluster = three('serves');
     cluster.startAll();
     await admit(cluster, cluster.node(1), 'app');
@@ -89,7 +89,7 @@ describe('a cluster with TLS', () => {
     ['of a client', ofClient, 'the certificate of app is not for node 2 at node2'],
     ['that has expired', { ...ofNode(2), fault: 'has expired' }, 'the certificate of node 2 has expired'],
     ['that is missing', undefined, 'node 2 shows no certificate'],
-  ])('has no link with a node whose certificate is one %s', async (_, certificate, reason) => {
+  ])('refuses a peer link for a certificate %s', async (_, certificate, reason) => {
     const cluster = three(`wrong ${reason}`, [ofNode(1), certificate, ofNode(3)]);
     cluster.startAll();
     const [one, two, three_] = cluster.nodes as [SimNode, SimNode, SimNode];
@@ -131,7 +131,7 @@ describe('a cluster with TLS', () => {
 });
 
 describe('the certificate of a node', () => {
-  it('shows in STATUS when it expires', async () => {
+  it("STATUS shows the certificate's expiry date", async () => {
     const cluster = three('expires');
     cluster.startAll();
     await admit(cluster, cluster.node(1), 'app');
@@ -153,7 +153,7 @@ describe('the certificate of a node', () => {
     expect(lines[29]).toContain('expired on 1970-04-11');
   });
 
-  it('causes a warning that names its CA if the CA expires first', () => {
+  it('the expiry warning names the CA if the CA certificate expires first', () => {
     const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
@@ -197,7 +197,7 @@ class Counter {
 }
 
 describe('a running cluster', () => {
-  it('changes to TLS in three steps, member by member, and loses and repeats no write', async () => {
+  it('migrates to TLS in three rolling restarts without losing or repeating a write', async () => {
     const cluster = new SimCluster('migration', ['wasm', 'wasm', 'wasm']);
     cluster.startAll();
     const session = (await cluster.ask(cluster.node(1), 'SESSION'))!.replace('(integer) ', '');
@@ -237,7 +237,7 @@ describe('a running cluster', () => {
   });
 });
 
-it('a user logged in by certificate can resume its session on a node that learned of the user only after the connect', async () => {
+it('a client with a certificate can resume its session even if it connected before the node knew its user', async () => {
   const cluster = new SimCluster('late user', ['wasm']);
   const node = cluster.node(1);
   node.tls = { ...require, asksClients: false, certificate: ofNode(1) };
@@ -256,7 +256,7 @@ it('a user logged in by certificate can resume its session on a node that learne
 describe('the certificate of a client', () => {
   const dayMs = 86_400_000;
 
-  it('causes one warning and shows in a metric when it expires soon', async () => {
+  it('a certificate that expires soon is logged once and counted in a metric', async () => {
     const cluster = three('client expires');
     const node = cluster.node(1);
     cluster.startAll();
@@ -273,7 +273,7 @@ describe('the certificate of a client', () => {
   it.each([
     [365, 28],
     [8, 2],
-  ])('that is valid for %i days causes daily warnings in its last %i days while the connection stays open', (days, warnings) => {
+  ])('a certificate valid for %i days causes a daily warning in its last %i days while its client stays connected', (days, warnings) => {
     let now = 0;
     const lines: string[] = [];
     const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };

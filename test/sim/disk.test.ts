@@ -26,7 +26,7 @@ function durableFile(disk: SimDisk, fill: number, sectors = 8, dsync = false) {
 }
 
 describe('after a power failure the simulated disk', () => {
-  it('has lost bytes and names that were not synced, and kept the others', async () => {
+  it('keeps only the data and file names that were synced', async () => {
     const disk = make();
     const file = durableFile(disk, 1);
     file.writeSync(new Uint8Array(512).fill(2), 0);
@@ -57,7 +57,7 @@ describe('after a power failure the simulated disk', () => {
     expect(disk.content('d/f').length).toBe(0);
   });
 
-  it('has torn the write in flight by sectors, in a different way for each seed', () => {
+  it('keeps a seed-dependent subset of the sectors of a write in flight', () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = make(seed);
@@ -104,7 +104,7 @@ describe('after a power failure the simulated disk', () => {
 });
 
 describe('the simulated disk', () => {
-  it('keeps its page cache if only the process dies, with the first sectors of a write in flight', () => {
+  it('keeps its page cache, including the first sectors of a write in flight, if only the process dies', () => {
     const lengths = new Set<number>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = make(seed);
@@ -123,7 +123,7 @@ describe('the simulated disk', () => {
     expect([...lengths].sort((a, b) => a - b)).toEqual([0, 512, 1024, 1536, 2048]);
   });
 
-  it('returns the bytes of a failed write until they leave the page cache, although they were never persisted', async () => {
+  it("serves a failed write's unpersisted bytes from the page cache until they are evicted", async () => {
     const disk = make();
     const file = durableFile(disk, 1, 64, true);
     disk.fail('write', 1, 'io');
@@ -149,7 +149,7 @@ describe('the simulated disk', () => {
     other.writeSync(new Uint8Array(1), 0);
   });
 
-  it('is full at its capacity, where overwriting still works', () => {
+  it("refuses to grow a file beyond the disk's capacity, but still allows overwrites", () => {
     const disk = make();
     disk.capacity = 4096;
     const file = durableFile(disk, 1, 8);
@@ -160,7 +160,7 @@ describe('the simulated disk', () => {
     disk.open('d/g', { create: true }).writeSync(new Uint8Array(4096), 0);
   });
 
-  it('needs space for overwriting too if it copies on write, and keeps any part of what did not fit', () => {
+  it('in copy-on-write mode, an overwrite on a full disk fails and may be partly applied', () => {
     const disk = make();
     const file = durableFile(disk, 1, 64);
     disk.copies = true;
@@ -226,7 +226,7 @@ describe('the simulated disk', () => {
     }
   });
 
-  it('can lie about syncs of files and directories, until the crash', async () => {
+  it('can pretend to sync files and directories, so that a crash loses the data', async () => {
     const disk = make();
     const file = durableFile(disk, 1, 8, true);
     disk.lying = (path) => path === 'd/f';
@@ -285,7 +285,7 @@ describe('the simulated disk', () => {
     expect(disk.content('d/f')[0]).toBe(2);
   });
 
-  it('notices a caller that changes bytes which are being written', () => {
+  it('throws if a caller modifies a buffer while it is being written', () => {
     const completions: (() => void)[] = [];
     const disk = new SimDisk({ schedule: (callback) => completions.push(callback), random: seeded(1) });
     const bytes = new Uint8Array(512);
@@ -294,7 +294,7 @@ describe('the simulated disk', () => {
     expect(completions[0]).toThrow('changed under way');
   });
 
-  it('can be copied, and the copy crashes without the original', async () => {
+  it('can be forked, and crashing the fork does not affect the original', async () => {
     const disk = make();
     const file = durableFile(disk, 1, 8, true);
     const write = written(file, new Uint8Array(512).fill(2), 0);

@@ -79,7 +79,7 @@ it('the simulation fails a program that never ends', async () => {
   await expect(endless).rejects.toThrow('had not ended after 5000');
 });
 
-it('a leader that is cut off has stopped leading when the next one begins', async () => {
+it('a partitioned client stops leading an election before the next client wins it', async () => {
   await simulate({ seed: 7 }, async (cluster) => {
     const host = cluster.world.addHost('ann');
     const ann = await cluster.db({ host }).election('boss', { ttlMs: 3_000 }).campaign('ann');

@@ -86,7 +86,7 @@ class Talk {
 }
 
 describe('faults of the simulated network', () => {
-  it('hold packets back while a link is cut, and deliver all of them in order afterwards', () => {
+  it('a cut link holds packets back, and delivers them in order once it is restored', () => {
     const talk = new Talk(2).connected();
     talk.world.network.partition([talk.a], [talk.b]);
     talk.client.writeLatin1('one ');
@@ -99,7 +99,7 @@ describe('faults of the simulated network', () => {
     talk.until(() => talk.received === 'one two three');
   });
 
-  it('can cut one direction only', () => {
+  it('a link can be cut in one direction only', () => {
     const talk = new Talk(3).connected();
     talk.world.network.cut(talk.b, talk.a);
     talk.client.writeLatin1('heard');
@@ -109,7 +109,7 @@ describe('faults of the simulated network', () => {
     expect(talk.answers).toBe('');
   });
 
-  it('end a dial over a cut link after 30 s, and let it through if the link is restored before', () => {
+  it('a dial over a cut link times out after 30 s, unless the link is restored first', () => {
     const talk = new Talk(4);
     talk.world.network.cut(talk.a, talk.b);
     talk.world.run(29_000);
@@ -121,7 +121,7 @@ describe('faults of the simulated network', () => {
     talk.until(() => talk.clientEvents.includes('connected'));
   });
 
-  it('accept connections for a paused process, and take bytes for it as far as the window allows', () => {
+  it("a paused process's host still accepts connections and buffers bytes up to the receive window", () => {
     const talk = new Talk(5);
     talk.b.pause();
     talk.until(() => talk.clientEvents.includes('connected'));
@@ -132,7 +132,7 @@ describe('faults of the simulated network', () => {
     talk.until(() => talk.received.length === calm.windowBytes + 1);
   });
 
-  it('close the connections of a killed process, and refuse new ones', () => {
+  it('killing a process closes its connections, and new connections are refused', () => {
     const talk = new Talk(6).connected();
     talk.b.kill();
     talk.until(() => talk.clientEvents.includes('end'));
@@ -143,7 +143,7 @@ describe('faults of the simulated network', () => {
     expect(talk.serverEvents).toEqual([]);
   });
 
-  it('do not signal a power loss, and reset connections that the restarted machine does not know', () => {
+  it('a power loss is invisible to peers until the restarted machine resets their connections', () => {
     const talk = new Talk(7).connected();
     talk.b.powerOff();
     talk.client.writeLatin1('anybody there?');
@@ -164,7 +164,7 @@ describe('faults of the simulated network', () => {
     expect([talk.clientEvents[1], talk.serverEvents[0]]).toEqual(Array(2).fill(expect.stringContaining('ECONNRESET')));
   });
 
-  it('can break connections at random, and never deliver a wrong byte or skip one before that', () => {
+  it('a randomly broken connection delivers an exact prefix of the bytes sent', () => {
     let received = 0;
     for (let seed = 0; seed < 20; seed++) {
       const talk = new Talk(seed).connected();
@@ -182,7 +182,7 @@ describe('faults of the simulated network', () => {
     expect(received).toBeGreaterThan(0);
   });
 
-  it('split chunks and join them', () => {
+  it('chunks are randomly split and merged', () => {
     const talk = new Talk(10).connected();
     talk.world.network.conditions = { ...calm, splitChance: 0.3, joinChance: 0.3 };
     const sizes: number[] = [];

@@ -41,7 +41,7 @@ describe('the simulated world', () => {
     expect(times).toHaveLength(5000);
   });
 
-  it('never fires a cancelled timer, even if that is due at the same moment', () => {
+  it('never fires a cancelled timer, even if it is cancelled at the moment it is due', () => {
     const world = new World(3);
     const { env } = hostOf(world);
     const calls: string[] = [];
@@ -55,7 +55,7 @@ describe('the simulated world', () => {
     expect([calls, rounds]).toEqual([[], 3]);
   });
 
-  it('ends runUntil with the event that makes the condition true, or at the deadline', () => {
+  it('`runUntil` returns as soon as its condition is true, or at the deadline', () => {
     const world = new World(4);
     const { env } = hostOf(world);
     let count = 0;
@@ -66,7 +66,7 @@ describe('the simulated world', () => {
     expect(world.now).toBe(80);
   });
 
-  it('lets promises proceed between the events of play', async () => {
+  it('`play` runs promise callbacks between events', async () => {
     const world = new World(5);
     const { env } = hostOf(world);
     const times: number[] = [];
@@ -84,7 +84,7 @@ describe('the simulated world', () => {
     expect(world.now).toBe(130);
   });
 
-  it('never calls an event from before a restart', () => {
+  it('never runs a callback that a process scheduled before its restart', () => {
     const world = new World(6);
     const { host, env } = hostOf(world);
     const calls: string[] = [];

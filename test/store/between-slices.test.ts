@@ -54,7 +54,7 @@ describe('old record versions', () => {
     return { h, usedBytes };
   }
 
-  test('released by a snapshot are freed in the background without delaying any entry', () => {
+  test('versions released by a snapshot are freed in the background without delaying any entry', () => {
     const { h, usedBytes } = afterSnapshot();
     commit(h, [set('key0', 'end')]);
     expect(h.store.apply()).toBe('done');

@@ -33,7 +33,7 @@ const brief = ({ changes }: Page) => changes.map(([type, key, value]) => `${type
 const times = <T>(n: number, make: (i: number) => T): T[] => Array.from({ length: n }, (_, i) => make(i));
 
 describe('CHANGES', () => {
-  it('lists each type of change once, in order, for overlapping prefixes, and nothing of other keys', () => {
+  it('lists each matching change once and in order, even if the prefixes overlap', () => {
     // In later versions, a flush needs the executor.
     const { h, write, redis, poll, now } = started(4 << 20, 1, ROUND_VERSION - 1);
     write('SET a1 x', 'SET b y', 'SET a2 "\\n" PX 50', 'PEXPIRE a2 100', 'SET a1 x', 'DEL a1 a9', 'SESSION');
@@ -48,7 +48,7 @@ describe('CHANGES', () => {
     expect(poll('0 ""').changes).toHaveLength(9);
   });
 
-  it('leaves values out with NOVALUES, and does not count them for the size of a reply', () => {
+  it('NOVALUES omits values, so they do not count towards the reply size limit', () => {
     const { write, redis, poll } = started();
     write(...times(4, (i) => `SET a${i} ${'v'.repeat(100_000)}`));
     expect(poll('0 a').changes).toHaveLength(2);
@@ -83,7 +83,7 @@ describe('CHANGES', () => {
     expect(write('BEGIN', 'CHANGES AFTER 0 k', 'ROLLBACK')).toMatch(/^OK\nERR in-transaction/);
   });
 
-  it('escapes its strings as the connection has chosen with REPLIES', () => {
+  it("escapes keys and values according to the connection's REPLIES mode", () => {
     const { h, slot, write, ask } = started();
     write('SET "k\\t" "\\u0001\\n"');
     expect(ask('0 k')).toContain('["set","k\\t","\\u0001\\n",');
@@ -95,7 +95,7 @@ describe('CHANGES', () => {
     expect(started().ask(rest)).toMatch(/^ERR syntax .*CHANGES.*\n$/);
   });
 
-  it('refuses too many prefixes, and one that is longer than a key', () => {
+  it('refuses too many prefixes, or a prefix longer than the maximum key length', () => {
     const { ask } = started();
     expect(ask(`0${' a'.repeat(100_001)}`)).toMatch(/^ERR too-large CHANGES takes at most/);
     expect(ask(`0 ${'a'.repeat(65_537)}`)).toMatch(/^ERR too-large key/);
@@ -167,7 +167,7 @@ describe('a waiting CHANGES request', () => {
     expect(JSON.parse(h.take(slot))).toEqual({ revision: now(), changes: [['set', 'k1', 'v', now()]] });
   });
 
-  it('ends at its timeout, and lists the touch events that did not wake it', () => {
+  it('is not woken by TTL-only (touch) changes, but lists them at its timeout', () => {
     const { h, store, slot, ask, write, now } = started();
     write('SET k v PX 9000');
     ask(`${now()} WAIT 500 k`);
@@ -183,7 +183,7 @@ describe('a waiting CHANGES request', () => {
     expect(store.nextWaitDeadline).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('ends before a touch event would be overwritten in the ring', () => {
+  it('returns early if an undelivered touch event is about to be overwritten in the change ring', () => {
     const { h, slot, ask, write, now } = started(4096);
     write('SET k v PX 9000');
     ask(`${now()} WAIT 500 k`);
@@ -209,7 +209,7 @@ describe('a waiting CHANGES request', () => {
     'scanning',
     'parked',
     'confirming',
-  ])('has its slot and prefixes freed if its client disconnects while %s', (when) => {
+  ])('the connection slot and watched prefixes are freed if the client disconnects while %s', (when) => {
     const { h, store, slot, write } = started();
     h.feed(slot, `CHANGES AFTER 0 WAIT ${when === 'parked' ? 5000 : 0} k\n`);
     h.ingest();
@@ -265,7 +265,7 @@ describe('a waiting CHANGES request', () => {
 });
 
 describe('WasmStore, debug: the change ring', () => {
-  it('etcd 15220: the returned revision never skips an undelivered event, and advances even if the prefix has no changes', () => {
+  it('the returned revision advances without ever skipping an undelivered event (etcd issue 15220)', () => {
     const { h, slot, ask, write, poll, now } = started(1024);
     ask(`${now()} WAIT 5000 k`);
     for (let i = 0; i < 200; i++) write(`SET other ${i}`);
@@ -282,7 +282,9 @@ describe('WasmStore, debug: the change ring', () => {
     expect(poll(`${now()} k`).changes).toEqual([]);
   });
 
-  it.each([256, 1000, 70_000])('etcd 18089: a delete at the edge of a ring of %d bytes is delivered', (bytes) => {
+  it.each([
+    256, 1000, 70_000,
+  ])('a delete at the oldest retained revision of a %d-byte ring is delivered (etcd issue 18089)', (bytes) => {
     const { ask, write, poll, now } = started(bytes);
     const all: Change[] = [];
     let edges = 0;
@@ -303,7 +305,7 @@ describe('WasmStore, debug: the change ring', () => {
 
   it.each([
     1_024, 4_096,
-  ])('of %i bytes omits a mass deletion at any ring position, and keeps the changes of other databases', (bytes) => {
+  ])('a ring of %i bytes omits a mass deletion without losing the changes of other databases', (bytes) => {
     const { h, store, ask, write, poll, now } = started(bytes);
     store.setDatabaseMode('on');
     const other = h.open();
@@ -390,7 +392,7 @@ describe('the work for watchers', () => {
     expect(clients.map((client) => JSON.parse(h.take(client)).changes.length)).toEqual(times(100, () => 200));
   });
 
-  it('per event and poll is the same whether the connection watches 10,000 prefixes or one', () => {
+  it('the work per event and poll is the same for 10,000 watched prefixes as for a single prefix', () => {
     const [few, many] = [1, 10_000].map((n) => {
       const { h, store, slot, ask, write, now } = started();
       ask(`${now()} WAIT 60000 ${prefixes(0, n)}`);

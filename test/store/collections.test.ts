@@ -188,7 +188,7 @@ describe('the kernel', () => {
     expect([tight, roomy].map(({ store }) => (store as WasmStore).exclusiveEntries)).toEqual([1, 0]);
   });
 
-  it('can delete 10,000 collections of typical head size in a small heap, because it reserves only 25% extra for trash', () => {
+  it('reserves only 25% extra for trash, so a small heap can delete 10,000 typical collections', () => {
     // The heads fill 220 pages of memory, and so does their trash.
     const h = kernel(HEAP_BEGINS + 870);
     const many = Array.from({ length: 10_000 }, (_, i) => head(`k${i}`, idOf(i).padEnd(1_230)));
@@ -200,7 +200,7 @@ describe('the kernel', () => {
     expect([outcomeOf(h), h.store.stats().keys]).toEqual(['done', 0]);
   });
 
-  it('reserves little for trash when an entry writes other keys', () => {
+  it('reserves little memory for trash when an entry overwrites no collection', () => {
     const h = withHeads(720);
     data(
       h,
@@ -223,7 +223,7 @@ describe('the kernel', () => {
     expect(h.store.page(pageKey(trashId, 5_499))).toHaveLength(8);
   });
 
-  it('frees wiped pages', () => {
+  it('frees the memory of collection pages after a wipe', () => {
     const h = kernel();
     const before = h.store.stats().usedBytes;
     play(
@@ -269,7 +269,7 @@ describe('the kernel', () => {
 });
 
 describe('RoundWriter', () => {
-  it('lets a full disk accept a round only if all its requests free space', () => {
+  it('marks a round as allowed on a full disk only if all its requests free space', () => {
     const accepted = (...frees: (boolean | undefined)[]) => {
       const writer = new RoundWriter(1);
       for (const flag of frees) writer.request([head('h', idOf(1))], flag);

@@ -53,7 +53,7 @@ function originTests(make: MakeHarness): void {
     return key in contents(h);
   };
 
-  test("an entry takes effect only if it is next in its origin's sequence, and otherwise just advances the applied index", () => {
+  test('an entry that is out of sequence for its origin only advances the applied index', () => {
     const h = make();
     expect(entry(h, peer, 2, 'gap at the start')).toBe(false);
     expect(entry(h, peer, 1, 'a')).toBe(true);
@@ -128,7 +128,7 @@ function originTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: 0, applied: 3, stateHash: before.stateHash, logicalBytes: 0 });
   });
 
-  test('a record that does not follow the one before is refused', () => {
+  test('staging refuses a log record whose index is not the next index', () => {
     const h = make();
     h.commitPayload(new Uint8Array(0), EntryType.noop);
     expect(() => h.stage(h.records[0]!)).toThrow();
@@ -323,7 +323,7 @@ function malformedTests(make: MakeHarness): void {
 }
 
 function stateTests(make: MakeHarness): void {
-  test('revisions: one for the origin, one for each command that changes something', () => {
+  test('the revision advances once per entry and once more for each command that changes data', () => {
     const h = make();
     applyFrom(
       h,
@@ -396,7 +396,7 @@ function stateTests(make: MakeHarness): void {
     expect(h.store.stats().stateHash).toBe(referenceState([...records, limit]));
   });
 
-  test('an empty store hashes to zero, and after all keys are deleted only the origin record contributes to the hash', () => {
+  test('the state hash is zero for an empty store, and covers only the origin record after all keys are deleted', () => {
     const h = make();
     expect(h.store.stats().stateHash).toBe('0000000000000000');
     applyFrom(h, peer, 1, set('a', '1'), set('b', '2'));
@@ -475,7 +475,7 @@ function sliceTests(make: MakeHarness): void {
     );
   });
 
-  test('a COMMIT whose last of many checks fails changes nothing', () => {
+  test('a COMMIT with many conflict checks changes nothing if the last check fails', () => {
     const h = make();
     applyFrom(h, peer, 1, set('last', '1'));
     const { revision } = h.store.stats();
@@ -497,7 +497,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ keys: 0, revision: 0, applied: 1 });
   });
 
-  test('a large local entry gets all its replies, and concurrent reads see none of it', () => {
+  test('a large entry from this node is invisible to reads while it is applied, and all its commands get replies', () => {
     const h = make({ limits: { maxEntry: 8_388_608 } });
     const [c, o] = [h.open(), h.open()];
     h.send(c, 'SET a 0\n');
@@ -584,7 +584,7 @@ function statsTests(make: MakeHarness): void {
     expect(h.store.stats().counters.parsed).toBe(20);
   });
 
-  test('the same records give the same state in a fresh store, of any identity', () => {
+  test('replaying the same log records gives the same state in a store with a different identity', () => {
     const h = make();
     const clients = [h.open(), h.open(), h.open()];
     for (let round = 0; round < 50; round++) {
@@ -622,7 +622,7 @@ function statsTests(make: MakeHarness): void {
 }
 
 function runTests(make: MakeHarness): void {
-  test('run executes a batch, reads included, and publishes it', () => {
+  test('`run` executes a batch of reads and writes, and makes the writes visible', () => {
     const h = make();
     const batch = join(
       get('a'),

@@ -66,7 +66,7 @@ function outcomeTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ keys: 8_000, revision: 3 });
   });
 
-  test('stamped values and replies contain the maximum revision without losing digits', () => {
+  test('the largest possible revision keeps all its digits in stamped values and replies', () => {
     const h = make();
     const { state, chunks } = take(make().store);
     expect(load(h.store, { state: { ...state, revision: 2 ** 53 - 3 }, chunks })).toBe('ok');

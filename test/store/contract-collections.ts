@@ -37,7 +37,7 @@ export function collectionContract(makePlain: MakeHarness): void {
 }
 
 function records(make: MakeHarness, makePlain: MakeHarness): void {
-  it('stores pages separately from keys, and includes them only in memory use and the state hash', () => {
+  it('pages are stored separately from keys, but count towards memory use and the state hash', () => {
     const h = make();
     play(h, [], [head('h', one), page(first, 'page'), page(second, ''), put(first, 'string')]);
     const { store } = h;
@@ -68,7 +68,7 @@ function records(make: MakeHarness, makePlain: MakeHarness): void {
     }
   });
 
-  it('a snapshot holds the value types and pages from when it began, and trash numbering continues after a load', () => {
+  it('a snapshot preserves value types, pages and the trash counter as of its start', () => {
     const h = make();
     play(h, [], [head('h', one), head('g', two), page(first, 'old'), page(second, 'old')], [remove('g')]);
     const later: Effect[][] = [[page(first, 'new'), page(second, null), put('h', '')], [{ kind: 'wipe' }]];

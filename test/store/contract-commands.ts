@@ -29,7 +29,7 @@ function valueTests(make: MakeHarness): void {
     ).toEqual(['(nil)', 'OK', '"b"', 'OK', '"c"', 'OK', '"empty"', 'OK', '""']);
   });
 
-  test('SET with NX sets only an absent key, with XX only one that exists', () => {
+  test('SET NX sets only an absent key, and SET XX only an existing key', () => {
     const send = session(make);
     expect(send('SET a 1 XX', 'GET a', 'SET a 2 NX', 'SET a 3 NX', 'GET a', 'SET a 4 xx', 'GET a', 'DEL a')).toEqual([
       '(nil)',
@@ -44,7 +44,7 @@ function valueTests(make: MakeHarness): void {
     expect(send('SET a 5 XX', 'SET a 6 nx', 'GET a')).toEqual(['(nil)', 'OK', '"6"']);
   });
 
-  test('the error for an invalid SET option names it', () => {
+  test('the error for an invalid SET option names that option', () => {
     const send = session(make);
     expect(send('SET a 1 EX', 'SET a 1 ""', 'SET a 1 "N\\nX"', 'GET a')).toEqual([
       'ERR syntax SET takes EX seconds or PX milliseconds, and NX, XX or IFEQ value, once each after the value, not "EX"',
@@ -86,7 +86,7 @@ function valueTests(make: MakeHarness): void {
 }
 
 function arithmeticTests(make: MakeHarness): void {
-  test('INCR adds to an integer, an absent key counts as 0', () => {
+  test('INCR adds to a stored integer, and treats an absent key as 0', () => {
     const send = session(make);
     expect(send('INCR n', 'INCR n 41', 'INCR n -43', 'GET n', 'INCR n 0', 'INCR m -7', 'INCR n 1')).toEqual([
       '(integer) 1',
@@ -170,7 +170,7 @@ function arithmeticTests(make: MakeHarness): void {
 }
 
 function listTests(make: MakeHarness): void {
-  test('KEYS lists keys sorted by byte, with a prefix and a limit', () => {
+  test('KEYS lists keys in byte order, with an optional prefix and limit', () => {
     const send = session(make);
     for (const key of ['b', '"\\udcff"', 'ab', 'a', 'B', 'abc', '""', 'é', 'a\\', '"a "']) send(`SET ${key} 1`);
     expect(send('KEYS', 'KEYS a', 'KEYS ab', 'KEYS x', 'KEYS ""', 'KEYS LIMIT 3', 'KEYS a LIMIT 2')).toEqual([
@@ -190,7 +190,7 @@ function listTests(make: MakeHarness): void {
     ]);
   });
 
-  test('KEYS lists 1,000 unless LIMIT says otherwise', () => {
+  test('KEYS lists at most 1,000 keys unless LIMIT is given', () => {
     const h = make();
     const c = h.open();
     const keys = Array.from({ length: 1_500 }, (_, i) => `k${i}`);
@@ -241,7 +241,7 @@ function listTests(make: MakeHarness): void {
 }
 
 function constantTests(make: MakeHarness): void {
-  test('HELP lists all commands, or explains one', () => {
+  test('HELP lists all commands, or explains the named command', () => {
     const send = session(make);
     expect(JSON.parse(send('HELP')[0]!)).toEqual(helpLines());
     for (const command of commands) {

@@ -12,7 +12,7 @@ export function configContract(make: MakeHarness): void {
 }
 
 function configTests(make: MakeHarness): void {
-  test('set the memory limit, the members or both, and system() returns the values once published', () => {
+  test('`system()` returns a new memory limit or member record only once the entry is published', () => {
     const h = make();
     expect(h.store.system('members')).toBeUndefined();
     h.commit(h.store.configRecord({ limitBytes: 5_000, members: bytes(3, 7) }), EntryType.config);
@@ -69,7 +69,7 @@ function configTests(make: MakeHarness): void {
     expect(other.store.system('scriptf')).toEqual(bytes(1, 3));
   });
 
-  test('cannot be created with member or user records above 64 KiB', () => {
+  test('creating an entry with a member or user record above 64 KiB throws', () => {
     expect(() => make().store.configRecord({ members: bytes(65_537, 1) })).toThrow('at most 65536 are allowed');
     expect(() => make().store.configRecord({ users: bytes(65_537, 1) })).toThrow('at most 65536 are allowed');
   });
@@ -108,7 +108,7 @@ function configTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: 1, logicalBytes: referenceSize(7, 65_536) });
   });
 
-  test('have their settings included in a snapshot', () => {
+  test('a snapshot includes the configured memory limit and member record', () => {
     const h = make();
     h.commit(h.store.configRecord({ limitBytes: 9_000, members: bytes(500, 3) }), EntryType.config);
     h.applyAll();

@@ -118,7 +118,7 @@ function modeTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('PONG\n"1"\n');
   });
 
-  test('a connection that waits for its pending replies stays held when another client writes or more input arrives', () => {
+  test('a connection that awaits earlier replies stays held when another client writes or more input arrives', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET a 1\n');
@@ -169,7 +169,7 @@ function sideReadTests(make: MakeHarness): void {
     expect(h.take(b)).toBe('OK\nOK\n');
   });
 
-  test("a read after its connection's write joins a later open entry, not one that was already sent", () => {
+  test("a read that follows its connection's write joins the next open entry if the write's entry was already sent", () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.feed(a, 'SET k 1\n');
@@ -226,7 +226,7 @@ function barrierTests(make: MakeHarness): void {
     expect(h.take(c)).toBe('OK\n');
   });
 
-  test('a control command waits for all earlier commands, and later ones wait until it is released', () => {
+  test('a control command waits for earlier commands, and blocks later commands until `release` is called', () => {
     const h = make();
     const c = h.open();
     h.onControl = () => `{"commands":${h.store.stats().counters.applied}}`;
@@ -301,7 +301,7 @@ function holdTests(make: MakeHarness): void {
     expect(h.held.has(c)).toBe(false);
   });
 
-  test('the window of unanswered commands grows with short replies and shrinks with long ones', () => {
+  test("a connection's limit on unanswered commands grows after short replies and shrinks after long replies", () => {
     const h = make();
     const c = h.open();
     h.send(c, 'SET a 1\n');
@@ -384,7 +384,7 @@ function endTests(make: MakeHarness): void {
     expect(closes(h)).toEqual([]);
   });
 
-  test('close comes after the last reply, and not before it', () => {
+  test('the close event comes after the last reply', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -476,7 +476,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(h.open(), 'SET a 1\nGET a\n')).toBe('OK\n"1"\n');
   });
 
-  test('unparsed input is discarded with its client, even if the slot is reused at once', () => {
+  test("a disconnected client's unparsed input is discarded, even if its slot is reused at once", () => {
     const h = make();
     const a = h.open();
     h.feed(a, 'SET a 1\n');
@@ -487,7 +487,7 @@ function endTests(make: MakeHarness): void {
     expect(h.send(b, 'GET a\n')).toBe('(nil)\n');
   });
 
-  test('unsent replies are discarded with their client, even if the slot is reused at once', () => {
+  test("a disconnected client's unsent replies are discarded, even if its slot is reused at once", () => {
     const h = make();
     const a = h.open();
     h.feed(a, 'PING\nSTATUS\n');

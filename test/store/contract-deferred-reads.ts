@@ -59,7 +59,9 @@ function slowReaderTests(make: MakeHarness): void {
     ['GET behind a write', `SET a 1\n${'GET big\n'.repeat(many)}`],
     ['GET of what was just written', `SET own ${'o'.repeat(length)}\n${'GET own\n'.repeat(many)}`],
   ];
-  test.each(inputs)('have only a few replies generated each, so they barely delay other clients: %s', (_, input) => {
+  test.each(
+    inputs,
+  )('only a few replies are generated for each such client, so other clients are barely delayed: %s', (_, input) => {
     const h = make();
     const other = h.open();
     h.send(other, `SET big ${'v'.repeat(length)}\nSET x 1\n`);
@@ -86,7 +88,7 @@ function slowReaderTests(make: MakeHarness): void {
 }
 
 function pausedTests(make: MakeHarness): void {
-  test("a paused connection's reads are deferred, and answered in order from the state at that later time", () => {
+  test("a paused connection's reads are deferred, and see the state at the time it resumes", () => {
     const h = make();
     const [c, o] = [h.open(), h.open()];
     h.send(o, 'SET a 1\n');
@@ -104,7 +106,7 @@ function pausedTests(make: MakeHarness): void {
     expect(h.store.deferredConnections).toBe(0);
   });
 
-  test("a connection's later reads are answered after its deferred reads, even if they fail", () => {
+  test("a failed read's error comes after the replies to the connection's earlier deferred reads", () => {
     const h = make();
     const c = h.open();
     h.send(c, `SET big ${value}\n`);

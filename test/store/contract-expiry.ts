@@ -46,7 +46,7 @@ export function expiryContract(make: MakeHarness): void {
 }
 
 function commandTests(make: MakeHarness): void {
-  test('the options of SET may come in any order, each kind once', () => {
+  test('SET accepts its options in any order, but each kind of option only once', () => {
     const { send } = start(make);
     expect(
       send('SET a 1 EX 10', 'SET a 2 px 5000 xx', 'SET a 3 XX EX 7', 'SET b 1 NX PX 1', 'SET a 4 NX EX 9'),
@@ -90,7 +90,7 @@ function commandTests(make: MakeHarness): void {
     }
   });
 
-  test('TTL rounds up to seconds, PTTL gives milliseconds, and both distinguish no TTL from no key', () => {
+  test('TTL rounds up to seconds and PTTL returns milliseconds; both return -1 without a TTL and -2 without a key', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 2001', 'SET b 1');
     expect(send('TTL a', 'PTTL a', 'TTL b', 'PTTL b', 'TTL c', 'PTTL c')).toEqual([
@@ -123,7 +123,7 @@ function commandTests(make: MakeHarness): void {
     expect(send('MGET a b c d')).toEqual(['["2",null,null,"2"]']);
   });
 
-  test('PERSIST removes a TTL, and uses a revision only if there was one', () => {
+  test("PERSIST removes a key's TTL, and advances the revision only if the key had a TTL", () => {
     const { h, send } = start(make);
     send('SET a 1 PX 1000');
     const { revision } = h.store.stats();
@@ -231,7 +231,7 @@ function absenceTests(make: MakeHarness): void {
     expect(h.send(c, 'KEYS\n')).toBe(`["${b}","${a}","seen"]\n`);
   });
 
-  test('is not removed at its old deadline if it has been overwritten', () => {
+  test('an overwritten key does not expire at its old deadline', () => {
     const { h, send } = start(make);
     send('SET a 1 PX 100');
     pass(h, 100);
@@ -330,7 +330,7 @@ function removalTests(make: MakeHarness): void {
     expect(hashes[0]).toBe(hashes[1]);
   });
 
-  test('an entry stops removing once the removed keys total 1 MiB', () => {
+  test('an entry stops removing expired keys once their names total 1 MiB', () => {
     const h = make();
     const keys = Array.from({ length: 40 }, (_, i) => String(i).padStart(60_000, 'x'));
     for (const [i, key] of keys.entries()) h.commitPayload(dataPayload(peer, i + 1, 1, setFor(key, '1', 500 - i)));
@@ -422,7 +422,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('BEGIN', 'EXISTS b', 'SET x 2', 'COMMIT', 'GET x')).toEqual(['OK', '(integer) 0', 'OK', 'OK', '"2"']);
   });
 
-  test('a TTL starts at COMMIT', () => {
+  test('a TTL that is set in a transaction starts counting at COMMIT', () => {
     const { h, send } = start(make);
     expect(send('BEGIN', 'SET a 1 PX 5000', 'TTL a', 'PTTL a')).toEqual(['OK', 'OK', '(integer) 5', '(integer) 5000']);
     pass(h, 60_000);
@@ -493,7 +493,7 @@ function transactionTests(make: MakeHarness): void {
     expect(send('COMMIT')).toEqual(['ERR conflict key "a" has changed since BEGIN; nothing was written']);
   });
 
-  test('TTLs count against the transaction size limit', () => {
+  test('setting a TTL adds bytes that count against the transaction size limit', () => {
     const h = make({ limits: { maxTransaction: 64 } });
     const c = h.open();
     const tooLarge = 'ERR too-large transaction of more than 64 bytes; this command was not added to it';

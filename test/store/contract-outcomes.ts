@@ -116,7 +116,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(b, 'PING\n')).toBe('PONG\n');
   });
 
-  test.each(reasons)('commands of a sealed entry that was never sent get ERR rather than UNKNOWN: %s', (why) => {
+  test.each(reasons)('the commands of an entry that was never sent get ERR rather than UNKNOWN: %s', (why) => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\nGET a\nPING\nDEL a\n');
@@ -160,7 +160,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(c, 'SET a 2\nCOUNT\n')).toBe('OK\n(integer) 1\n');
   });
 
-  test('an empty entry replaces an abandoned one, and the next entry follows it', () => {
+  test('an empty entry takes the sequence number of an abandoned entry, so the next entry still applies', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -257,7 +257,7 @@ function giveUpTests(make: MakeHarness): void {
     expect(h.send(b, 'GET a\n')).toBe('"1"\n');
   });
 
-  test('failing the in-flight reads does not affect the next batch, and is a no-op if there are none', () => {
+  test('failing the in-flight reads does not affect the next read batch', () => {
     const h = make();
     const [a, b] = [h.open(), h.open()];
     h.store.failReads('timeout');
@@ -289,7 +289,7 @@ function heldTests(make: MakeHarness): void {
     return { h, c, sequence, since };
   }
 
-  test('refuses overdue commands one by one, except those that need no majority', () => {
+  test('each overdue command is refused, unless it needs no majority', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nPING\nSET a 2\nBEGIN\nCOUNT\nSESSION\nINCR\nDEL a b\nKEYS\n');
     h.store.giveUp(sequence, 'timeout', true);
     h.store.refuseHeld(since, 'timeout');
@@ -303,7 +303,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.send(c, 'GET a\n')).toBe('(nil)\n');
   });
 
-  test('lets a command that is not yet overdue continue with its remaining time', () => {
+  test('a command that is not yet overdue keeps its original deadline', () => {
     const { h, c, sequence, since } = behindWrite('GET a\nSET a 2\n');
     h.store.giveUp(sequence, 'timeout', true);
     h.store.refuseHeld(since - 1, 'timeout');
@@ -345,7 +345,7 @@ function heldTests(make: MakeHarness): void {
     expect(h.store.stats().transactions).toBe(0);
   });
 
-  test('starts at the current time, not at the previous loop iteration, when large input is parsed early', () => {
+  test('counts from the actual arrival time when large input is parsed before the next loop iteration', () => {
     let now = 1_000;
     const h = make({ now: () => now });
     h.send(h.open(), 'PING\n');
@@ -398,7 +398,7 @@ function gapTests(make: MakeHarness): void {
     expect(h.store.applied).toBe(5);
   });
 
-  test('replies of an entry come before its applied event', () => {
+  test("an entry's replies are emitted before its `applied` event", () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');

@@ -156,7 +156,7 @@ function stringTests(make: MakeHarness): void {
     ['€', '\xe2\x82\xac'],
     ['😀', '\xf0\x9f\x98\x80'],
     ['the lowest and highest of each length', utf8('\u0080\u07ff\u0800\ud7ff\ue000\uffff\u{10000}\u{10ffff}')],
-  ])('well-formed UTF-8 stays as it is: %s', (_, bytes) => {
+  ])('well-formed UTF-8 is not escaped: %s', (_, bytes) => {
     expect(out(bytes)).toBe(`"${bytes}"`);
   });
 

@@ -48,7 +48,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, { from: 'aa', to: '', keys: [] })).toBe(conflict('aa'));
     });
 
-    test('conflicts on a changed value only if it has read the values', () => {
+    test('a changed value causes a conflict only if the range was read with values', () => {
       const h = make();
       run(h, set('a', '1'));
       const { revision } = h.store.stats();
@@ -59,7 +59,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, seen)).toBe(OK);
     });
 
-    test('sees earlier commands of the entry, but not its own writes', () => {
+    test("the range check sees earlier commands in the entry, but not the COMMIT's own writes", () => {
       const h = make();
       const own = { from: 'k', to: 'l', keys: [{ key: 'k1' }] };
       const both = { from: 'k', to: 'l', keys: [{ key: 'k1' }, { key: 'k2' }] };
@@ -94,7 +94,7 @@ export function rangeContract(make: MakeHarness): void {
       expect(check(h, { from: 'k', to: 'l', keys })).toBe(conflict('k'));
     });
 
-    test('is malformed below data version 3, with the RANGE outside of the COMMIT, or with too many keys', () => {
+    test('a RANGE operation is malformed below data version 3, outside a COMMIT, or with too many keys', () => {
       const one = range({ from: 'a', to: 'b', keys: [] });
       const takesEffect = (version: number, ...operations: readonly Uint8Array[]) => {
         const h = make();

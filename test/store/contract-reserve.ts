@@ -104,7 +104,7 @@ function residentTests(make: MakeHarness): void {
     expect(apply(h, swap(1))).toBeLessThan(used);
   });
 
-  test('has a fixed reserve, and a snapshot restores both the limit and a limit error stored in a session', () => {
+  test('sessions can exceed the resident limit only by a fixed reserve, even after a snapshot load', () => {
     const { h, resident, send } = crowded();
     configure(h, 'excess', 1e9);
     send('SESSION\n');
@@ -131,7 +131,7 @@ function reserveTests(make: MakeHarness): void {
     expect(h.send(c, 'BEGIN\nDEL h\nSEQ 2 COMMIT\nCOUNT\n')).toBe('OK\n(integer) 1\nOK\n(integer) 0\n');
   });
 
-  test('can be filled to three quarters by locks, and completely by sessions', () => {
+  test('locks may use three quarters of the reserve, and sessions may use all of it', () => {
     const { h, used } = full(make, 7);
     expect(3 * QUARTER - (apply(h, ...many(lock)) - used)).toSatisfy((left: number) => left >= 0 && left < 400);
     expect(4 * QUARTER - (fillWithSessions(h) - used)).toSatisfy((left: number) => left >= 0 && left < 80);
@@ -181,7 +181,7 @@ function trashTests(make: MakeHarness): void {
     ['COMMIT', (key: string, value: string) => commit([], set(key, value))],
     ['STEP', (key: string, put: string) => step(key, { does: { put } })],
     ['EXEC', (key: string, put: string) => list([], step(key, { does: { put } }))],
-  ])('%s replaces a large value by a smaller one from data version 9 on, within half of the reserve', (_, write) => {
+  ])('from data version 9 on, %s may use half of the reserve to replace a large value with a smaller value', (_, write) => {
     const replaced = (h: Harness, bytes: number): number => {
       apply(h, ...many((n) => write(`large${n}`, 'v'.repeat(bytes)), 5));
       return [0, 1, 2, 3, 4].filter((n) => h.store.read(`large${n}`, 0)!.value.length === bytes).length;
@@ -204,7 +204,7 @@ function trashTests(make: MakeHarness): void {
     ['a list', list([], step('h', { does: 'delete' }), step('other', { does: { put: value } }))],
     ['a transaction that replaces it', commit([], set('h', value))],
     ['a transaction that deletes it', commit([], del('h'), set('other', value))],
-  ])('%s does not count a trashed collection as freed memory, from data version 7 on', (_, command) => {
+  ])('from data version 7 on, %s does not count a trashed collection as freed memory', (_, command) => {
     const [now, before] = [full(make, 7), full(make, 6)];
     expect(apply(now.h, command)).toBe(now.used);
     expect(apply(before.h, command)).toBeGreaterThan(before.used + value.length);
@@ -214,7 +214,7 @@ function trashTests(make: MakeHarness): void {
     ['a STEP', step('h', { deadline: { ttl: 1e6 } })],
     ['a list', list([], step('h', { deadline: { ttl: 1e6 } }))],
     ['a transaction', commit([], joinAll([operation(1, 'h', 'id......'.padEnd(LIMIT, '#'), 32 | 8), u64(9n)]))],
-  ])('%s may give a collection a deadline', (_, command) => {
+  ])("%s can still set a collection's TTL", (_, command) => {
     const { h } = full(make, 7);
     apply(h, command);
     expect(h.store.earliestDeadline).toBeDefined();

@@ -39,7 +39,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
     }
   };
 
-  it('publishes a chain only at its last entry, with a single revision and log time, and then reports its batch as applied', () => {
+  it('a chain becomes visible only at its last entry, with a single revision and log time', () => {
     const h = make();
     play(h, [], [put('brief', 'x'.repeat(50), h.logTime + 3)]);
     const [before, first] = [h.store.stats(), h.records.length + 1];
@@ -61,13 +61,13 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
   it.each([
     ['after another base', make, 1],
     ['below data version 8', makeOlder, 0],
-  ])('skips every entry of a chain %s', (_, makeIt, behind) => {
+  ])('the store skips every entry of a chain %s', (_, makeIt, behind) => {
     const h = makeIt();
     apply(h, chainOf(h.records.length - behind, [foreign(1)], [put('a', '1')], [put('b', '2')]));
     expect([h.store.stats().keys, h.store.applied]).toEqual([0, h.records.length]);
   });
 
-  it('loads a snapshot in the middle of a chain, and continues after it', () => {
+  it('a snapshot can be loaded in the middle of a chain, and later entries still apply', () => {
     const [h, ahead] = [make(), make()];
     const entries = chainOf(1, [foreign(1)], [put('a', '1')], [put('b', '2')]);
     apply(h, entries.slice(0, -1));
@@ -81,7 +81,7 @@ function chains(make: MakeHarness, makeOlder: MakeHarness): void {
 }
 
 function effects(make: MakeHarness): void {
-  it('gives each writing request one revision, as `firstRevision` predicts', () => {
+  it('each writing request gets one revision, as `firstRevision` predicts', () => {
     const h = make();
     play(h, [foreign(1)], [put('gone', '', 3)]);
     const first = firstRevision(h.store, 3);
@@ -94,7 +94,7 @@ function effects(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: first + 1, keys: 2 });
   });
 
-  it('logs a TTL change without the value, and applies it if the value has the stated length', () => {
+  it('a TTL change is logged without the value, and applies only if the stored value has the expected length', () => {
     const h = make();
     const value = 'v'.repeat(500_000);
     play(h, [], [put('a', value), put('b', 'x', 90), put('c', 'x')]);
@@ -118,7 +118,7 @@ function effects(make: MakeHarness): void {
     expect(stored(h, 'a')).toBe('1');
   });
 
-  it('publishes a long round atomically, and notifies the host only afterwards', () => {
+  it('a long round is published atomically, and only then is the host notified', () => {
     const h = make();
     play(h, [], [put('k0', 'old')]);
     const requests = Array.from({ length: 10_000 }, (_, i) => [put(`k${i}`, 'new')]);
@@ -215,7 +215,7 @@ function malformed(make: MakeHarness): void {
     h.applyAll();
     return h.store.stats().revision;
   };
-  it('accepts the well-formed rounds from which the malformed cases are derived', () => {
+  it('the valid rounds on which the malformed test cases are based are accepted', () => {
     expect(revisionAfter(payload(operation(5, session, join(u64(1n), Uint8Array.of(0, 13, 0, 0)))))).toBe(3);
     expect(revisionAfter(payload(operation(4, 'a', u32(MAX_RECORD_BYTES - HEADER_BYTES - 60))))).toBe(3);
   });
@@ -254,7 +254,7 @@ function batches(make: MakeHarness, makePlain: MakeHarness): void {
     expect([events(h), h.store.keys('', '', 9, 5)]).toEqual([['applied 1', 'round 4', 'applied 2'], ['b']]);
   });
 
-  it('reports the batches included in a loaded snapshot as applied, and serves no reads during the load', () => {
+  it('loading a snapshot reports the batches that it covers as applied', () => {
     const [h, other] = [makePlain(), make({ identity: new Uint8Array(16) })];
     const [first] = [h.store.sealBatch(), h.store.sealBatch()];
     play(other, [first], [put('a', '1')]);
@@ -283,7 +283,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     return { slot, session };
   };
 
-  it('a session repeats a reply of up to 1 KiB and reports a longer one as lost, even after a snapshot', () => {
+  it('a retry gets a stored reply of up to 1 KiB, or "lost" for a longer reply, even after a snapshot', () => {
     const h = make();
     const kept = `"${'x'.repeat(1_022)}"`;
     const { slot, session } = sessionWith(h, [kept, `${kept} `, '[1]']);
@@ -300,7 +300,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(other.store.session(session, h.logTime + 3_600_000)).toBeUndefined();
   });
 
-  it('a session keeps 16 KiB of long replies and all short ones, and FROM frees that space', () => {
+  it('a session stores up to 16 KiB of long replies, and FROM frees that space', () => {
     const h = make();
     const [long, short] = ['1'.repeat(1_024), '2'.repeat(63)];
     const { slot, session } = sessionWith(h, [...Array<string>(16).fill(long), `${short}2`, short]);
@@ -311,7 +311,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(repliedTo(withReply(h.store.session(session, h.logTime)!, command, long), command)).toBe(long);
   });
 
-  it("rejects a round's session record that exceeds the limit for long replies", () => {
+  it("a round's session record is rejected if its long replies exceed their size limit", () => {
     const h = make();
     const { session } = sessionWith(h, Array<string>(16).fill('1'.repeat(1_024)));
     const full = h.store.session(session, h.logTime)!;
@@ -334,7 +334,7 @@ function sessions(make: MakeHarness, makePlain: MakeHarness): void {
     expect(after(line(63))).toBe(line(63));
   });
 
-  it('logs a session record once per round, and applies many more SEQ commands to a maximum-size record', () => {
+  it('a round logs a session record only once, and a maximum-size record still accepts SEQ commands', () => {
     const h = make();
     const { slot } = sessionWith(h, [
       ...Array<string>(16).fill('1'.repeat(1_024)),

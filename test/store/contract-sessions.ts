@@ -109,7 +109,7 @@ function sessionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('takes a number from 1 to 2^53 - 1 and nothing else', () => {
+  test('accepts only session numbers from 1 to 2^53 - 1', () => {
     const { send } = start(make);
     const bad = ['0', '-1', 'x', '""', '01', '1.5', '9007199254740992', '9223372036854775807', '18446744073709551615'];
     for (const word of bad) {
@@ -143,14 +143,14 @@ function sessionTests(make: MakeHarness): void {
     }
   });
 
-  test('leaves the connection without a session if it fails', () => {
+  test('a failed SESSION leaves the connection without a session', () => {
     const { send, n } = start(make);
     expect(send('SESSION x', 'SEQ 1 SET a 1', 'SESSION 999', 'SEQ 2 SET a 1', `SESSION ${n}`, 'SEQ 2 SET a 1')).toEqual(
       ['ERR syntax SESSION takes the number of a session, not "x"', 'OK', unknown(999), noSession, 'OK', 'OK'],
     );
   });
 
-  test('leaves the connection without a session if it times out, even if it is applied later', () => {
+  test('a timed-out SESSION leaves the connection without a session, even if its entry is applied later', () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SESSION\nSEQ 1 SET a 1\n');
@@ -176,7 +176,7 @@ function sessionTests(make: MakeHarness): void {
     ]);
   });
 
-  test('is not inherited by the next connection in the same slot', () => {
+  test("a new connection does not inherit the session of its slot's previous connection", () => {
     const { h, c } = start(make);
     h.store.close(c);
     h.run();
@@ -246,7 +246,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(send('GET a')).toEqual(['"100"']);
   });
 
-  test('skips a repeated multi-key DEL or SET with a TTL, and runs the commands after it', () => {
+  test('a retried multi-key DEL or SET with a TTL is skipped, and the commands after it still run', () => {
     const { h, c } = start(make);
     h.send(c, 'SET a 1\nSET b 1\n');
     const input =
@@ -326,7 +326,7 @@ function sequenceTests(make: MakeHarness): void {
     ).toEqual(['(integer) 1', '(integer) 1', '(integer) 2']);
   });
 
-  test('is refused inside a transaction, except before its COMMIT', () => {
+  test('inside a transaction, only COMMIT may have a SEQ prefix', () => {
     const { h, c, send } = start(make);
     const inTransaction = 'ERR in-transaction between BEGIN and COMMIT only the COMMIT takes SEQ';
     expect(send('BEGIN', 'SEQ 1 SET a 1', 'SEQ 1 GET a', 'SET a 1')).toEqual([
@@ -339,7 +339,7 @@ function sequenceTests(make: MakeHarness): void {
     expect(h.send(c, 'SEQ 1 SET a 1\nSET a 1\nROLLBACK\nSEQ 1 SET a 1\n')).toBe(`${idle}\n${idle}\nOK\nOK\n`);
   });
 
-  test('keeps its order among the reads of its connection', () => {
+  test('sequenced writes stay in order with the reads of their connection', () => {
     const { h, c } = start(make);
     const input = 'SEQ 1 SET a 1\nGET a\nSEQ 1 SET a 2\nGET a\nSEQ 2 INCR a\nGET a\nSET a 7\nSEQ 2 INCR a\nGET a\n';
     expect(h.send(c, input)).toBe('OK\n"1"\nOK\n"1"\n(integer) 2\n"2"\nOK\n(integer) 2\n"7"\n');
@@ -424,14 +424,14 @@ function commitTests(make: MakeHarness): void {
     ]);
   });
 
-  test('logs even a read-only transaction, which never conflicts', () => {
+  test('a sequenced COMMIT is logged even for a read-only transaction, and then never conflicts', () => {
     const { h, send } = start(make);
     send('BEGIN', 'GET a');
     h.send(h.open(), 'SET a 1\n');
     expect(send('SEQ 1 COMMIT', 'SEQ 1 COMMIT', 'BEGIN', 'SEQ 2 COMMIT')).toEqual(['OK', 'OK', 'OK', 'OK']);
   });
 
-  test('without an open transaction fences the sequence number, so the original COMMIT can never apply', () => {
+  test('a retry without an open transaction fences the sequence number, so the original COMMIT can never apply', () => {
     const { h, send, n } = start(make);
     const node = new Peer(h);
     expect(send('SEQ 1 COMMIT', 'SEQ 1 COMMIT')).toEqual([fenced, fenced]);
@@ -442,7 +442,7 @@ function commitTests(make: MakeHarness): void {
     expect(send('SEQ 2 COMMIT', 'GET b', 'SEQ 1 COMMIT')).toEqual(['OK', '"1"', fenced]);
   });
 
-  test('fences the sequence number and ends the transaction after an idle timeout', () => {
+  test("after the transaction's idle timeout, a sequenced COMMIT fences its sequence number and writes nothing", () => {
     const { h, send } = start(make);
     send('BEGIN', 'SET a 1');
     h.store.rollBackIdle(Number.POSITIVE_INFINITY);
@@ -455,7 +455,7 @@ function commitTests(make: MakeHarness): void {
     expect(h.send(c, 'BEGIN\nSET a 1\nSEQ 1 COMMIT\nCOMMIT\nGET a\n')).toBe(`OK\nOK\n${noSession}\nOK\n"1"\n`);
   });
 
-  test('skips a repeated large COMMIT in slices', () => {
+  test('a retry of a large COMMIT is skipped, in slices', () => {
     const { h, send, n } = start(make);
     const node = new Peer(h);
     const writes = Array.from({ length: 20_000 }, (_, i) => set(`k${i}`, 'v'));
@@ -511,7 +511,7 @@ function recordTests(make: MakeHarness): void {
     expect(h.store.stats().logicalBytes).toBe(sizes.reduce((sum, size) => sum + size, 0));
   });
 
-  test('lives for an hour of log time after its last write', () => {
+  test('expires one hour of log time after it was last written', () => {
     const { h, send, n } = start(make);
     const quiet = talk(h);
     pass(h, HOUR / 2);
@@ -542,7 +542,7 @@ function recordTests(make: MakeHarness): void {
     expect(h.store.stats().keys).toBe(0);
   });
 
-  test('counts against the memory limit, including space for the reply, before the command runs', () => {
+  test('a sequenced command is refused if storing its reply would exceed the memory limit', () => {
     const { h, send } = start(make);
     send('SET free 1');
     h.commitLimit(1 << 20);
@@ -562,7 +562,7 @@ function recordTests(make: MakeHarness): void {
     expect(send('SEQ 4 FROM 2 SET k 4', 'GET k')).toEqual(['OK', '"4"']);
   });
 
-  test("has its growth reserved before the command's memory check, and stores an out-of-memory error like any reply", () => {
+  test("a command's memory check includes the session record's growth, and an out-of-memory reply is stored for retries", () => {
     const { h, send } = start(make);
     send('SET free 1', 'SEQ 1 SET k 1', 'SEQ 2 SET k 2', 'SEQ 3 SET k 3');
     h.commitLimit(1 << 20);
@@ -583,7 +583,7 @@ function recordTests(make: MakeHarness): void {
     expect(other.h.store.stats().logicalBytes).toBe(needed + 16);
   });
 
-  test('cannot be created at the memory limit, while DEL still works', () => {
+  test('at the memory limit, SESSION is refused but a sequenced DEL still works', () => {
     const { h, send } = start(make);
     send('SET a 1');
     h.commitLimit(1);
@@ -646,7 +646,7 @@ function recordTests(make: MakeHarness): void {
     expect(values).toEqual(version === 5 ? [] : [`${textOf(join(u64(2n + 2n ** 63n), u64(77n)))}\x00\x00`]);
   });
 
-  test('is refused in a snapshot if it is malformed', () => {
+  test('a snapshot with a malformed session record is refused', () => {
     const n = (value: number) => textOf(u64(BigInt(value)));
     const owned = (lowest: number) => `${n(lowest).slice(0, 7)}\x80`;
     const good: [string, string, number][] = [

@@ -135,7 +135,7 @@ function writeTests(make: MakeHarness): void {
     expect(texts(recordsIn(snapshot.chunks).filter(({ system }) => !system))).toEqual(before.records);
   });
 
-  test('holds only the published state if it starts in the middle of a long entry', () => {
+  test('a snapshot that starts in the middle of a long entry contains only the published state', () => {
     const h = make();
     const count = 30_000;
     h.commitPayload(dataPayload(peer, 1, 1, set('a', 'before')));
@@ -339,7 +339,7 @@ function deadlineTests(make: MakeHarness): void {
   };
   const timed = 'SET a 1 PX 100\nSET b 1 PX 100\nSET c 1 EX 5\nSET d 1\nSET e 1 PX 40\nSET e 1 PX 900\n';
 
-  test('survive a snapshot: keys expire at the same time, and TTL reports the same values', () => {
+  test('after a snapshot load, keys have the same TTLs and expire at the same time', () => {
     const source = make();
     const c = source.open();
     source.send(c, timed);
@@ -366,7 +366,7 @@ function deadlineTests(make: MakeHarness): void {
     expect(source.store.earliestDeadline).toBeUndefined();
   });
 
-  test('an expired but unremoved key is in the snapshot, is not counted, and is removed by the same entry after a load', () => {
+  test('expired keys that await removal are included in a snapshot, and are removed on the same schedule after a load', () => {
     const source = make();
     const operations = Array.from({ length: 3_000 }, (_, i) => setFor(`k${(i * 7) % 3_000}`, `${i}`, 1 + (i % 60)));
     source.commitPayload(dataPayload(peer, 1, 3_001, ...operations, set('stays', '1')));
@@ -394,7 +394,7 @@ function deadlineTests(make: MakeHarness): void {
 
   test.each([
     0, 1_000,
-  ])('are fully indexed by the end of a load, after up to %i incremental indexing calls', (calls) => {
+  ])('a snapshot load indexes every deadline, given up to %i incremental indexing calls before it ends', (calls) => {
     const source = make();
     // More than the kernel has piles (assembly/table/expiry-piles.ts).
     const count = 10_000;
@@ -425,7 +425,7 @@ function deadlineTests(make: MakeHarness): void {
     expect(target.store.earliestDeadline).toBeUndefined();
   });
 
-  test('are correct for records that expire, are deleted or are recreated while the snapshot is written', () => {
+  test('a snapshot has the right deadlines even if keys expire, are deleted or are recreated while it is written', () => {
     const source = make();
     source.commitPayload(
       dataPayload(peer, 1, 4_000, ...Array.from({ length: 4_000 }, (_, i) => setFor(`k${i}`, `${i}`, 1 + (i % 400)))),
@@ -450,7 +450,7 @@ function deadlineTests(make: MakeHarness): void {
     goOn(source, others, [100, 1, 1, 1, 1]);
   });
 
-  test("that existed before a load are replaced by the snapshot's deadlines", () => {
+  test("loading a snapshot discards the store's previous deadlines", () => {
     const source = make();
     const c = source.open();
     source.send(c, 'SET a 1\n');
@@ -706,7 +706,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.take(c)).toMatch(/^OK\nERR stopping .*\n$/);
   });
 
-  test('entries from another incarnation of this node do not decide its pending entries', () => {
+  test("a node's pending entries stay pending if the snapshot covers only entries from another of its incarnations", () => {
     const h = make();
     const c = h.open();
     h.feed(c, 'SET a 1\n');
@@ -743,7 +743,7 @@ function runningTests(make: MakeHarness): void {
     expect(h.open()).toBe(c);
   });
 
-  test('works repeatedly between stores that are in use', () => {
+  test("two active stores can repeatedly load each other's snapshots", () => {
     const pair = [make(), make(testOptions(9))];
     const clients = pair.map((h) => h.open());
     for (let round = 0; round < 6; round++) {

@@ -146,7 +146,7 @@ function effectTests(make: MakeHarness): void {
     ]);
   });
 
-  test('a deadline can be kept, cleared, or set from a TTL, a log time, or a TTL for new keys only', () => {
+  test("a step can keep or clear a key's deadline, or set it from a TTL or an absolute log time", () => {
     const h = make();
     const does = { put: 'v' };
     run(h, setFor('a', '1', 100));
@@ -180,7 +180,7 @@ function effectTests(make: MakeHarness): void {
     }
   });
 
-  test("a wall-clock expiry time is converted using the timestamps in the entry's header, even if the entry is resent", () => {
+  test("an absolute expiry time is converted to log time using the entry's header, even if the entry is resent", () => {
     const h = make();
     setVersion(h, 2);
     const at = Date.UTC(2030, 0, 1);
@@ -257,7 +257,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: before.revision, stateHash: before.stateHash });
   });
 
-  test('can delete all keys, including those of earlier steps, before its later steps run', () => {
+  test('a wipe step deletes all keys, including keys written by earlier steps, and later steps still run', () => {
     const h = make();
     run(h, set('a', 'old'), setFor('b', 'old', 5));
     const before = h.store.stats();
@@ -281,7 +281,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.stats()).toMatchObject({ revision: before.revision + 2, keys: 0, logicalBytes: 0 });
   });
 
-  test('frees all key memory when it deletes all keys, and keeps system records', () => {
+  test('a wipe step frees the memory of all keys, and keeps system records', () => {
     const h = make();
     setVersion(h, 5);
     h.commitPayload(configPayload({ key: 'limit', value: u64(1_000n) }), EntryType.config);
@@ -295,7 +295,7 @@ function listTests(make: MakeHarness): void {
     expect(h.store.system('version')).toEqual(u64(5n));
   });
 
-  test('applies joined steps on several keys all or nothing', () => {
+  test('applies joined steps on several keys atomically', () => {
     const h = make();
     const setAll = (...keys: readonly string[]) =>
       joinAll(
@@ -475,7 +475,7 @@ function entryTests(make: MakeHarness): void {
     ).toBe(true);
   });
 
-  test('SEQ accepts only a step with a short result, and no list of steps', () => {
+  test('SEQ is valid only before a single step that has a short result', () => {
     const h = make();
     setVersion(h, 2);
     const n = Number(h.send(h.open(), 'SESSION\n').slice('(integer) '.length));

@@ -255,7 +255,7 @@ function commandTests(make: MakeHarness): void {
     );
   });
 
-  test('a DEL is logged for a key that the transaction set, but not for an absent key', () => {
+  test('setting and then deleting a key in a transaction also deletes a value that another client wrote meanwhile', () => {
     const { h, t, o } = pair(make);
     h.send(t, 'SET a 1\nDEL a\nDEL b\n');
     h.send(o, 'SET a 2\n');

@@ -28,7 +28,7 @@ function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two:
 }
 
 describe('a client whose last three transactions conflicted', () => {
-  test('waits at its next BEGIN until the client ahead in the queue has committed, and then commits successfully', () => {
+  test('waits at its next BEGIN until the client ahead in the contention queue has committed', () => {
     const { h, one, two } = contested();
     expect(h.send(one, 'BEGIN\nGET hot\nSET hot one\n')).toBe('OK\n"2"\nOK\n');
     expect(h.send(two, 'BEGIN\nGET hot\n')).toBe('');
@@ -41,7 +41,7 @@ describe('a client whose last three transactions conflicted', () => {
     expect(h.send(one, 'BEGIN\n') + h.send(two, 'BEGIN\n')).toBe('OK\nOK\n');
   });
 
-  test('keeps its place in the queue after a conflict with a client that is not queued', () => {
+  test('keeps its place in the contention queue after a conflict with a client that is not queued', () => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\nSET hot one\n');
     h.send(two, 'BEGIN\n');

@@ -69,7 +69,7 @@ describe.each([
     expect(ask(`CAS big ${text.slice(0, -1)}! x`, `CAS big ${text} x`, 'GET big')).toEqual(['(nil)', 'OK', '"x"']);
   });
 
-  it('shows a transaction the pages of a large string as of its snapshot', () => {
+  it('a transaction reads a large string as it was at BEGIN', () => {
     const { ask, execute } = start(make());
     execute('EXPIRE', 'big', '100');
     ask('BEGIN');
@@ -94,7 +94,7 @@ describe('large strings in the kernel', () => {
         expect(ask(...before, read, 'ROLLBACK').at(-2)).toMatch(/^ERR too-large reply/);
   });
 
-  it('reports a change to a large string without its value', () => {
+  it('CHANGES reports a modified large string without its value', () => {
     const { ask, execute, store } = start(kernel());
     const { revision } = store.stats();
     execute('SETRANGE', 'big', '0', '!');
@@ -143,7 +143,7 @@ describe('large strings in the kernel', () => {
     ['GETEX k EX 100,GETSET k y,GET k', `${bulk} ${bulk} $1 y`],
     ['SET k y IFEQ x,SET k y IFNE x GET,GETDEL k', `$-1 ${bulk} $1 y`],
     ['MULTI,STRLEN k,EXPIRE k 9,GETDEL k,EXEC', `+OK +QUEUED +QUEUED +QUEUED *3 :5000 :1 ${bulk}`],
-  ])('answers %s itself, ignoring the reply size limit, if the value became a large string after parsing', (commands, expected) => {
+  ])('the kernel answers %s, even above the reply size limit, if the value became a large string after parsing', (commands, expected) => {
     const { harness, execute, feed, replies } = start(kernel({ maxValue: 100, maxReply: 2_000 }));
     feed(...commands.split(','));
     harness.ingest();

@@ -12,7 +12,7 @@ import { foreign, play, put, remove, retime, roundOf, withRounds } from './round
 
 const session = { kind: 'session', number: 9, record: `\x01${'\0'.repeat(7)}\0\x0d\x02\0OK` } as const;
 
-it('reads the base, the batches and the results of a round', () => {
+it("`readRound` decodes a round's base index, batches and results", () => {
   const { record } = roundOf(2 ** 40, [foreign(7), foreign(8)], [[put('a', '1')]], Uint8Array.of(1, 2, 3));
   expect(isRound(record)).toBe(true);
   expect(readRound(record)).toMatchObject({ base: 2 ** 40, origins: [foreign(7), foreign(8)] });
@@ -30,7 +30,7 @@ it('RoundWriter throws instead of finishing a round that a store would refuse', 
   expect(() => roundOf(1, Array(MAX_ROUND_BATCHES + 1).fill(foreign(1)), [])).toThrow(RangeError);
 });
 
-it('identifies the delete-only rounds that a full disk accepts', () => {
+it('a round counts as delete-only, and so is allowed on a full disk, only if it stores nothing', () => {
   const freeing: Effect[] = [{ kind: 'wipe' }, remove('a'), session];
   for (const effects of [[], freeing, [...freeing, put('a', '')], [retime('a', 1, 0)]]) {
     const expected = effects.length === 0 || effects === freeing;

@@ -204,7 +204,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
     expect(node.send(a, 'GET k\n')).toBe('"2"\n');
   });
 
-  test('release the snapshots of the longest-idle transactions of either front when memory is short', () => {
+  test('when memory is short, the longest-idle transactions of either front lose their snapshots', () => {
     const node = new Node(build, HEAP_BEGINS + 420);
     const fronts = [node.front(), node.front()];
     const writer = node.client(fronts[0]!);
@@ -240,7 +240,7 @@ describe.each(builds)('two fronts on one state, %s', (build) => {
       expect(node.send(client, 'GET a\nROLLBACK\nGET a\n')).toMatch(/^ERR aborted .*\n.*\n"old"\n$/);
   });
 
-  test('can be closed one at a time, which frees all memory of the closed front', () => {
+  test('closing one front frees all its memory, and the other front keeps working', () => {
     const node = new Node(build);
     const a = node.client(node.front());
     node.send(a, 'SET a 1\n');

@@ -54,7 +54,7 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
   test.each([
     ['', 'WATCH a\n', 'MULTI\nSET a 1\n'],
     ['MULTI\n', 'HSET h f 1\n', 'SET a 1\n'],
-  ])('executes nothing of a transaction after it has refused %j %j', (before, refused, after) => {
+  ])('EXEC aborts after an out-of-memory refusal (earlier input %j, refused command %j)', (before, refused, after) => {
     const h = start();
     const c = h.open('resp');
     h.send(c, before);
@@ -83,7 +83,7 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
     expect(h.store.isClientMemoryLow!()).toBe(false);
   });
 
-  test('ends the transaction of a COMMIT that it refuses', () => {
+  test('ends the transaction when it refuses a COMMIT', () => {
     const h = start();
     const c = h.open();
     h.send(c, 'BEGIN\nSET a 1\n');

@@ -54,7 +54,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     }
   });
 
-  test('for a transaction does not grow with how often a key is written again', () => {
+  test("a transaction's memory does not grow when it overwrites the same key repeatedly", () => {
     const h = harness(build);
     const c = h.open();
     h.send(c, 'BEGIN\nSET a 0\n');
@@ -69,7 +69,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.send(c, 'COMMIT\nGET a\n')).toBe('OK\n"last"\n');
   });
 
-  test('allocated by a refused command in a transaction is reused', () => {
+  test('a transaction reuses the memory that a refused command allocated', () => {
     const h = harness(build, { limits: { maxTransaction: 4_096 } });
     const c = h.open();
     h.send(c, `BEGIN\n${lines(40, (i) => `SET own${i} 1`)}`);
@@ -89,7 +89,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.send(c, 'COUNT\n')).toBe('(integer) 41\n');
   });
 
-  test('for output can exceed one block', () => {
+  test('pending output can span several memory blocks', () => {
     const h = harness(build);
     const c = h.open();
     const value = 'v'.repeat(1_000_000);
@@ -103,7 +103,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
     expect(h.take(c)).toBe(`[${Array(7).fill(`"${value}"`).join(',')}]\n`.repeat(12));
   });
 
-  test('of a slot is not reused while a reply for its previous connection is pending', () => {
+  test('a connection slot is not reused while a reply for its previous connection is pending', () => {
     const h = harness(build);
     const c = h.open();
     h.feed(c, 'PING\n');
@@ -118,7 +118,7 @@ describe.each(builds)('memory of the %s kernel', (build) => {
 });
 
 describe.each(builds)('calls into the %s kernel', (build) => {
-  test('may be made re-entrantly by the output sink during drain', () => {
+  test('the output sink may call back into the store during `drain`', () => {
     const store = new WasmStore(testOptions(), build);
     const slots = [store.open(), store.open()];
     const [a, b] = slots as [number, number];
@@ -147,7 +147,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     expect(text).toMatch(/^a:PONG\n(?:b:(?:ERR syntax unknown command .*\n)+)+a:PONG\n(?:b:(?:ERR .*\n)+)*$/);
   });
 
-  test('deliver no output to a client that the sink has closed meanwhile', () => {
+  test('`drain` delivers no output to a connection that the sink has just closed', () => {
     const store = new WasmStore(testOptions(), build);
     const [a, b] = [store.open(), store.open()];
     const heard: number[] = [];
@@ -164,7 +164,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     expect(heard).toEqual([a]);
   });
 
-  test('acknowledge no write before other clients can read it', () => {
+  test('a write is acknowledged only once other clients can read it', () => {
     const h = harness(build, { limits: { maxEntry: 8_388_608 } });
     const writers = Array.from({ length: 16 }, () => h.open());
     const reader = h.open();
@@ -195,7 +195,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     h.run();
   });
 
-  test('list keys in slices, from the state at the start of the listing', () => {
+  test('KEYS runs in slices, and sees the state from when it started', () => {
     const h = harness(build);
     const [c, writer] = [h.open(), h.open()];
     const count = 40_000;
@@ -233,7 +233,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     expect(after.slice(-2)).toEqual(['k000049', `k${String(slices * 50).padStart(6, '0')}`]);
   });
 
-  test('answer other reads before a long KEYS of the same batch', () => {
+  test('short reads are answered before a long KEYS in the same batch', () => {
     const h = harness(build);
     const [c, o] = [h.open(), h.open()];
     for (let from = 0; from < 40_000; from += 10_000)
@@ -256,7 +256,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     expect(h.send(o, 'COUNT\n')).toBe('(integer) 40000\n');
   });
 
-  test('fail a running KEYS when the node stops, and accept the next one', () => {
+  test('a running KEYS fails when the node stops, and a later KEYS still works', () => {
     const h = harness(build);
     const [c, o] = [h.open(), h.open()];
     for (let from = 0; from < 40_000; from += 10_000)
@@ -277,7 +277,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     expect(h.send(c, 'KEYS k3999 LIMIT 2\n')).toBe('["k3999","k39990"]\n');
   });
 
-  test('cost no more per command in a large transaction than in a small one', () => {
+  test('a command costs no more in a large transaction than in a small transaction', () => {
     const h = harness(build);
     const c = h.open();
     const cost = (writes: number): number => {
@@ -301,7 +301,7 @@ describe.each(builds)('calls into the %s kernel', (build) => {
     ).toBeLessThan(8);
   });
 
-  test('expire many idle transactions without scanning the active ones', () => {
+  test('many idle transactions time out without a scan of the active transactions', () => {
     const h = harness(build);
     const clients = Array.from({ length: 2_000 }, () => h.open());
     for (const c of clients) h.feed(c, 'BEGIN\n');
@@ -323,7 +323,7 @@ describe('limits of the Wasm store', () => {
     [{ maxReply: 2 ** 40 }, /maxReply/],
     [{ maxTransaction: 33_000_000 }, /must fit/],
     [{ maxValue: 20_000_000 }, /must fit/],
-  ])('%j are refused', (limits, message) => {
+  ])('the invalid limits %j are refused', (limits, message) => {
     expect(() => new WasmStore({ ...testOptions(), limits })).toThrow(RangeError);
     expect(() => new WasmStore({ ...testOptions(), limits })).toThrow(message);
   });

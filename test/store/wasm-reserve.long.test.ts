@@ -73,7 +73,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(loaded.holds()).toBe(pair.holds());
   });
 
-  test('reserves enough memory for steps, whatever values they copy and whether their conditions hold', () => {
+  test('reserves enough memory for random steps, including those that copy values or fail their conditions', () => {
     const dice = new Dice(11);
     const pair = new Pair(new JsStore(testOptions()), small(build));
     pair.commitPayload(configPayload({ key: 'version', value: u64(6n) }), EntryType.config, 'version');
@@ -156,7 +156,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     expect(h.send(h.open(), read).slice(0, 12)).toBe('{"revision":');
   });
 
-  test('compacts records that an open transaction sees, without disturbing it', () => {
+  test('compaction does not disturb an open transaction that sees the moved records', () => {
     const h = new Harness(small(build));
     const [writer, reader] = [h.open(), h.open()];
     const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
@@ -233,7 +233,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
     60_000,
   );
 
-  test('exceeds its soft limit rather than stop, both for entries and for a snapshot load', () => {
+  test('exceeds its soft heap limit if that is needed to apply an entry or load a snapshot', () => {
     const options = { ...testOptions(), heapBytes: 500 * PAGE };
     const store = new WasmStore(options, build);
     const h = new Harness(store);

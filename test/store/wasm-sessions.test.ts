@@ -55,7 +55,7 @@ test.each([
   expect(replicas.kernel.searchedAnswers).toBeLessThanOrEqual(2 * replicas.counter);
 });
 
-test('a retry is recognised after a snapshot replaces the session record with another of the same revision', () => {
+test('a retry is recognised after a snapshot load changes the session record but not its revision', () => {
   const [replicas, source] = [new Replicas(), new Replicas()];
   replicas.increment(1);
   source.increment(5);

@@ -48,7 +48,7 @@ describe('a read pipelined after a write', () => {
     expect(store.stats().reservedBytes).toBeLessThan(60 * MIB);
   });
 
-  test.each([33, 200])('MGET of %i values is refused if they became large after it was parsed', (count) => {
+  test.each([33, 200])('an MGET of %i keys is refused if their values became large after parsing', (count) => {
     expect(start().raced('line', ['SET x 1', `MGET${' k'.repeat(count)}`], 2 * MIB)).toMatch(tooLarge);
   });
 
@@ -58,7 +58,7 @@ describe('a read pipelined after a write', () => {
     expect([replies.slice(0, head.length), replies.length]).toEqual([head, head.length + 64 * MIB + 2]);
   });
 
-  test.each(['MGET', 'ENTRY'])('%s of short values whose escapes take 48 MB is refused', (name) => {
+  test.each(['MGET', 'ENTRY'])('%s is refused if escaping its short values would produce 48 MB', (name) => {
     const { h, store, zeros } = start();
     zeros(4_000);
     expect(h.send(h.open(), `SET x 1\n${name}${' k'.repeat(2_000)}\n`)).toMatch(tooLarge);
@@ -66,7 +66,7 @@ describe('a read pipelined after a write', () => {
   });
 });
 
-test('the values that writes return take bounded memory, and every write takes effect', () => {
+test('writes that return large values use bounded memory, and all take effect', () => {
   const { h, store, zeros } = start();
   const client = h.open('resp');
   h.discard(client);

@@ -17,7 +17,7 @@ function started(): { h: Harness; client: number; crowd(count: number): void } {
   return { h, client, crowd };
 }
 
-test('clients cannot use the extra memory when entries raise the soft limit', () => {
+test('when an entry forces the heap above its soft limit, clients cannot use the extra memory', () => {
   const { h, client, crowd } = started();
   for (let i = 0; i < 12; i++) {
     crowd(15);
@@ -39,7 +39,7 @@ test('a long reply is still produced after clients have filled the heap', () => 
   expect(h.take(client)).toHaveLength(JSON.stringify(Array(8).fill(value)).length + 1);
 });
 
-test('fragmentation is compacted before the heap grows into its last quarter, which live data may still use', () => {
+test('the heap is compacted before it grows into its last quarter, which only live data may use', () => {
   const h = new Harness(new WasmStore({ ...testOptions(), heapBytes: 128 * MIB }));
   const client = h.open();
   const send = (count: number, line: (i: number) => string): void => {

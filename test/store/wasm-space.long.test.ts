@@ -121,7 +121,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   });
 
-  test('applies a chain whose trash records do not fit in memory, and reports hasPartialChain while it is partly published', () => {
+  test('`hasPartialChain` is true while a chain whose trash does not fit in memory is only partly published', () => {
     const store = small(build);
     const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
     const before = stateOf(store);
@@ -167,7 +167,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expect(stateOf(store)).toEqual(stateOf(large));
   });
 
-  test('ends transactions and thread pins, and waits for a running snapshot, before applying an oversized entry', () => {
+  test('before applying an oversized entry, ends transactions and thread pins, and waits for any running snapshot', () => {
     const store = small(build);
     store.allowReaders();
     const h = fill(new Harness(store), build);
@@ -210,7 +210,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expect(h.send(client, 'GET x\n')).toBe('OK\n"new"\n');
   });
 
-  test('refuses reads in an incremental entry before they take the memory of its later writes', () => {
+  test("refuses reads in an incrementally applied entry if they would use memory that the entry's later writes need", () => {
     const h = withRounds(new Harness(small(build)));
     const [writer, client] = [h.open(), h.open()];
     h.send(writer, `SET timed ${'t'.repeat(1e6)} EX 1000\n`);
@@ -232,7 +232,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
     expectRightState(h);
   }
 
-  test('applies a DEL of 400,000 absent keys incrementally, since it would reserve table and index space for all of them', () => {
+  test('applies a DEL of 400,000 absent keys incrementally instead of reserving memory for all of them', () => {
     const operations = joinAll(times(400_000, (n) => del(`${n}`, n < 399_999)));
     expectIncremental(fill(new Harness(small(build)), build), 1, operations);
   });
@@ -267,7 +267,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
   });
 });
 
-test('WasmStore, release: continues replacing keys when it has no memory for a second table', () => {
+test('WasmStore, release: keys can still be deleted and added when there is no memory to rebuild the hash table', () => {
   const store = small('release');
   const h = withRounds(new Harness(store));
   const apply = (from: number, make: (n: number) => Uint8Array, each: number) => {

@@ -50,7 +50,7 @@ describe('the text blob', () => {
     expect(JSON.parse(textAt(BlobOffset.help))).toEqual(helpLines());
   });
 
-  test.each(commands)('stores the command $name at its code, with its arguments and texts', (command) => {
+  test.each(commands)('stores the arity and texts of the command $name, indexed by its code', (command) => {
     const at = BlobOffset.table + (command.code - 1) * COMMAND_BYTES;
     expect(blob.toString('latin1', at, at + 8).replace(/\0+$/, '')).toBe(command.name);
     expect([blob.readUInt32LE(at + 8), blob.readUInt32LE(at + 12)]).toEqual([command.code, command.class]);
@@ -60,7 +60,9 @@ describe('the text blob', () => {
     expect(JSON.parse(textAt(at + 32))).toEqual(helpLines(command));
   });
 
-  test.each(messageNames.map((name, i) => ({ name, i })))('stores the message $name at its number', ({ name, i }) => {
+  test.each(
+    messageNames.map((name, i) => ({ name, i })),
+  )('stores the text of the message $name, indexed by its number', ({ name, i }) => {
     const text = textAt(BlobOffset.table + commands.length * COMMAND_BYTES + i * MESSAGE_BYTES);
     expect(text).toBe(insertLimits(messages[name], defaultLimits));
     expect(text).not.toMatch(/\{\w+\}|\n/);

@@ -35,7 +35,7 @@ describe('a transaction whose snapshot was released to free memory for an entry'
     return { h, other, slots };
   }
 
-  test('can still write, read unchanged keys and its own writes, and commit', () => {
+  test('can still write and commit, and can read unchanged keys and its own writes', () => {
     const { h, other, slots } = released('SET own 1\n');
     expect(h.send(slots[0]!, 'SET changed 3\nINCR same\nMGET own changed\nCOMMIT\n')).toBe(
       'OK\n(integer) 2\n["1","3"]\nOK\n',

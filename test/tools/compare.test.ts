@@ -43,7 +43,7 @@ function report(cells: readonly Cell[], xAxis?: string): Report {
 }
 
 describe('the benchmark results of a server', () => {
-  it('are the median speed, its range, and the latencies of all runs together', () => {
+  it('the summary has the median throughput, its spread, and latencies over all runs', () => {
     const cell: Cell = { server: 'three', runs: [run(100, 1), run(300, 9), run(200, 5, { errors: 2 })] };
     expect(summaryOf(cell)).toMatchObject({ perSecond: 200, spread: 0.5, errors: 2 });
     const { p50, p99 } = summaryOf(cell)!.millis;
@@ -52,24 +52,24 @@ describe('the benchmark results of a server', () => {
     expect(summaryOf({ server: 'etcd', runs: [] })).toBeUndefined();
   });
 
-  it('say when the load generator was the limit', () => {
+  it('the summary flags results that were limited by the load generator', () => {
     expect(summaryOf(three)!.isLoadLimited).toBe(false);
     expect(summaryOf(etcd)!.isLoadLimited).toBe(true);
   });
 
-  it('are compared with those of the first server', () => {
+  it('ratios are relative to the first server in the row', () => {
     const row = report([three, etcd, { server: 'bare', runs: [] }]).sections[0]!.rows[0]!;
     expect([...ratiosOf(row)]).toEqual([['etcd', 18_450 / 5_400]]);
   });
 
-  it('include the CPU time of processes whose names contain spaces and parentheses', () => {
+  it('CPU time is parsed correctly for a process name with spaces and parentheses', () => {
     const fields = 'S 1 2 3 0 -1 4194560 1 0 0 0 250 31 0 0 20 0 11';
     expect(microsOfStat(`77 (node (x) y) ${fields}`)).toBe(2_810_000);
   });
 });
 
 describe('the tables', () => {
-  it('show range, ratio, latencies and what is missing', () => {
+  it("show each server's spread, ratio and latencies, or why its result is missing", () => {
     const missing: Cell = { server: 'bare', runs: [], missing: 'not there' };
     const lines = terminalText(report([three, etcd, missing])).split('\n');
     expect(lines.slice(5).map((line) => line.trim().split(/ {2,}/))).toEqual([
@@ -99,7 +99,7 @@ describe('the tables', () => {
 });
 
 describe('a scenario', () => {
-  it('has its tables in every report format, or a note that explains why they are missing', () => {
+  it("every report format shows the scenario's tables, or why they are missing", () => {
     const table = [
       ['client', 'SET'],
       ['<connect>', '70,100/s'],
@@ -162,7 +162,7 @@ describe('the page with plots', () => {
     expect(html.match(/&#60;script&#62;/g)!.length).toBeGreaterThanOrEqual(4);
   });
 
-  it('needs no other file, and draws every server', () => {
+  it('is self-contained, and plots every server', () => {
     for (const axis of [undefined, 'connections']) {
       const html = htmlPage(report([three, etcd], axis));
       expect(html).not.toMatch(/https?:|<link|<script|@import|url\(/);
@@ -187,7 +187,7 @@ describe('the page with plots', () => {
 });
 
 describe('the plan', () => {
-  it('gives the rows that were chosen, by number or by the name of their section', () => {
+  it('selects rows by number or by section name', () => {
     const names = selectSections(['2', 'nodes', '7']).map(({ name, rows }) => [name, ...rows.map((row) => row.name)]);
     expect(names).toEqual([
       ['table', '2', '7'],

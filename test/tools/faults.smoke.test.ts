@@ -25,7 +25,7 @@ describe('the faults that `npm run faults` plants', () => {
 
   it.each(
     faults.map((fault) => [fault.name, fault] as const),
-  )('match the source exactly once, and name an existing test: %s', (_name, fault) => {
+  )("the fault's search text occurs exactly once in the source, and its test exists: %s", (_name, fault) => {
     for (const { file, search, replace } of fault.edits) {
       expect(readFileSync(file, 'utf8').split(search).length - 1, file).toBe(1);
       expect(replace).not.toBe(search);

@@ -9,14 +9,14 @@ interface Mutant {
 const mutants = JSON.parse(readFileSync('tools/mutants.json', 'utf8')) as Mutant[];
 
 describe('the mutants that `npm run mutants` plants', () => {
-  it('are at least 25, each with a name of its own', () => {
+  it('there are at least 25, with unique names', () => {
     expect(new Set(mutants.map((mutant) => mutant.name)).size).toBe(mutants.length);
     expect(mutants.length).toBeGreaterThanOrEqual(25);
   });
 
   it.each(
     mutants.map((mutant) => [mutant.name, mutant] as const),
-  )('match the source exactly once: %s', (_name, mutant) => {
+  )("the mutant's search text occurs exactly once in the source: %s", (_name, mutant) => {
     for (const { file, search, replace } of mutant.edits) {
       expect(readFileSync(file, 'utf8').split(search).length - 1, file).toBe(1);
       expect(replace).not.toBe(search);

@@ -37,7 +37,7 @@ it.each([...others, 'the tag'])('release refuses a mismatched version in %s', (w
   expect(release(repository(where), '--tag', tag)).toMatchObject({ status: 1, stderr });
 });
 
-it('builds a tarball without scripts, also from a tree with changes', () => {
+it('--tarball builds a package without npm scripts, even with uncommitted changes', () => {
   const cwd = repository();
   const manifest = { name: 'distributed', version: RELEASE };
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ ...manifest, scripts: { prepare: 'echo 1 > built' } }));

@@ -142,7 +142,7 @@ describe('messages on a link', () => {
     );
   });
 
-  it('include hellos and refusals, which are decoded correctly', () => {
+  it('hellos and refusals are decoded correctly', () => {
     const bootstrap = {
       clusterId: identity(9),
       members: [
@@ -161,7 +161,7 @@ describe('messages on a link', () => {
     );
   });
 
-  it('deliver their entries as aligned views of one buffer that is never overwritten', () => {
+  it('received entries are aligned views of a buffer that is never overwritten', () => {
     const sent = [append(0, [100, 201]), append(2, [7000, 9]), forward(1, 77), forward(2, 30), append(4, [1])];
     const source = encode(sent);
     const receiver = new Receiver(greeting()).push(source);
@@ -270,7 +270,7 @@ describe('a hostile peer', () => {
     ],
   ];
 
-  it.each(bad)('that sends %s causes a protocol error', (_, frames, message) => {
+  it.each(bad)('sending %s causes a protocol error', (_, frames, message) => {
     expect(() => receive(...frames)).toThrow(message);
     expect(() => {
       const receiver = new Receiver(greeting());
@@ -278,7 +278,7 @@ describe('a hostile peer', () => {
     }).toThrow(message);
   });
 
-  it('cannot interleave two fragmented messages, or change one partway through', () => {
+  it("interleaving two fragmented messages, or changing a message's kind or length midway, is an error", () => {
     const fields = control([7, 0, 0, 0, 1]);
     const first = frame(18, FrameFlag.first, fields, 1000, new Uint8Array(10));
     expect(() => receive(first, first)).toThrow(/two messages in pieces/);
@@ -288,12 +288,12 @@ describe('a hostile peer', () => {
     expect(() => receive(first, frame(18, 0, new Uint8Array(0), 1000))).toThrow(/empty piece/);
   });
 
-  it('cannot make a frame of more than 64 KiB', () => {
+  it('a frame above 64 KiB is rejected', () => {
     const bytes = seal(frame(18, whole, control([7, 0, 0, 0, 1]), 70_000, new Uint8Array(70_000)));
     expect(() => receive(bytes)).toThrow(/frame of 700\d\d bytes/);
   });
 
-  it('cannot send non-consecutive or damaged log records', () => {
+  it('non-consecutive or damaged log records are rejected', () => {
     const raw = (prevIndex: number, payloads: number[]) => {
       const message = append(prevIndex, payloads);
       return Buffer.concat(message.type === 'append' ? message.entries.map((entry) => entry.bytes) : []);
@@ -314,7 +314,7 @@ describe('a hostile peer', () => {
     }
   });
 
-  it('is detected by an invalid greeting', () => {
+  it('an invalid greeting is rejected', () => {
     const open = (bytes: Uint8Array): string => {
       try {
         new Receiver(bytes);
@@ -329,7 +329,7 @@ describe('a hostile peer', () => {
     expect(open(greeting().with(4, 2))).toBe('version');
   });
 
-  it('can cause only a protocol error with a malformed control part', () => {
+  it('a malformed control part causes a protocol error, and no other exception', () => {
     const claims: number[][] = [
       [0xdd, 0xff, 0xff, 0xff, 0xff],
       [0xdc, 0xff, 0xff],
@@ -356,7 +356,7 @@ describe('a hostile peer', () => {
     );
   });
 
-  it('can cause only a protocol error by sending fields of the wrong type or count', () => {
+  it('fields of the wrong type or count cause no exception other than a protocol error', () => {
     const scalar = fc.oneof(
       fc.integer(),
       fc.double(),

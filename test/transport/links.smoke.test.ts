@@ -125,7 +125,7 @@ describe('a link', () => {
     expect(two.messages).toEqual([heartbeat(1, 2, 2)]);
   });
 
-  it('is revalidated on request, and a peer that is now refused learns why and loses both links', () => {
+  it('a peer that fails revalidation is told why, and its links close in both directions', () => {
     const three = new Peer(world, 3);
     connected();
     one.connect(two, three);
@@ -160,7 +160,7 @@ describe('a link', () => {
     expect([one.links, one.messages, two.messages]).toEqual([[], [], []]);
   });
 
-  it('is not up before the peer has answered, because a stopped process accepts connections too', () => {
+  it('counts as up only after the peer answers, because a paused process still accepts connections', () => {
     two.host.pause();
     one.connect(two);
     world.run(10_000);
@@ -285,7 +285,7 @@ describe('a lost link', () => {
     until(() => two.debug.some((text) => text.includes('nothing was heard')), 3000);
   });
 
-  it('is not reported for an idle link, or for a process that paused briefly', () => {
+  it('an idle link or a briefly paused peer is not reported as lost', () => {
     connected();
     world.run(60_000);
     one.host.pause();
@@ -295,7 +295,7 @@ describe('a lost link', () => {
     expect([one.links, two.links]).toEqual([['2 up'], ['1 up']]);
   });
 
-  it('is not reported for a peer that reads a large message slowly but steadily', () => {
+  it('a link stays up while its peer reads a large message slowly but steadily', () => {
     // At 50 kB a second, the answer to a ping waits for five seconds behind what the socket had before it.
     world.network.conditions = { ...calm, windowBytes: 2000, delayMs: [20, 20] };
     connected();
@@ -333,7 +333,7 @@ describe('a refused peer', () => {
     expect(one.warnings).toEqual([]);
   });
 
-  it('learns of a changed reason, which is logged again, and is accepted once no reason remains', () => {
+  it('is told each new refusal reason, and is accepted once the check passes', () => {
     two.check = () => refuse('first');
     one.connect(two);
     world.run(1000);
@@ -376,7 +376,7 @@ describe('a refused peer', () => {
     expect(two.warnings).toHaveLength(1);
   });
 
-  it('is told if it has the same id as the node that it dials, or not the id that was dialled', () => {
+  it('is told if its node ID is a duplicate, or differs from the ID that was dialled', () => {
     const twin = new Peer(world, 3);
     twin.fields = { id: 2 };
     twin.connect(two);
@@ -450,7 +450,7 @@ class Hand {
 }
 
 describe('invalid input on a link', () => {
-  it('closes that link with one line in the log, and no other link', () => {
+  it('a malformed frame closes only its own link, with one warning', () => {
     connected();
     const hand = new Hand().hello();
     until(() => hand.received.length > 20);
@@ -461,7 +461,7 @@ describe('invalid input on a link', () => {
     expect(two.messages).toEqual([]);
   });
 
-  it('closes that link with one warning if a message is too large', () => {
+  it('an oversized message closes its link, with one warning', () => {
     connected();
     const hand = new Hand().hello();
     until(() => hand.received.length > 20);
@@ -473,7 +473,7 @@ describe('invalid input on a link', () => {
     expect(two.links).toEqual(['1 up']);
   });
 
-  it('closes a connection that sends a message before its hello, and takes no memory for it', () => {
+  it('a message sent before the hello closes the connection, without being buffered', () => {
     const hand = new Hand();
     hand.socket.write(greeting());
     hand.frame(FrameKind.append, Uint8Array.of(0x95, 1, 0, 0, 0, 1), 60_000_000);
@@ -481,7 +481,7 @@ describe('invalid input on a link', () => {
     expect(two.warnings).toEqual(['closed the link from node1: frame of kind 18']);
   });
 
-  it('closes a connection that sends no hello in time', () => {
+  it('a connection that sends no hello in time is closed', () => {
     const hand = new Hand();
     hand.socket.write(greeting());
     world.run(1900);
@@ -490,7 +490,7 @@ describe('invalid input on a link', () => {
     expect(two.debug.some((text) => text.includes('no hello in time'))).toBe(true);
   });
 
-  it('from another protocol version is answered with the version that this node speaks, and the connection closes', () => {
+  it("a peer with another protocol version is told this node's version, and is disconnected", () => {
     const hand = new Hand();
     hand.socket.write(greeting().with(4, 9));
     until(() => hand.closed, 3000);
@@ -499,7 +499,7 @@ describe('invalid input on a link', () => {
     expect(two.warnings).toEqual([expect.stringContaining('speaks version 9')]);
   });
 
-  it('does not make the node wait forever for a refused peer to close', () => {
+  it('the node does not wait forever for a refused peer to close its connection', () => {
     two.check = () => refuse('no');
     const hand = new Hand();
     hand.socket.on({ data: () => {}, end: () => {}, drain: () => {}, close: () => (hand.closed = true) });
@@ -507,7 +507,7 @@ describe('invalid input on a link', () => {
     until(() => two.debug.some((text) => text.includes('is down: refused')), 2500);
   });
 
-  it('makes the dialling node warn that the server does not speak the peer protocol', () => {
+  it('the dialling node warns if the server does not speak the peer protocol', () => {
     const stranger = world.addHost('stranger');
     void stranger.env({} as Disk).network.listen('', 1, (socket) => {
       socket.on({ data: () => socket.writeLatin1('ERR what?\n'), end: () => {}, drain: () => {}, close: () => {} });
@@ -519,7 +519,7 @@ describe('invalid input on a link', () => {
 });
 
 describe('a transport handler', () => {
-  it('that throws closes only the link for which it was called', () => {
+  it('an exception in a handler closes only the affected link', () => {
     connected();
     two.onMessage = () => {
       throw new Error('as planned');
@@ -532,7 +532,7 @@ describe('a transport handler', () => {
     until(() => one.transport.isUp(2));
   });
 
-  it('that throws while creating or validating a hello keeps the link down', () => {
+  it('an exception while creating or validating a hello keeps the link down', () => {
     two.check = () => {
       throw new Error('cannot judge');
     };
@@ -594,7 +594,7 @@ describe('a transport', () => {
     expect(one.warnings).toEqual([expect.stringContaining('it is node 2, not node 3')]);
   });
 
-  it('parses addresses, and says what an address must look like', () => {
+  it('parses host:port addresses, and explains the format if an address is invalid', () => {
     expect(parseAddress('127.0.0.1:8080')).toEqual({ host: '127.0.0.1', port: 8080 });
     expect(parseAddress('[::1]:1')).toEqual({ host: '::1', port: 1 });
     for (const bad of ['', 'a', ':1', 'a:', 'a:0', 'a:65536', 'a:1x', '[]:1']) {

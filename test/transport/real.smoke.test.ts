@@ -64,7 +64,7 @@ async function largeOnItsWay(): Promise<{ atOne: PeerMessage[]; two: Transport; 
   return { atOne, two: two.transport, large };
 }
 
-it('real sockets carry large and small messages, with the small ones between the pieces of the large ones', async () => {
+it('over real sockets, small messages are interleaved with the fragments of a large message', async () => {
   const { atOne, two, large } = await largeOnItsWay();
   let round = 0;
   await until(() => {

@@ -39,7 +39,7 @@ describe.each([
   ['kernel', kernel],
   ['twin', twin],
 ])('the %s', (_, start) => {
-  it('refuses to read a collection as a string, alone, behind a write, in a session and in a transaction', () => {
+  it('refuses string reads of a collection, including pipelined, session and transaction reads', () => {
     const { h, slot, lines, held } = start();
     const before = held();
     const reads = ['GET h', 'INCR h', `CAS h ${head} x`];
@@ -151,7 +151,7 @@ describe('the kernel', () => {
     expect(ask('MULTI', 'DEL s', 'EXEC')).toBe('+OK\r\n+QUEUED\r\n*-1\r\n');
   });
 
-  it.each([1, 2, 3, 4, 5] as const)('names type %d in TYPE and CHANGES', (type) => {
+  it.each([1, 2, 3, 4, 5] as const)('reports the name of value type %d in TYPE and CHANGES', (type) => {
     const { h, store, lines } = kernel();
     const { revision } = store.stats();
     play(h, [], [headOf('k', `${noPages}secret`, type)]);

@@ -32,7 +32,7 @@ describe('a blocked client', () => {
     expect(await cluster.blockedAt(2)).toBe(0);
   });
 
-  it('is served in order, with one attempt for one element and one round for a hundred elements', async () => {
+  it('clients are served in order: one new element costs one pop attempt, and a hundred elements share a round', async () => {
     const cluster = await Queues.start('order');
     const before = await cluster.entries();
     const all: Blocked[] = [];
@@ -50,7 +50,7 @@ describe('a blocked client', () => {
     expect((await cluster.entries()) - waited).toBeLessThan(5);
   });
 
-  it('keeps its queue position if a client of another node wins an element, and each element goes to one client', async () => {
+  it('keeps its queue position when a client on another node pops the element first', async () => {
     const cluster = await Queues.start('race');
     const all: Blocked[] = [];
     for (let i = 0; i < 12; i++) all.push(await cluster.block(1 + (i % 3), 'BLPOP jobs 0'));
@@ -92,7 +92,7 @@ describe('a blocked client', () => {
     }
   });
 
-  it('gets earlier replies before it waits, and its later requests run afterwards', async () => {
+  it('pipelined requests before the blocking command are answered first, and those after it wait', async () => {
     const cluster = await Queues.start('pipeline');
     const blocked = await cluster.block(2, ['RPUSH other 1', 'BLPOP jobs 0', 'INCR n', 'PING', 'INCR n']);
     await cluster.sleep(12_000);
@@ -135,7 +135,7 @@ describe('a blocked client', () => {
     expect(await cluster.repliesOf(blocked)).toEqual([array('jobs', 'a')]);
   });
 
-  it('gets UNKNOWN, not nil, if its attempt is undecided at the timeout', async () => {
+  it('gets UNKNOWN, not nil, if the outcome of its pop is still unknown at the timeout', async () => {
     const cluster = await Queues.start('undecided');
     const blocked = await cluster.block(2, 'BLPOP jobs 1');
     const { submit } = Forwarder.prototype;
@@ -174,7 +174,7 @@ describe('a blocked client', () => {
     expect(await cluster.run('GET behind')).toBe('(nil)');
   });
 
-  it('is also disconnected if the node stops before the wait begins, while a non-blocking command gets an error', async () => {
+  it('if the node stops before the wait begins, a blocking pop is disconnected and a plain read gets an error', async () => {
     const cluster = await Queues.start('stop early', { requestTimeoutMs: 60_000 });
     cluster.partition(cluster.node(2));
     const [pop, read] = [await cluster.block(2, 'BRPOP jobs 0'), await cluster.block(2, 'XREAD STREAMS block 0')];
@@ -195,7 +195,7 @@ describe('a blocked client', () => {
     expect(cluster.node(2).lines.join()).toMatch(/loaded .*snapshot/);
   });
 
-  it('has its permissions checked at each attempt', async () => {
+  it('permissions are checked again each time the blocked command is retried', async () => {
     const cluster = await Queues.start('permissions');
     expect(await cluster.run('ACL SETUSER worker on >a-long-password ~* +@all')).toBe('OK');
     const blocked = await cluster.block(2, ['AUTH worker a-long-password', 'BLPOP jobs 0']);
@@ -220,7 +220,7 @@ describe('a blocked client', () => {
 });
 
 describe('readers of a stream', () => {
-  it('all receive an entry added after their first attempt with $, and a group receives it once', async () => {
+  it('a new entry reaches every reader blocked on $, but only one consumer of a group', async () => {
     const cluster = await Queues.start('streams');
     await cluster.run('XADD s 1-0 old 1');
     await cluster.run('XGROUP CREATE s g $');
@@ -239,7 +239,7 @@ describe('readers of a stream', () => {
 });
 
 describe('on the line protocol', () => {
-  it('a sequence number is consumed by an element or a timeout, but not by an empty attempt', async () => {
+  it('a blocking pop uses up its sequence number only when it gets an element or times out', async () => {
     const cluster = await Queues.start('sessions');
     const other = cluster.client(cluster.node(3));
     const session = `SESSION ${(await other.ask('SESSION'))!.split(' ')[1]}`;

@@ -91,7 +91,7 @@ it('refuses an oversized reply, suggests a paging command, and pops nothing', ()
   expect([page.length, (database.call(`sscan s ${cursor}`) as string[][])[1]!.length]).toEqual([5, 4]);
 });
 
-it('stores a union of any number of members and bytes', () => {
+it('SUNIONSTORE stores a result of over 200,000 members', () => {
   const database = new Database();
   database.call(
     'sadd s',
@@ -125,7 +125,7 @@ it.each([
   ['hscan', 'hset k ID NAME', 'm'.repeat(62), 'm'.repeat(63)],
   ['zscan', 'zadd k 1 NAME', 'm'.repeat(62), 'm'.repeat(63)],
   ['sscan', 'sadd k NAME', '1', 'm'],
-])('%s after %s ignores COUNT only where Redis does, as BullMQ pages small collections', (scan, add, ...prefixes) => {
+])('%s after %s ignores COUNT only for the collections for which Redis does (BullMQ relies on this)', (scan, add, ...prefixes) => {
   const sizes = prefixes.map((prefix) => {
     const database = new Database();
     for (let n = 10; n < 82; n++) database.call(add.replace('ID', `${n}`).replace('NAME', `${prefix}${n}`));
@@ -147,7 +147,7 @@ it('continues a scan from a cursor that another node issued', () => {
   expect(page).toEqual((first!.call(`hscan h ${cursor}`) as Reply[])[1]);
 });
 
-it.each([3, -3])('picks each member equally often with the count %i', (count) => {
+it.each([3, -3])('SRANDMEMBER with count %i picks each member about equally often', (count) => {
   const database = new Database().fill(numbers(6));
   const picks = numbers(1_000).map(() => database.call(`srandmember s ${count}`) as string[]);
   expect(picks.some((pick) => new Set(pick).size < 3)).toBe(count < 0);

@@ -15,7 +15,7 @@ describe('the cost of collections', () => {
     return runRequest({ program, permissions: 'all' }, keyspaceOver(), budget).kind;
   }
 
-  it('is about linear for a set that one command builds', () => {
+  it('building a set with one command costs about linear work', () => {
     const [small, large] = [new Budget(Number.POSITIVE_INFINITY), new Budget(Number.POSITIVE_INFINITY)];
     expect([add(3_000, small), add(30_000, large)]).toEqual(['done', 'done']);
     expect(large.steps / small.steps).toBeLessThan(15);
@@ -27,7 +27,7 @@ describe('the cost of collections', () => {
     ['ZREMRANGEBYRANK key 5 -6', 19_990, 12],
     ['ZREMRANGEBYLEX key (0 +', 19_999, 12],
     ['ZREMRANGEBYSCORE key 100 (1100', 1_000, 3],
-  ])('is a few steps for each of 20,000 elements in %s', (line, reply, stepsEach) => {
+  ])('%s costs a few steps for each of 20,000 elements', (line, reply, stepsEach) => {
     const keyspace = keyspaceOver();
     const run = (program: string[], budget = new Budget(Number.POSITIVE_INFINITY)) =>
       runRequest({ program, permissions: 'all' }, keyspace, budget);
@@ -57,7 +57,7 @@ describe('the cost of collections', () => {
 
   it.each(
     additions,
-  )('is a few page edits for %s of many elements, with the same result as one at a time', (line, wordsOf) => {
+  )('%s of many elements gives the same result as one command per element, with far fewer page edits', (line, wordsOf) => {
     // Some members are large, and the last ones come twice.
     const numbers = Array.from({ length: 4_100 }, (_, i) => (i * 7_919) % (i < 4_050 ? 4_000 : 20));
     const elements = numbers.map((n, i) => wordsOf(`member${n}`.padEnd(n % 101 === 0 ? 300 : 0), i));
@@ -79,7 +79,7 @@ describe('the cost of collections', () => {
     expect(bulk!.writes).toBeLessThan(single!.writes / 5);
   });
 
-  it('is counted in steps, so a large command moves to a thread regardless of the clock', () => {
+  it('a large command moves to a worker thread by its step count, even if the clock stands still', () => {
     expect([add(3_000, shortBudget(stillClock)), add(50_000, shortBudget(stillClock))]).toEqual(['done', 'overrun']);
   });
 });

@@ -89,7 +89,7 @@ describe('collections with pages', () => {
     cluster.assertHealthy();
   });
 
-  it('are restored from a backup, except one that has since expired', async () => {
+  it('are restored from a backup, unless they have expired since it was taken', async () => {
     const { cluster, node, contents } = await filled('backup');
     await ask(cluster, node, ['PEXPIRE junk 20000']);
     const client = new BackupClient(cluster, node);
@@ -103,7 +103,7 @@ describe('collections with pages', () => {
     await expectWhole(cluster, node, contents);
   });
 
-  it('are recovered from a directory while trash is freed', async () => {
+  it('are recovered from a data directory that holds partly freed trash', async () => {
     const { cluster, node, contents } = await filled('recover');
     await ask(cluster, node, ['DEL junk']);
     expect(bytesOf(node)).toBeGreaterThan(200_000);
@@ -114,7 +114,7 @@ describe('collections with pages', () => {
     await expectWhole(cluster, node, contents);
   });
 
-  it('show in the change feed only by their keys, even while trash is freed', async () => {
+  it('the change feed shows their keys but never their pages, even while trash is freed', async () => {
     const { cluster, node } = await filled('feed');
     await agreed(cluster);
     const { revision } = JSON.parse((await cluster.ask(node, 'STATUS'))!);

@@ -7,7 +7,7 @@ import { testOptions } from '../../store/harness.js';
 import { RoundsOnStore } from './rounds-on-store.js';
 import { check } from './tree-checker.js';
 
-it.each([6, 450])('shows each of %d fields until its deadline, and leaks no page', (size) => {
+it.each([6, 450])('each of %d hash fields is visible until it expires, and no page leaks', (size) => {
   const [db, dice] = [new RoundsOnStore(new WasmStore(testOptions())), new Dice(size)];
   const model = new Map<string, { value: number; deadline: number }>();
   const name = (n: number) => `${n}`.padEnd(n % 50 === 5 ? 300 : 0, '.');

@@ -87,7 +87,7 @@ describe('the pages of collections', () => {
     }
   });
 
-  it('are left unfreed, with a report, if one of them is missing', () => {
+  it('if a page in the trash is missing, the damage is reported and the remaining pages are not freed', () => {
     const rounds = withList();
     rounds.call('DEL', 'list');
     const reports: string[] = [];
@@ -128,7 +128,7 @@ describe('a collection', () => {
     expect(encodings.map(({ reply }) => reply)).toEqual(['quicklist', 'listpack', 'hashtable', 'int', null]);
   });
 
-  it('accepts only writes that shrink it when the disk is full', () => {
+  it('only writes that shrink the collection are allowed on a full disk', () => {
     const rounds = withList();
     const frees = (line: string) => rounds.call(...line.split(' ')).changes.onlyDeletes;
     for (let i = 1; i <= 3; i++) {

@@ -47,7 +47,7 @@ it('combines and trims large collections on a thread, and refuses a reply that w
   expect(await client.ask('SRANDMEMBER s -200000000')).toMatch(/^ERR reply of more than .* SSCAN/);
 }, 120_000);
 
-it('continues a scan on every node, and after the death of the leader that gave its cursor', async () => {
+it('a scan cursor works on every node, even after the leader that issued it dies', async () => {
   const seen: string[] = [];
   const page = async (node: NodePlace, cursor: string) => {
     const [next, members] = elementsOf(await ask(node, `SSCAN s ${cursor} COUNT 1000`));

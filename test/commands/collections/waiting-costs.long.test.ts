@@ -32,7 +32,7 @@ describe('readers of a stream', () => {
   it.each([
     ['one group', (i: number) => `XREADGROUP GROUP g c${i} BLOCK 0 STREAMS s >`, 1],
     ['later ids', (i: number) => `XREAD BLOCK 0 STREAMS s ${i + 2}-0`, 0],
-  ])('using %s are retried only if the new entry can serve them', async (name, lineOf, served) => {
+  ])('a new entry retries only the readers that it can serve (%s)', async (name, lineOf, served) => {
     const cluster = await Queues.start(name);
     await cluster.run('XGROUP CREATE s g $ MKSTREAM');
     const all = await blockAll(
@@ -48,7 +48,7 @@ describe('readers of a stream', () => {
     expect(calls.mock.calls.length).toBeLessThan(10);
   });
 
-  it('get one entry each in every group, even if they exceed one wake-up batch', async () => {
+  it('each group gives each new entry to one reader, even with more readers than one wake-up batch holds', async () => {
     const cluster = await Queues.start('waves');
     for (const group of 'gh') await cluster.run(`XGROUP CREATE s ${group} $ MKSTREAM`);
     const lineOf = (i: number) => `XREADGROUP GROUP ${i < 300 ? 'g' : 'h'} c${i} COUNT 1 BLOCK 0 STREAMS s >`;
@@ -67,7 +67,7 @@ describe('readers of a stream', () => {
   it.each([
     ['XREAD', '$', 40_000],
     ['XREADGROUP GROUP g c', '>', wide],
-  ])('cause no reads while %s waits on very many streams', async (command, id, count) => {
+  ])('the store is not polled while %s waits on very many streams', async (command, id, count) => {
     const cluster = await Queues.start(command);
     await cluster.run(forEach(count, "'xgroup','create',k,'g','$','mkstream'"));
     const [blocked] = await blockAll(cluster, [`${command} BLOCK 0 STREAMS ${keys(count)} ${times(count, id)}`]);
@@ -84,7 +84,7 @@ describe('readers of a stream', () => {
     [1, 'PEXPIRE'],
     [wide, 'DEL'],
     [wide, 'PEXPIRE'],
-  ])('notice that the last of %i streams is gone by %s', async (count, command) => {
+  ])('a reader of %i streams is unblocked when %s removes the last stream', async (count, command) => {
     const cluster = await Queues.start('gone');
     await cluster.run(forEach(count, "'xgroup','create',k,'g','$','mkstream'"));
     const [blocked] = await blockAll(cluster, [
@@ -151,7 +151,7 @@ describe('a client that waits for very many keys', () => {
     expect(await cluster.repliesOf(blocked!)).toEqual([array(`k${wide - 1}`, '1')]);
   });
 
-  it('has its long keys read a few at a time', async () => {
+  it('the node checks long keys a few at a time', async () => {
     const cluster = await Queues.start('long');
     const prefix = 'x'.repeat(17_000);
     const { read } = WasmStore.prototype;

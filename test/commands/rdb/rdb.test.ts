@@ -16,7 +16,7 @@ const record = recordOf('\0\x01v');
 describe('a file', () => {
   it.each([
     ...samples.keys(),
-  ])('with sample %i is read whole or byte by byte, and is refused if truncated anywhere', async (i) => {
+  ])('sample %i is parsed whole or byte by byte, and is refused if truncated anywhere', async (i) => {
     const [body, rows, version] = samples[i]!;
     const file = fileOf(recordOf(body), version);
     for (const bytes of [1, file.length]) expect(await rowsIn(file, bytes)).toBe(rows);
@@ -24,7 +24,7 @@ describe('a file', () => {
       await expect(readFile(file.slice(0, end))).rejects.toThrow(/offset \d+.*cut short/);
   });
 
-  it('applies a TTL opcode to the next key only, and a database opcode to all following keys', async () => {
+  it('a TTL opcode applies to the next key only, and a database opcode to all following keys', async () => {
     expect(await readFile(fileOf(`\xfe\x03\xf4\0\0\0\xfd\x02\0\0\0\xf8\x01\xf9\xff${record}${record}`))).toEqual([
       { database: 3, key: 'k', value: 'v', expiresMs: 2_000 },
       { database: 3, key: 'k', value: 'v' },
@@ -52,7 +52,7 @@ describe('a file', () => {
     [2, -1],
     [3, 1],
     [4, -1],
-  ])('from Redis 6 with a consumer group at 1-%i gets entries-read %i', async (sequence, read) => {
+  ])('a Redis 6 consumer group with last ID 1-%i gets an entries-read count of %i', async (sequence, read) => {
     const [body] = samples.find(([one]) => one[0] === '\x0f')!;
     const moved = body.replace('\x01\x01\x01g\x01\x01', `\x03\x01\x01g\x01${String.fromCharCode(sequence)}`);
     expect(await rowsIn(fileOf(recordOf(moved), 9))).toContain(` g,1-${sequence},${read} `);
@@ -119,7 +119,7 @@ describe('RESTORE', () => {
     expect(rounds.call('DUMP', 'ordered').reply).toBe(payload);
   });
 
-  it('frees the pages that it replaces, and those of a value that has expired', () => {
+  it('frees the pages of the replaced value, and of a restored value that has already expired', () => {
     const before = rounds.bytes;
     rounds.call('SADD', 'set', ...Array(5_000).keys());
     const payload = rounds.call('DUMP', 'set').reply as string;

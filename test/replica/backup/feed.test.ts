@@ -79,7 +79,7 @@ describe('the log feed', () => {
     expect((await as('root')).marks).toHaveLength(1);
   });
 
-  it('reports in the metrics up to what time the client has archived', async () => {
+  it('a metric reports the time up to which the feed client has archived the log', async () => {
     const cluster = await start('stored');
     const client = await open(cluster, cluster.node(2));
     const archived = () => readMetrics(replicaOf(cluster.node(2))).distributed_archived_timestamp_seconds;
@@ -109,7 +109,7 @@ describe('a client of the feed that stalls', () => {
     return { droppable: compact.mock.lastCall![0], snapshot: log.snapshot!.index };
   }
 
-  it('makes the node retain unsent log entries up to a limit, and delays no write', async () => {
+  it('the node retains unsent log entries up to a limit, and delays no write', async () => {
     const within = await stalledFor((maxLagRatio - 1) * snapshotLogBytes);
     expect(within.droppable).toBeLessThan(within.snapshot);
     const beyond = await stalledFor((maxLagRatio + 1) * snapshotLogBytes);

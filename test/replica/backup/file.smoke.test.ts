@@ -27,7 +27,7 @@ async function decode(...pieces: Uint8Array[]) {
 
 const encode = async (backup: Backup) => Buffer.concat(await all(encodeBackup(backup)));
 
-it('reads a file of format 1, in any pieces, and writes the same bytes', async () => {
+it('decodes a format 1 backup in any chunk size, and re-encodes it to the same bytes', async () => {
   const backup = await decode(golden);
   expect(backup.header).toMatchObject({ dataVersion: 6, state: { keys: 2 } });
   expect(await decode(...[...golden].map((byte) => Uint8Array.of(byte)))).toEqual(backup);
@@ -62,7 +62,7 @@ it('rejects a newer backup format or data version with a clear error', async () 
   await expect(decode(bytes)).rejects.toThrow(/data version \d+.*newer release/);
 });
 
-it('replaces a file only by a complete one, which only its owner may read', async () => {
+it('replaces a backup file only when the new file is complete, and makes it readable only by its owner', async () => {
   const [disk, path] = [realDisk(), join(folder, 'backup')];
   const { header, chunks } = await decode(golden);
   writeFileSync(path, 'older');

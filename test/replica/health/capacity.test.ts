@@ -26,7 +26,7 @@ describe("a member with too little memory for the cluster's limit", () => {
   it.each([
     ['another member leads', 1],
     ['it leads itself', 3],
-  ])('warns, and the limit is lowered when the data comes close to its capacity, where %s', async (_, first) => {
+  ])("warns, and the cluster lowers its limit as the data nears that member's capacity (%s)", async (_, first) => {
     SmallStore.holds = 3 * MiB;
     const cluster = new SimCluster('small', ['wasm', 'wasm', 'js'], { memoryLimitBytes: 64 * MiB });
     const small = cluster.node(3);
@@ -80,7 +80,7 @@ describe('the memory limit of a new cluster', () => {
     return bootstrapLimit(memoryBytes === undefined ? options : { ...options, memoryBytes }, 3_072 * MiB);
   };
 
-  it('is the configured one if the process has enough memory', () => {
+  it('equals the configured limit if the process has enough memory', () => {
     expect(bootstrapped(undefined)).toBe(2 * GiB);
     expect(bootstrapped(16 * GiB)).toBe(2 * GiB);
     expect(bootstrapped(16 * GiB, 3 * GiB)).toBe(3 * GiB);

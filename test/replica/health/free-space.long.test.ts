@@ -55,7 +55,7 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
 describe('a small disk', () => {
   it.each([
     100_000, 1_000_000,
-  ])('on a single node is logged as full only once, while values of %i bytes are set and deleted', async (bytes) => {
+  ])('a single node logs "disk full" only once while values of %i bytes are repeatedly set and deleted', async (bytes) => {
     const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
     cluster.node(1).disk.capacity = 12 * 1024 ** 2;
     cluster.startAll();
@@ -79,7 +79,7 @@ describe('a small disk', () => {
     expect(told('free space again')).toBe(1);
   });
 
-  it('refuses no write while a small data set is overwritten repeatedly', async () => {
+  it('no write is refused while a small data set is overwritten repeatedly', async () => {
     for (const stores of [['wasm'], ['wasm', 'js', 'wasm']] as const) {
       const cluster = new SimCluster(`small ${stores.length}`, stores, { segmentBytes: 16 * 1024 ** 2 });
       for (const node of cluster.nodes) node.disk.capacity = 8.5 * 1024 ** 2;
@@ -92,7 +92,7 @@ describe('a small disk', () => {
     }
   });
 
-  it('lets a follower catch up on more entries than the disk holds', async () => {
+  it('a follower catches up on a backlog that is larger than its disk', async () => {
     const { cluster, nodes } = three('backlog', { segmentBytes: 16 * 1024 ** 2 });
     const leader = await cluster.leader();
     const small = nodes.find((node) => node !== leader)!;
@@ -110,7 +110,7 @@ describe('a small disk', () => {
 });
 
 describe('a small disk that hangs', () => {
-  it('does not stop its node from serving writes that the other members have persisted', async () => {
+  it('the node still serves writes that the other members have persisted', async () => {
     const { cluster, nodes } = three('hangs', { segmentBytes: 16 * 1024 ** 2 });
     const leader = await cluster.leader();
     const small = nodes.find((node) => node !== leader)!;
@@ -123,7 +123,7 @@ describe('a small disk that hangs', () => {
 });
 
 describe('a member that receives a snapshot', () => {
-  it('frees space for it by shortening its own log', async () => {
+  it('compacts its own log to make disk space for the snapshot', async () => {
     const { cluster, nodes } = three('brought', { segmentBytes: 1_048_576 });
     const leader = await cluster.leader();
     const far = nodes.find((node) => node !== leader)!;
@@ -145,7 +145,7 @@ describe('a member that receives a snapshot', () => {
 });
 
 describe('a disk that is too small for the data', () => {
-  it('refuses writes that store more, and accepts deletions, until there is free space again', async () => {
+  it('writes that add data are refused until deletions have freed space', async () => {
     for (const stores of [['js'], ['wasm', 'js', 'wasm']] as const) {
       const cluster = new SimCluster(`outgrown ${stores.length}`, stores, { segmentBytes: 65_536 });
       for (const node of cluster.nodes) node.disk.capacity = 2_200_000;
@@ -175,7 +175,7 @@ describe('a disk that is too small for the data', () => {
 });
 
 describe('disks with space for small entries only', () => {
-  it('make every member refuse a larger write at once, whichever node leads', async () => {
+  it('every member refuses a large write at once, whichever node leads', async () => {
     const { cluster, nodes } = three('small entries');
     await cluster.leader();
     for (const node of nodes) leave(node, 700_000);
@@ -193,7 +193,7 @@ describe('disks with space for small entries only', () => {
 });
 
 describe('a disk quota that the system does not report', () => {
-  it('is noticed and respected: the node refuses more data, and deletions free space', async () => {
+  it('the node detects the quota and refuses more data until deletions free space', async () => {
     const cluster = new SimCluster('quota', ['js'], { segmentBytes: 1_048_576 });
     const [node] = cluster.nodes as [SimNode];
     node.disk.capacity = 8_000_000;
@@ -213,7 +213,7 @@ describe('a disk quota that the system does not report', () => {
 });
 
 describe('a full disk', () => {
-  it('lets a node start and serve although its last segment is used up', async () => {
+  it('a node starts and serves even if its last log segment is full', async () => {
     const cluster = new SimCluster('used up', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
     const node = cluster.node(1);
     node.disk.capacity = 16 * 1024 ** 2;
@@ -232,7 +232,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('blocks writes only temporarily if another program fills it briefly', async () => {
+  it('writes resume after another program briefly fills the disk', async () => {
     const cluster = new SimCluster('a moment', ['wasm']);
     const [node] = cluster.nodes as [SimNode];
     cluster.startAll();
@@ -251,7 +251,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on a majority: every node refuses writes, reads continue, and writes are accepted again when there is free space', async () => {
+  it('while a majority of disks are full, every node refuses writes but serves reads', async () => {
     const { cluster, nodes } = three('all full');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     const leader = await cluster.leader();
@@ -272,7 +272,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on a majority that cannot write at all: reads continue, including those that report the time', async () => {
+  it('reads, including TTL reads, continue when a majority cannot write to disk at all', async () => {
     const { cluster, nodes } = three('not even in place');
     expect(await cluster.ask(nodes[0], 'SET a 1 PX 3600000')).toBe('OK');
     for (const { disk } of nodes) Object.assign(disk, { capacity: 0, copies: true });
@@ -298,7 +298,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on one follower delays no client, and the follower catches up when it has free space', async () => {
+  it("one follower's full disk delays no client, and the follower catches up once it has space", async () => {
     const { cluster, nodes } = three('one full');
     const leader = await cluster.leader();
     const full = nodes.find((node) => node !== leader)!;
@@ -312,7 +312,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on one follower for a long time: the follower refuses writes at once, serves the reads that it can, and catches up later', async () => {
+  it('a follower that falls behind because its disk stays full refuses writes at once, and catches up later', async () => {
     const { cluster, nodes } = three('cut off', { snapshotLogBytes: 1_000_000 });
     const leader = await cluster.leader();
     const full = nodes.find((node) => node !== leader)!;
@@ -345,7 +345,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on a follower causes no refused writes while it keeps up, even after slow members have delayed it', async () => {
+  it('a follower with a full disk accepts writes while it keeps up, even if other members were slow', async () => {
     const { cluster, nodes } = three('held up');
     const leader = await cluster.leader();
     const [full, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -364,7 +364,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on the leader makes it hand over to a member that has free space', async () => {
+  it('a leader with a full disk transfers leadership to a member that has space', async () => {
     const { cluster, nodes } = three('leader full');
     const leader = await cluster.leader();
     fill(leader);
@@ -381,7 +381,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('on two members, with the third down, gives disk-full errors and loses no acknowledged write', async () => {
+  it('with two disks full and the third member down, writes get disk-full errors and no acknowledged write is lost', async () => {
     const { cluster, nodes } = three('two full');
     const leader = await cluster.leader();
     const [follower, down] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
@@ -397,7 +397,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('postpones a snapshot, which is taken as soon as space is freed and before the log can use that space', async () => {
+  it('a postponed snapshot is taken as soon as space is freed, before the log can use that space', async () => {
     const cluster = new SimCluster('room for a snapshot', ['wasm'], { segmentBytes: 65_536, snapshotLogBytes: 65_536 });
     cluster.startAll();
     const [node] = cluster.nodes as [SimNode];
@@ -425,7 +425,7 @@ describe('a full disk', () => {
     cluster.assertHealthy();
   });
 
-  it('makes the leader drop the log that it retained for a member receiving a snapshot', async () => {
+  it('the leader drops the log entries that it had retained for a member receiving a snapshot', async () => {
     const { cluster, nodes } = three('kept log', { snapshotLogBytes: 65_536 });
     const leader = await cluster.leader();
     const [away, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];

@@ -23,7 +23,7 @@ async function fill(cluster: SimCluster, from: number): Promise<number> {
 }
 
 describe('the memory limit of a running cluster', () => {
-  it('rises on all members at once, and holds after a restart and for nodes that join', async () => {
+  it('a raised limit applies to all members, survives a restart, and reaches nodes that join later', async () => {
     const cluster = await three('raised', { memoryLimitBytes: MiB });
     const before = await statusOf(cluster, cluster.node(1));
     const held = await fill(cluster, 0);
@@ -45,7 +45,7 @@ describe('the memory limit of a running cluster', () => {
     cluster.assertHealthy();
   });
 
-  it('may fall below what is stored: nothing is lost, and the cluster accepts only writes that shrink the data', async () => {
+  it('lowering the limit below the data size loses nothing, and allows only writes that shrink the data', async () => {
     const cluster = await three('lowered');
     const client = cluster.client(cluster.node(1));
     for (let at = 0; at < 60; at++) expect(await client.ask(`SET key${at} ${value}`)).toBe('OK');
@@ -107,7 +107,10 @@ describe('the memory warnings of a single node', () => {
     expect([await level(), told()]).toEqual(['ok', ['limit is near', 'limit is reached', 'below the memory limit']]);
   });
 
-  it.each(['SET', 'RPUSH'])('report a %s that is refused well below the limit', async (command) => {
+  it.each([
+    'SET',
+    'RPUSH',
+  ])('"limit is reached" is logged when a large %s is refused, even if memory use is well below the limit', async (command) => {
     const { cluster, client, told } = await lone();
     expect(await client.ask(`SET a ${'v'.repeat(600_000)}`)).toBe('OK');
     expect(await client.ask(`${command} b ${'v'.repeat(600_000)}`)).toMatch(/^ERR out-of-memory /);

@@ -35,7 +35,7 @@ describe('readiness', () => {
     ['follower', 'quorum'],
     ['leader', 'lease'],
     ['follower', 'stale'],
-  ] as const)('is lost within 5 s on a partitioned %s with --read %s, and returns afterwards', async (role, read) => {
+  ] as const)('a partitioned %s with --read %s becomes unready within 5 s, and ready again after the partition', async (role, read) => {
     const { cluster, nodes, ...roles } = await ready(`cut-${role}-${read}`, { read });
     const cut = roles[role];
     cluster.partition(cut);
@@ -46,7 +46,7 @@ describe('readiness', () => {
     await cluster.until(() => isReady(cut), 10_000);
   });
 
-  it('is lost within 5 s on a leader without a majority, even before it steps down', async () => {
+  it('a leader without a majority becomes unready within 5 s, even before it steps down', async () => {
     const { cluster, leader } = await ready('patient', { electionMs: [9_000, 10_000] });
     cluster.partition(leader);
     await cluster.sleep(5_000);
@@ -87,7 +87,7 @@ describe('readiness', () => {
     expect(readiness.notReadyReason).toBe('this node is not a voter');
   });
 
-  it('is denied to a node without a cluster, and to a removed one', async () => {
+  it('a node is not ready before it joins a cluster or after it is removed', async () => {
     const lonely = new SimCluster('lonely', ['wasm', 'wasm', 'wasm'], probed);
     lonely.start(lonely.node(2));
     await lonely.sleep(2_000);

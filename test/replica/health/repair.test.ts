@@ -54,7 +54,7 @@ describe('a damaged log', () => {
     made.assertHealthy();
   });
 
-  it('loses no data: if another member is down too, there is no leader until that member returns', async () => {
+  it('if a second member is down, no leader is elected until that member returns, so no data is lost', async () => {
     const made = cluster('rot of two', 3);
     const leader = await made.leader();
     await write(made, leader, 50);
@@ -76,7 +76,7 @@ describe('a damaged log', () => {
   it.each([
     [false],
     [true],
-  ])('of the node that bootstrapped the cluster alone is repaired from the later members (bootstrap record lost: %s)', async (lost) => {
+  ])('the node that bootstrapped the cluster is repaired from members that joined later (bootstrap record lost: %s)', async (lost) => {
     const made = new SimCluster(`rot of the first ${lost}`, ['wasm', 'js', 'wasm'], {
       ...{ segmentBytes: 65_536, peers: undefined },
     });
@@ -107,7 +107,7 @@ describe('a damaged log', () => {
     made.assertHealthy();
   });
 
-  it('stops the last member of a cluster, because no other node has what it lost', async () => {
+  it('the last remaining member stops, because no other node has the lost entries', async () => {
     const made = new SimCluster('damage to the last member', ['wasm', 'js'], {
       segmentBytes: 65_536,
       peers: undefined,
@@ -126,7 +126,7 @@ describe('a damaged log', () => {
     expect(one.failure).toMatch(/wal-\S+ is corrupt at offset \d+/);
   });
 
-  it('stops a cluster of one, names the file and the offset, and leaves the directory unchanged, even with --join', async () => {
+  it('a single-node cluster stops with the file and offset of the damage, and changes no file, even with --join', async () => {
     const made = cluster('rot alone', 1);
     const node = made.node(1);
     await write(made, node, 50);

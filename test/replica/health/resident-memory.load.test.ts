@@ -43,7 +43,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-it('stays within its memory during an EXEC of 14,000 HINCRBYs', async () => {
+it('a node stays below 256 MiB of resident memory during an EXEC of 14,000 HINCRBYs', async () => {
   const queue = times(14_000, (i) => ['HINCRBY', `hash:${i % HASHES}`, 'field:0', '1']);
   for (let i = 0; i < 3; i++) expect(await send([['MULTI'], ...queue, ['EXEC']])).toHaveLength(14_000);
   expect(peakMiB()).toBeLessThan(256);

@@ -68,7 +68,7 @@ async function agreed(cluster: SimCluster): Promise<boolean> {
 describe('a replica whose state has diverged', () => {
   it.each([
     1, 2,
-  ])("as a follower stops serving, saves its state as evidence, and loads the majority's state (node %i)", async (id) => {
+  ])("a diverged follower stops serving until it has saved its state as evidence and loaded the majority's (node %i)", async (id) => {
     const { cluster, stores } = await three(`follower ${id}`);
     const leader = await cluster.leader();
     const bad = cluster.nodes.filter((node) => node !== leader)[id - 1]!;
@@ -150,7 +150,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('sends its state to no member while it leads and cannot hand over', async () => {
+  it('a diverged leader that cannot transfer leadership sends no snapshot to other members', async () => {
     const { cluster, stores, rafts } = await five('gives', short);
     const bad = await cluster.leader();
     const rest = cluster.nodes.filter((node) => node !== bad);
@@ -174,7 +174,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('transfers leadership to a second correct member if the first is down', async () => {
+  it('a diverged leader transfers leadership to another healthy member if its first choice is down', async () => {
     const { cluster, stores } = await five('dead successor');
     const bad = await cluster.leader();
     stores.get(bad)!.run(set('a', 'wrong'));
@@ -188,7 +188,7 @@ describe('a replica whose state has diverged', () => {
     cluster.assertHealthy();
   });
 
-  it('asks again which members have the correct state if the leader is not among the known correct members', async () => {
+  it("compares states again if it does not know whether the new leader's state is correct", async () => {
     const { cluster, stores } = await five('new leader');
     const leader = await cluster.leader();
     const [bad, far] = cluster.nodes.filter((node) => node !== leader) as [SimNode, SimNode];

@@ -68,7 +68,7 @@ async function expectWayOut(cluster: Simulated, client: SimClient): Promise<void
 }
 
 describe('at the memory limit', () => {
-  it('a new client can still delete keys, take locks and win elections, and workers can take jobs', () =>
+  it('a new client can still delete keys, use locks and elections, and take jobs from queues', () =>
     inCluster(async (cluster) => expectWayOut(cluster, await fill(cluster, MiB))));
 
   it('deletions, locks and workers still work after the limit is set far below the data size', () =>
@@ -131,7 +131,7 @@ describe('at the memory limit', () => {
     }));
 });
 
-it('a cluster that was far above its limit gets the reserve after the upgrade, in an entry of its own', async () => {
+it('after an upgrade, a cluster far above its memory limit gets its reserve in a separate log entry', async () => {
   const cluster = new SimCluster('upgraded', ['wasm']);
   const node = cluster.node(1);
   const versions = { oldest: 1, newest: 6 };

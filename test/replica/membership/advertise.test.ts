@@ -22,7 +22,7 @@ describe('--advertise', () => {
     expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes('is ignored')))).toEqual([]);
   });
 
-  it('may name another port than the node listens on', async () => {
+  it('may specify a port other than the listening port', async () => {
     const cluster = new SimCluster('mapped', ['js'], { advertise: 'outside:9000' });
     cluster.startAll();
     expect(await cluster.ask(cluster.node(1), 'SET a b')).toBe('OK');

@@ -103,7 +103,7 @@ describe('the first start', () => {
     expect(two.log.bootstrap).toBeUndefined();
   });
 
-  it('adopts the bootstrap record from any node at any time, if it lists this data directory', () => {
+  it("a node adopts a bootstrap record from any peer if the record lists this node's data directory", () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -113,7 +113,7 @@ describe('the first start', () => {
     expect([two.events, three.events]).toEqual([['founded'], ['founded']]);
   });
 
-  it('adopts the bootstrap record while asking to join, unless the record lists another data directory or the node lost its copy', () => {
+  it('a joining node adopts a bootstrap record only if its data directory is listed there and is undamaged', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -149,13 +149,13 @@ describe('the first start', () => {
     expect(one.events).toEqual(['failed: disk']);
   });
 
-  it('refuses a member with other --peers, and names both lists', () => {
+  it('a peer with a different --peers list is refused with an error that shows both lists', () => {
     const refusal = member(1).membership.validateHello(member(2, { peers: peers.slice(0, 2) }).hello());
     expect(refusal?.reason).toContain('2=127.0.0.1:8081)');
     expect(refusal?.reason).toContain('3=127.0.0.1:8082');
   });
 
-  it('bootstraps no cluster when a member already belongs to one', () => {
+  it('no new cluster is bootstrapped if a peer already belongs to a cluster', () => {
     const [one, two, three] = [member(1), member(2), member(3)];
     one.membership.validateHello(two.hello());
     one.membership.validateHello(three.hello());
@@ -190,7 +190,7 @@ describe("validating a peer's hello", () => {
     expect(one.membership.validateHello(member(3).hello())).toBeUndefined();
   });
 
-  it('refuses another cluster and an unknown id', () => {
+  it('refuses a peer from another cluster, and a peer with an unknown ID', () => {
     const [one, two] = bootstrapped();
     const other: BootstrapRecord = { ...one.log.bootstrap!, clusterId: new Uint8Array(16).fill(9) };
     expect(one.membership.validateHello(two.hello({ bootstrap: other }))?.reason).toContain('another cluster');
@@ -198,7 +198,7 @@ describe("validating a peer's hello", () => {
     expect(one.membership.validateHello(two.hello({ id: 9 }))).toEqual(refuseForNow('the cluster has no member 9'));
   });
 
-  it('refuses an older incarnation, and a second process of the present one', () => {
+  it('refuses a peer with an older start counter, and a second process with the same start counter', () => {
     const [one, two] = bootstrapped();
     expect(one.membership.validateHello(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
     expect(one.membership.validateHello(two.hello({ starts: 5, nonce: 1 }))).toBeUndefined();
@@ -207,7 +207,7 @@ describe("validating a peer's hello", () => {
     expect(one.membership.validateHello(two.hello({ starts: 6, nonce: 2 }))).toBeUndefined();
   });
 
-  it('refuses an older incarnation that it knows only from applied entries', () => {
+  it('refuses an old incarnation even if the newer incarnation is known only from applied entries', () => {
     const origins = new Map([[originKey(identityOf(2)), Uint8Array.of(5, 0, 0, 0, 1, 0, 0, 0)]]);
     const one = member(1, { origins });
     const [, two] = bootstrapped();
@@ -242,7 +242,7 @@ describe("validating a peer's hello", () => {
     expect(warnings.join()).toContain('is damaged, and starts again empty');
   });
 
-  it('lets a single node bootstrap a cluster, unless a member knows its address with another data directory', () => {
+  it('a single node bootstraps a cluster unless an existing cluster already lists its address', () => {
     const alone = member(1, { peers: undefined });
     alone.membership.bootstrapAlone();
     expect(alone.log.bootstrap?.members).toHaveLength(1);

@@ -83,7 +83,7 @@ describe('an empty node that is dialled by members of an existing cluster', () =
     cluster.assertHealthy();
   });
 
-  it('does not bootstrap while it cannot query those members, logs that once, and joins when it can', async () => {
+  it('waits instead of bootstrapping while it cannot query those members, and joins once it can', async () => {
     const { cluster, one } = await joined('cannot ask');
     cluster.kill(one);
     wipe(one);
@@ -104,7 +104,7 @@ describe('an empty node that is dialled by members of an existing cluster', () =
     await voters(cluster, [1, 2, 3, 4]);
   });
 
-  it('does not bootstrap after a restart once a cluster has claimed it as a member, and joins when that cluster has a majority', async () => {
+  it('remembers across a restart that a cluster claimed it, and waits to join instead of bootstrapping', async () => {
     const { cluster, one } = await joined('claimed before');
     const others = [2, 3, 4].map((id) => cluster.node(id));
     cluster.kill(one);
@@ -124,7 +124,7 @@ describe('an empty node that is dialled by members of an existing cluster', () =
   it.each([
     false,
     true,
-  ])("retries saving the cluster's claim on it after a disk-full error, unless it has joined: %s", async (joins) => {
+  ])('retries writing the claim file after a disk-full error, unless the node has joined by then (joined: %s)', async (joins) => {
     const { cluster, one } = await joined('claimed on a full disk');
     for (const id of joins ? [1] : [1, 3, 4]) cluster.kill(cluster.node(id));
     wipe(one);
@@ -191,7 +191,7 @@ describe('an empty node that is dialled by members of an existing cluster', () =
     expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
   });
 
-  it('stops, and says how to start it, if the cluster knows its address by another name', async () => {
+  it('stops and suggests the right flags if the cluster lists it under a different host name', async () => {
     const cluster = await three('another name');
     const one = cluster.node(1);
     cluster.kill(one);
@@ -261,7 +261,7 @@ describe('an empty node that is dialled by members of an existing cluster', () =
     expect(node.failure).toBeUndefined();
   });
 
-  it('joins its own cluster, even if an old one that still runs dials it first', async () => {
+  it('joins its current cluster, even if a former cluster dials it first', async () => {
     const cluster = new SimCluster('two that list it', kinds);
     const begin = async (...ids: number[]) => {
       const peers = cluster.peers.filter(({ id }) => ids.includes(id));
@@ -326,7 +326,7 @@ describe('a node without a leader', () => {
     expect(told()).toHaveLength(1);
   });
 
-  it('lists a voter that is being replaced as missing, when one of two has lost its data directory', async () => {
+  it('in a two-node cluster, reports the other voter as missing after that voter loses its data directory', async () => {
     const cluster = new SimCluster('leaderless of two', ['wasm', 'js']);
     cluster.startAll();
     const left = await cluster.leader();
@@ -362,7 +362,7 @@ describe('a node that lost its directory and started long before the others', ()
     return { cluster, one };
   }
 
-  it('abandons the cluster that it bootstrapped if nothing was written to it, and rejoins the old cluster', async () => {
+  it('rejoins the old cluster if its newly bootstrapped cluster has no writes', async () => {
     for (const crashMs of [undefined, 0.1, 0.5, 2, 10]) {
       const { cluster, one } = await strayed(`stray ${crashMs}`, async () => {});
       const back = () => one.lines.some((line) => line.includes('nothing was written to this one'));
@@ -411,7 +411,7 @@ describe('a node that lost its directory and started long before the others', ()
     }
   });
 
-  it('stops until an operator decides if its new cluster has writes, even if they came through a since-removed member', async () => {
+  it('stops if its new cluster has writes, even if they came through a member that was later removed', async () => {
     const { cluster, one } = await strayed('stray with a guest', async (its, node) => {
       const guest = await joinedByFour(its);
       expect(await its.ask(guest, 'SET precious 1')).toBe('OK');
@@ -484,7 +484,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(await cluster.ask(cluster.node(4), 'SET b newer')).toMatch(/^(ERR|UNKNOWN) /);
   });
 
-  it('warns against a restart if a full disk prevents saving the stop reason, and mentions no missing file', async () => {
+  it('if a full disk prevents saving why the node stopped, the error warns against restarting it', async () => {
     const { cluster, one } = await strayed('stray on a full disk', async (its, node) => {
       expect(await its.ask(node, 'SET b new')).toBe('OK');
       refuseNotes([node], 'stray');
@@ -494,7 +494,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.failure).not.toContain('rename');
   });
 
-  it('marks the cluster that it bootstrapped as new, even if the disk was full at that time', async () => {
+  it('a bootstrapped cluster is marked as new even if the disk was full during the bootstrap', async () => {
     const cluster = new SimCluster('new on a full disk', kinds);
     const one = cluster.node(1);
     const freeSpace = refuseNotes([one], 'began');
@@ -507,7 +507,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.disk.exists('/data/began')).toBe(false);
   });
 
-  it('marks the cluster that it bootstrapped as new until it has served for ten minutes', async () => {
+  it('a bootstrapped cluster is marked as new until it has served for ten minutes', async () => {
     const cluster = await alone('newness');
     const one = cluster.node(1);
     await cluster.sleep(500_000);
@@ -519,7 +519,7 @@ describe('a node that lost its directory and started long before the others', ()
     expect(one.disk.exists('/data/began')).toBe(false);
   });
 
-  it('stays in its new cluster if that cluster has data and has served for a long time, whenever the old members dial', async () => {
+  it('keeps its new cluster once that cluster has data and has served for a long time', async () => {
     for (let seed = 0; seed < 12; seed++) {
       const { cluster, one } = await strayed(`stray at a start ${seed}`, async (its, node) => {
         expect(await its.ask(node, 'SET b new')).toBe('OK');
@@ -584,7 +584,7 @@ describe('a copy of a directory from before other nodes joined', () => {
     return { cluster, one, others };
   }
 
-  it('stops the node with advice, also at every later start', async () => {
+  it('the node stops at every start with an error that explains what to do', async () => {
     // The others refuse a copy with fewer starts than the directory that they know, and accept any other.
     for (const starts of [0, 1, 3]) {
       const { cluster, one } = await restored(`old copy ${starts}`, starts);
@@ -603,7 +603,7 @@ describe('a copy of a directory from before other nodes joined', () => {
     }
   });
 
-  it('serves alone after an operator has decided so, whichever member dials it later', async () => {
+  it('once an operator chooses to keep the copy, the node serves alone even if old members dial it', async () => {
     for (const inSnapshot of [false, true]) {
       const { cluster, one, others } = await restored(`old copy that goes on ${inSnapshot}`, 0, inSnapshot);
       startAgain(cluster, one);
@@ -618,7 +618,7 @@ describe('a copy of a directory from before other nodes joined', () => {
     }
   });
 
-  it('stops the node even if the only other member was down and does not know the commit index', async () => {
+  it('the node stops even if the only other member has restarted and does not know the commit index', async () => {
     const cluster = await alone('old copy of two');
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const backup = one.disk.fork(one.diskOptions);

@@ -17,7 +17,7 @@ import {
 } from '../../support/sim-clusters.js';
 
 describe('joining', () => {
-  it('two nodes join at once, under load: they are learners first, voters within 5 s, and no request fails', async () => {
+  it('two nodes that join under load become voters within 5 s, and no request fails', async () => {
     const cluster = await alone('join');
     const load = new Load(cluster, [1]);
     await cluster.sleep(500);
@@ -98,7 +98,7 @@ describe('joining', () => {
     await voters(cluster, [1, 2]);
   });
 
-  it('an initial member is not told to use --join, whenever it learns that the cluster has begun', async () => {
+  it('an initial member is never told to use --join, however late it learns of the bootstrap', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new SimCluster(`beginning ${seed}`, kinds);
       const bootstrap = [1, 2, 3].map((id) => cluster.node(id));
@@ -131,7 +131,7 @@ describe('joining', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it("members that joined later repair the first node's damaged log, even if its intact part lists no other member", async () => {
+  it("the first node's damaged log is repaired from later members, even if the surviving entries do not list them", async () => {
     const cluster = await alone('rot of the founder');
     cluster.start(cluster.node(2), joining(1));
     cluster.start(cluster.node(3), joining(1));
@@ -153,7 +153,7 @@ describe('joining', () => {
     cluster.assertHealthy();
   });
 
-  it('a node that dies while it joins continues after its restart, and so do all nodes after a power loss', async () => {
+  it('a join resumes after the joining node crashes, or after all nodes lose power', async () => {
     for (const afterMs of [5, 20, 50, 90, 150, 400]) {
       const cluster = await alone(`joiner dies ${afterMs}`);
       const two = cluster.node(2);
@@ -173,7 +173,7 @@ describe('joining', () => {
     }
   });
 
-  it('another leader completes the admission when the first one dies', async () => {
+  it('the next leader completes a join if the current leader dies', async () => {
     for (const afterMs of [10, 30, 60, 100, 200]) {
       const cluster = await three(`leader dies ${afterMs}`);
       const leader = await cluster.leader();
@@ -206,7 +206,7 @@ describe('joining', () => {
     expect(await ask(5, 'node4:8080')).toMatchObject({ error: expect.stringContaining('is the address of node 4') });
   });
 
-  it('the leader admits no node that it does not reach at the given address, so a second node cannot replace a member', async () => {
+  it('the leader refuses a node that it cannot reach at the claimed address, so a duplicate cannot replace a member', async () => {
     const cluster = await three('twin');
     const leader = await cluster.leader();
     const cut = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;

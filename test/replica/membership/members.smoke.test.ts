@@ -164,7 +164,7 @@ describe('the membership that a node uses', () => {
   });
 });
 
-it('the memory limit is set once, however far the store is behind the log', () => {
+it('the leader proposes a memory limit change only once, even if the store lags behind the log', () => {
   const store = { applied: 3, limit: 0 };
   const raft = { role: 'leader', membership: { index: 3, committed: true, membership: membershipOf(three) } };
   const roster = { members: three, hasLearners: false, index: 3 };

@@ -15,7 +15,7 @@ import {
 } from '../../support/sim-clusters.js';
 
 describe('removal', () => {
-  it('makes a follower stop and say why; it may come back only after an invitation', async () => {
+  it('a removed follower stops with an explanation, and can rejoin only after an invitation', async () => {
     const cluster = await three('leave');
     const leader = await cluster.leader();
     const gone = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;
@@ -40,7 +40,7 @@ describe('removal', () => {
     expect(await change(cluster, add)).toEqual({ done: true, kind: 'voter' });
   });
 
-  it('of the leader, under load, lets another node lead: no request fails, and nothing acknowledged is lost', async () => {
+  it('removing the leader under load fails no request and loses no acknowledged write', async () => {
     const cluster = await three('leader leaves');
     const leader = await cluster.leader();
     const rest = [1, 2, 3].filter((id) => id !== leader.id);
@@ -57,7 +57,7 @@ describe('removal', () => {
     await load.check(rest);
   });
 
-  it('of a node that is down stops that node when it starts again', async () => {
+  it('a node that was removed while down stops at its next start', async () => {
     const cluster = await three('down');
     const leader = await cluster.leader();
     const gone = cluster.nodes.find(({ id }) => id !== leader.id && id < 4)!;
@@ -70,7 +70,7 @@ describe('removal', () => {
     expect(gone.failure).toContain('it was removed from the cluster');
   });
 
-  it('is refused for the last voter, and for a voter without which there would be no majority', async () => {
+  it('is refused if it would leave no voter, or no reachable majority', async () => {
     const cluster = await three('majority');
     const leader = await cluster.leader();
     const [second, third] = cluster.nodes.filter(({ id }) => id !== leader.id && id < 4) as [SimNode, SimNode];
@@ -113,7 +113,7 @@ describe('a new data directory that replaces a lost one', () => {
     await voters(cluster, [1, 2, 3]);
   });
 
-  it('is not admitted while the other members have no majority, and is admitted once they have', async () => {
+  it('is admitted only once the other members have a majority', async () => {
     const cluster = await three('lost two');
     const leader = await cluster.leader();
     const [other, lost] = cluster.nodes.filter(({ id }) => id !== leader.id && id < 4) as [SimNode, SimNode];
@@ -130,7 +130,7 @@ describe('a new data directory that replaces a lost one', () => {
     expect(await cluster.ask(lost, 'GET begun')).toBe('"1"');
   });
 
-  it('learns which node to ask when the one in --join is gone', async () => {
+  it('the node finds another member to ask if its --join target was removed', async () => {
     const cluster = await three('join through a removed node');
     const leader = await cluster.leader();
     const [gone, lost] = cluster.nodes.filter(({ id }) => id !== leader.id && id < 4) as [SimNode, SimNode];
@@ -191,7 +191,7 @@ describe('a new data directory that replaces a lost one', () => {
 });
 
 describe('a member that was away', () => {
-  it('gets the log from members that it does not know, even from one that has replaced a member it knew', async () => {
+  it('catches up even if every member that it knew has been replaced or removed', async () => {
     const cluster = await three('away');
     const [one, two, away] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.kill(away);
@@ -255,7 +255,7 @@ describe('after log compaction', () => {
     await cluster.until(() => node.lines.length > 0 && node.disk.list('/data').some((name) => /\.snap$/.test(name)));
   }
 
-  it('a new node and a new directory start from a snapshot, and know the members', async () => {
+  it('a new node, or a member with a new data directory, gets the data and the member list from a snapshot', async () => {
     const cluster = await alone('joins by snapshot', options);
     const [one, two, three_, four] = [1, 2, 3, 4].map((id) => cluster.node(id)) as [SimNode, SimNode, SimNode, SimNode];
     for (const node of [two, three_]) cluster.start(node, joining(1));
@@ -283,7 +283,7 @@ describe('after log compaction', () => {
     cluster.assertHealthy();
   });
 
-  it('a member that was away learns from the snapshot that it was removed, or which members there are', async () => {
+  it('a returning member learns of membership changes, including its own removal', async () => {
     const cluster = await three('away by snapshot', options);
     const leader = await cluster.leader();
     const [away, other] = cluster.nodes.filter(({ id }) => id !== leader.id && id < 4) as [SimNode, SimNode];
@@ -307,7 +307,7 @@ describe('after log compaction', () => {
 });
 
 describe('leadership is handed over', () => {
-  it('to a given voter or to the best one, but never to a non-voter', async () => {
+  it('to the requested voter or else the best candidate, but never to a non-voter', async () => {
     const cluster = await three('transfer');
     const first = await cluster.leader();
     const to = first.id === 2 ? 3 : 2;

@@ -83,7 +83,7 @@ describe('--moved', () => {
     expect(entries).toEqual([expect.stringContaining('node 1 at node2:8080, node 2 at node1:8080')]);
   });
 
-  it('does not record an address that another member still has, and says so', async () => {
+  it('an address that another member still uses is not recorded, and the reason is logged', async () => {
     const cluster = await begun('taken', 5);
     cluster.kill(cluster.node(5));
     const [four] = relocate(cluster, { 4: 'node5' });
@@ -107,7 +107,7 @@ describe('--moved', () => {
     await expectServing(cluster, others);
   });
 
-  it('needs only a leader among the other members, and a member that was down learns of the move', async () => {
+  it('a move succeeds while another member is down, and that member learns of the move later', async () => {
     const cluster = await begun('one down', 5);
     cluster.kill(cluster.node(1));
     await recorded(cluster, move(cluster, { 5: 'new5' }));
@@ -130,7 +130,7 @@ describe('--moved', () => {
     expect(hasLogged(witness, 'has moved away')).toBe(false);
   });
 
-  it('accepts a certificate that names only the new host, and no other', async () => {
+  it("the moved node's certificate needs to name only the new host", async () => {
     const policy = { dials: true, isRequired: true, asksClients: false, expires: Date.UTC(2100, 0) };
     const forHost = (host: string) => ({ ...policy, certificate: { holder: host, uris: [], hosts: [host] } });
     const cluster = await begun('hosts', 3, (made) => {
@@ -150,7 +150,7 @@ describe('--moved', () => {
 });
 
 describe('a moved node', () => {
-  it('dials only the addresses that it was given, so copies of two data directories do not contact the original cluster', async () => {
+  it('dials only the given addresses, so nodes started from copied data directories never contact the original cluster', async () => {
     const cluster = await begun('drill');
     const copies = [1, 2].map((id) => copyOf(cluster, cluster.node(id), `drill${id}`));
     const packets = new Set<string>();
@@ -300,7 +300,7 @@ describe('a node started from a copy of a data directory', () => {
     expect(starts).toEqual([{ term, vote: 3 }]);
   });
 
-  it('keeps the original out once a member has accepted it, however often both restart', async () => {
+  it('once a member has accepted the copy, the original node is refused, even after restarts', async () => {
     const { cluster, helper, other, original, copy } = await behindOriginal('fenced');
     await cluster.until(() => copy.disk.exists('/data/moved'));
     cluster.kill(copy);
@@ -316,7 +316,7 @@ describe('a node started from a copy of a data directory', () => {
     expect(hasLogged(original, 'node 3 has moved away from node3:8080')).toBe(true);
   });
 
-  it('makes the original stop when it returns, without deleting its data', async () => {
+  it('the original node stops when it reconnects, and keeps its data', async () => {
     const cluster = await begun('returns');
     const original = cluster.node(3);
     cluster.partition(original);

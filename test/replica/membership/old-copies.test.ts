@@ -62,7 +62,7 @@ describe('a data directory that is rolled back to a copy taken while the node ra
     expect(third.failure).toBeUndefined();
   });
 
-  it('no longer votes, however soon the leader dies', async () => {
+  it('the rolled-back node does not vote, however soon the leader dies', async () => {
     for (const afterMs of [0, 1, 300]) {
       const cluster = await three(`dies ${afterMs} ms after`);
       const leader = await cluster.leader();
@@ -90,7 +90,7 @@ describe('a data directory that is rolled back to a copy taken while the node ra
     }
   });
 
-  it('is also repaired when it was made before the cluster had three voters', async () => {
+  it('is repaired even if the copy dates from before the cluster had three voters', async () => {
     for (const from of ['learner', 'voter']) {
       const cluster = await alone(`a copy of a ${from}`);
       const [two, three] = [cluster.node(2), cluster.node(3)];
@@ -123,7 +123,7 @@ describe('a data directory that is rolled back to a copy taken while the node ra
     }
   });
 
-  it('recovers by itself in a cluster of two, which cannot elect a leader without its vote', async () => {
+  it('in a two-node cluster, the node recovers unaided, although an election needs its vote', async () => {
     const cluster = new SimCluster('a copy of one of two', ['wasm', 'js']);
     cluster.startAll();
     const leader = await cluster.leader();

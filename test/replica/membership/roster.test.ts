@@ -145,7 +145,7 @@ describe('the active member record', () => {
     expect([roster.own?.id, roster.isRemoved]).toEqual([4, false]);
   });
 
-  it('is the newest record in the log at startup, and Raft gets every member record except that of entry 1', async () => {
+  it('at startup, the newest member record in the log is active, and Raft is given all records after entry 1', async () => {
     const four = withLearner(three, 4, addressOf(4), identityOf(4));
     const { roster } = await new Fixture(1)
       .append(three)
@@ -164,7 +164,7 @@ describe('the active member record', () => {
     expect(roster.peers.map(({ id }) => id).sort()).toEqual([2, 3, 4]);
   });
 
-  it('is the one that the store has applied if the log begins after a snapshot', async () => {
+  it('comes from the store if the log begins after a snapshot', async () => {
     const fixture = new Fixture(1);
     fixture.applied = without2;
     fixture.first = 100;
@@ -192,7 +192,7 @@ describe('the active member record', () => {
     expect(bare.check(4, { members: 98 })).toBeUndefined();
   });
 
-  it('is the one that came with a snapshot which the store has not loaded yet', async () => {
+  it('comes from a newly installed snapshot, even before the store has loaded it', async () => {
     const fixture = await new Fixture(1).append(three).start();
     expect(fixture.roster.installed(70, without2)).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
     fixture.first = 71;
@@ -201,7 +201,7 @@ describe('the active member record', () => {
     expect([fixture.roster.index, fixture.roster.members]).toEqual([70, without2]);
   });
 
-  it('gives a node no vote if it lists another directory under its id', async () => {
+  it('a node is not a voter if the record lists its ID with a different data directory', async () => {
     const { roster } = await new Fixture(2, 7).append(three).start();
     expect(roster.begin().membership).toEqual({ voters: [1, 3], outgoing: [], learners: [] });
     expect([roster.own, roster.isRemoved]).toEqual([undefined, false]);

@@ -95,7 +95,7 @@ describe('after a restore, the other nodes join', () => {
     await expectOneCluster(cluster);
   });
 
-  it.each([true, false])('a node that is recovered at a new address, with --moved: %s', async (moved) => {
+  it.each([true, false])('even if the node was recovered at a new address (--moved: %s)', async (moved) => {
     const cluster = await running('new address');
     for (const id of [1, 3]) lose(cluster, cluster.node(id));
     const [node] = relocate(cluster, { 2: 'new2' });
@@ -175,7 +175,7 @@ describe('two clusters never both serve', () => {
     expect(readNote(node.disk, dataDir, 'restored')[0]).toBe('alone');
   });
 
-  it('restoring the same file on all three members acknowledges no write', async () => {
+  it('no write is acknowledged if the same backup is restored separately on all three members', async () => {
     const { cluster, backup } = await savedAndLost('all three');
     for (const node of cluster.nodes) await restore(cluster, node, backup);
     const replies: (string | undefined)[] = [];
@@ -205,7 +205,7 @@ describe('two clusters never both serve', () => {
   });
 
   describe.each(['recovered', 'restored'])('with a %s cluster', (how) => {
-    it('members of the old cluster stop when they contact it, and delete nothing', async () => {
+    it('members of the old cluster stop when they contact the new cluster, and keep their data', async () => {
       const cluster = await running(`return ${how}`);
       const [node, ...old] = cluster.nodes as [SimNode, SimNode, SimNode];
       const backup = await backupOf(cluster, node);
@@ -234,7 +234,7 @@ describe('two clusters never both serve', () => {
     });
   });
 
-  it('a restored node that nothing was written to keeps its data when another cluster lists it', async () => {
+  it('a restored node with no new writes keeps its data when another cluster lists it as a member', async () => {
     const { cluster, backup } = await savedAndLost('trap');
     const node = cluster.node(1);
     cluster.startAll();

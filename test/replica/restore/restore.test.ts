@@ -130,7 +130,7 @@ describe('a recovery', () => {
     expect(await recover(cluster, cluster.node(3))).toMatchObject({ keys: 32 });
   });
 
-  it('refuses while a majority answers, unless it is forced', async () => {
+  it('is refused without --force while a majority of the cluster is reachable', async () => {
     const cluster = await running('majority');
     const node = cluster.node(3);
     stop(cluster, cluster.node(1), node);
@@ -181,7 +181,7 @@ describe('a recovery', () => {
     await expect(recover(cluster, cluster.node(1))).rejects.toThrow(/is not the data directory of a node/);
   });
 
-  it('keeps the users', async () => {
+  it('keeps the ACL users', async () => {
     const cluster = await running('users', 1);
     const node = cluster.node(1);
     await change(cluster, { request: 'user', name: 'default', rules: ['-@write'] });
@@ -208,7 +208,7 @@ describe('a crash at any step', () => {
     return disks;
   }
 
-  it('of a recovery loses no file, and the command can be repeated', async () => {
+  it('an interrupted recovery loses no file, and can be run again', async () => {
     const { cluster, node } = await survivor('crash');
     const files = filesIn(node.disk);
     for (const disk of await crashes(node, () => recover(cluster, node))) {
@@ -221,7 +221,7 @@ describe('a crash at any step', () => {
     }
   });
 
-  it('of a restore never leaves a node that serves incomplete data, and the command can be repeated', async () => {
+  it('an interrupted restore never serves incomplete data, and can be run again', async () => {
     const { cluster, backup } = await savedAndLost('crash');
     const node = cluster.node(1);
     for (const disk of await crashes(node, () => restore(cluster, node, backup))) {

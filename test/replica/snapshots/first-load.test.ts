@@ -76,7 +76,7 @@ it('logs the progress of a slow snapshot load, and limits the connections that w
   expect(told(node, 'loading')).toEqual(Array(2).fill(expect.stringMatching(/loading the snapshot: \d\d %/)));
 });
 
-it('a node hands over leadership that it wins during a long log replay', async () => {
+it('a node that is elected during a long log replay transfers leadership', async () => {
   const { cluster, node } = await killed(['wasm', 'js', 'js']);
   node.disk.unlink(`${directory}/${files(node, '.snap')[0]}`);
   const other = await cluster.leader();

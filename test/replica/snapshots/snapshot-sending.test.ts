@@ -49,7 +49,7 @@ it('the leader waits while a member verifies its partial snapshot, but not for a
 it.each([
   ['stalls', 10, 0],
   ['never catches up', 7_000, 1],
-])('the leader retains the log for a member that catches up after a snapshot, unless it %s', (_, seconds, step) => {
+])('the leader retains the log for a member catching up after a snapshot, unless that member %s', (_, seconds, step) => {
   const { sending, peer, pass } = ordered();
   sending.done(fake({ ...about, ok: true }));
   peer.match = info.index;

@@ -78,7 +78,7 @@ it.each([
   [500_000, 1_000_000],
   [300_000, 300_000],
   [500_000, Number.POSITIVE_INFINITY],
-])('after a 1 MB snapshot, the next one starts when the log reaches %i bytes, if the disk allows %d', (logBytes, diskBytes) => {
+])('after a 1 MB snapshot, the next snapshot starts at %i log bytes if the disk allows a log of %d bytes', (logBytes, diskBytes) => {
   const { taking, log } = started(5);
   [log.logBytes, log.freeSpace.logBytes] = [logBytes, diskBytes];
   taking.tick();
@@ -108,7 +108,7 @@ it.each(['the rest is truncated', 'the disk is full'])('no snapshot begins durin
 });
 
 describe('On a disk with little free space', () => {
-  it("a snapshot's size lies between the assumed minimum fraction of the logical size and the logical size", () => {
+  it("a record's size in a snapshot is between `minShare` of its logical size and its full logical size", () => {
     for (let data = 1; data < 300_000; data++) {
       const entry = SnapshotEntry.data + 4 * Math.ceil(data / 4);
       const share = entry / logicalSize(data, 0);
@@ -163,7 +163,7 @@ describe('On a disk with little free space', () => {
     expect(tries(1)).toBe(1);
   });
 
-  it('a snapshot that ran out of space is retried once, then when space is freed, and otherwise once a minute', () => {
+  it('a snapshot that ran out of space gets one prompt retry; later retries wait a minute or until space is freed', () => {
     const { disk, tries } = nearlyFull();
     expect([tries(1), tries(1), tries(30)]).toEqual([1, 1, 0]);
     disk.free = 1_050;

@@ -75,7 +75,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it('answers its clients: UNKNOWN for writes within the snapshot, a result for later ones, and reads wait', async () => {
+  it('a pending write gets UNKNOWN if the snapshot covers it, while later writes and reads get their results', async () => {
     const cluster = await started('clients', stores, { requestTimeoutMs: 60_000 });
     const leader = await cluster.leader();
     const far = cluster.nodes.find((node) => node !== leader)!;
@@ -223,7 +223,7 @@ describe('a follower that needs entries which the log no longer has', () => {
     await allIsWell(cluster);
   });
 
-  it('gets a new snapshot when the leader’s own is damaged', async () => {
+  it("gets a fresh snapshot if the leader's snapshot file is damaged", async () => {
     const { cluster, leader } = await scene('rot');
     const [name] = files(leader, '.snap');
     const { length } = leader.disk.content(`${directory}/${name}`);

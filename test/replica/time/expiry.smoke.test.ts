@@ -72,7 +72,7 @@ describe('keys with a deadline', () => {
     expect(JSON.parse(keys!).memory.logical).toBeLessThan(1_000);
   });
 
-  it('expire in time when the leader dies, although no client has written since', async () => {
+  it('expire on time after a leader failure, even with no further writes', async () => {
     const cluster = await start('leader dies');
     for (let lives = 0; lives < 2; lives++) {
       const name = `lock${lives}`;

@@ -3,7 +3,7 @@ import { Round } from '../../../src/executor/round.js';
 import { Links } from '../../../src/replica/links.js';
 import { inCluster } from '../../client/coordination/support.js';
 
-it('a leader keeps sending heartbeats while process pauses prolong a small script', () =>
+it('a leader keeps sending heartbeats during a short script that process pauses have slowed down', () =>
   inCluster(async (cluster) => {
     const leader = await cluster.leader();
     const { monotonic } = leader.host.clock;

@@ -43,7 +43,7 @@ it("the wall time of entries keeps a constant offset from log time, and is never
 });
 
 describe('the log time of a new leader', () => {
-  it("continues the previous leader's log time, as of the last contact with it", () => {
+  it("continues from the previous leader's log time at last contact, excluding the time without a leader", () => {
     const { state, time, hears } = setUp();
     Object.assign(state, { index: 5, term: 2, logTime: 70_000 });
     hears(9_000);

@@ -44,7 +44,7 @@ describe('an empty entry that advances log time', () => {
     expect(state.did).toEqual(['appendResponse']);
   });
 
-  it('is rare while the disks are full, because more important entries need the remaining space', () => {
+  it('is appended less often while the disks are full, to save the remaining space', () => {
     const { state, time } = setUp('leader');
     state.hasSpace = false;
     state.age = 9_000;
@@ -55,7 +55,7 @@ describe('an empty entry that advances log time', () => {
     expect(state.did).toEqual(['appendResponse']);
   });
 
-  it('is requested from the leader by followers, and is not requested while there is no leader', () => {
+  it('a follower requests the entry from the leader, and requests nothing while there is no leader', () => {
     const { state, time } = setUp('follower', 2);
     time.requestRecentEntry();
     expect([time.now, state.did]).toEqual([undefined, ['asked 2']]);

@@ -106,7 +106,7 @@ describe('empty entries that advance log time', () => {
     expect(entries).toBeLessThanOrEqual(52);
   });
 
-  it('do not delay stale reads when there is no leader, and TTLs then stop falling', async () => {
+  it('without a leader, a stale TTL read does not wait for an entry, and the TTL stops decreasing', async () => {
     const cluster = await start('stale alone', { read: 'stale' });
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 20000')).toBe('OK');
     await cluster.sleep(1_000);
@@ -120,7 +120,7 @@ describe('empty entries that advance log time', () => {
 });
 
 describe('an absolute expiry time', () => {
-  it('never reports a longer TTL than the client computed, and does not drift', async () => {
+  it('PTTL never exceeds the TTL that the client intended, and PEXPIRETIME does not drift', async () => {
     const cluster = new SimCluster('dates', ['wasm']);
     const node = cluster.node(1);
     cluster.startAll();

@@ -52,7 +52,7 @@ describe('CHANGES', () => {
     expect(JSON.parse(await sent.answered()).changes).toEqual([['expire', 'k', null, expect.any(Number)]]);
   });
 
-  it('etcd 20221: a cursor ahead of a lagging node waits, and never goes back', async () => {
+  it('a poll whose cursor is ahead of a lagging node waits, and never returns an older cursor (etcd issue 20221)', async () => {
     const { cluster, follower, writer, now, poll } = await started();
     cluster.partition(follower);
     await writer.ask('SET k old');
@@ -70,7 +70,7 @@ describe('CHANGES', () => {
   it.each([
     'leader',
     'follower',
-  ] as const)('kubernetes 89488: a partitioned %s returns an error instead of an empty change list', async (role) => {
+  ] as const)('a partitioned %s returns an error instead of an empty change list (Kubernetes issue 89488)', async (role) => {
     const all = await started();
     const { cluster, now, poll } = all;
     const node = all[role];
@@ -83,7 +83,7 @@ describe('CHANGES', () => {
     expect(await poll(node, '0 begun').answered()).toContain('["set","begun","1",');
   });
 
-  it('gets ERR stopping at once when its node stops', async () => {
+  it('a waiting poll gets ERR stopping at once when its node stops', async () => {
     const { cluster, follower, poll } = await started();
     const sent = poll(follower, 'NOW WAIT 6000 k');
     await cluster.sleep(50);
@@ -105,7 +105,7 @@ describe('CHANGES', () => {
     expect(JSON.parse(await poll(follower, '0 k').answered()).changes).toEqual(changes);
   });
 
-  it('ends when its node installs a snapshot, and another node still has the history', async () => {
+  it('a waiting poll ends when its node installs a snapshot, while other nodes keep the history', async () => {
     const { cluster, leader, follower, writer, now, poll } = await started({
       snapshotLogBytes: 4096,
       segmentBytes: 65_536,

@@ -27,7 +27,7 @@ describe('a connection that has to log in', () => {
     ['half a request of the cluster exchange', '@cluster {'],
     ['the first byte of a TLS hello', '\x16'],
     ['a command', 'PING\n'],
-  ])('is closed 10 s after its start if it sends %s', async (_, text) => {
+  ])('is closed 10 s after connecting if it sends %s', async (_, text) => {
     const cluster = new SimCluster('silent', ['wasm']);
     expect(await (await started(cluster)).ask('ACL SETUSER default off')).toBe('OK');
     const client = cluster.client(cluster.node(1));
@@ -49,7 +49,7 @@ describe('a connection that has to log in', () => {
     await expectClosedIn(10_000, cluster, client);
   });
 
-  it('is closed if it sends nothing before or after the TLS handshake, unless its certificate names a user', async () => {
+  it('an idle TLS connection is closed, before or after the handshake, unless its certificate names a user', async () => {
     const cluster = new SimCluster('encrypted', ['wasm']);
     const node = cluster.node(1);
     const tls = {

@@ -17,7 +17,7 @@ it('thousands of rejected clients are summarized in one log line, at most every 
   expect(lines).toEqual([5, 3_000, 3_000].map((n) => `clients turned away: ${n}; ${bound}, ${advice}`));
 });
 
-it('the report counts clients that were closed without a reply, that got ERR busy, and that sent nothing', async () => {
+it('a node at its connection limit logs the rejected clients in a single line, with advice', async () => {
   const cluster = await three('crowd', { maxConnections: 2 });
   const node = cluster.node(1);
   await cluster.until(() => node.running?.connections === 0);

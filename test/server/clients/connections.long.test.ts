@@ -133,7 +133,7 @@ describe('a node that stops', () => {
 });
 
 describe('unread replies', () => {
-  it('of more than 1 MiB pause their own connection, and no other', () => {
+  it('a connection with over 1 MiB of unread replies is paused, without affecting other connections', () => {
     const { connect, say } = setUp();
     const [slow, other] = [connect('slow'), connect('other')];
     slow.reads = false;
@@ -148,7 +148,7 @@ describe('unread replies', () => {
     expect(slow.got).toBeGreaterThan(before + mebibyte);
   });
 
-  it("of 400 clients stay near the memory pool's size in total, if each reply is short", () => {
+  it('the short unread replies of 400 clients use about as much memory as the pool allows', () => {
     const { connect, say } = setUp();
     const clients = Array.from({ length: 400 }, (_, i) => connect(`client ${i}`));
     for (const socket of clients) {
@@ -161,7 +161,7 @@ describe('unread replies', () => {
     expect(clients.some((socket) => socket.destroyed)).toBe(false);
   });
 
-  it('do not disconnect slow readers, however many request a long value at once', () => {
+  it('slow readers are not disconnected, however many request a long value at once', () => {
     const { store, connections, connect } = setUp();
     const writer = new Harness(store);
     expect(writer.send(writer.open(), `SET big ${'v'.repeat(mebibyte)}\n`)).toBe('OK\n');

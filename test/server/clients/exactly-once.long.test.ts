@@ -147,7 +147,7 @@ describe('a write with a sequence number', () => {
 });
 
 describe('a COMMIT with a sequence number', () => {
-  it('takes effect or is fenced when its node dies, and every retry gets the same answer', async () => {
+  it('either takes effect or is permanently aborted when its node dies, and every retry gets the same reply', async () => {
     const cluster = three('fence');
     await cluster.leader();
     const outcomes: boolean[] = [];
@@ -204,7 +204,7 @@ async function retried(cluster: SimCluster, session: string, line: string, dead:
 }
 
 describe('a session', () => {
-  it('survives the death of all nodes, and ends on every node an hour of log time after its last use', async () => {
+  it('survives a crash of all nodes, and expires after an hour of log time without use', async () => {
     // Hours of simulated time are cheaper with few heartbeats.
     const cluster = three('hour', { heartbeatMs: 1_000, electionMs: [4_000, 6_000] });
     const [first, second] = cluster.nodes as [SimNode, SimNode, SimNode];

@@ -71,7 +71,7 @@ it.each(seeds)("kernel reads match the executor's replies at page format boundar
     await compare(client, [...ofKey(key), ...ofFields(key, ['f']), ['HGETALL', key], ['SMEMBERS', key]]);
 });
 
-it('lists a hash correctly as it grows too large to keep insertion order, and then too large for its head record', async () => {
+it('the kernel lists a hash correctly at each size as the hash outgrows insertion order and then its head record', async () => {
   const client = new RawClient(await Queues.start('growth'), 1);
   await client.ask(['HSET', 'h', ...times(126, (n) => [`${999 - n}`, 'v']).flat()]);
   for (const field of ['a', 'b', 'c', ...[252, 253].map((length) => `d ${'v'.repeat(length)}`), 'a vv', 'e']) {
@@ -80,7 +80,7 @@ it('lists a hash correctly as it grows too large to keep insertion order, and th
   }
 });
 
-it('finds every field of a deep tree without the executor, also for a tracking client, and counts hits', async () => {
+it('the kernel answers HGET on a multi-level hash without the executor, even for a tracking client', async () => {
   const client = new RawClient(await Queues.start('deep'), 2);
   const fields = times(600, (n) => `${n}`.padStart(200, '.'));
   await client.ask(['HSET', 'h', ...fields.flatMap((field, n) => [field, `${1_000 + n}`])], 'HSET small f v');

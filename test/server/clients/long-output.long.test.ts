@@ -78,7 +78,7 @@ it('chunked encoding gives the same bytes as `encode` for every kind of reply', 
 });
 
 describe('a long reply', () => {
-  it("from a command, script or EXEC arrives in order, in the client's RESP version", async () => {
+  it("long replies of commands, scripts and EXEC arrive in order, in the client's RESP version", async () => {
     const cluster = await Queues.start('kinds');
     await fill(cluster, 'RPUSH l', 18);
     const list = `*18\r\n${bulk(element).repeat(18)}`;
@@ -90,7 +90,7 @@ describe('a long reply', () => {
     await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n_\r\n${list}${bulk('c')}${list}:2\r\n:0\r\n`);
   });
 
-  it('of DUMP is the same alone, in an EXEC and in a script', async () => {
+  it('DUMP returns the same long payload when run directly, in an EXEC or in a script', async () => {
     const cluster = await Queues.start('dump');
     await cluster.run(`SETRANGE k ${8 * MIB} x`);
     const body = `\0\x80\0\x80\0\x01${'\0'.repeat(8 * MIB)}x\x0a\0`;
@@ -103,7 +103,7 @@ describe('a long reply', () => {
     await client.gets(`+OK\r\n${'+QUEUED\r\n'.repeat(2)}*2\r\n${payload}:1\r\n`);
   });
 
-  it('above the limit is refused without any change, and the line protocol has a lower limit', async () => {
+  it("a pop is refused without effect if its reply would exceed the protocol's size limit", async () => {
     const cluster = await Queues.start('limit', small);
     await fill(cluster, 'RPUSH l', 33);
     expect(await cluster.run('LPOP l 33', 2)).toMatch(/^ERR reply of more than 16777216 bytes; .*more memory for/);
@@ -112,7 +112,7 @@ describe('a long reply', () => {
     expect(await cluster.run('CONFIG GET max-reply-bytes proto-max-bulk-len')).toMatch(/16777216.*4194304/);
   });
 
-  it('of XREAD and XREADGROUP has the entries that fit, even after blocking', async () => {
+  it('XREAD and XREADGROUP return only as many entries as fit in a reply, even after blocking', async () => {
     const cluster = await Queues.start('streams', { ...small, memoryLimitBytes: 64 * MIB });
     await cluster.run('XGROUP CREATE s g 0 MKSTREAM');
     await fill(cluster, 'XADD s * f', 40);
@@ -124,7 +124,7 @@ describe('a long reply', () => {
     expect(await count('XREADGROUP GROUP g c STREAMS s 0')).toBe(31);
   });
 
-  it('waits for memory held by clients that are reading, but not by a client that never reads', async () => {
+  it('waits for reading clients to release memory, but is not blocked by a client that never reads', async () => {
     const cluster = await Queues.start('budget', small);
     const clients = Array.from({ length: 5 }, () => connect(cluster));
     for (const client of clients) {
@@ -232,7 +232,7 @@ describe('a slow subscriber', () => {
     await slow.gets(message('v'.repeat(3 * MIB)));
   });
 
-  it('with a backlog of short messages delays deferred reads for about a second, and is then disconnected', async () => {
+  it('is disconnected after its backlog of short messages has delayed other reads for about a second', async () => {
     const cluster = await Queues.start('short', small);
     await cluster.run(`SET k ${element}`);
     (await subscribe(cluster)).socket.pause();

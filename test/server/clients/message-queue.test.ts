@@ -4,7 +4,7 @@ import { Pool } from '../../../src/server/clients/memory/pool.js';
 import { MessageQueue } from '../../../src/server/clients/message-queue.js';
 import { fake } from '../../support/fake.js';
 
-it('writes to many subscribers in slices, while publishers wait', async () => {
+it('the message queue writes to many subscribers in slices, and publishers wait until it has finished', async () => {
   const deferred: (() => void)[] = [];
   const timers = { defer: (run: () => void) => void deferred.push(run) };
   let writes = 0;

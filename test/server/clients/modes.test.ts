@@ -20,7 +20,7 @@ const invalidated = (replies: readonly string[]) =>
 it.each([
   ['OPTIN', 'YES', 'bdghjkl'],
   ['OPTOUT', 'NO', 'acefiklm'],
-])('%s: CLIENT CACHING %s holds for one command or transaction', async (mode, answer, tracked) => {
+])('%s: CLIENT CACHING %s applies only to the next command or transaction', async (mode, answer, tracked) => {
   const pipeline = `HELLO 3; CLIENT TRACKING ON ${mode}; GET a; !; GET b; GET c; !; XLEN d; XLEN e; !; PING; GET f
     !; MULTI; GET g; HLEN h; CLIENT ID; EXEC; GET i; !; CLIENT ID; HLEN j; MULTI; !; MGET k l; EXEC; GET m`;
   await client.ask(...commands(pipeline.replaceAll('!', `CLIENT CACHING ${answer}`)));
@@ -55,7 +55,7 @@ it.each([
 it.each([
   [['HGET', 'h', 'f']],
   [['EVAL', "for i = 1, 3e6 do end return redis.call('hget', 'h', 'f')", '0']],
-])("NOLOOP reports an expired field that the client's own command deletes: %j", async (command) => {
+])("NOLOOP still sends an invalidation when the client's own command removes an expired hash field: %j", async (command) => {
   const spy = vi.spyOn(FieldExpiry.prototype, 'isDue', 'get').mockReturnValue(false);
   const removals = vi.spyOn(FieldExpiry.prototype, 'removals').mockImplementation(function* () {});
   onTestFinished(() => void [spy.mockRestore(), removals.mockRestore()]);
@@ -66,7 +66,7 @@ it.each([
   expect([replies.includes('_\r\n'), invalidated(replies)[0]]).toEqual([true, 'h']);
 });
 
-it("REDIRECT requires a target of the same user, and reports when the target's user changes", async () => {
+it('a tracking REDIRECT target must be logged in as the same user, and a change of its user is reported', async () => {
   const [, id] = await other.ask('ACL SETUSER app on nopass ~a* &* +@all', 'CLIENT ID');
   const redirect = `CLIENT TRACKING ON BCAST REDIRECT ${id!.slice(1, -2)}`;
   expect((await client.ask('HELLO 3', 'AUTH app x', redirect))[2]).toContain('as the same user');
@@ -98,7 +98,7 @@ it('sends only push messages after CLIENT REPLY OFF', async () => {
   expect(replies.map((reply) => reply.split('\r\n')[0])).toEqual(['>3', '>3', '+OK', ':2', '+RESET']);
 });
 
-it('counts each error for its command, also in mixed pipelines', async () => {
+it('command statistics attribute each error to the right command, even in mixed pipelines', async () => {
   await client.ask('HSET h f v', 'GET', 'CONFIG RESETSTAT');
   const mixed = commands('SET a x; SET a x; INCR a; GET h; GET a; STRLEN h; TTL; SET a x NO; PING');
   await client.ask(...Array.from({ length: 1_000 }, () => mixed).flat());

@@ -16,7 +16,7 @@ beforeAll(async () => {
       await cluster.sleep(50);
 });
 
-it('answers Redis commands in order among line-protocol commands, which keep their meaning', async () => {
+it('Redis commands and line-protocol commands can be mixed in one pipeline, and are answered in order', async () => {
   const script = `EVAL "return {redis.call('DECR', KEYS[1]), ARGV}" 1 a x y`;
   expect(
     await send(
@@ -82,7 +82,7 @@ it.each([
   ['ERR session expired', 'failed session expired'],
   ['ERR order not found', 'failed order not found'],
   ['WRONGTYPE no', 'wrong-type no'],
-])("gives a script's own error %s a code that no client retries", async (error, expected) => {
+])('the script error %s gets an error code that clients do not retry', async (error, expected) => {
   expect(await send(2, `EVAL "return {err='${error}'}" 0`, `EVAL "error({err='${error}'})" 0`)).toEqual([
     `ERR ${expected}`,
     expect.stringMatching(/^ERR failed /),
@@ -115,7 +115,7 @@ it("Redis commands on the line protocol are checked against the user's permissio
   ]);
 });
 
-it('runs a Redis command with SEQ once, on whichever node it is repeated', async () => {
+it('a Redis command with SEQ runs only once, even if it is retried on another node', async () => {
   const long = `EVAL "redis.call('INCR', 'n') return string.rep('x', 1023)" 0`;
   const failing = `EVAL "redis.call('INCR', 'n') return redis.error_reply('MINE no')" 0`;
   const numbered = ['DECRBY n -10', 'APPEND s a', failing, 'STRLEN s', long].map((line, i) => `SEQ ${i + 1} ${line}`);
@@ -146,7 +146,7 @@ it("Redis commands and line-protocol commands share a session's sequence numbers
   ]);
 });
 
-it('refuses a long key among the commands of a run, on both protocols', async () => {
+it('an oversized key fails only its own command in a run, on both protocols', async () => {
   const lines = ['COPY none other', `DECR ${'k'.repeat(65_537)}`, 'STRLEN none'];
   for (const protocol of ['line', 'resp'] as const)
     expect(await all(cluster, cluster.client(cluster.node(1), protocol), lines)).toEqual([

@@ -70,7 +70,7 @@ describe.each([
 ] as const)('a pipeline that the client sends in full before reading any reply (%s)', (protocol) => {
   const format = formats[protocol];
 
-  it('gets all its replies in order, if its values are long', async () => {
+  it('gets all its replies in order when the values are long', async () => {
     const cluster = await started('long');
     const { input, output } = pairs(80, 'k', format);
     await expectAll(cluster, new BlockingClient(cluster, input), output);
@@ -84,7 +84,7 @@ describe.each([
     await expectAll(cluster, client, format.value(value).repeat(150_000));
   });
 
-  it('waits indefinitely for its client to read, and handles FIN only after the last command', async () => {
+  it('the node waits indefinitely for the client to read, and handles FIN only after the last command', async () => {
     const cluster = await started('fin');
     const { input, output } = pairs(60, 'k', format);
     const client = new BlockingClient(cluster, input, false);
@@ -100,7 +100,7 @@ describe.each([
 describe('a client that sends more than its share of the memory budget', () => {
   const flood = pairs(200, 'flood');
 
-  it('is no longer read from, delays no other pipeline, and is disconnected after 30 s with a log message', async () => {
+  it('is paused without delaying other clients, and is disconnected after 30 s', async () => {
     const cluster = await started('flood');
     // The second one finds the whole budget free again.
     for (const round of [1, 2]) {

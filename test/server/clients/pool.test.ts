@@ -15,7 +15,7 @@ function newPool(limitBytes: number) {
   return { pool, settle };
 }
 
-it('the memory pool completes all growing requests in any order, and lets only the oldest exceed the limit', () => {
+it('every request eventually gets its memory from the pool, and only the oldest request may exceed the limit', () => {
   const sizes = fc.array(fc.array(fc.integer({ min: 1, max: 80 }), { minLength: 1, maxLength: 4 }), { maxLength: 8 });
   const property = fc.property(sizes, fc.infiniteStream(fc.nat()), (all, choices) => {
     const { pool, settle } = newPool(100);
@@ -63,7 +63,7 @@ it.each([
   expect(lease.bytes === 0 ? now : undefined).toBe(evictedAtMs);
 });
 
-it('does not count the delay of an earlier reply against a reading client', () => {
+it('the pool does not evict a reading client because an earlier reply was slow', () => {
   const { pool } = newPool(200);
   const newReader = (): Lease => {
     const holder = { isAwaited: () => true, transferredBytes: () => 0, evict: () => lease.release() };

@@ -37,13 +37,13 @@ async function packetsOfARead({ cluster, leader }: { cluster: SimCluster; leader
 }
 
 describe('--read', () => {
-  it('quorum makes the leader contact the followers for each read, while lease does not', async () => {
+  it('the leader contacts followers for each read in quorum mode, but not in lease mode', async () => {
     const asked = await packetsOfARead(await three('packets', 'quorum'));
     const leased = await packetsOfARead(await three('packets', 'lease'));
     expect(asked).toBeGreaterThan(leased + 2);
   });
 
-  it('lease stops a partitioned leader from serving reads once a new leader may have accepted writes', async () => {
+  it('in lease mode, a partitioned leader stops serving reads before a new leader can accept writes', async () => {
     const { cluster, leader, others } = await three('cut off', 'lease');
     cluster.partition(leader);
     const client = cluster.client(leader);
@@ -69,7 +69,7 @@ describe('--read', () => {
     cluster.assertHealthy();
   });
 
-  it('lease stops a leader from using its old lease after its machine was suspended', async () => {
+  it('in lease mode, a leader does not use its old lease after its machine was suspended', async () => {
     const { cluster, leader, others } = await three('suspended', 'lease');
     const client = cluster.client(leader);
     expect(await client.ask('GET a')).toBe('"1"');
@@ -85,7 +85,7 @@ describe('--read', () => {
     expect(await reply).toBe('"2"');
   });
 
-  it('stale lets any node answer without contacting the leader, and a connection still sees its own writes', async () => {
+  it('in stale mode, any node answers reads locally, and a connection still sees its own writes', async () => {
     const { cluster, leader, others } = await three('stale', 'stale');
     const client = cluster.client(others[0]!);
     expect(await client.ask('SET b 5', 5_000)).toBe('OK');
@@ -116,7 +116,7 @@ it('with --read stale and a session, a client that moves to another node reads n
 });
 
 describe('an event loop that stalls', () => {
-  it('for 100 ms, repeatedly, causes no election', async () => {
+  it('repeated stalls of 100 ms cause no election', async () => {
     const { cluster, leader, others } = await three('stalls', 'quorum');
     const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!) as { term: number };
     for (let i = 0; i < 100; i++) {

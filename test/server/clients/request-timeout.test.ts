@@ -47,7 +47,7 @@ const slowest = (answers: Answer[][]) => Math.max(...answers.flat().map(({ ms })
 
 describe('a command that waits for earlier ones of its connection', () => {
   for (const kind of ['leader', 'follower'] as const) {
-    it(`gets its answer within the timeout when there is no majority, at a ${kind}`, async () => {
+    it(`is answered within the request timeout by a ${kind} that has no majority`, async () => {
       const { cluster, leader, others } = await start(`alone ${kind}`);
       const node = kind === 'leader' ? leader : others[0]!;
       for (const other of cluster.nodes) if (other !== node) cluster.kill(other);
@@ -150,7 +150,7 @@ it('under overload, only commands not yet placed in an entry are refused, and no
   expect(counts.OK).toBeGreaterThan(150);
 });
 
-it('commands get their outcome although a write to the disk takes nearly half the timeout', async () => {
+it('commands succeed even if each disk write takes nearly half the request timeout', async () => {
   const { cluster, leader } = await start('slow disks', { requestTimeoutMs: 2_000 });
   for (const node of cluster.nodes) node.diskDelayMs = [800, 950];
   const replies: (string | undefined)[] = [];

@@ -132,7 +132,7 @@ it('a large read that has to wait for memory does not build its reply beforehand
   attempts.mockRestore();
 });
 
-it('fast readers that wait their turn for a minute all succeed, with two attempts each at most', async () => {
+it('fast readers all succeed within two attempts, even after queueing for over 30 s', async () => {
   const { cluster, send } = await start('turns');
   const attempts = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
   const since = cluster.now;
@@ -144,7 +144,7 @@ it('fast readers that wait their turn for a minute all succeed, with two attempt
   attempts.mockRestore();
 });
 
-it('disconnects a slow reader rather than the client of a pop, and a pop that had to wait runs once', async () => {
+it('to free memory, the node disconnects a slow reader rather than a client that is receiving popped elements', async () => {
   const { cluster, send, timeOf } = await start('victims');
   const reader = send(resp('LRANGE l 0 19'), slowBytesPerMs);
   await cluster.until(() => reader.bytes > 0);
@@ -159,7 +159,7 @@ it('disconnects a slow reader rather than the client of a pop, and a pop that ha
 it.each([
   [2, ''],
   [20, '-TRYAGAIN too many requests are pipelined behind this blocking command'],
-])('a client that closes with %i MiB pipelined behind BLPOP takes no element', async (mib, reply) => {
+])('a BLPOP pops nothing if its client disconnects with %i MiB pipelined behind it', async (mib, reply) => {
   const { cluster, send } = await start('dead');
   const client = send(resp('BLPOP jobs 0', ...Array(2 * mib).fill(`SET k ${element}`)));
   client.socket.end();

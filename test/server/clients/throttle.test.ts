@@ -18,7 +18,7 @@ it.each([
   ['RESP with a chunk for its head', ['*3\r\n$3\r\nset\r\n$1\r\nk\r\n$900000\r\n', value]],
   ['the line protocol', [`SET k ${value}`]],
   ['a session', [`SEQ 7 FROM 5 ORDERED SET k ${value}`]],
-])('plain commands in %s overtake slow script uploads, one at a time', (_, chunks) => {
+])('plain commands sent in %s may bypass slow script uploads, one command at a time', (_, chunks) => {
   const replica = { now: () => 0, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: {} }), newPool(), () => {});
   function sender(...texts: string[]): Connection {
@@ -80,7 +80,7 @@ it.each([
   ['long chunks at 650 kB/s', 65_536, 100],
   ['short chunks at 400 kB/s', 8_000, 20],
   ['long chunks at 80 kB/s, for longer than a turn', 32_000, 400],
-])('in a nearly full heap, 100 requests of 2 MiB in %s take turns', (_, chunkBytes, everyMs) => {
+])('when the heap is nearly full, 100 requests of 2 MiB sent in %s are read in turns', (_, chunkBytes, everyMs) => {
   const { connections, send } = slowSenders(100, true);
   while (connections[0]!.inputBytes < 2 * 1024 ** 2) send(chunkBytes, everyMs);
   expect(connections.reduce((sum, { inputBytes }) => sum + inputBytes, 0) / 1024 ** 2).toBeLessThan(24);
@@ -100,7 +100,7 @@ it.each([
   expect(throttle.isThrottled(script)).toBe(false);
 });
 
-it('back-to-back transactions lose their turn after 10 s', () => {
+it('a connection that sends transactions back to back yields to waiting connections after 10 s', () => {
   let now = 0;
   const replica = { now: () => now, env: { timers: { after: () => ({}) } } };
   const throttle = new Throttle(fake({ ...replica, store: { uncommittedBytes: () => 2e6 } }), newPool(), () => {});

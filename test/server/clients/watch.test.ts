@@ -30,7 +30,7 @@ it.each(bodies)('EXEC of %s fails if and only if the watched absent key was crea
     }
 });
 
-it('creating a key conflicts only with clients that watched it earlier', async () => {
+it('creating a key aborts the EXEC of only those clients that watched it before the creation', async () => {
   const cluster = await Queues.start('shared');
   const [early, gone, late] = [new RawClient(cluster, 2), new RawClient(cluster, 2), new RawClient(cluster, 2)];
   await early.ask('WATCH k');
@@ -42,7 +42,7 @@ it('creating a key conflicts only with clients that watched it earlier', async (
 
 it.each([
   0, 40,
-])("EXEC conflicts on a node that has yet to apply the key's creation and %i large writes", async (writes) => {
+])("EXEC detects a watched key's creation even if its node lags by that write and %i large writes", async (writes) => {
   const cluster = await Queues.start('behind', { snapshotLogBytes: 65_536, requestTimeoutMs: 60_000 });
   const [client, other] = [new RawClient(cluster, 2), new RawClient(cluster, 1)];
   await client.ask('WATCH k');
@@ -55,7 +55,7 @@ it.each([
   expect((await client.ask()).at(-1)).toBe(conflict);
 });
 
-it('EXEC is refused without a quorum, which ends the transaction', async () => {
+it('without a quorum, EXEC is refused and the transaction is discarded', async () => {
   const cluster = await Queues.start('cut off');
   const client = new RawClient(cluster, 2);
   await client.ask('WATCH k');

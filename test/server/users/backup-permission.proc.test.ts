@@ -36,7 +36,7 @@ it.each([
   '--backup --commands -@dangerous',
   '--admin --commands -backup',
   '--commands +@slow,+@fast',
-])('%s allows no backup', async (flags) => {
+])('a user created with %s cannot take a backup', async (flags) => {
   await asAdministrator('user', 'add', 'u', ...flags.split(' '));
   expect(await save()).toMatchObject(refused);
 });

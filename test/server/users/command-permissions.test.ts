@@ -365,7 +365,10 @@ describe('the commands of collections', () => {
     expect(await matrix('resp', familyRows, [])).toEqual(familyRows.map(wanted));
   });
 
-  it.each(['resp', 'line'] as const)('are refused if any key is outside the prefix (%s)', async (protocol) => {
+  it.each([
+    'resp',
+    'line',
+  ] as const)("are refused if any key is outside the user's allowed prefix (%s)", async (protocol) => {
     const client = cluster.client(node, protocol);
     await client.ask(`AUTH O ${token('O')}`);
     // The line protocol need not have the blocking commands.

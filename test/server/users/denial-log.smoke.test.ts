@@ -65,7 +65,7 @@ it("ACL LOG keeps only the newest entries and truncates keys, and denials do not
   expect(users.node.lines.length - lines).toBeLessThan(3);
 });
 
-it('does not log a failed local administrator login that used the outdated credentials of a killed node', async () => {
+it("a failed local administrator login is not logged if it used the credentials from before the node's restart", async () => {
   const { cluster, node } = await clusterWithUsers();
   cluster.kill(node);
   const outdated = localLogin(node);

@@ -148,7 +148,7 @@ describe('a script', () => {
   const users = { app: '~app:* %R~shared:* +@all -@admin' };
   const setThen = (call: string) => `redis.call('set',KEYS[1],'w');return(redis.${call})`;
 
-  it('does not start with a declared key that its user may not use', async () => {
+  it('is refused before it runs if it declares a key that its user may not access', async () => {
     const { admin, as } = await started(users);
     const app = await as('app');
     const digest = JSON.parse((await app.ask(`SCRIPT LOAD ${setThen("call('get',KEYS[2])")}`))!) as string;
@@ -162,7 +162,7 @@ describe('a script', () => {
     expect(await app.ask('EVAL return(1) 2 other')).toContain('Number of keys');
   });
 
-  it('can read a declared key that is read-only for its user, and writes nothing if it tries to write that key', async () => {
+  it('may read a declared read-only key, but an attempt to write that key undoes the whole script', async () => {
     const { admin, as } = await started(users);
     await admin.ask('SET shared:k 1');
     const app = await as('app');
@@ -198,7 +198,7 @@ describe('a password', () => {
     expect(await cluster.client(cluster.node(3), 'resp').ask('AUTH app secret')).toBe('OK');
   });
 
-  it('hash is refused if its check would take excessive memory or time', async () => {
+  it('a password hash is refused if verifying it would take excessive memory or time', async () => {
     const { admin } = await started({});
     for (const cost of ['1048576:8:1', '16384:64:1', '16384:8:100', '16383:8:1'])
       expect(await admin.ask(`ACL SETUSER a #scrypt:${cost}:${'a'.repeat(22)}:${'a'.repeat(43)}`)).toMatch(/^ERR /);

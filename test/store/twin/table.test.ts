@@ -95,7 +95,7 @@ describe('the table', () => {
     );
   });
 
-  test('a key that is written over and over under one old pin has two versions, not one for each write', () => {
+  test('repeated writes to a key keep only the pinned version and the newest version', () => {
     const model = new Model();
     model.set('a', 'first');
     model.publish();

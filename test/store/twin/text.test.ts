@@ -9,7 +9,7 @@ describe('a value of 1 MiB', () => {
     ['random bytes', randomBytes(1_048_576)],
     ['zeros', Buffer.alloc(1_048_576)],
     ['bytes that are not text', Buffer.alloc(1_048_576, 0xff)],
-  ])('is quoted and read at a cost near that of JSON: %s', (_, value) => {
+  ])('quoting and parsing take less than 8 times as long as with JSON: %s', (_, value) => {
     const text = value.toString('latin1');
     const quoted = quote(text);
     const words: string[] = [];

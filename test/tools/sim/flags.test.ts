@@ -8,7 +8,7 @@ it.each([
   ['--seeds=', 2, /^sim: --seeds must be a number, not nothing; npm/],
   ['--store disk', 2, /^sim: --store is js, wasm or any, not disk; npm/],
   ['--seconds 0', 2, /^sim: no seed was run; npm/],
-])('npm run sim %s ends with %i and a hint', async (args, code, text) => {
+])('npm run sim %s exits with code %i and prints a hint', async (args, code, text) => {
   const lines: string[] = [];
   expect(await main(args.split(' '), (line) => lines.push(line))).toBe(code);
   expect(lines.join('\n')).toMatch(text);

@@ -21,7 +21,7 @@ function harmedBy(...numbers: readonly number[]): typeof runPlan {
   };
 }
 
-it('a failure is reduced to the faults that it needs, and the printed command replays it', async () => {
+it('a failing simulation is shrunk to the faults that cause the failure, and the printed command replays it', async () => {
   const run = harmedBy(5, 11);
   const told: string[] = [];
   expect(await main(['--seed', '5'], (line) => told.push(line), run)).toBe(1);

@@ -5,7 +5,7 @@ import { checkBackup } from '../../../../tools/sim/check/backups.js';
 const check = (ring: number[], acknowledged: number, sent: number) => () =>
   checkBackup({ name: 'it', ring, acknowledged, sent });
 
-it('accepts every state from the last acknowledged write up to the last one sent', () => {
+it('the backup checker accepts any state between the last acknowledged write and the last sent write', () => {
   expect(check([0, 0, 0], 0, 1)).not.toThrow();
   expect(check([0, 1, 2], 1, 2)).not.toThrow();
   expect(check([6, 7, 5], 7, 9)).not.toThrow();

@@ -11,7 +11,7 @@ function found(act: () => void): string {
 }
 
 describe('a counter that one client increments', () => {
-  it('may count an increment with an unknown outcome at most once, immediately or later', () => {
+  it('an increment with an unknown outcome may take effect once, immediately or later', () => {
     const counters = new CounterChecker();
     counters.answered('a', 1);
     counters.unknown('a');
@@ -22,7 +22,7 @@ describe('a counter that one client increments', () => {
     expect(found(() => counters.final('a', 4))).toBe('nothing');
   });
 
-  it('must not count an increment twice or lose one', () => {
+  it('a duplicated or lost increment is reported', () => {
     const counters = new CounterChecker();
     counters.answered('a', 1);
     expect(found(() => counters.answered('a', 3))).toBe('exactly once');
@@ -35,7 +35,7 @@ describe('a counter that one client increments', () => {
 });
 
 describe('a key that is written once', () => {
-  it('must hold an acknowledged value, never a refused one, and may hold one with an unknown outcome', () => {
+  it('an acknowledged write must be present, a refused write must be absent, and an unknown write may be either', () => {
     const once = new WriteOnceChecker();
     once.written('a', '1', 'acknowledged');
     once.written('b', '2', 'refused');

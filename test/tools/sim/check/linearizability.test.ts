@@ -31,7 +31,7 @@ describe('the checker accepts', () => {
     expect(verdict([set(1, 'a', 1, 10), set(2, 'b', 2, 9), get(3, 'b', 3, 4), get(3, 'a', 5, 6)])).toBe(true);
   });
 
-  it('a write with an unknown outcome that shows only long after, or never', () => {
+  it('a write with an unknown outcome that becomes visible much later, or never', () => {
     expect(verdict([set(1, 'a', 1), set(2, 'b', 2, 3), get(3, 'b', 4, 5), get(3, 'a', 6, 7)])).toBe(true);
     expect(verdict([set(1, 'a', 1), set(2, 'b', 2, 3), get(3, 'b', 4, 5)])).toBe(true);
   });
@@ -48,7 +48,7 @@ describe('the checker finds', () => {
     expect(verdict([set(1, 'a', 1, 2), set(1, 'b', 3, 4), get(2, 'a', 5, 6)])).toBe(false);
   });
 
-  it('a value that goes back after a client saw it, even while its write is in flight', () => {
+  it('a read of an old value after another client saw the new value, even while the write is in flight', () => {
     expect(verdict([set(1, 'a', 1, 2), set(2, 'b', 3, 20), get(3, 'b', 4, 5), get(4, 'a', 6, 7)])).toBe(false);
   });
 
@@ -62,7 +62,7 @@ describe('the checker finds', () => {
     expect(verdict([set(1, 'a', 1, 2), get(2, null, 3, 4)])).toBe(false);
   });
 
-  it('a read of a value that was never written, or not yet', () => {
+  it('a read of a value that is written only later, or never', () => {
     expect(verdict([set(1, 'a', 1, 2), get(2, 'x', 3, 4)])).toBe(false);
     expect(verdict([get(2, 'a', 1, 2), set(1, 'a', 3, 4)])).toBe(false);
   });
@@ -130,13 +130,13 @@ function plausible(seed: number, count: number, keys: number, clients: number, u
 }
 
 describe('a large history', () => {
-  it('of 20,000 overlapping operations with many unknown outcomes gets a verdict', () => {
+  it('20,000 valid overlapping operations with many unknown outcomes are accepted', () => {
     const history = plausible(7, 20_000, 16, 24, 0.02);
     const found = checkLinearizable(history);
     expect(found.linearizable ? '' : found.story).toBe('');
   });
 
-  it('with one read changed to an earlier value is refused', () => {
+  it('is rejected if a single read is changed to a stale value', () => {
     const history = plausible(11, 10_000, 16, 24, 0.01);
     const reads = history.filter((o) => o.call.kind === 'get' && o.returned !== undefined && o.invoked > 50_000);
     const read = reads[17]!;
@@ -198,7 +198,7 @@ const smallOperation = fc
   });
 
 describe('against brute force on small histories', () => {
-  it('random answers get the same verdict', () => {
+  it('the checker agrees with brute force on histories with random replies', () => {
     let accepted = 0;
     fc.assert(
       fc.property(fc.array(smallOperation, { maxLength: 6 }), (history) => {
@@ -211,7 +211,7 @@ describe('against brute force on small histories', () => {
     expect(accepted).toBeGreaterThan(50);
   });
 
-  it('histories of a real map are accepted, and get the same verdict after one answer was changed', () => {
+  it('the checker accepts valid histories, and agrees with brute force after one reply is changed', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(6), fc.nat(11), (seed, index, pick) => {
         const history = plausible(seed, 7, 1, 4, 0.2);

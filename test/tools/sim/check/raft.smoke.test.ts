@@ -42,7 +42,7 @@ describe('the Raft checker', () => {
     expect(checker.committed).toBe(1);
   });
 
-  it('finds two leaders of a term, and two votes of a node, even before and after a restart', () => {
+  it('detects two leaders in one term, and a node that votes twice in a term, even across a restart', () => {
     begin([], [], []);
     lead(1, 1);
     expect(found(() => lead(2, 1))).toBe('Election Safety');
@@ -51,7 +51,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.checkVote(3, 1, 2, checker.lastOf(3)))).toBe('Election Safety');
   });
 
-  it('counts majorities by the active membership, by both halves if joint, and by member id rather than directory', () => {
+  it('counts majorities by member ID in the active membership, including both voter sets of a joint membership', () => {
     checker = new RaftChecker(3, (node) => node % 100);
     begin([], [], [], []);
     const joint = [
@@ -79,7 +79,7 @@ describe('the Raft checker', () => {
     expect(checker.committed).toBe(1);
   });
 
-  it('lets a leader commit by the old membership only in the step in which it changes the members', () => {
+  it('allows a commit under the old membership only in the step in which the leader changes the membership', () => {
     begin([], [], []);
     for (const voter of [1, 2]) checker.checkVote(voter, 1, 1, undefined);
     const leadBy = (voters: number[], commit: number) =>
@@ -144,7 +144,7 @@ describe('the Raft checker', () => {
     expect(found(() => lead(1, 4, 2))).toBe('Leader Completeness');
   });
 
-  it('finds a vote for a log that is behind the voter’s own', () => {
+  it("detects a vote for a candidate whose log is behind the voter's", () => {
     begin(log(1, 1), log(1), log(1, 2));
     checker.asked(2, 3, 1, 1);
     expect(found(() => checker.checkVote(1, 3, 2, checker.lastOf(1)))).toBe('Leader Completeness');
@@ -153,14 +153,14 @@ describe('the Raft checker', () => {
     expect(found(() => checker.checkVote(2, 4, 1, checker.lastOf(2)))).toBe('nothing');
   });
 
-  it('accepts an empty log that grows in the step in which the node votes', () => {
+  it('accepts a vote from a node whose empty log gets entries in the same step', () => {
     begin([], [], []);
     checker.asked(2, 1, 0, 0);
     checker.appended(1, [entry(1, 1)], 1, false);
     expect(found(() => checker.checkVote(1, 1, 2, undefined))).toBe('nothing');
   });
 
-  it('accepts a log that grows in the step in which the node votes', () => {
+  it("checks a vote against the voter's earlier log if that log grows in the same step", () => {
     begin(log(1), log(1), log(1));
     checker.asked(2, 3, 1, 1);
     const before = checker.lastOf(1);
@@ -168,7 +168,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.checkVote(1, 3, 2, before))).toBe('nothing');
   });
 
-  it('finds a follower that acknowledges entries which its disk or the leader does not have', () => {
+  it("detects a follower that acknowledges entries missing from its disk or from the leader's log", () => {
     begin(log(1, 1), log(1, 1), log(1));
     lead(1, 2);
     checker.appended(1, [entry(3, 2)], 2, true);
@@ -197,7 +197,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(1, log(1), 1, 0))).toBe('nothing');
   });
 
-  it('accepts a snapshot of committed entries, and no other', () => {
+  it('accepts a snapshot only if it covers committed entries', () => {
     begin(log(1, 1, 1), log(1, 1, 1), log(1));
     lead(1, 2);
     checker.appended(1, [entry(4, 2)], 2, true);
@@ -220,7 +220,7 @@ describe('the Raft checker', () => {
     expect(found(() => checker.began(3, [entry(5, 2)], 2, 0, 4))).toBe('nothing');
   });
 
-  it('lets a snapshot discard a log that lacks its last entry, but not the later entries of a log that has it', () => {
+  it("allows a snapshot to discard later log entries only if the log lacks the snapshot's last entry", () => {
     begin(log(1, 2), log(1, 2), log(1, 1, 1));
     lead(1, 3);
     checker.appended(1, [entry(3, 3)], 3, true);

@@ -11,7 +11,7 @@ function found(act: () => void): string {
 }
 
 describe('a command that a client repeats until it has an answer', () => {
-  it('may take effect once, with an answer or without', () => {
+  it('may take effect once, whether or not the client got a reply', () => {
     const retries = new RetryChecker();
     retries.begun('a');
     expect(retries.answered('one', '(integer) 1')).toBe(true);
@@ -28,7 +28,7 @@ describe('a command that a client repeats until it has an answer', () => {
     expect(found(() => retries.final('a', 2))).toBe('exactly once');
   });
 
-  it('must not get another answer, take effect twice, or be forgotten', () => {
+  it('a different reply to a retry, a duplicate effect and a lost effect are each reported', () => {
     const retries = new RetryChecker();
     retries.begun('a');
     retries.answered('one', '(integer) 1');

@@ -27,12 +27,12 @@ function anomaly(history: Transaction[], final = lists()): string {
 describe('a reply that reveals only the length of a list', () => {
   const final = lists({ x: [1, 2] });
 
-  it('is accepted if it fits the order of the appends, including its own', () => {
+  it("is accepted if the length matches the append order, counting the transaction's own appends", () => {
     const history = [txn([count('x', 0), append('x', 1)]), txn([append('x', 2), count('x', 2), read('x', 1, 2)])];
     expect(anomaly(history, final)).toBe('none');
   });
 
-  it('is G-single if two transactions append at the same position', () => {
+  it('two transactions that append at the same position are reported as G-single', () => {
     const history = [txn([count('x', 0), append('x', 1)]), txn([append('x', 2), count('x', 1)])];
     expect(anomaly(history, final)).toBe('G-single');
   });
@@ -68,12 +68,12 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1, 2], y: [3] }))).toBe('none');
   });
 
-  it('with a cycle of writes is G0', () => {
+  it('a cycle of writes is reported as G0', () => {
     const history = [txn([append('x', 1), append('y', 1)]), txn([append('x', 2), append('y', 2)])];
     expect(anomaly(history, lists({ x: [1, 2], y: [2, 1] }))).toBe('G0');
   });
 
-  it('in which a request overtakes an earlier one of its pipeline is refused', () => {
+  it('a request that overtakes an earlier request in its pipeline is reported', () => {
     const first = txn([append('x', 1)]);
     const second = txn([append('x', 2)], { follows: first });
     expect(anomaly([first, second], lists({ x: [1, 2] }))).toBe('none');
@@ -81,23 +81,23 @@ describe('a history of transactions', () => {
     expect(anomaly([first, txn([read('x')], { follows: first })], lists({ x: [1] }))).toBe('G-single-realtime');
   });
 
-  it('with a read of an aborted write is G1a', () => {
+  it('a read of an aborted write is reported as G1a', () => {
     const history = [txn([append('x', 1)], { outcome: 'aborted' }), txn([read('x', 1)])];
     expect(anomaly(history)).toBe('G1a');
     expect(anomaly([history[0]!], lists({ x: [1] }))).toBe('G1a');
   });
 
-  it('with a read of half a transaction is G1b', () => {
+  it('a read of half a transaction is reported as G1b', () => {
     const history = [txn([append('x', 1), append('x', 2)]), txn([read('x', 1)])];
     expect(anomaly(history, lists({ x: [1, 2] }))).toBe('G1b');
   });
 
-  it('with circular information flow is G1c', () => {
+  it('circular information flow is reported as G1c', () => {
     const history = [txn([append('x', 1), read('y', 2)]), txn([append('y', 2), read('x', 1)])];
     expect(anomaly(history)).toBe('G1c');
   });
 
-  it('with read skew is G-single, even in an aborted transaction', () => {
+  it('read skew is reported as G-single, even in an aborted transaction', () => {
     const writer = txn([append('x', 1), append('y', 2)]);
     const skewed = [read('x', 1), read('y')];
     expect(anomaly([writer, txn(skewed)], lists({ x: [1], y: [2] }))).toBe('G-single');
@@ -107,32 +107,32 @@ describe('a history of transactions', () => {
     );
   });
 
-  it('with a lost update is G-single', () => {
+  it('a lost update is reported as G-single', () => {
     const history = [txn([read('x'), append('x', 1)]), txn([read('x'), append('x', 2)])];
     expect(anomaly(history, lists({ x: [1, 2] }))).toBe('G-single');
   });
 
-  it('with write skew is G2', () => {
+  it('write skew is reported as G2', () => {
     const history = [txn([read('x'), append('y', 1)]), txn([read('y'), append('x', 2)])];
     expect(anomaly(history, lists({ x: [2], y: [1] }))).toBe('G2');
   });
 
-  it('with a stale read is serializable, but not strictly', () => {
+  it('a stale read is reported as G-single-realtime', () => {
     const history = [txn([append('x', 1)], at(0, 1)), txn([read('x')], at(2, 3))];
     expect(anomaly(history, lists({ x: [1] }))).toBe('G-single-realtime');
   });
 
-  it('whose write order contradicts real time is G0-realtime', () => {
+  it('a write order that contradicts real time is reported as G0-realtime', () => {
     const history = [txn([append('x', 1)], at(0, 1)), txn([append('x', 2)], at(2, 3))];
     expect(anomaly(history, lists({ x: [2, 1] }))).toBe('G0-realtime');
   });
 
-  it('with a read from the future is G1c-realtime', () => {
+  it('a read of a future write is reported as G1c-realtime', () => {
     const history = [txn([read('x', 1)], at(0, 1)), txn([append('x', 1)], at(2, 3))];
     expect(anomaly(history)).toBe('G1c-realtime');
   });
 
-  it('with write skew that a third transaction observes is G2', () => {
+  it('write skew that a third transaction observes is reported as G2', () => {
     const history = [
       txn([read('y'), append('x', 1)], at(0, 1)),
       txn([read('x', 1)], at(2, 3)),
@@ -141,7 +141,7 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1], y: [2] }))).toBe('G2');
   });
 
-  it('whose snapshot was taken after BEGIN was answered is G1c-realtime', () => {
+  it('a snapshot taken after the reply to BEGIN is reported as G1c-realtime', () => {
     const history = [
       txn([read('x', 1)], { invoked: 0, began: 1, returned: 10 }),
       txn([read('x'), append('x', 1)], at(2, 3)),
@@ -149,28 +149,28 @@ describe('a history of transactions', () => {
     expect(anomaly(history, lists({ x: [1] }))).toBe('G1c-realtime');
   });
 
-  it('with a lost or repeated append, or a read of a value never written, is rejected', () => {
+  it('is rejected if an append is lost or duplicated, or a read returns a value that was never written', () => {
     expect(anomaly([txn([append('x', 1)])], lists({ x: [] }))).toBe('lost-append');
     expect(anomaly([txn([append('x', 1)]), txn([read('x', 1)])], lists({ x: [] }))).toBe('lost-append');
     expect(anomaly([txn([append('x', 1)])], lists({ x: [1, 1] }))).toBe('duplicate-append');
     expect(anomaly([txn([read('x', 7)])])).toBe('garbage-read');
   });
 
-  it('whose lists have no common order, or in which a transaction misses its own writes, is rejected', () => {
+  it("is rejected if reads disagree on a list's order, or a transaction misses its own writes", () => {
     const writers = [txn([append('x', 1)]), txn([append('x', 2)])];
     expect(anomaly([...writers, txn([read('x', 1, 2)]), txn([read('x', 2)])])).toBe('incompatible-order');
     expect(anomaly([txn([append('x', 1), read('x')])])).toBe('internal');
     expect(anomaly([...writers, txn([read('x', 1), read('x', 1, 2)])])).toBe('internal');
   });
 
-  it('of unknown outcome, whose watched key changed between two reads, must not have taken effect', () => {
+  it('a transaction with an unknown outcome must not take effect if its watched key changed between two reads', () => {
     const unknown = { outcome: 'unknown', returned: undefined, began: Number.POSITIVE_INFINITY } as const;
     const history = [txn([append('x', 1)]), txn([read('x'), read('x', 1), append('x', 2)], unknown)];
     expect(anomaly(history, lists({ x: [1] }))).toBe('none');
     expect(anomaly(history, lists({ x: [1, 2] }))).toBe('internal');
   });
 
-  it('of unknown outcome may have taken effect or not', () => {
+  it('a transaction with an unknown outcome may or may not take effect', () => {
     const unknown = txn([read('x'), append('x', 1)], { outcome: 'unknown', returned: undefined, began: 1 });
     expect(anomaly([unknown], lists({ x: [] }))).toBe('none');
     expect(anomaly([unknown, txn([read('x', 1)], at(5, 6))], lists({ x: [1] }))).toBe('none');
@@ -200,7 +200,7 @@ describe('random histories of a real serial map', () => {
     return { history, final: state };
   }
 
-  it('are accepted, and refused once a read is moved to an earlier state', () => {
+  it('are accepted, but are rejected once a read is changed to return an earlier state', () => {
     let found = 0;
     for (let seed = 1; seed <= 40; seed++) {
       const { history, final } = serial(seed, 60);
