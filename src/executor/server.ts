@@ -48,6 +48,6 @@ export interface Server {
   executeRequest(client: Client, args: readonly string[]): Reply | Promise<Reply>;
   /** Resolves a script's server calls, and keeps the earlier answers. Rejects with a Failure if they are too many. */
   resolveServerCalls(serverCalls: readonly string[], earlier: Answers | undefined): Promise<Answers>;
-  /** Sends a request of the cluster exchange to the leader. Resolves with its answer, a line. */
+  /** Sends a cluster management request to the leader, and resolves with its one-line reply. */
   askLeader(request: ClusterRequest, timeoutMs: number): Promise<string>;
 }

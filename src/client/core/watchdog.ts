@@ -23,7 +23,10 @@ interface WatchdogHost {
   readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
   ping(): boolean;
-  /** Called when the node holds writes back. Returns whether the next reply is for a write with a waiting caller. */
+  /**
+   * Called when the node holds writes back. Returns true if that explains the missing reply, because the oldest
+   * unanswered call is a write that its caller still awaits.
+   */
   held(): boolean;
   leave(reason: string): void;
 }
