@@ -1,6 +1,6 @@
 /**
- * What the commands on hashes, lists, sets and sorted sets share: arguments, the limit of replies, random picks and
- * scans. Every function throws its errors as Failures.
+ * Helpers shared by the hash, list, set and sorted set commands: argument parsing, the reply size limit, random picks
+ * and scans. Every function throws its errors as Failures.
  */
 
 import { addCost } from '../lua/deferred-cost.js';
@@ -43,7 +43,7 @@ export function spanOf(first: number, last: number, size: number): Span {
 /** The left or right end of a list; the lowest or highest score. */
 export type End = 'first' | 'last';
 
-/** Up to `count` ranks at one end. */
+/** The span of the first or last `count` ranks in a collection of `size` elements. */
 export const spanAt = (end: End, count: number, size: number): Span =>
   end === 'first' ? [0, Math.min(count, size)] : [Math.max(size - count, 0), size];
 
@@ -159,7 +159,7 @@ export function sample<T>(
 const meter: Meter = { spend: (work) => addCost(work / 4) };
 /** A scan page ends once its entries exceed this size. */
 const maxPageBytes = 4 * 1024 ** 2;
-/** A cursor stores at most this many bytes of the last key. */
+/** A cursor stores at most this many bytes of the collection's last key, as the scan's upper bound. */
 const boundBytes = 255;
 
 /** Parses a cursor and options, rejecting TYPE, which only SCAN supports. */

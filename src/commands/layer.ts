@@ -1,4 +1,4 @@
-/** One layer of the write buffer (keyspace.ts), and the sums of its effects. */
+/** One layer of the write buffer (keyspace.ts), and the size totals of a request's effects. */
 
 import type { Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
@@ -42,7 +42,7 @@ export class Layer {
   /** Sorted index of this layer's live keys, built on the first listing. */
   #sortedKeys: SortedKeys | undefined;
   #itemCount = 0;
-  /** How many written keys also exist below, and which are still to be looked up. Built on the first count. */
+  /** How many of this layer's keys also exist below it, and the keys not yet checked. Built by `addedKeys`. */
   #replacedKeys: { count: number; readonly unknown: string[] } | undefined;
 
   constructor(below?: Layer) {
@@ -121,7 +121,7 @@ export class Layer {
 const residentOf = (key: string, length: number | undefined): number =>
   length === undefined ? 0 : residentSize(key.length, length);
 
-/** The sums of a request's effects. */
+/** Accumulates how a request's effects change the size of the data. */
 export class Totals {
   bytes = 0;
   growth = 0;
@@ -132,7 +132,7 @@ export class Totals {
   grossResidentGrowth = 0;
   /** Total size of new records, which are logged in full. */
   newBytes = 0;
-  /** Logical bytes that the request leaves to the trash; infinite if unknown. */
+  /** The logical bytes that the request moves to the trash; Infinity if unknown. */
   trashBytes = 0;
   #recordGrowth = 0;
   #valueGrowth = 0;

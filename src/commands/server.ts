@@ -7,7 +7,7 @@ import { Failure, Status } from './replies/reply.js';
 import { wrongArgCount } from './table/lookup.js';
 import { wait, waitForDisks } from './wait.js';
 
-/** A script may publish a message of this size in any cluster. */
+/** A script may always publish a message of up to this size, even if the cluster's value limit is lower. */
 const minMessageBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
@@ -17,7 +17,7 @@ function publish(kind: Message['kind']): Command {
     const { limits } = keyspace;
     if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });
-    // Counting subscribers takes a request to every node and another run, so skip it if the reply is unused.
+    // Counting subscribers takes a request to every node and a rerun of the script, so skip it if the reply is unused.
     return isReplyUsed ? keyspace.answer([name!, channel!]) : 0;
   };
 }

@@ -128,7 +128,7 @@ function selectElements(keyspace: Keyspace, key: string, options: Options): Iter
   return sorted(elements(0, size, false), options).slice(from, to);
 }
 
-/** What GET finds for each selected element. */
+/** Yields the values of SORT's GET patterns for each selected element, or the element itself if there is no GET. */
 function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator<string | null> {
   const gets = options.gets.length > 0 ? options.gets : [identityLookup];
   for (const element of selectElements(keyspace, key, options)) {

@@ -76,7 +76,7 @@ export function score(arg: string, failure: Failure): number {
 export const notFloat = new Failure('ERR value is not a valid float');
 const addOptions: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
 
-/** The options of ZADD, and where its pairs begin. */
+/** Parses ZADD's options. `at` in the result is the index of the first score-member pair. */
 function addOptionsOf(args: readonly string[], isIncrement: boolean) {
   const options = { NX: false, XX: false, GT: false, LT: false, CH: false, INCR: isIncrement, at: 2 };
   // Fast exit: an argument that starts with a digit is a score, not an option.
@@ -200,7 +200,7 @@ function memberCut(arg: string, isMax: boolean): Cut {
   return (arg[0] === '(') === isMax ? arg.slice(1) : `${arg.slice(1)}\0`;
 }
 
-/** Checks the bounds of a range, and returns how to find its ranks. */
+/** Parses the bounds of a range, and returns a function that finds the range's ranks in a tree. */
 function rangeOf(by: RangeKind, min: string, max: string): (tree: Tree) => Span {
   if (by === 'RANK') {
     const [first, last] = [integer(min), integer(max)];
@@ -398,13 +398,13 @@ interface Row {
 
 const byMember = (result: Result): Row[] => membersOf(result).map((member) => ({ member, score: result.get(member)! }));
 
-/** The sort is stable, so rows with equal scores stay in the order of their members. */
+/** Sorts rows by score. The sort is stable, so rows with equal scores stay in member order. */
 function byScore(rows: readonly Row[]): Row[] {
   addCost(8 * rows.length);
   return rows.toSorted((a, b) => (a.score < b.score ? -1 : a.score > b.score ? 1 : 0));
 }
 
-/** Replaces a key with a result, and returns its size. */
+/** Stores `result` as a sorted set under `key`, replacing any old value. Returns the member count. */
 export function store(keyspace: Keyspace, key: string, result: Result, event: string): number {
   const set = replace(keyspace, key, ValueType.zset);
   const rows = byMember(result);

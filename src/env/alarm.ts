@@ -6,7 +6,7 @@ const settleMs = 30_000;
 
 export class Alarm {
   #loggedLevel = 0;
-  /** When the level was last as bad as the logged one. */
+  /** The last time at which the observed level was at least as bad as `#loggedLevel`. */
   #confirmedAtMs = 0;
 
   /** Whether this level is to be logged. 0 is healthy, and a higher level is worse. To be called regularly. */

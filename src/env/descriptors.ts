@@ -6,7 +6,7 @@ const reservedDescriptors = 64;
 
 interface ConnectionLimit {
   readonly maxConnections: number;
-  /** The system's limit of open files, if it has lowered `maxConnections`. */
+  /** The process's open file limit. Set only if that limit forced `maxConnections` down. */
   readonly maxFiles?: number;
 }
 

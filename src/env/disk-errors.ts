@@ -1,4 +1,6 @@
-/** Turns system errors into `DiskError`s that name the action and the path, and tells them from other errors. */
+/**
+ * Turns system errors into `DiskError`s that name the action and the path, and distinguishes them from other errors.
+ */
 import { DiskError } from './env.js';
 
 const codes: Record<string, DiskError['code']> = {

@@ -17,7 +17,10 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds of a monotonic clock; the origin is arbitrary. */
   monotonic(): number;
-  /** The wall clock in milliseconds since the Unix epoch. It may jump. Only deadlines that are dates depend on it. */
+  /**
+   * The wall clock in milliseconds since the Unix epoch. It may jump. Of all deadlines, only those given as Unix times
+   * depend on it.
+   */
   wall(): number;
   /** Milliseconds of CPU time that all threads of the process have used. The reading may be a millisecond old. */
   cpu(): number;
@@ -246,7 +249,7 @@ export interface Secrets {
   digest(bytes: Uint8Array): Uint8Array;
   /** HMAC-SHA-256, 32 bytes. */
   sign(key: Uint8Array, bytes: Uint8Array): Uint8Array;
-  /** Compares in a time that depends only on the lengths. */
+  /** Compares two byte arrays in constant time: the duration depends only on their lengths. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
   /**
    * Derives a 32-byte key with scrypt (RFC 7914). This blocks a thread of the file I/O pool for up to a second, so the

@@ -23,7 +23,7 @@ import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import vm from 'node:vm';
 
-/** The facts about the system; tests supply their own. */
+/** The system information from which the memory limit is computed. Tests supply their own. */
 interface MemorySources {
   /** Returns the text of a file, or undefined if it cannot be read. */
   read(path: string): string | undefined;
@@ -101,7 +101,10 @@ function systemMemorySources(): MemorySources {
   };
 }
 
-/** On Linux, `process.memoryUsage` opens a file, which fails without /proc, or if no file descriptor is left. */
+/**
+ * Returns undefined if `read` throws. On Linux, `process.memoryUsage` opens a file, so it fails without /proc or when
+ * no file descriptor is left.
+ */
 function tryMeasure(read: () => number): number | undefined {
   try {
     return read();
@@ -116,7 +119,7 @@ export const bufferBytes = (): number | undefined => tryMeasure(() => process.me
 const limitFiles = { cgroup: 'memory.limit_in_bytes', cgroup2: 'memory.max' } as const;
 type Hierarchy = keyof typeof limitFiles;
 
-/** The limits of the groups of this process, and of their visible parents. */
+/** The memory limits of this process's cgroups, and of their visible ancestors. */
 function groupLimits({ read }: MemorySources): number[] {
   const groups = read('/proc/self/cgroup') ?? '';
   const mounts = (read('/proc/self/mountinfo') ?? '').split('\n');

@@ -26,7 +26,7 @@ export interface NameService {
   servers(name: string): Promise<Addresses>;
 }
 
-/** A caller waits this long for the system's look-up if there is another source of addresses. */
+/** How long to wait for getaddrinfo before falling back to cached addresses or a direct DNS query. */
 const LOOKUP_WAIT_MS = 50;
 
 export class NameResolver {

@@ -240,7 +240,7 @@ interface FileSystemNumbers {
 
 /** The type that Linux reports for file systems in user space, virtiofs among them. */
 const FUSE = 0x6573_5546;
-/** If FUSE reports a larger block size, that is its transfer size, not the unit of its block counts. */
+/** A FUSE `bsize` above this is a transfer size, not the unit of the block counts. */
 const LARGEST_FUSE_BLOCK = 4096;
 
 /**

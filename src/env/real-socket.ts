@@ -3,13 +3,14 @@
  *
  * Every command and every reply passes through this code, and a Node.js stream costs more than a short chunk itself. So
  *
- * - reads and writes bypass the stream while it holds nothing back (socket-handle.ts);
+ * - reads and writes bypass the stream while it has no buffered data (socket-handle.ts);
  * - writes through the stream have no callback, for which it would queue a tick. After a write that the system does not
  *   take at once, an empty write with a callback reports when all writes before it are complete.
  *
  * node:tls encrypts a write at once, which copies the bytes, but reports it as done only in the next round of the event
  * loop. Until then it keeps references to what is written after it. So this code copies those later writes, and a few
- * bytes in flight do not count as queued. A longer write has a callback after all: it costs less than the empty write.
+ * bytes in flight do not count as queued. A write that exceeds MAX_BYTES_IN_FLIGHT does get a callback, which is
+ * cheaper than an extra empty write.
  */
 import type { Socket as NetSocket } from 'node:net';
 import type { Encryption, Socket, SocketHandlers } from './env.js';
@@ -28,7 +29,7 @@ export class RealSocket implements Socket {
   readonly #socket: NetSocket;
   #handlers: SocketHandlers | undefined;
   #error: Error | undefined;
-  /** Whether bytes are queued, and the callback of a write will report when the system has taken them. */
+  /** Whether a write callback is pending that fires once the operating system has accepted the queued bytes. */
   #awaitsDrain = false;
   /** Whether `end` or `destroy` was called: nothing more may be written. */
   #ended = false;
@@ -127,7 +128,7 @@ export class RealSocket implements Socket {
     else this.writeCopy(shortTextBuffer, 0, shortTextBuffer.write(text, 'latin1'));
   }
 
-  /** If bytes are queued, arranges for a report when the system has taken them. */
+  /** If bytes are queued, makes an empty write whose callback fires once they have all been written. */
   #awaitDrain(): void {
     if (this.#awaitsDrain || this.#ended || this.queued === 0) return;
     this.#awaitsDrain = true;
@@ -171,7 +172,7 @@ export class RealSocket implements Socket {
     this.#socket.on('data', this.#onData);
   }
 
-  /** Detaches the underlying socket, which then delivers `first` again. No handler is called any more. */
+  /** Detaches and returns the underlying socket, putting `first` back into its input. No more handlers are called. */
   release(first: Uint8Array): NetSocket {
     const socket = this.#socket;
     this.#handlers = undefined;

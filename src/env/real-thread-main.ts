@@ -11,7 +11,7 @@ const run = ((await import(module)) as Record<string, ThreadTask<unknown, unknow
 
 /**
  * Bun only imitates V8's heap statistics: reading them takes milliseconds, they count external memory twice, and their
- * limit is merely a multiple of the memory used so far. Its own module has the true size.
+ * limit is merely a multiple of the memory used so far. `bun:jsc` reports the true heap size.
  */
 const bunModule = 'bun:jsc';
 const bunHeap = process.versions.bun ? ((await import(bunModule)) as { heapSize(): number }) : undefined;
@@ -23,9 +23,15 @@ const maxBytes = Math.min(heapMb * MIB, Math.max(memoryBytes / 4, 64 * MIB), hea
 const maxResidentBytes = memoryBytes - Math.max(memoryBytes / 16, 32 * MIB);
 /** A task that uses at most this much heap, including garbage, is never blamed for a process that is out of memory. */
 const minBytes = 8 * MIB;
-/** Only one task at a time may exceed this size. A second one is aborted, so that its caller can rerun it alone. */
+/**
+ * Only one task at a time may use more heap than this. A second such task is aborted, so that its caller can rerun it
+ * alone.
+ */
 const shareBytes = memoryBytes / 16;
-/** Heap use that triggers a collection after a task. It exceeds the young generation, so short tasks stay below it. */
+/**
+ * A task that leaves more heap in use than this triggers a garbage collection. The threshold exceeds the young
+ * generation's size, so short tasks stay below it.
+ */
 const largeBytes = 64 * MIB;
 const maxWaitMs = 1_000;
 const pollMs = 10;

@@ -22,7 +22,7 @@ export interface ThreadData {
  * allocation that exceeds V8's limit aborts the whole process.
  */
 const heapLimitFactor = 16;
-/** A thread's young objects take this share of the process's memory, up to V8's own maximum. */
+/** A thread's V8 young generation gets this fraction of the process's memory, up to V8's own maximum. */
 const youngShare = 1 / 64;
 const maxYoungMb = 48;
 /** Time allowed for a thread to load its modules, which can take seconds. It is separate from the task's time limit. */

@@ -15,7 +15,7 @@ const reasons: Readonly<Record<string, string>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: 'it does not speak TLS',
 };
 
-/** Whether the error means that no program was reached at all. */
+/** Whether the error means that the connection attempt reached no server at all. */
 export const isUnreachable = (error: NodeJS.ErrnoException | undefined): boolean =>
   /^(ECONNREFUSED|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/.test(error?.code ?? '');
 

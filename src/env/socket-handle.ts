@@ -2,11 +2,11 @@
  * Reads and writes that bypass the stream of a node:net socket.
  *
  * For each read, Node.js allocates 64 KiB, a second buffer of the right size and two objects; for each write, a request
- * object. With short commands that costs more than all of the store's work. The option `onread` avoids the first, but
- * only on dialled sockets. So this file uses the handle below the socket, as that option does.
+ * object. With short commands that costs more than all of the store's work. The option `onread` avoids the read
+ * allocations, but only on outgoing sockets. So this file uses the handle below the socket, as that option does.
  *
- * The handle is no documented interface. The functions check what they need of it, and leave the work to the stream
- * where it is missing: Windows has no descriptors for sockets, and a stream between threads has no handle.
+ * The handle is undocumented, so each function falls back to the stream if a property that it needs is missing: Windows
+ * has no descriptors for sockets, and a stream between threads has no handle.
  */
 import { writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -60,7 +60,7 @@ export function readDirectly(socket: Socket, take: (bytes: Buffer) => void): voi
   };
 }
 
-/** Whether the system probably holds more input behind this chunk. */
+/** Whether a read filled the whole buffer, so that more input is probably waiting. */
 export const isFullRead = (bytes: Uint8Array): boolean => bytes.length === input.length;
 
 /**

@@ -2,7 +2,7 @@
 import { type Disk, DiskError, type DiskFile } from '../env/env.js';
 import { type Crc32c, LogError } from './types.js';
 
-/** A data directory, with all that it takes to read and write its files. */
+/** A data directory's path and identity, plus the disk and checksum function used to access its files. */
 export interface DataDir {
   readonly disk: Disk;
   readonly directory: string;

@@ -21,7 +21,7 @@ import { type Crc32c, type DataDirIdentity, LogError, type LogOptions } from './
 export const META_FILE = 'meta';
 export const META_BYTES = 32;
 export const META_MAGIC = 0x314d4c44;
-/** The directory format that this program writes, and the only one that it reads. */
+/** The data directory format version that this release writes, and the only one that it reads. */
 const DATA_DIR_FORMAT = 1;
 export const IDENTITY_BYTES = 16;
 

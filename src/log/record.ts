@@ -108,7 +108,7 @@ export function readHeader(record: Uint8Array, offset = 0): Header {
   };
 }
 
-/** When the leader stamped an entry, in ms since the Unix epoch: after its writes arrived, and before their replies. */
+/** The real Unix time in ms at which the leader created an entry: after its writes arrived, before their replies. */
 export const stampedMs = ({ wall, wallLead }: Header): number => wall - wallLead;
 
 /** Whether a sealed record holds entry `index` of `term`. */

@@ -9,9 +9,9 @@ import type { LogEvent } from '../env/log-event.js';
  */
 export type Crc32c = (bytes: Uint8Array, seed?: number, from?: number, to?: number) => number;
 
-/** The identity of a data directory. It is created once, and is durable before the node greets another one. */
+/** The identity of a data directory. It is created once, and is durable before the node connects to any peer. */
 export interface DataDirIdentity {
-  /** Format of the directory. This program writes 1. */
+  /** The format version of the data directory, currently 1. */
   readonly format: number;
   readonly nodeId: number;
   /** 16 random bytes. */
@@ -54,7 +54,7 @@ export class LogError extends Error {
   }
 }
 
-/** What the host knows of a snapshot before it writes the content. */
+/** The snapshot metadata that the host supplies before it writes the content. */
 export interface NewSnapshot {
   /** The last entry that the snapshot includes. It is committed and applied. */
   readonly index: number;
@@ -72,7 +72,7 @@ export interface NewSnapshot {
 
 /** A finished snapshot. In a transfer between members, (index, term, stateHash, size, meta) identify it. */
 export interface SnapshotInfo extends NewSnapshot {
-  /** Bytes of content. */
+  /** The size of the snapshot's content in bytes. */
   readonly size: number;
   /** Number of records, as the host counts them. */
   readonly count: number;
@@ -109,7 +109,7 @@ export interface SnapshotWriter {
  */
 export interface SnapshotReader {
   readonly info: SnapshotInfo;
-  /** Bytes of content. */
+  /** The size of the snapshot's content in bytes. */
   readonly size: number;
   /**
    * Fills `into` with content from `offset` on. Returns the number of bytes, which is smaller than `into` only at the
@@ -121,7 +121,7 @@ export interface SnapshotReader {
 
 /** Receives a snapshot from another member. The received part survives the end of the connection and of the process. */
 export interface SnapshotReceiver {
-  /** Bytes of content that are already here and valid. The sender continues from there. */
+  /** The number of content bytes already received and verified. The sender resumes from this offset. */
   readonly verified: number;
   /** Appends content. The caller must not change `bytes` before `done`. */
   write(bytes: Uint8Array, done: Done): void;
@@ -173,7 +173,7 @@ export interface LogOptions {
   readonly preload?: Preload;
   /** The type of the entries that `Log.recoveredConfigs` lists, so that the host need not read all entries again. */
   readonly configType?: number;
-  /** Receives the share of the segments that recovery has read, from 0 to 1. */
+  /** Reports recovery progress: the fraction of the segments read so far, from 0 to 1. */
   readonly onScan?: (share: number) => void;
   /** Lets other work run between the steps of a long operation. By default, only promise callbacks run there. */
   readonly defer?: Timers['defer'];
@@ -203,6 +203,6 @@ export interface LogSpace {
   readonly deletionBytes: number;
   /** Size of the log in bytes at which a snapshot is due; Infinity if the free space is unknown. */
   readonly logBytes: number;
-  /** There is no space for the next segment, but a newer snapshot would free space. */
+  /** True if there is no disk space for the next segment, but a newer snapshot would free some. */
   readonly pressed: boolean;
 }

@@ -21,10 +21,10 @@
  *
  * ## Another process on the same directory
  *
- * The directory lock lets one process use the directory, unless it does not reach the other process, for example on a
- * volume that two machines share. Each start notes its counter and nonce here. So a process that finds another start
- * than its own in either copy knows that it is not alone, and stops. This also holds for two that start at the same
- * moment and count the same start.
+ * The directory lock lets one process use the directory, but the lock may not work, for example, on a
+ * volume that two machines share. Each start notes its counter and nonce here. So a process that finds another
+ * process's counter or nonce in either copy stops. The nonce distinguishes two processes that start simultaneously with
+ * the same counter.
  *
  * Term and vote are written synchronously. Elections are rare, two small writes take less than a millisecond, and no
  * message that depends on them can leave early.
@@ -211,7 +211,7 @@ export class VoteFiles {
     return isOther ? takenOverError(directory, starts, copy.starts) : undefined;
   }
 
-  /** Opens the file again by its name, because a network file system shows the writes of other machines only then. */
+  /** Reads a vote file, reopening it by name: a network file system shows other machines' writes only on open. */
   #read(path: string): Uint8Array {
     try {
       return readWhole(this.#options.disk, path) ?? new Uint8Array(0);

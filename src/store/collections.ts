@@ -1,6 +1,6 @@
 /**
- * What stores know of collections (docs/internals/formats.md, "Collections"): the type of a record, the names of pages,
- * and the queue of trash. Only src/commands/collections/ writes heads and pages.
+ * The collection definitions that both stores share (docs/internals/formats.md, "Collections"): the type of a record,
+ * the names of pages, and the queue of trash. Only src/commands/collections/ writes heads and pages.
  */
 
 import { PageFormat, ValueType } from '../base/format.js';
@@ -24,7 +24,7 @@ export const typeName = (type: ValueType | undefined): string => (type === undef
 
 export const ID_BYTES = PageFormat.idBytes;
 export const PAGE_KEY_BYTES = ID_BYTES + 4;
-/** The id in a head that has no pages. */
+/** The all-zero collection id, which marks a collection that has no pages. */
 export const noPages = '\0'.repeat(ID_BYTES);
 
 /** Builds a page's key: the collection id, then the page number as a little-endian u32. */

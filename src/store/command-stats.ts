@@ -16,7 +16,7 @@ export interface CommandStats {
   /** Keyspace hits and misses of the kernel's reads. */
   readonly hits: number;
   readonly misses: number;
-  /** Keys that this store has removed or overwritten after their deadline. */
+  /** The number of expired keys that this store has removed or overwritten. */
   readonly expired: number;
 }
 

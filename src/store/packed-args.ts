@@ -9,8 +9,8 @@ import { pad4 } from '../base/format.js';
 import { allocateMapped, isLarge, largeBuffer } from '../base/large-buffer.js';
 
 /**
- * Requests with more arguments stay packed. Just above 2^17, because a script with that many arguments still fits a
- * round's step budget and must not wait for a worker thread.
+ * Requests with more than this many arguments stay packed. Just above 2^17, because a script with that many arguments
+ * still fits a round's step budget and must not wait for a worker thread.
  */
 export const maxArgs = 132_000;
 /** Arguments decoded per slice, which takes a few milliseconds. */

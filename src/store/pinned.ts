@@ -3,7 +3,7 @@
  * entries (assembly/reader/pin.ts). Keys and values are Latin-1 text.
  *
  * Invariant: the store releases a pin by itself when it loads a snapshot or runs out of memory, and reads return
- * arbitrary data after that. So what a thread has computed counts only if `release` then says that the pin was held.
+ * arbitrary data after that. So a thread's result is valid only if `release` afterwards returns true.
  */
 
 import type { Latin1Buffer } from '../base/latin1.js';
@@ -123,7 +123,7 @@ export class PinnedReader {
     return found;
   }
 
-  /** Writes a length and a key. Returns the end. */
+  /** Writes a length-prefixed key at `at`, and returns the offset after it. */
   #writeKey(key: string, at: number): number {
     this.#view.setUint32(at, key.length, true);
     return at + 4 + this.#bytes.latin1Write(key, at + 4, key.length);

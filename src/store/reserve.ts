@@ -14,7 +14,7 @@ export type Quarters = (typeof Quarters)[keyof typeof Quarters];
 const MIN_QUARTER_BYTES = 64 * 1024;
 const MAX_QUARTER_BYTES = 8 * 1024 ** 2;
 
-/** The logical bytes up to which a write may grow the state. */
+/** The maximum logical size of the state after a write that may use `quarters` of the reserve. */
 export function ceilingOf(limitBytes: number, excessBytes: number, quarters: Quarters): number {
   if (limitBytes === 0) return Number.POSITIVE_INFINITY;
   if (quarters === Quarters.none) return limitBytes;

@@ -9,7 +9,7 @@ import { pad4 } from '../base/format.js';
 import { ceilingOf, Quarters } from './reserve.js';
 import { logicalSize, type StoreStats } from './store.js';
 
-/** The highest memory limit without arenas, and so the highest resident limit. The heap has 4 GiB, also for tables. */
+/** The highest memory limit without arenas, and so the highest resident limit. The 4 GiB heap also holds tables. */
 export const HEAP_LIMIT_BYTES = 3 * 1024 ** 3;
 
 const STUB_VALUE_BYTES = 24;

@@ -31,7 +31,7 @@ export interface SnapshotState {
    */
   readonly keys: number;
   readonly logicalBytes: number;
-  /** The replicated limit of the logical bytes; 0: none. */
+  /** The replicated memory limit, in logical bytes; 0 means no limit. */
   readonly limitBytes: number;
   /** Log time of the last entry that the snapshot includes, in ms. */
   readonly logTimeMs: number;
@@ -85,8 +85,8 @@ export interface Snapshots {
   /**
    * Compares the loaded data with `state`, and publishes it if they agree. After a failure the store must not be used.
    *
-   * The store answers the requests of own sealed entries that the snapshot includes with `UNKNOWN lost`, and reports
-   * these entries as `applied`. Later entries, and the open one, stay undecided.
+   * The store answers the requests of its own sealed entries that the snapshot includes with `UNKNOWN lost`, and
+   * reports these entries as `applied`. Later entries, and the open one, stay undecided.
    */
   loadEnd(state: SnapshotState): 'ok' | LoadFailure;
 }

@@ -67,7 +67,7 @@ function helpReply(command?: Command): string {
   return JSON.stringify(helpLines(command));
 }
 
-/** The blob that was built last. A simulation starts thousands of kernels with the same limits. */
+/** Caches the last blob built, because a simulation starts thousands of kernels with the same limits. */
 let cachedBlob: { readonly limits: string; readonly blob: Uint8Array } | undefined;
 
 /** The blob for a kernel with these limits. The caller must not change it. */

@@ -11,7 +11,7 @@ function shortQuote(arg: string): string {
   return `${quote(arg.slice(0, MESSAGE_ARG_BYTES)).slice(0, -1)}..."`;
 }
 
-/** The messages, with the numbers of the limits inserted. */
+/** The reply messages, with limit placeholders such as `{maxKey}` replaced by their values. */
 export class Texts {
   readonly fixed: Readonly<Record<MessageName, string>>;
 

@@ -31,7 +31,7 @@ const NUDGE = 1e-12;
 export class WasmKeys {
   private readonly kernel: Kernel;
   private readonly argsAt: number;
-  /** Views of the regions at fixed addresses. */
+  /** Views of the kernel's fixed-address memory regions. */
   private readonly u32: Uint32Array;
   private readonly f64: Float64Array;
   /** A view of kernel memory. It does not cover memory that was added after it was created. */
@@ -153,7 +153,7 @@ export class WasmKeys {
     return this.f64[this.argsAt / 8 + 1]!;
   }
 
-  /** Copies a key, or as much of it as fits, to ARGS. Returns the number of bytes. */
+  /** Copies a key, or as much of it as fits, to the kernel's argument region. Returns the number of bytes copied. */
   putKey(key: string): number {
     const { bytes, argsAt } = this;
     if (key.length > SHORT_KEY_BYTES) return bytes.latin1Write(key, argsAt, MAX_STORED_KEY_BYTES);

@@ -23,7 +23,9 @@ const eventClasses = {
   [ValueType.stream]: 't',
 } as const;
 
-/** Whether a head has a side tree. Avoids allocation, because a new leader calls it for every hash. */
+/**
+ * Whether a collection head has a second (side) tree. Avoids allocation, because a new leader calls it for every hash.
+ */
 export function hasSideTree(head: string): boolean {
   let end = headBytesOf(head) + 1;
   while (end < head.length && head.charCodeAt(end) !== endMark) end = entryEnd(head, end);

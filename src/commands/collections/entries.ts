@@ -19,7 +19,7 @@ export const u24At = (text: string, at: number): number =>
   text.charCodeAt(at) | (text.charCodeAt(at + 1) << 8) | (text.charCodeAt(at + 2) << 16);
 export const u32At = (text: string, at: number): number => u24At(text, at) + text.charCodeAt(at + 3) * 2 ** 24;
 
-// `at` is the offset of an entry.
+// In the functions below, `at` is the byte offset of an entry in `page`.
 
 export const hasLargeKey = (page: string, at: number): boolean => page.charCodeAt(at) === largeMark;
 export const hasLargeValue = (page: string, at: number): boolean => page.charCodeAt(at + 1) === largeMark;

@@ -60,7 +60,7 @@ export class Sequence {
     return parts.join('');
   }
 
-  /** Reads only up to the first page that differs. */
+  /** Compares the sequence with `text`, reading only up to the first page that differs. */
   equals(text: string): boolean {
     if (text.length !== this.#length) return false;
     for (let at = 0; at < text.length; at += this.#pageBytes)

@@ -53,7 +53,7 @@ export const maxRootBytes = (height: number): number => (height === 0 ? 1_024 : 
 /** One removal from a leaf stops after freeing this many pages. Only multi-page elements reach this limit. */
 const maxFreedPages = 512;
 
-/** The minimum number of items for which `addAll` is faster, although existing keys are then searched twice. */
+/** From this many items on, `addAll` is faster than repeated `set`, although it searches existing keys twice. */
 export const minBulkItems = 16;
 
 /** Walking past this many entries costs about as much as one search. */
@@ -74,7 +74,7 @@ interface PagePosition {
 
 const capacityOf = (leaf: PagePosition): number => (leaf.parent ? maxPageBytes : maxRootBytes(0));
 
-/** Where in the tree an edit is. */
+/** Whether an edit is at the start of the tree, at its end, or in between. */
 type Edge = 'first' | 'last' | 'inside';
 
 function edgeOf(leaf: PagePosition): Edge {
@@ -105,7 +105,7 @@ const spliced = (page: string, from: number, to: number, text: string): string =
 
 export class Tree {
   root: string;
-  /** The levels below the root. */
+  /** The number of levels below the root. */
   height: number;
   readonly #pages: Pages;
   #size: number | undefined;
@@ -398,7 +398,7 @@ export class Tree {
     }
   }
 
-  /** The place of the key in its leaf, or of the next greater one. */
+  /** Finds the leaf position of `key`, or where it would be inserted. */
   #seekKey(key: string): PagePosition {
     if (this.#lastLeaf && key === this.#lastKey) return this.#lastLeaf;
     let position: PagePosition = {
@@ -635,7 +635,7 @@ export class Tree {
     this.root = root;
     assert(this.#size === undefined || (root === '') === (this.#size === 0), 'collection: size and root disagree');
     if (root === '') this.height = 0;
-    // Skip this when shrinking, because the root of a trashed subtree may be as large as a page.
+    // Never add a level when shrinking: the root of a trashed subtree may be as large as a page.
     if (!shrinks && root.length > maxRootBytes(this.height)) {
       const count = countOf(root, this.height === 0);
       assert(count === (this.#size ?? count), 'collection: the counts of the root disagree with the size');

@@ -10,7 +10,7 @@ type Args = readonly string[];
 
 const badCount = new Failure('ERR Number of fields must be a positive integer');
 
-/** The fields of a command without options. */
+/** Parses `FIELDS numfields field…` for a command that has no options, and returns the fields. */
 export function countedFields(args: Args): Args {
   if (args[2]!.toUpperCase() !== 'FIELDS')
     throw new Failure('ERR Mandatory argument FIELDS is missing or not at the right position');
@@ -31,7 +31,7 @@ export function parseFieldDeadline({ logTime, wallTime }: Keyspace, [name]: Args
   return date <= wallTime ? -1 : logTime + date - wallTime;
 }
 
-/** The options of a command, which may stand before and after its fields. */
+/** Describes the options that a command accepts. They may come before or after the field list. */
 interface Grammar {
   readonly from: number;
   /** The number of arguments per field. */
@@ -69,7 +69,7 @@ interface Options {
   /** The field names, or field-value pairs for HSETEX. */
   fieldArgs: Args;
   condition?: string;
-  /** 0 if the grammar's `noExpiryOption` option (PERSIST or KEEPTTL) was given. */
+  /** The parsed deadline, or 0 if the grammar's `noExpiryOption` (PERSIST or KEEPTTL) was given. */
   deadline?: number;
 }
 

@@ -18,7 +18,7 @@ import type { Reply } from '../replies/reply.js';
 import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from './deadlines.js';
 
 export const maxOrderedFields = 128;
-/** Expired fields are deleted in batches, to share leaf edits. */
+/** Expired fields are deleted in batches of about this many fields or bytes, so that they share leaf edits. */
 const [groupFields, groupBytes] = [64, 16 * 1024];
 
 /** Opens a hash without removing its expired fields. */

@@ -46,7 +46,10 @@ function levelFor({ isBox, halfWidth, halfHeight }: Shape, latitude: number): nu
   return Math.max(level, 1);
 }
 
-/** The columns or rows for `middle` ± `reach` degrees. A neighbour that the search does not touch is undefined. */
+/**
+ * Finds the grid column or row of `middle`, and its two neighbours. A neighbour that is more than `reach` degrees away
+ * is undefined.
+ */
 function bandOf(middle: number, reach: number, max: number, level: number) {
   const count = 2 ** level;
   const centreIndex = indexAt(middle, max, level);

@@ -5,7 +5,7 @@
  * Scores travel to and from Redis, so the order of floating-point operations here must not change.
  */
 
-/** In degrees. */
+/** A geographic position, in degrees. */
 export type Point = readonly [longitude: number, latitude: number];
 
 export const finestLevel = 26;
@@ -17,7 +17,7 @@ export const maxLatitude = 85.05112878;
 export const indexAt = (degrees: number, max: number, level: number): number =>
   Math.floor(((degrees + max) / (2 * max)) * 2 ** level);
 
-/** Where a column or row begins. */
+/** The coordinate in degrees at which a grid column or row begins. */
 export const edgeOf = (index: number, max: number, level: number): number => (index / 2 ** level) * (2 * max) - max;
 
 /** Moves bit i to bit 2i. */

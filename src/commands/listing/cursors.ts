@@ -18,9 +18,9 @@ export type CursorList = readonly (readonly [scope: string, cursor: string, key:
 const maxBytes = 32 * 1024 ** 2;
 /** The overhead charged per cursor, in addition to its key. */
 const cursorBytes = 1_024;
-/** The share of a scope reserved for spent cursors, so that abandoned open scans do not break retries. */
+/** The fraction of a scope's cached cursors reserved for spent ones, so that abandoned scans do not break retries. */
 const minSpentShare = 0.25;
-/** Cursors at longer keys are not shared between scans, because V8 hashes very long strings by length alone. */
+/** A cursor whose key is longer than this is not shared between scans: V8 hashes very long strings by length alone. */
 const maxSharedKeyBytes = 4_096;
 
 interface Position {

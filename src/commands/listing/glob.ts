@@ -16,14 +16,14 @@ export interface Meter {
   spend(work: number): void;
 }
 
-/** A bit for each of the 256 bytes, in eight words. */
+/** A set of byte values, as a 256-bit bitmap in eight 32-bit words. */
 type ByteSet = readonly number[];
 /** A pattern element that matches one byte: a literal byte or a set. */
 type Item = number | ByteSet;
 /** A section of a pattern between stars. It is a plain string if it contains no `?` or set. */
 type Part = string | readonly Item[];
 
-/** The total length of the parts that lie between two stars and hold `?` or a set. */
+/** The maximum total length of the pattern parts that lie between two stars and contain `?` or a set. */
 const maxSearchedItems = 256;
 const tooComplex = new Failure(
   `ERR pattern too complex: its parts between two * that hold ? or [ may match ${maxSearchedItems} bytes in all; shorten them`,
@@ -77,7 +77,7 @@ function parsePart(pattern: string, start: number): readonly [part: Part, end: n
   return [items.every((item) => typeof item === 'number') ? Buffer.from(items).toString('latin1') : items, at];
 }
 
-/** Compiles a pattern, or refuses it. */
+/** Compiles a pattern. Returns a Failure if it exceeds `maxSearchedItems`. */
 export function compileGlob(pattern: string, meter?: Meter): Glob | Failure {
   meter?.spend(workPerMatch * (4 + pattern.length));
   const parts: Part[] = [];
@@ -99,7 +99,7 @@ function matchesAt(part: Part, name: string, at: number): boolean {
   return part.every((item, i) => accepts(item, name.charCodeAt(at + i)));
 }
 
-/** For longer needles, `indexOf` can take quadratic time. */
+/** The longest substring that is searched with `indexOf`, which can take quadratic time on longer ones. */
 const maxNativeSearch = 200;
 
 /** One KMP step: returns the matched length after `byte`. `borders` is the failure table. */
@@ -169,7 +169,7 @@ export class Glob {
     this.#minLength = parts.reduce((sum, part) => sum + part.length, 0);
   }
 
-  /** What all matching names begin with. */
+  /** The pattern's literal prefix, with which all matching names begin. */
   get prefix(): string {
     return /^[^*?[\\]*/.exec(this.pattern)![0];
   }

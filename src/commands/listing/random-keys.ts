@@ -1,4 +1,7 @@
-/** Picks random keys when the index cannot be sampled. Each walk draws a growing batch for later calls. */
+/**
+ * Picks random keys by iterating, for when the key index cannot be sampled. Each iteration also draws keys for later
+ * calls, in batches of growing size.
+ */
 import type { Random } from '../../env/env.js';
 import { addCost } from '../../lua/deferred-cost.js';
 
@@ -16,7 +19,7 @@ export class RandomKeys {
   #sampledKeys: string[] = [];
   #batchSize = 1;
 
-  /** Returns a random existing key. Keys written since the last walk become eligible in the next one. */
+  /** Returns a random existing key. Newly written keys become eligible only when the next batch is drawn. */
   next(population: Population, random: Pick<Random, 'float'>): string | undefined {
     for (let key = this.#sampledKeys.pop(); key !== undefined; key = this.#sampledKeys.pop())
       if (population.has(key)) return key;

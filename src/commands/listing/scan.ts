@@ -85,9 +85,9 @@ export function visibleRanges({ prefixes, keys }: Scope, prefix: string, from = 
     .map(([start, end]) => [from > start ? from : start, end]);
 }
 
-/** What a SCAN looks for. */
+/** The parsed arguments of SCAN. */
 export interface Scan {
-  /** Undefined at the start of a scan. */
+  /** The client's cursor, or undefined at the start of a scan (cursor 0). */
   readonly cursor: string | undefined;
   readonly count: number;
   readonly glob: Glob;

@@ -30,7 +30,7 @@ export class SortedKeys {
     return this.#blocks.at(-1)?.at(-1);
   }
 
-  /** Adds a key that the set lacks. */
+  /** Adds a key, which must not be in the set yet. */
   add(key: string): void {
     const { number, block, at } = this.#placeOf(key);
     block.splice(at, 0, key);
@@ -38,7 +38,7 @@ export class SortedKeys {
     if (block.length === 2 * blockKeys) this.#blocks.splice(number + 1, 0, block.splice(blockKeys));
   }
 
-  /** Deletes a key that the set has. */
+  /** Deletes a key, which must be in the set. */
   delete(key: string): void {
     const { number, block, at } = this.#placeOf(key);
     block.splice(at, 1);

@@ -17,7 +17,7 @@ const maxExponent = 16_384;
 /** 2 to this power is the smallest number above 0. */
 const minExponent = -16_445;
 const decimals = 17;
-/** Longer strings are rejected as numbers. */
+/** The maximum length of a string that can be parsed as a number. */
 export const maxNumberLength = 5_119;
 /** Powers of ten beyond this make every number infinite or 0, and are not computed. */
 const maxPowerOfTen = 10_000;

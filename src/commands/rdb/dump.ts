@@ -150,7 +150,7 @@ const adders = {
   set: setCommands.sadd!,
   zset: sortedSetCommands.zadd!,
 };
-/** Each batch of unsorted members rewrites most leaves, so batches are large. */
+/** RESTORE adds this many elements at a time. Batches are large because each unsorted batch rewrites most leaves. */
 const batchRows = 100_000;
 
 function loadElements(keyspace: Keyspace, key: string, type: keyof typeof adders, elements: Iterable<Element>): void {

@@ -7,7 +7,7 @@ import { Overrun } from '../../lua/budget.js';
 import { type Limits, replyRemedy } from '../limits.js';
 import { Failure, shortReplyBytes } from './reply.js';
 
-/** A standalone command may return at least this many bytes on every node. */
+/** The reply size limit of a command outside a script or MULTI is never lower than this. */
 const minPlainBytes = 32 * 1024 ** 2;
 
 let replyBytes = shortReplyBytes;

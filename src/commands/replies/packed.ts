@@ -54,7 +54,7 @@ export function pack(reply: Reply): Packed {
   return { kind, fields: Object.entries(reply).map(([name, value]) => [name, pack(value as Reply)]) };
 }
 
-/** How many values `pack` would make, found at a fraction of its cost. */
+/** Counts the values that `pack` would produce, much more cheaply than packing. */
 export function packedValues(reply: Reply): number {
   if (reply === null || typeof reply !== 'object') return 1;
   if (Array.isArray(reply)) return reply.reduce<number>((sum, one) => sum + packedValues(one), 1);

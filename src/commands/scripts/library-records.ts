@@ -24,7 +24,7 @@ export interface Library {
 export type FunctionIndex = ReadonlyMap<string, Library>;
 
 export interface LibraryState {
-  /** The number of changes so far. */
+  /** How many times the libraries have been changed. */
   readonly generation: number;
   /** The random ids of the latest changes, the newest first. */
   readonly changes: readonly number[];

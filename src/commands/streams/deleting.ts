@@ -36,7 +36,7 @@ function optionsOf(args: readonly string[], first: number) {
   return { policy: policy ?? 'KEEPREF', texts };
 }
 
-/** The reply for one id. */
+/** The per-id result codes of XDELEX and XACKDEL. `needed` means that a consumer group still needs the entry. */
 const Outcome = { absent: -1, deleted: 1, needed: 2 } as const;
 
 const isNeededBy = (group: Group, id: Id): boolean => id > group.lastId || group.findPending(id) !== undefined;

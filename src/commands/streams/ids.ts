@@ -92,7 +92,7 @@ export function startOf(text: string): Id {
   return increment(id);
 }
 
-/** The least string above an id, and below the next id. */
+/** Returns a range bound that sorts after `id` but before the next possible id. */
 export const after = (id: Id): string => `${id}\0`;
 
 /** Parses the end of a range into an exclusive upper bound. */

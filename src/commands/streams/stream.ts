@@ -21,7 +21,7 @@ import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from '.
 const extraBytes = 64;
 /** Marks a long big-endian length: 3 bytes follow, or 3 zeros and then 4 bytes. Shorter lengths take one byte. */
 const longLength = 255;
-/** Trimming with `~` removes entries in runs of this many, so that most calls leave the first page alone. */
+/** Approximate (`~`) trimming removes entries in blocks of this many, so most calls need not rewrite the first page. */
 export const runEntries = 100;
 
 /** Packs the fields and values from `args[from]` on. */

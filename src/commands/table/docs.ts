@@ -6,7 +6,7 @@ import { Elements, Fields, type Reply, Status } from '../replies/reply.js';
 
 export const statusSet = (texts: readonly string[]): Reply => new Elements(texts.map((text) => new Status(text)));
 
-/** A map of the values that are defined. */
+/** Builds a map reply from an object, omitting undefined values. */
 export function fields(values: Readonly<Record<string, Reply | undefined>>): Reply {
   return new Fields(Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }

@@ -39,7 +39,7 @@ const lockNamePattern = /^lock-([1-9]\d{0,14})$/;
 /** Parses the number in a lock's file name. Returns NaN for other files, so all comparisons with them are false. */
 const numberOf = (name: string): number => Number(lockNamePattern.exec(name)?.[1]);
 
-/** The highest number in the directory; 0 if there is none. */
+/** The highest n among the directory's `lock-<n>` files, or 0 if there are none. */
 function highestLockNumber(directory: string): number {
   return readdirSync(directory)
     .map(numberOf)
@@ -65,7 +65,7 @@ export async function lockBySocket(path: string): Promise<{ release(): void } | 
   let server: Server | undefined;
   let number: number | undefined;
   try {
-    // After a crash this file may stay. The log removes names with this ending when it is opened.
+    // A crash may leave this file behind. Opening the log removes all `.tmp` files.
     const socketPath = `${directory}/lock-${randomUUID()}.tmp`;
     server = await listen(socketPath);
     number = await takeNumber(directory, socketPath);

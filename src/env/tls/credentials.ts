@@ -23,7 +23,7 @@ export interface CredentialFiles {
   readonly peerCa?: string | undefined;
 }
 
-/** Contents of the files, and the context that Node.js made of them. */
+/** The contents of the TLS files, and the `SecureContext` built from them. */
 export interface LoadedCredentials {
   readonly cert: string;
   readonly key: string;
@@ -114,7 +114,9 @@ export class Credentials {
     }
   }
 
-  /** Why a peer would refuse these files, for each end of a connection. */
+  /**
+   * Returns why a peer would reject these credentials, if at all: first in the server role, then in the client role.
+   */
   async #faultsOf(loaded: LoadedCredentials): Promise<(string | undefined)[]> {
     return (await seenByPeers(loaded)).map(this.#validatePeer);
   }
@@ -171,8 +173,8 @@ const certificatesIn = (pem: string): X509Certificate[] =>
 const expiryOf = ({ validTo }: X509Certificate): number => Date.parse(validTo);
 
 /**
- * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to one that is sent. If a CA was
- * renewed with the same key, its latest-expiring certificate is used.
+ * The path from a certificate to its root. Like OpenSSL, it prefers a trusted issuer to an intermediate from the
+ * certificate file. If a CA was renewed with the same key, its latest-expiring certificate is used.
  */
 function chainOf(
   ownCertificate: X509Certificate,
@@ -189,7 +191,7 @@ function chainOf(
   return [...chain];
 }
 
-/** Reads a certificate and its key. Throws a CredentialError if they are not right. */
+/** Reads a certificate and its key. Throws a CredentialError if they are invalid or do not match. */
 export function readCertAndKey(paths: Pick<CredentialFiles, 'cert' | 'key'>): Pick<LoadedCredentials, 'cert' | 'key'> {
   const [certFile, keyFile] = [readPem(paths.cert), readPem(paths.key)];
   const [cert, key] = [certFile.text, keyFile.text];

@@ -79,8 +79,8 @@ export const holderOf = ({ subject, subjectAltName }: X509Certificate): string =
   /^CN=(.*)$/m.exec(subject ?? '')?.[1] ?? subjectAltName ?? 'without a name';
 
 /**
- * Whether one of the CAs signed the certificate, directly or through intermediates. The peer may have
- * `sentCertificates` arbitrary certificates, so each link must be signed by a CA certificate.
+ * Whether one of the CAs signed the certificate, directly or through intermediates. The peer may have sent arbitrary
+ * certificates, so each link must be signed by a CA certificate.
  */
 function isSignedBy(
   caCertificates: readonly X509Certificate[],
@@ -99,7 +99,7 @@ function isSignedBy(
 
 /**
  * The URIs in a list of names such as `DNS:a, URI:b`. Node.js writes a name that holds a comma or a quote as a JSON
- * string, so such a name cannot pass for two.
+ * string, so such a name cannot be mistaken for two names.
  */
 export function urisIn(names: string): string[] {
   const found = names.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? [];

@@ -34,7 +34,7 @@
  *   records in the older segments do not matter, because a record with index i supersedes all earlier ones from i on.
  *
  * Recovery knows the term of the entry before the first one only if that entry is the snapshot's last. Otherwise it
- * gives up the first entry of the log, whose term it knows.
+ * drops the log's first entry, so that the term before the new first entry is known.
  *
  * ## Making it durable again
  *
@@ -82,7 +82,7 @@ import type { LogOptions } from '../types.js';
 export interface LogEnd {
   readonly place: SegmentId;
   readonly path: string;
-  /** Bytes of the segment. */
+  /** The size of the segment file in bytes. */
   readonly size: number;
   /** Offset of the next batch. */
   readonly offset: number;
@@ -91,7 +91,7 @@ export interface LogEnd {
 }
 
 export interface ScanResult {
-  /** Undefined when there is no segment. */
+  /** Where the log ends, or undefined if there is no segment. */
   readonly end: LogEnd | undefined;
   readonly nextBatch: number;
   /** Paths of the empty segments after `end`, in order. */
@@ -132,7 +132,7 @@ interface ScanOptions extends DataDir, Pick<LogOptions, 'onScan' | 'configType'>
 interface SegmentListing {
   /** Segments of the log: the newest ones of its generation, in order and without a gap. */
   readonly log: readonly SegmentId[];
-  /** The older segments of that generation, in order. */
+  /** Segments of the same generation that precede a gap in the numbering, in order. */
   readonly olderSegments: readonly SegmentId[];
   readonly obsoletePaths: string[];
   /** Segments of higher generations. */
@@ -209,7 +209,7 @@ export class Scan {
     };
   }
 
-  /** Determines what recovery knows about the start of the log. Throws if the first segment is missing. */
+  /** Determines the log's first index, or marks it as unknown. Throws if a required first segment is missing. */
   #checkStart(first: SegmentId | undefined, olderSegments: readonly SegmentId[]): void {
     const { snapshot, generation, table, directory } = this.#options;
     if (first && first.segment > 1 && (!snapshot || snapshot.begins)) {

@@ -1,6 +1,7 @@
 /**
  * Replaces the content of a data directory by one that was built in its subdirectory `restoring`. A directory may be a
- * mount point, so it is not renamed itself. Its files move, and two marks make that one step:
+ * mount point, so it is not renamed itself. Instead its files are moved, and two marker files (marks) make the moves
+ * atomic:
  *
  *     build restoring/ ─▶ mark `replacing` ─▶ old files to a subdirectory ─▶ mark `installing` ─▶ new files in
  *

@@ -17,12 +17,12 @@
  * ## Rules
  *
  * - *The mark comes first.* The file `damaged` is durable before salvage changes anything. It stays until the host
- *   reports that the directory again holds everything that it may have acknowledged (`Log.repaired`). After a crash at
- *   any point, the next start finishes the work.
+ *   reports that the directory again holds everything that it may have acknowledged (`Log.markRepaired`). After a crash
+ *   at any point, the next start finishes the work.
  * - *No damaged data is deleted at once.* Files that are damaged or of no use any more move to `damaged-<n>/`. If the
  *   start of a segment stays in the log, a copy of the whole segment goes there. The newest three of these directories
  *   are kept, and the operator is told.
- * - The next step reads the result from the start like any other directory, and it must be valid.
+ * - After salvage, normal recovery reads the directory again, and must find it valid.
  */
 
 import type { Disk } from '../../env/env.js';
@@ -49,7 +49,10 @@ import { Scan, type ScanPosition } from './recovery.js';
 export const DAMAGED_FILE = 'damaged';
 const KEPT_DIRECTORIES = 3;
 const DAMAGED_DIRECTORY = /^damaged-(\d+)$/;
-/** The base for replacing a lost start counter. Higher than any real counter, with room above it for later losses. */
+/**
+ * A lost start counter is replaced by a value above this, which is higher than any real counter and leaves room for
+ * later losses.
+ */
 export const LOST_STARTS = 0x4000_0000;
 const STARTS_PER_LOSS = 0x1_0000;
 const COPY_BYTES = 1024 * 1024;
@@ -103,7 +106,7 @@ export class QuarantineDirectory {
     this.#options = options;
   }
 
-  /** Number of the directory, which may not exist yet. */
+  /** The n of this quarantine directory's name, `damaged-<n>`. The directory may not exist yet. */
   get number(): number {
     return (directoryNumbers(this.#options.disk, this.#options.directory).at(-1) ?? 0) + (this.#directory ? 0 : 1);
   }

@@ -31,7 +31,7 @@ interface WriterOptions {
   readonly crc32c: Crc32c;
   /** Measures how long writes take. */
   readonly times: { begin(): void; end(): void };
-  /** Receives the place of each record in the current batch, before the write begins. */
+  /** Called with the segment and offset of each record in the current batch, before the write begins. */
   readonly onPlaced: (entry: Entry, segment: number, offset: number) => void;
   /**
    * Receives the error when the disk had no space for the current batch; the owner must then call `retry`. Receives
@@ -105,10 +105,7 @@ export class BatchWriter {
     if (this.#diskWasFull && !this.#writing) this.#submit();
   }
 
-  /**
-   * Writes `entries` (at least one) as one batch. `onBatchDone` means that the batch is durable. Only one call at a
-   * time.
-   */
+  /** Writes `entries` (at least one) as a batch, and calls `done` when it is durable. Calls must not overlap. */
   write(entries: readonly Entry[], done: (error?: DiskError) => void): void {
     assert(this.#onBatchDone === undefined, 'log: two writes in flight');
     assert(!this.#diskWasFull, 'log: a batch overtakes one that waits for disk space');

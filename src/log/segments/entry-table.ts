@@ -94,7 +94,7 @@ export class EntryTable {
     this.#firstRow = 0;
   }
 
-  /** Sets the term of the base. */
+  /** Sets the term of the base entry, which precedes the table's first entry. */
   rebase(term: number): void {
     this.#baseTerm = term;
   }

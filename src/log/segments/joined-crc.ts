@@ -1,5 +1,5 @@
 /**
- * The CRC32C of bytes in two parts, from the CRCs of the parts.
+ * Computes the CRC32C of two concatenated byte ranges from their separate CRCs.
  *
  * A CRC is the remainder of a polynomial over GF(2). The bytes that follow multiply it by x^8 each. So the CRC of the
  * first part is multiplied by a power of x, and that of the second one is added, as in `crc32_combine` of zlib. This

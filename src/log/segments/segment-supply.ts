@@ -17,14 +17,14 @@ import { SEGMENT_HEADER_BYTES, SegmentCreation, segmentName } from './segment.js
 export interface OpenSegment {
   readonly place: SegmentId;
   readonly size: number;
-  /** Opened with O_DSYNC. */
+  /** The segment file, opened with O_DSYNC. */
   readonly file: DiskFile;
 }
 
 interface SupplyOptions extends DataDir {
   readonly generation: number;
   readonly current: number;
-  /** The segment size to use when a batch is waiting for a segment. A larger batch overrides it. */
+  /** The segment size to use when a batch is waiting for a segment. A batch that needs more gets more. */
   readonly segmentBytes: () => number;
   readonly minBytes: number;
   /** Size in bytes of the spare segment that the disk has space for. If it is 0, the owner must call `retry` later. */
@@ -68,7 +68,7 @@ export class SegmentSupply {
    * snapshot needs.
    */
   #maxBytes = Number.POSITIVE_INFINITY;
-  /** The disk had no space for the last segment. */
+  /** Whether the last attempt to create a segment failed because the disk was full. */
   #wasFull = false;
   closed = false;
 

@@ -153,7 +153,10 @@ export async function refill(disk: Disk, path: string, place: SegmentId, from: n
 interface SegmentSpec extends DataDir {
   readonly place: SegmentId;
   readonly size: number;
-  /** True: many small durable writes, which never block the event loop for long. False: one sync at the end. */
+  /**
+   * If true, the file is filled by small durable writes, so the event loop is never blocked for long. If false, it is
+   * synced once at the end.
+   */
   readonly background: boolean;
 }
 
@@ -182,8 +185,8 @@ export class SegmentCreation {
   }
 
   /**
-   * Cancels the creation. Calls `onEnded` instead of `done`, after the current write has ended and the unfinished file
-   * is removed.
+   * Cancels the creation. Calls `onStopped` instead of `done`, after the current write has ended and the unfinished
+   * file is removed.
    */
   stop(onStopped: () => void): void {
     this.#stopped = true;

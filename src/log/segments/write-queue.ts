@@ -4,8 +4,8 @@
  *
  *     base … durable │ in flight │ unwritten … last
  *
- * An entry may be replaced while it is in flight. The new one is unwritten, and everything from there on is written
- * again.
+ * An entry may be replaced while it is in flight. Its replacement counts as unwritten, so the next write starts at that
+ * index.
  */
 import { assert } from '../../base/assert.js';
 import type { DiskError } from '../../env/env.js';
@@ -41,7 +41,7 @@ export interface WriteFiles {
 export class WriteQueue {
   readonly #host: WriteQueueHost;
   #files: WriteFiles;
-  /** First entry that is not part of any write yet; the one after the last if there is none. */
+  /** The index of the first entry not yet included in a write, or the last index + 1 if all are. */
   #firstUnwritten: number;
   /** First index and last entry of the write in flight. `#inFlightLast` is undefined if there is none. */
   #inFlightFirst = 0;
@@ -51,7 +51,7 @@ export class WriteQueue {
   pendingBytes = 0;
   /** `flush` was called for entries that the write in flight does not contain. */
   #flushRequested = false;
-  /** No write of this generation has ended yet. */
+  /** True until the first write of this log generation has completed. */
   #isFirstWrite = true;
   /** Callers that wait until all entries up to `index` are durable. */
   #waiters: { readonly index: number; readonly resolve: () => void }[] = [];

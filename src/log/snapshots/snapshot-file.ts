@@ -68,7 +68,7 @@ export const BLOCK_BYTES = 256 * 1024;
 export const BLOCK_HEADER_BYTES = 16;
 /** Bytes of content in every block except the last. */
 export const BLOCK_CONTENT = BLOCK_BYTES - BLOCK_HEADER_BYTES;
-/** Maximum blocks per write. Each write costs an event-loop iteration, and a busy node has few of those. */
+/** Maximum blocks per write. Each write costs an event-loop iteration, and iterations are slow on a busy node. */
 export const MAX_WRITE_BLOCKS = 16;
 export const TRAILER_BYTES = SECTOR;
 const FLAG_BEGINS = 1;
@@ -261,7 +261,7 @@ export function parseSnapshotName(name: string): { generation: number; index: nu
 /** Suffix of a snapshot that the node is receiving. Such a file survives a restart. */
 export const PARTIAL_SUFFIX = '.part';
 
-/** The name contains everything that identifies the snapshot, so that the node can resume the transfer. */
+/** The file name of a partly received snapshot. It identifies the snapshot fully, so the transfer can resume. */
 export function partialName({ index, term, stateHash, size, meta }: SnapshotInfo, crc32c: Crc32c): string {
   const crc = (crc32c(meta) >>> 0).toString(16).padStart(8, '0');
   return `incoming-${index}-${term}-${stateHash}-${size}-${crc}${PARTIAL_SUFFIX}`;
@@ -292,7 +292,7 @@ export class SnapshotBody {
   /** Content bytes in the block that is being filled, which will be block `#blockNumber`. */
   #filledBytes = 0;
   #blockNumber: number;
-  /** Bytes of content so far. */
+  /** The number of content bytes appended so far. */
   size: number;
   #busy = false;
 

@@ -8,10 +8,10 @@
  * well: after a write that found the disk full, the disk counts as full until a write succeeds or files are removed.
  *
  * If the disk reported plenty of space at that moment, another program may have filled it for an instant, so the next
- * attempt decides. If that one finds the same, the size of the directory becomes its *limit*, which rises as far as
- * more data turns out to fit. A limit may be wrong nevertheless, or become wrong, because other files under the same
- * quota are removed. So if nothing but the limit prevents the log from accepting client data, the log creates a spare
- * segment beyond the limit once a minute. If there is space for it, the limit is gone.
+ * attempt decides. If that attempt also fails despite reported space, the directory's current size becomes its inferred
+ * size *limit*, which rises whenever more data turns out to fit. A limit may be wrong nevertheless, or become wrong,
+ * because other files under the same quota are removed. So if nothing but the limit prevents the log from accepting
+ * client data, the log creates a spare segment beyond the limit once a minute. If that succeeds, the limit is removed.
  *
  * A log that needs space may still get it without help, because a new snapshot makes its older segments obsolete. As
  * long as that is possible, the node accepts writes from clients; they wait in the log, unacknowledged. The node
@@ -20,7 +20,7 @@
  * ## Invariants
  *
  * - The space for one more snapshot stays free, except for writes that cannot wait for a snapshot.
- * - This class only measures. It removes neither segments nor files that were kept as evidence.
+ * - This class only measures. It removes neither segments nor quarantined files.
  */
 import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk, DiskError } from '../../env/env.js';
@@ -242,7 +242,7 @@ export class DiskFreeSpace {
     const { canShorten, unusedSegmentBytes, segmentBytes } = this.#host;
     const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
     this.entryBytes = isFull ? 0 : floorToPowerOfTwo(this.space.entryBytes);
-    // Keep the last bytes for entries without commands: a new leader must append one before it can commit anything.
+    // Reserve some disk space for no-op entries: a new leader must append one before it can commit anything.
     const reservedBytes = Math.min(MIN_SEGMENT, segmentBytes);
     this.deletionBytes = floorToPowerOfTwo(
       unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#freeBytes) - reservedBytes,

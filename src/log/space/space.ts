@@ -16,11 +16,14 @@ import { SECTOR } from '../segments/sector.js';
 
 /** The smallest segment in bytes, unless the configured size is smaller. */
 export const MIN_SEGMENT = 65_536;
-/** A segment takes at most 1 / SEGMENTS of the space, so that the log shrinks in small steps. */
+/** A segment takes at most 1 / TARGET_SEGMENT_COUNT of the log's space, so that the log shrinks in small steps. */
 const TARGET_SEGMENT_COUNT = 16;
 /** Number of segments' worth of space kept free beside a spare segment, because the state may grow in the meantime. */
 const SEGMENTS_FREE = 4;
-/** The minimum useful space for a log: in bytes or segments, whichever is less, and as a share of the reserve. */
+/**
+ * A log needs MIN_SPACE bytes or MIN_SEGMENTS segments, whichever is less, and at least MIN_SHARE of the snapshot
+ * reserve.
+ */
 const MIN_SPACE = 2 * 1024 ** 2;
 const MIN_SEGMENTS = 8;
 const MIN_SHARE = 1 / 8;
@@ -67,7 +70,7 @@ export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: Space
   const neededBytes = reserve + Math.max(0, minBytes - held);
   const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - minBytes);
   const spareBytes = reserve + (1 + SEGMENTS_FREE) * segmentBytes;
-  // The log accepts deletions even when it has no space. The lower bound avoids a snapshot after each of them.
+  // `logBytes` has a lower bound so that deletions, which a full log still accepts, do not each trigger a snapshot.
   return {
     segmentBytes,
     logBytes: Math.max(total / 2, minSpace(maxSegment) / 16),

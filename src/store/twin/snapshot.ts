@@ -22,7 +22,7 @@ import { EntryView } from './entry-view.js';
 import type { Table } from './table.js';
 
 const TWO_32 = 4_294_967_296;
-/** Maximum keys that one call visits. */
+/** The most keys that one call of `SnapshotWriter.next` visits. */
 const MAX_KEYS = 2_048;
 
 interface SnapshotRecord {

@@ -22,7 +22,7 @@ const MAX_CARRIED = 16_777_216;
 const AT_END = 4_294_967_295;
 /** Marks a new deadline that has already passed. */
 const PAST = -1;
-/** Digits of the revision in a stamp. */
+/** The number of decimal digits in a stamp: the zero-padded revision that a `stamp` step puts before the value. */
 const STAMP_DIGITS = 16;
 const TWO_32 = 4_294_967_296;
 /** Flags, as bits of the first word of a STEP. */
@@ -45,7 +45,7 @@ interface Step {
   readonly bytes: string;
   readonly offset: number;
   readonly longest: number;
-  /** The increment of an add. */
+  /** The amount that an `add` step adds to the value. */
   readonly by: bigint;
   readonly ms: number;
   readonly end: number;
@@ -58,7 +58,7 @@ interface Failure {
 
 interface NewValue {
   readonly build: () => string;
-  /** Bytes of the value that the entry does not contain. */
+  /** How many bytes of the new value do not come from the entry. They count towards MAX_CARRIED. */
   readonly carried: number;
 }
 
@@ -76,7 +76,7 @@ export class Steps {
   writesOnlyLocks = true;
   /** Whether the command would exceed the entry's limit on carried bytes (MAX_CARRIED). */
   tooManyBytes = false;
-  /** The last step would have read a collection as a string. */
+  /** Whether the last step failed because it tried to read a collection as a string. */
   isWrongType = false;
   /** For the last step: the index of the first part whose condition failed (or -1), and the number of deleted keys. */
   failed = -1;
@@ -89,7 +89,7 @@ export class Steps {
   /** Carried bytes of the entry's commands before this one, and of this command. */
   private carriedBefore = 0;
   private carried = 0;
-  /** The result of the last add. */
+  /** The sum computed by the last `add` step. */
   private sum = 0n;
 
   constructor(view: EntryView, table: Table, texts: Texts) {
@@ -214,7 +214,7 @@ export class Steps {
     return deadlineCondition === DeadlineCondition.later ? fresh > deadline : fresh < deadline;
   }
 
-  /** The deadline that the step gives its key; 0: none; PAST: not after log time. */
+  /** Returns the deadline that the step gives its key: 0 for none, or PAST if it has already passed. */
   private newDeadline(step: Step, found: LiveRecord | undefined): number {
     const { deadlineEffect, ms } = step;
     const { time } = this.table;
@@ -348,7 +348,7 @@ function readStep({ bytes, words }: EntryView, start: number): Step {
   };
 }
 
-/** An i64 as a number. Those above 2^53 lose digits. */
+/** Reads an i64 as a number. Values above 2^53 lose precision. */
 function readNumber(bytes: Latin1Buffer, at: number): number {
   return bytes.readInt32LE(at + 4) * TWO_32 + bytes.readUInt32LE(at);
 }

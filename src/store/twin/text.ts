@@ -164,7 +164,7 @@ export function commandNamed(arg: string): Command | undefined {
   return byName.get(arg.toUpperCase());
 }
 
-/** The replies to HELP that were made so far. The key undefined stands for all commands. */
+/** Cached HELP replies by command. The key `undefined` holds the reply to HELP without an argument. */
 const helpReplies = new Map<Command | undefined, string>();
 
 /** Returns the reply to HELP; undefined when there is no such command. */

@@ -8,7 +8,7 @@ import type { Transaction } from './transaction.js';
 const FIRST_WINDOW = 128;
 const SMALLEST_WINDOW = 16;
 const LARGEST_WINDOW = 4_096;
-/** Bytes that the replies of a full window may have. */
+/** The reply byte budget of a connection. Its window is this divided by its longest recent reply. */
 const WINDOW_BYTES = 8_388_608;
 
 /** Where the unanswered commands of a connection wait: in batches of reads, or in entries. */
@@ -31,7 +31,7 @@ export class Connection {
   /** A BEGIN, KEYS, SESSION or control command is unanswered, so no further input is parsed. */
   barrier = false;
   paused = false;
-  /** The last event was `hold`, not `unhold`. */
+  /** Whether the node was told to stop reading the socket: a `hold` event was emitted, and no `unhold` since. */
   held = false;
   /** When the held input started waiting, in ms; 0 if none is waiting. Reset whenever an earlier command executes. */
   waitsSinceMs = 0;
@@ -54,10 +54,10 @@ export class Connection {
   deferred: ItemList | undefined = undefined;
   deferredAt = 0;
   inReadQueue = false;
-  /** Longest write since the connection was idle, in bytes. */
+  /** The size of the longest write since the connection was last idle. */
   longestWriteBytes = 0;
   window = FIRST_WINDOW;
-  /** Longest reply since the connection was idle, in bytes. */
+  /** The size of the longest reply since the connection was last idle. */
   private longestReplyBytes = 0;
   /** Unparsed bytes: `input` from `at`, then `parts`. Only the last part may contain a newline. */
   private input = '';
@@ -98,7 +98,7 @@ export class Connection {
     return this.input.indexOf('\n');
   }
 
-  /** Returns the next complete line without its end. The line stays in the input until `consume`. */
+  /** Returns the next complete line without its line ending. The line stays in the input until `consume`. */
   peekLine(): string | undefined {
     const end = this.lineEnd();
     if (end < 0) return undefined;

@@ -1,7 +1,7 @@
 /**
  * Deferred reads (store.ts, "Replies are made as far as clients take them"). Each connection has its own
- * list of them. Connections that are not paused are served round-robin. A quota ends after a number of reply
- * bytes, or after one long reply.
+ * list of them. Connections that are not paused are served round-robin. A connection's turn ends after a fixed number
+ * of reply bytes, or after one long reply.
  */
 import type { Connection } from './connection.js';
 import { type ItemArgs, ItemKind, ItemList } from './items.js';

@@ -15,12 +15,11 @@ const FIRST_BYTES = 65_536;
 const KEPT_BYTES = 4_194_304;
 const TWO_32 = 4_294_967_296;
 /**
- * Bytes of operations that an entry may hold. The kernel cannot stage more, so nodes that use it could not apply a
- * larger entry.
+ * The maximum total size of an entry's operations. The kernel cannot stage more, so it could not apply a larger entry.
  */
 const MAX_BYTES = MAX_RECORD_BYTES - OPERATIONS_AT;
 
-/** Bytes of a SEQ. */
+/** The encoded size of a SEQ operation. */
 export const SEQUENCE_BYTES = HEAD_BYTES + 24;
 
 /**
@@ -36,7 +35,7 @@ export class OpenEntry {
   commands = 0;
   /** Number of PERSISTs among the commands; an entry holds a bounded number. */
   persists = 0;
-  /** Number of SESSIONs and SEQs in the entry; also bounded. */
+  /** The number of SESSION and SEQ operations in the entry, at most MAX_SESSIONS. */
   sessions = 0;
   /** Estimated bytes of the replies to the reads that joined the entry. */
   replies = 0;
@@ -200,7 +199,7 @@ export class OpenEntry {
     return sealed;
   }
 
-  /** Returns an entry with that number and no commands. */
+  /** Returns a sealed entry with this sequence number and no commands. */
   empty(sequence: number): SealedEntry {
     return this.numbered(new Uint8Array(OPERATIONS_AT), sequence, 0);
   }

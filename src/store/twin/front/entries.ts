@@ -44,7 +44,7 @@ export class Entries implements OwnEntries, CommandSink {
   private lastSequence = 0;
   /** This store's last applied sequence. Tracked separately, as batches and node commands have no `UndecidedEntry`. */
   private lastDecided = 0;
-  /** Items of the own entry that is being applied, and the position of the next unanswered one. */
+  /** The requests waiting for the entry that is being applied, and the index of the next unanswered request. */
   private applying: ItemList | undefined;
   private at = 0;
   private deferred: DeferredOutput[] = [];

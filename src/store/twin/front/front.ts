@@ -65,7 +65,7 @@ export class Front {
   /** New input that is not parsed yet. `text` is undefined for FIN. */
   private staged: { readonly connection: Connection; readonly text: string | undefined }[] = [];
   private stagedBytes = 0;
-  /** Held connections whose reason to wait is gone. */
+  /** Connections that were held and can now continue. The next `ingest` parses their input. */
   private readyList: Connection[] = [];
   /** Connections whose next write waits for space in the open entry. */
   private entryWaiters: Connection[] = [];
@@ -74,7 +74,7 @@ export class Front {
   private hasSeenMarkedKey = false;
   /** Held input that has waited since `since` (ms) or earlier is refused with this line. */
   private refusal = { since: Number.NEGATIVE_INFINITY, line: '' };
-  /** The current line has waited too long. */
+  /** Whether the current line has been held past the request timeout (see `refuseHeld`). */
   private waitedTooLong = false;
   /** The SEQ at the beginning of the current line. */
   private sequence: Sequence | undefined;
@@ -506,7 +506,7 @@ export class Front {
     return open;
   }
 
-  /** Bytes of the current command's SEQ. */
+  /** The encoded size of the current command's SEQ operation, or 0 if it has none. */
   private get sequenceBytes(): number {
     return this.sequence === undefined ? 0 : SEQUENCE_BYTES;
   }

@@ -7,7 +7,7 @@ import { allocate } from '../../../base/latin1.js';
 import type { StoreEvent, StoreSink } from '../../store.js';
 import type { Connection } from './connection.js';
 
-/** The slot that is passed with events about entries. */
+/** A placeholder slot for events that concern an entry rather than a connection. */
 const NO_SLOT = 0;
 const FIRST_BYTES = 65_536;
 const KEPT_BYTES = 1_048_576;

@@ -17,12 +17,12 @@ import { KeysScan } from './keys.js';
 import { OUTPUT_LIMIT_BYTES } from './output.js';
 import type { Replies } from './replies.js';
 
-/** Keys that one slice looks up, and keys that KEYS processes in one slice. */
+/** The most keys that one time slice processes: for ordinary reads, and for KEYS. */
 const SLICE_KEYS = 2_048;
 const SLICE_LISTED = 4_096;
-/** A read whose reply has more bytes is deferred, so that short replies go first. */
+/** A read whose reply is longer than this is deferred, so that short replies go first. */
 const SHORT_REPLY_BYTES = 16_384;
-/** A connection's quota is used up once its replies have this many bytes. */
+/** A connection's turn ends once it has produced this many reply bytes, so that other connections are served. */
 export const QUOTA_BYTES = 65_536;
 
 /** The state on which a read is evaluated. */

@@ -11,7 +11,7 @@ export class Replies {
   readonly output = new Output();
   /** True while commands are answered without being executed. */
   failing = false;
-  /** Called after each reply to an unanswered command. */
+  /** Called after each `answer`, that is, each reply to a command that had to wait. */
   onAnswered: (connection: Connection) => void = () => {};
   private readonly texts: Texts;
   private readonly maxReply: number;
