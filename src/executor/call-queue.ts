@@ -50,7 +50,7 @@ const pipelineTooLong = new Failure(
 /** The replies to the calls that one step has decided, which may be none. */
 export interface DecidedReplies {
   readonly replies: readonly Reply[];
-  /** Whether the replies are `Bytes` for the client, or still values. */
+  /** True if the replies are already encoded as `Bytes` for the client. */
   readonly isEncoded: boolean;
 }
 

@@ -15,7 +15,7 @@ export type Args = readonly string[];
 
 export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
-/** The main thread reads only this many bytes of each argument of a bulk request, which covers most keys. */
+/** The main thread reads only this many bytes of each argument of a bulk request, enough for most keys. */
 const firstBytes = 1_024;
 
 /** Converts a command to its executable form, or a failure. `args` may be only a prefix of its `length` arguments. */
@@ -46,7 +46,7 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
   return scriptIn(name, args, source);
 }
 
-/** Notes the source of a script that a command names by its digest. */
+/** Adds the script's source to `sources` if the command names the script by digest. */
 export function recordSource(sources: Map<string, string>, args: Args, part: Part): void {
   if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }

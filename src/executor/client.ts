@@ -34,7 +34,7 @@ export interface Client {
   isMonitor: boolean;
   /** Set by CLIENT TRACKING ON. */
   isTracking: boolean;
-  /** CLIENT CACHING applies to the current command. */
+  /** True if a preceding CLIENT CACHING applies to the current command. */
   hasSentCaching: boolean;
   /** True if a tracking client has redirected its invalidations to this client. */
   isRedirectTarget: boolean;
@@ -50,7 +50,7 @@ export interface Client {
   subcommand: string;
   /** The client has sent FIN, or its connection has closed. */
   hasLeft: boolean;
-  /** The client's pattern `*` matches only the channels that its user may access. */
+  /** True if the client's `*` subscription matches only the channels that its user may access. */
   hasFilteredWildcard: boolean;
   /** The master name in the client's last SENTINEL query. */
   masterName: string | undefined;

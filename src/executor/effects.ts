@@ -26,7 +26,7 @@ type PageWrite = Effect & { readonly kind: 'page' };
  * reader sees a state within a round. So all pushes to a queue cost every node one write of its last page.
  */
 export class RoundPages {
-  /** Upper bound for what `take` adds to a round. */
+  /** The maximum number of bytes that the effects from `take` add to a round. */
   bytes = 0;
   readonly #writes = new Map<string, PageWrite>();
 

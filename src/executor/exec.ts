@@ -38,7 +38,10 @@ type Pause = () => Promise<void>;
 export interface Exec {
   /** Undefined if the EXEC has no key commands and watches no key. */
   readonly call: Call | undefined;
-  /** Per command: its arguments if the node answers it, a ready reply, or undefined for the call's next part. */
+  /**
+   * One slot per queued command: its arguments if this node runs it, its reply if that is already known, or undefined
+   * if its reply comes from `call`.
+   */
   readonly places: readonly ReplySlot[];
   /** The selected database after the EXEC. */
   readonly database: number;
@@ -110,7 +113,7 @@ class ExecPlan {
       bulk.isPart[places.length] = 1;
       recordSource(bulk.sources, command, part);
     }
-    // Keep one script beyond the limit, so that SCRIPT KILL can see that the transaction contains a script.
+    // Keep one script beyond `maxVisibleParts`, so that SCRIPT KILL can see that the transaction contains a script.
     if (!bulk || parts.length < maxVisibleParts || ('source' in part && parts.length === maxVisibleParts))
       parts.push(part);
   }

@@ -2,7 +2,7 @@
 
 import type { Env } from '../env/env.js';
 
-/** A slice of this size takes a few milliseconds. */
+/** The number of items per slice. Processing them takes a few milliseconds. */
 export const itemsPerSlice = 4_096;
 
 /** Lets the node's loop, and other clients, run. */

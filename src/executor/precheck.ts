@@ -12,7 +12,7 @@ import type { Store } from '../store/store.js';
 import type { Run, Task } from './request.js';
 import type { Slice } from './slice.js';
 
-/** Smaller checks take only a few milliseconds, and need no precheck. */
+/** A list of checks smaller than this needs no precheck, because it takes only a few milliseconds. */
 export const minPrecheckBytes = 256 * 1024;
 /** How long a precheck stays valid, in log time. */
 const validMs = 10_000;

@@ -17,7 +17,7 @@ export interface RoundEvents {
   readonly requests: readonly { readonly revision: number; readonly events: string }[];
 }
 
-/** Upper bound for what the events of a request add to the results. */
+/** The maximum number of bytes that a request's events add to the round's results. */
 export const eventBytes = (events: string): number => (events === '' ? 0 : 12 + events.length);
 
 export class EventWriter {

@@ -19,8 +19,8 @@ export interface ReplyPool {
 export interface Server {
   readonly connections: {
     /**
-     * Sends the first part of a reply, without keeping a Uint8Array. A streamed read passes `turnBytes` to select the
-     * memory pool. Returns false if the client is not reading.
+     * Sends the first part of a reply, and keeps no reference to a Uint8Array argument. A streamed read passes
+     * `turnBytes` to select the memory pool. Returns false if the client is not reading.
      */
     writeAhead(client: Client, bytes: string | LongReply | Uint8Array, turnBytes?: number): boolean;
     readonly memory: {

@@ -30,7 +30,7 @@ export interface Wait {
   readonly type: ValueType;
   /** The consumer group of an XREADGROUP. */
   readonly group: string | undefined;
-  /** The arguments before the key count and keys, and those after the keys and ids. */
+  /** The command's arguments before the key count and keys (`head`), and after the keys and stream ids (`tail`). */
   readonly head: Args;
   readonly tail: Args;
   readonly hasCount: boolean;
@@ -43,7 +43,7 @@ interface WideSources {
   readonly count: number;
 }
 
-/** A wait is wide if its sources weigh more than this. Processing that weight takes a few milliseconds. */
+/** A wait is wide if the total `weightOf` its keys exceeds this. Processing that weight takes a few milliseconds. */
 export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
@@ -133,7 +133,8 @@ export class SourceTable {
     const source = sourceFrom(this.#scan);
     const slot = this.#slotOf(source.key, hashOf(source.key, this.#seed));
     const indexedSource = this.#sourceIn(slot);
-    // If two sources have the same key, the lower id finds everything that the higher one would.
+    // If two sources have the same key, keep the source with the lower stream id, which finds every entry that the
+    // other would.
     if (indexedSource && indexedSource.after <= source.after) return indexedSource;
     this.#slots[slot] = source.order + 1;
     return source;

@@ -30,7 +30,7 @@ import type { Roster } from './membership/roster.js';
 /** A restarted process waits this long for the previous one to release the lock on the data directory. */
 const lockTimeoutMs = 2 * shutdownGraceMs;
 const retryMs = 50;
-/** After a snapshot, this share of the log stays for followers that are a little behind. */
+/** After a snapshot, this share of `snapshotLogBytes` stays in the log for followers that are slightly behind. */
 const tailShare = 1 / 4;
 /** The target number of log segments, and the minimum and maximum segment size in bytes. */
 const segmentsKept = 4;
@@ -111,9 +111,9 @@ export async function acquireWithRetry<T>(
 }
 
 /**
- * Whether a node can repair a damaged directory from other members. A bootstrap record in the directory decides, and
- * takes precedence over --join, which a directory that belongs to a cluster ignores: a cluster of one would otherwise
- * wait for members that it never had. Without that record the flags decide.
+ * Whether a node can repair a damaged directory from other members. The directory's bootstrap record decides, even with
+ * --join, so that a single-node cluster does not wait for members that it never had. Without that record the flags
+ * decide.
  */
 function hasOtherMembers({ id, peers, join }: NodeOptions, bootstrap: BootstrapRecord | undefined): boolean {
   if (join && !bootstrap) return true;

@@ -9,7 +9,9 @@ import { SETTINGS_KEY } from '../store/config.js';
 import type { Store } from '../store/store.js';
 
 export interface ClusterSettings {
-  /** The prefixes of the stored keys that may be evicted, sorted; bytes as Latin-1 text. Empty means all keys. */
+  /**
+   * The prefixes of the stored keys that may be evicted, sorted; bytes as Latin-1 text. The prefix '' covers all keys.
+   */
   readonly caches?: readonly string[];
   /** `notify-keyspace-events`, as `eventClassesIn` returns it. */
   readonly events?: string;
@@ -25,7 +27,7 @@ export function settingsIn(store: Pick<Store, 'system'>): ClusterSettings {
   return parseSettings(store.system(SETTINGS_KEY));
 }
 
-/** The lower memory limit that waits for evictions, if any. */
+/** The pending, reduced memory limit that takes effect once enough keys are evicted, or undefined if there is none. */
 export function nextLimitIn(store: Pick<Store, 'system' | 'stats'>): number | undefined {
   const { lowering } = settingsIn(store);
   return lowering && lowering.from === store.stats().limitBytes ? lowering.to : undefined;

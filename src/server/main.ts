@@ -195,7 +195,7 @@ export class NodeRuntime implements ReplicaHost {
   readonly cachesIndex: number;
   readonly node: Node;
   readonly replica: Replica;
-  /** Closes what a layer above has opened for this node. */
+  /** Called when the node closes, so that a higher layer can close the resources that it opened for the node. */
   onClose: (() => void) | undefined;
   readonly #listener: Listener;
   #stopPromise: Promise<void> | undefined;
@@ -246,7 +246,7 @@ export class NodeRuntime implements ReplicaHost {
     return this.node.connections.size;
   }
 
-  /** Why the node is not ready for clients; undefined if it is. Only a node with `httpPort` finds that out. */
+  /** Why the node is not ready for clients; undefined if it is. Only a node with `httpPort` checks its readiness. */
   get obstacle(): string | undefined {
     if (this.arrival?.isCleared === false && !this.stopping)
       return 'this node has moved, and waits for the other members';
@@ -283,8 +283,8 @@ export class NodeRuntime implements ReplicaHost {
     }
     const stop = (voters: number): void => this.#end(this.#markOldCopy(error, voters));
     const knownVoters = this.roster.members.filter((member) => isVoter(member) || isOutgoing(member)).length;
-    // With more than two voters, marks the directory immediately: if the leader crashes next, the others must not count
-    // on this vote.
+    // With more than two voters, mark the data directory at once, so that this node cannot vote if the leader crashes
+    // next.
     if (knownVoters > 2) stop(knownVoters);
     else this.choice.clusterDiscovery.countVoters(stop);
   }

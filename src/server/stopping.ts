@@ -53,7 +53,7 @@ async function recordTime(replica: Replica): Promise<void> {
   if (index > 0) await until(replica, () => replica.raft!.commit >= index, replica.now() + recordTimeMs);
 }
 
-/** Resolves when the condition holds, or at the deadline. Looks for the first time after the scheduled iteration. */
+/** Resolves when the condition holds, or at the deadline. The first check follows the scheduled loop iteration. */
 function until(replica: Replica, condition: () => boolean, deadline: number): Promise<void> {
   const { timers } = replica.env;
   return new Promise((resolve) => {

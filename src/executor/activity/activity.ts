@@ -1,7 +1,7 @@
 /**
- * What the requests of this node's clients have cost. A request is timed where it runs: in a read, on a thread, or in
- * the leader's round, whose results bring the cost back. So the figures belong to the node that the client has asked,
- * and include neither the commit nor the wait of a blocked client.
+ * Records the execution time, hits and misses of requests from this node's clients. A request is timed where it runs:
+ * in a read, on a thread, or in the leader's round, whose results bring the cost back. So the figures belong to the
+ * node that the client has asked, and include neither the commit nor the wait of a blocked client.
  *
  * Caveat: a run on the node's thread that was rolled back, because it was too long or met a reservation, does not
  * count.

@@ -62,7 +62,7 @@ export class Audit {
     this.#executor.replica.options.log('info', index === undefined ? line : `${line}, log index ${index}`, event);
   }
 
-  /** Logs the flushes of a run whose round this node has applied, even if its client has had a timeout. */
+  /** Logs a run's flushes once this node has applied the run's round, even if the client has timed out. */
   logCommittedFlushes({ client, identity, tasks }: Run, { stop, details, replies, index }: Progress): void {
     if (!client || stop !== 'later') return;
     const log = (call: Task | undefined, command: string): void => {

@@ -6,7 +6,7 @@ import type { Clock } from '../../env/env.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, declaredKeys, partsOf } from '../request.js';
 
-/** The keys that a complete run has read or written, and its hits and misses. */
+/** The number of keys that a complete run has read or written, and its hit and miss counts. */
 export interface Touched extends Omit<Cost, 'micros'> {
   readonly keys: number;
 }
@@ -24,7 +24,7 @@ export interface LongReport {
   readonly reservedMs: number;
 }
 
-/** The name of the command that has made a call. */
+/** The name of the command from which a call was built. */
 export function commandOf({ program, sent }: Call): string {
   if ('parts' in program) return 'operations' in program ? 'commit' : 'exec';
   return commandNamed(sent?.args[0] ?? ('source' in program ? 'eval' : program[0]!))!.name;

@@ -5,9 +5,9 @@
  *     caches.ts    on every node: the declarations, and the figures of each cache
  *     hits.ts      on every node: reports reads to the others, and keeps them in usage.ts
  *     evictor.ts   on the leader: when to evict, how much, and which writes wait for it
- *     lowering.ts  on the leader: evicts for a lower memory limit before that takes effect
+ *     lowering.ts  on the leader: evicts down to a reduced memory limit before it takes effect
  *     headroom.ts  on every node: whether a full memory is a cause for a warning
- *     victims.ts   which keys go; evictable.ts: whether evicting can free enough
+ *     victims.ts   which keys to evict; evictable.ts: whether evicting can free enough
  *
  * Invariant: only the settings are replicated. Losing anything else here costs hit rate, and never data.
  */
@@ -22,7 +22,7 @@ import type { KeyRange, KeyTest, Store } from '../../store/store.js';
 const sampleKeyCount = 8_192;
 
 export class Caches {
-  /** Sorted by prefix, as of the last applied entry. */
+  /** The declared caches as of the last applied entry, sorted by prefix. */
   list: readonly Cache[] = [];
   /** The key ranges of all caches, disjoint and sorted. */
   ranges: readonly KeyRange[] = [];

@@ -15,7 +15,7 @@ interface Dependencies {
 
 /** Upper bound for the memory that a command uses, as a multiple of its encoded size. */
 const maxExpansion = 4;
-/** With this much space, entries of the default size fit. */
+/** With this many free or evictable bytes, log entries of the default size fit. */
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
 const checkMs = 250;
@@ -41,7 +41,10 @@ export class EntryLimit {
     store.limitEntries?.(Math.max(this.#availableBytes() / maxExpansion, minEntryBytes));
   }
 
-  /** A lower bound for the free or evictable bytes under both limits. Counting stops at `ampleBytes`. */
+  /**
+   * A lower bound for the free or evictable bytes under the logical and resident limits. Counting stops at
+   * `ampleBytes`.
+   */
   #availableBytes(): number {
     const { caches, replica } = this.#executor;
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = replica.store.stats();

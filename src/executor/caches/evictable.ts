@@ -44,7 +44,7 @@ export function* evictableKeys(store: Store, ranges: readonly KeyRange[]): Gener
   }
 }
 
-/** Adds up the evictable keys, over several rounds if there are many. */
+/** Sums the sizes of the evictable keys, over several rounds if there are many keys. */
 export class EvictableScan {
   readonly #store: Store;
   readonly #keys: Iterator<string, undefined>;

@@ -54,7 +54,7 @@ interface Dependencies {
   readonly reservations: Reservations;
 }
 
-/** Evicting this many keys takes about ten milliseconds. */
+/** The maximum number of keys evicted per round, which takes about ten milliseconds. */
 const maxRoundKeys = 4_096;
 const maxRoundBytes = 32 * MIB;
 /** If the data exceeds the limit by more than this (the largest reserve), writes do not wait for eviction. */
@@ -155,7 +155,9 @@ export class Evictor {
     return Math.max(logicalBytes, residentBytes + this.#residentOffset);
   }
 
-  /** Applies a pending lower memory limit once the data fits or cannot shrink further. Called each loop iteration. */
+  /**
+   * Applies a pending reduction of the memory limit once the data fits or cannot shrink. Called each loop iteration.
+   */
   settleLimit(): void {
     const { replica, caches, reservations } = this.#executor;
     if (!replica.raft?.acceptsProposals || replica.snapshots.loading)
@@ -169,7 +171,7 @@ export class Evictor {
     }
   }
 
-  /** Whether a round has to come before further plain entries. */
+  /** Whether an eviction round must run before more plain entries are appended. */
   get needsRound(): boolean {
     if (!this.isActive) return false;
     const { mark, ceiling } = this.#levels;
@@ -249,7 +251,7 @@ export class Evictor {
     this.#usedBytesBound = this.#effectiveBytes(usedBytes, residentBytes);
   }
 
-  /** Whether a task must wait for a later round. The sizes include its `growth`. */
+  /** Whether a task must wait for a later round. `usedBytes` and `residentBytes` include the task's `growth`. */
   defers(usedBytes: number, residentBytes: number, growth: number): boolean {
     if (!this.isActive) return false;
     assert(this.#round !== undefined, 'evictor: a task is checked before the victims are chosen');
@@ -298,7 +300,8 @@ export class Evictor {
     // If nothing could be evicted for the claim, do not count new writes as evictable, or it could wait forever.
     const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
     if (rest <= 0) return true;
-    // A claim was already checked by a scan. Without a claim, reserved keys may still be evictable.
+    // Skip the scan if an earlier scan has covered the claim. Without a claim, scan even if the round ran out of
+    // victims, because reserved keys may still be evictable.
     if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
     this.#scan ??= new EvictableScan(replica.store, caches.ranges);
     return this.#scan.hasAtLeast(rest + evictedBytes, this.#isResidentNearer ? rest : 0);

@@ -13,7 +13,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** The bytes above the level of the warning. */
+/** The bytes by which usage exceeds the memory warning threshold. */
 const surplus = (bytes: number, limit: number): number => (limit === 0 ? 0 : bytes - nearShare * limit);
 
 export class EvictionHeadroom {

@@ -2,7 +2,7 @@
  * Lowers the memory limit gradually, so that writes are not rejected while the caches shrink. The new limit is first
  * announced in the settings. The leader, or its successor, evicts down to it and then puts it into effect.
  *
- * Invariant: the evictor holds writes to the new limit before its entry is appended.
+ * Invariant: the evictor enforces the new limit on writes before the entry that sets the limit is appended.
  */
 
 import { MIB } from '../../base/sizes.js';
@@ -21,7 +21,7 @@ export class Lowering {
     this.allowedBytes = Math.max(targetLimit, usedBytes + 16 * MIB);
   }
 
-  /** Lowers the threshold after a round has evicted `bytes`. A large collection frees its bytes only later. */
+  /** Lowers `allowedBytes` after a round has evicted `bytes`. A large collection frees its bytes only later. */
   onEvicted(bytes: number): void {
     this.allowedBytes = Math.max(this.targetLimit, this.allowedBytes - Math.min(bytes, MIB) / 2);
   }

@@ -1,6 +1,6 @@
 /**
- * Which keys a round evicts: the idlest (usage.ts) of random samples. So there is no index of ages, and the cost does
- * not depend on the keys outside the caches.
+ * Chooses the keys that a round evicts: the idlest keys (usage.ts) in random samples. So there is no index of ages, and
+ * the cost does not depend on the keys outside the caches.
  *
  * Invariant: a victim is in a declared range, and is no key of a lock.
  */

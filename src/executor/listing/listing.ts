@@ -70,7 +70,7 @@ const pageKeys = 1_000;
 /** A SCAN page with more key bytes than this does not continue into the client's next permitted prefix. */
 const maxPageBytes = 1024 ** 2;
 
-/** A page ends at this many key bytes. Keys are read `keysAtOnce` at a time, which is a few MiB at most. */
+/** A page ends at this many key bytes. The size is checked after every `keysAtOnce` keys (a few MiB at most). */
 const targetPageBytes = 4 * 1024 ** 2;
 const keysAtOnce = 100;
 
@@ -83,7 +83,7 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
   const keys: string[] = [];
   let from = first;
   let bytes = 0;
-  /** Returns undefined while the page is incomplete. */
+  /** Adds keys to the page. Returns the page once it is complete, and undefined until then. */
   const readSome = (): Page | undefined => {
     const isMapped = executor.limits.databases !== 'off';
     while (keys.length < limit && bytes < targetPageBytes) {

@@ -15,7 +15,10 @@ const workPerIteration = 2_000_000;
 const workPerSubscriber = 50;
 const workPerMatch = 2_000;
 
-/** Longer patterns are stored as text and compiled for each match, because each compiled `[…]` takes ~100 bytes. */
+/**
+ * The longest pattern that is kept compiled, as each compiled `[…]` takes ~100 bytes. Longer patterns are recompiled
+ * for each match.
+ */
 const maxCompiledBytes = 64;
 /** Limits the total size of one command's patterns with `[…]`, which compile slowly and without yielding. */
 const maxSetPatternBytes = 1024 ** 2;
@@ -46,7 +49,7 @@ export class Matcher implements Meter {
     return found;
   }
 
-  /** Calls `use` for each item; `use` must report its work here. Returns a promise only if it has to yield. */
+  /** Calls `use` for each item; `use` must report its work to `spend`. Returns a promise only if it has to yield. */
   each<T>(items: readonly T[], use: (item: T) => void): Promise<void> | undefined {
     let at = 0;
     const advance = (): boolean => {
@@ -93,7 +96,7 @@ export function refusalOfPatterns(patterns: readonly string[]): Failure | undefi
 export class Patterns {
   readonly #matcher: Matcher;
   readonly #globs = new Map<string, Glob | string>();
-  /** The last call of `inOrder`, while it is unfinished. */
+  /** The last delivery that was passed to `inOrder`, until it finishes. */
   #lastDelivery: Promise<unknown> | undefined;
 
   constructor(matcher: Matcher) {

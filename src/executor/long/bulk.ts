@@ -14,7 +14,7 @@ import type { Part, Program } from '../run-request.js';
 
 export interface Bulk {
   readonly packed: readonly Uint8Array[];
-  /** The number of its arguments. */
+  /** The number of arguments in `packed`. */
   readonly count: number;
   /** EXEC only: for each queued command, 1 if it is a part of the program. */
   readonly isPart?: Uint8Array;

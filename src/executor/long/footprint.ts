@@ -31,7 +31,10 @@ export interface Footprint {
 
 export const allKeys: Range = ['', '', anyKey];
 
-/** Beyond these limits, the patterns are dropped. If that is not enough, one range covers all the ranges. */
+/**
+ * Limits on a footprint's ranges. If one is exceeded, the ranges lose their patterns. If that is not enough, they are
+ * merged into a single range.
+ */
 const maxPatterns = 64;
 const maxRanges = 256;
 const maxBoundBytes = 256 * 1024;
@@ -126,7 +129,9 @@ export class KeySet {
     return this.#hasHash(bytes, start, end);
   };
 
-  /** Only page 0 is tested, because a collection's head covers its other pages. */
+  /**
+   * Tests whether a page key is in the set. Only page 0 can be, because a collection's head key covers its other pages.
+   */
   readonly #hasPage: KeyTest = (bytes, start, end) => {
     for (let at = start + ID_BYTES; at < end; at++) if (bytes[at] !== 0) return false;
     return this.#hasHash(bytes, start, end);

@@ -20,9 +20,9 @@ interface Dependencies {
   readonly reservations: Reservations;
 }
 
-/** Hashes per message: one megabyte. */
+/** The maximum number of footprint hashes per message (1 MiB). */
 const hashesInPart = 131_072;
-/** Limited, because pieces in flight delay other clients' writes on the link. */
+/** The most pieces that are uploaded at once. Pieces in flight delay other clients' writes on the link. */
 const piecesInFlight = 4;
 /** The wait for a follower to accept a footprint is twice the leader's response time, plus this margin. */
 const followerTimeoutMs = 300;

@@ -54,7 +54,7 @@ export class KeyLog {
     if (4 * ++this.size > mask) this.#rehash();
   }
 
-  /** Tests the keys in insertion order. */
+  /** Whether `holds` is true for every key. Keys are tested in insertion order. */
   every(holds: (key: string, revision: number) => boolean): boolean {
     for (let at = 0; at < this.#end; at = this.#nextOffset(at))
       if (!holds(this.#keyAt(at), this.#view.getFloat64(at + 8, true))) return false;

@@ -31,7 +31,7 @@ import type { ChainReference } from '../request.js';
 import { anyKey, KeySet, type Range } from './footprint.js';
 import { Upload } from './upload.js';
 
-/** The answer to a holder whose reservation this member does not have. */
+/** The answer that refuses a holder's request, for example because this member does not know its reservation. */
 export const refusedCode = -1;
 /** A holder repeats `take` and `keep` at this interval. */
 export const renewMs = 500;
@@ -39,7 +39,7 @@ const renewalTimeoutMs = 6 * renewMs;
 /** The pause after a reservation is half its duration, within these bounds. */
 const minPauseMs = 5;
 const maxPauseMs = 250;
-/** How long a member waits until its earlier writes are decided. */
+/** After receiving a footprint, a member waits at most this long for its in-flight writes to be decided. */
 const maxSettleMs = 250;
 /** The retry delay for a request that hit a reservation which this node does not know about. */
 const retryMs = 20;
@@ -94,7 +94,7 @@ export class Reservations {
     return this.#isStopped;
   }
 
-  /** Resolves when a request that a round has returned may be sent again. Rejects with a Failure. */
+  /** Resolves when a request that was blocked by a reservation may be resent. Rejects with a Failure. */
   async waitForEnd(): Promise<void> {
     if (this.#isStopped) throw refusedFor('stopping');
     if (this.#current) await new Promise<void>((resolve) => this.#endWaiters.push(resolve));

@@ -13,7 +13,7 @@ export class RunFailure extends Failure {
     this.#reason = reason;
   }
 
-  /** The error as the reply to this program. */
+  /** Returns this error, reworded for the kind of `program`: a script, command or transaction. */
   forProgram(program: Program): Failure {
     if ('operations' in program) return new Failure(`${this.code} ${this.#reason('transaction')}; nothing was done`);
     const code = 'parts' in program && this.code === 'ERR' ? 'EXECABORT' : this.code;

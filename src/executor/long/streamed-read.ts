@@ -42,7 +42,7 @@ const minTurnBytes = 256 * 1024;
 const maxTurnBytes = 2 * 1024 ** 2;
 /** Streamed reads are served oldest first, this many at a time. Serving all at once would make all of them slow. */
 const maxConcurrentReaders = 4;
-/** After a reader has kept the node waiting this long, the next reader may start alongside it. */
+/** After a slow client has stalled its read for this long in total, the read gives its slot to the next reader. */
 const maxLagMs = 100;
 /** A read polls a full socket at intervals that double up to this limit. */
 const maxPollMs = 64;
@@ -57,7 +57,7 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   /^m?get$/i.test(program[0]) &&
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
-/** The cast is safe: a keyspace without writes returns its source's stored items, which have revisions. */
+/** An item's revision, or 0. The cast is safe, because a keyspace without writes returns only stored items. */
 const revisionOf = (item: Item | undefined): number => (item as StoredItem | undefined)?.revision ?? 0;
 
 /** Streams one reply. */

@@ -68,7 +68,9 @@ export class Scripts {
     this.#localSources.add(sha1(source), source);
   }
 
-  /** Looks up a script by lower-case digest. A locally cached source is checked first, as it may not compile. */
+  /**
+   * Looks up a script by lower-case digest. A source that only this node has cached is ignored if it fails to compile.
+   */
   source(digest: string): string | undefined {
     const kept = this.kept.source(digest);
     const localSource = kept === undefined ? this.#localSources.get(digest) : undefined;

@@ -30,13 +30,13 @@ import { type Barrier, FrameSender, type Receiver, type Steps } from './sending.
 import { SAVED } from './transfer.js';
 
 /**
- * Each transfer takes two file descriptors and a few blocks of memory. At the limit, a new transfer closes the one that
- * has stalled longest. Log feeds are counted separately, with the same limit.
+ * The maximum number of concurrent backups. Each takes two file descriptors and a few blocks of memory. At the limit, a
+ * new transfer closes the one that has stalled longest. Log feeds are counted separately, with the same limit.
  */
 export const maxTransfers = 8;
 /** While a snapshot is being written, the client gets a keep-alive frame at this interval. */
 const keepAliveMs = 1_000;
-/** The timeout for one step of a snapshot. The whole snapshot has none. */
+/** How long a backup waits for a snapshot that makes no progress. The snapshot's total duration is not limited. */
 const snapshotTimeoutMs = 120_000;
 
 export class Backups {

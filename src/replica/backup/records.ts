@@ -1,4 +1,4 @@
-/** The records of a backup, without a store: for checking a backup, and for exporting its keys. */
+/** Decodes a backup's records without loading them into a store, to verify the backup or export its keys. */
 
 import { getU32, getU64 } from '../../base/bytes.js';
 import { pad4 } from '../../base/format.js';
@@ -20,7 +20,7 @@ export interface StoredRecord {
   readonly deadline: number;
 }
 
-/** The records of a chunk of whole entries. */
+/** Decodes the records in a chunk, which must consist of whole snapshot entries. */
 export function* recordsIn(chunk: Uint8Array): Generator<StoredRecord> {
   for (let start = 0; start < chunk.length; ) {
     const keyLengthAndFlags = getU32(chunk, start + SnapshotEntry.keyLength);

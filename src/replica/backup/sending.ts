@@ -61,7 +61,7 @@ export abstract class FrameSender {
   protected abstract readonly subject: string;
   readonly #onClosed: () => void;
   readonly #steps = this.run();
-  /** The number of the open request for a read index. */
+  /** The id of the pending read index request. */
   #readId: number | undefined;
   #requestedAtMs = 0;
   #barrier: Barrier | undefined;
@@ -113,7 +113,7 @@ export abstract class FrameSender {
     this.#onClosed();
   }
 
-  /** The answer to the request, after which frames follow. */
+  /** Returns the reply line that accepts the request, and switches to sending frames. */
   protected accept(facts: object): Uint8Array {
     this.phase = 'frames';
     return lineOf({ done: true, ...facts });

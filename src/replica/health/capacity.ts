@@ -45,11 +45,11 @@ import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
 import { arenaLimit, inMiB } from './memory.js';
 
-/** From this share of the capacity on, the leader lowers the limit. */
+/** The leader lowers the memory limit once the data reaches this share of the smallest voter's capacity. */
 const lowerLimitAtShare = 0.9;
 /** The memory limit may exceed the capacity by this factor before the leader lowers it, because estimates fluctuate. */
 const tolerance = 1.05;
-/** A smaller tolerance for the resident limit, because new values need the heap's spare memory too. */
+/** Replaces `tolerance` for the resident limit. It is smaller, because new values also need the heap's spare memory. */
 const residentTolerance = 1.01;
 /** How long a member's report stays valid. */
 const reportValidMs = 5_000;
@@ -164,7 +164,10 @@ export class Capacity {
     this.#change(limitGoal(store, Math.min(limit, nextLimitIn(store) ?? limit)));
   }
 
-  /** A member's capacity, or 0 if unknown. Arenas take precedence, as a report may predate the resident limit. */
+  /**
+   * A member's capacity, or 0 if unknown. With a resident limit, its arena limit overrides its possibly outdated
+   * report.
+   */
   #capacityOf(id: NodeId): number {
     const report = this.#reports.get(id);
     const reportedBytes = report && this.#now - report.at < reportValidMs ? report.bytes : 0;

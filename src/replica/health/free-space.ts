@@ -47,7 +47,7 @@ const cutOffAfterMs = 2_000;
 
 export class ClusterSpace {
   readonly #replica: Replica;
-  /** What members have reported; a member without a report has space for everything. */
+  /** The free space that each member has reported. A member without a report counts as having unlimited space. */
   readonly #reports = new Map<NodeId, EntrySpace>();
   /** Members without a link. */
   readonly #downPeers = new Set<NodeId>();

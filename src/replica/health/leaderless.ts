@@ -9,9 +9,9 @@ import type { NodeLog } from '../../config/options.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId } from '../../raft/types.js';
 
-/** The delay before the first warning, longer than an election takes. */
+/** How long the node must be without a leader before it warns. This is longer than an election takes. */
 const warnAfterMs = 3_000;
-/** The delay before advising recovery, longer than a restart of the other members takes. */
+/** How long the node must be without a leader before it advises recovery. This is longer than a restart takes. */
 const adviseAfterMs = 60_000;
 
 /** The part of Raft that this class needs. */

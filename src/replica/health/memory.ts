@@ -66,7 +66,7 @@ export function arenaBytes(memoryBytes = 0): number {
 
 type MemoryOptions = Pick<NodeOptions, 'memoryBytes'>;
 
-/** A share of the process's memory, from `minMiB` to `maxMiB`, in bytes. */
+/** Returns `share` of the process's memory in bytes, clamped between `minMiB` and `maxMiB`. */
 function shareOf(
   { memoryBytes = Number.POSITIVE_INFINITY }: MemoryOptions,
   share: number,
@@ -103,7 +103,7 @@ export function clientPoolBytes(options: MemoryOptions) {
   };
 }
 
-/** Threads for long requests: one for each 256 MiB. */
+/** The number of worker threads for long requests: one per 256 MiB of memory, from 1 to 4. */
 export const threadCount = (options: MemoryOptions): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
 
 /** Whether there is memory for one more worker thread. Each needs about 80 MiB, even for a modest request. */

@@ -14,7 +14,7 @@ import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../replica.js';
 
-/** Entries between two comparisons. */
+/** The number of log entries between two state hash comparisons. */
 const checkpointInterval = 1_024;
 /** The number of checkpoints whose hashes are kept, so that lagging nodes can still be compared. */
 const maxIndexes = 64;
@@ -31,7 +31,7 @@ export class SelfCheck {
     this.#replica = replica;
   }
 
-  /** Whether the store, now at `applied`, has passed a new entry to compare. */
+  /** Whether the applied index has reached a checkpoint whose hash has not been compared yet. */
   hasNewCheckpoint(applied: number): boolean {
     return applied - (applied % checkpointInterval) > this.#lastCheckedIndex;
   }
@@ -46,7 +46,7 @@ export class SelfCheck {
     this.onHash(id, index, stateHash);
   }
 
-  /** Compares a member's hash. */
+  /** Records a member's state hash, and compares it with the other hashes for that index. */
   onHash(from: NodeId, index: number, hash: string): void {
     let hashes = this.#hashes.get(index);
     if (hashes === undefined) {

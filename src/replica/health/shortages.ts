@@ -12,14 +12,14 @@ import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../p
 import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
 
-/** A rejected write marks a shortage for this long, unless space is freed (for memory, `freedShare` of the limit). */
+/** A shortage lasts this long after a rejected write, unless space is freed (for memory, `freedShare` of the limit). */
 const refusalMs = 60_000;
 const freedShare = 0.01;
 /** With this much free space any entry fits, so an error has another cause, such as the node's buffers. */
 const ampleBytes = 32 * MIB;
 const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
 
-/** Follows the count of one kind of error. */
+/** Tracks the count of one kind of write error, to detect recent rejections. */
 class Refusals {
   #count = 0;
   #freeBytes = Number.POSITIVE_INFINITY;
@@ -45,7 +45,10 @@ export class Shortages {
     this.#replica = replica;
   }
 
-  /** `disk.full`: this node's own disk. `disk.majorityFull`: the cluster refuses writes for want of disk space. */
+  /**
+   * Returns the current shortages. `disk.full` refers to this node's own disk. `disk.majorityFull` means that the
+   * cluster refuses writes for lack of disk space.
+   */
   measure(): { memory: MemoryLevel; disk: { full: boolean; majorityFull: boolean } } {
     const { env, store, meters, log, freeSpace } = this.#replica;
     const now = env.clock.monotonic();

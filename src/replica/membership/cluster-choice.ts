@@ -83,14 +83,14 @@ export class ClusterChoice {
   }
 
   /**
-   * This node is asking a cluster to admit it. It then adopts only the bootstrap record that it gets as the answer, or
-   * one that lists this directory.
+   * True while this node is asking a cluster to admit it. It then adopts a bootstrap record only if the record is the
+   * answer to that request, or lists this data directory.
    */
   get joining(): boolean {
     return this.#joining !== undefined;
   }
 
-  /** Begins as a member of the directory's cluster, or looks for one. */
+  /** Starts the node as a member of its data directory's cluster, or looks for a cluster if it has none. */
   begin(): void {
     if (this.#host.log.bootstrap) {
       this.#scheduleEndOfNewPeriod();
@@ -133,7 +133,8 @@ export class ClusterChoice {
       log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one', {
         event: 'cluster.of-two',
       });
-    // Warn against --join: such a node would wait for this one to bootstrap, while this one waits for it.
+    // Advise against --join: a joining node would wait for this node to bootstrap, while this node waits for the
+    // joining node.
     const how = 'start each with the same --peers, and none with --join';
     log('info', `waits for all of ${formatPeers(others)} before the cluster begins; ${how}`, {
       event: 'cluster.awaiting-founders',

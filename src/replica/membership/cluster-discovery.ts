@@ -41,7 +41,7 @@ import { ignoredConflicts, type RetriedNote, writeStray } from './notes.js';
 
 /** How long to wait for an answer. */
 const queryTimeoutMs = 5_000;
-/** Pause before the next question to the same node. */
+/** The pause before querying the same node again. */
 const queryIntervalMs = 1_000;
 
 /** The callbacks through which discovery acts on the answers. */
@@ -84,7 +84,7 @@ export class ClusterDiscovery {
     return toHex(this.#host.log.dataDir.identity);
   }
 
-  /** Calls `goOn` once every member that dialled this node has said that it does not know it. */
+  /** Calls `goOn` once every member that dialled this node has confirmed that its cluster does not list this node. */
   unlessClaimed(goOn: () => void): void {
     if (!this.#hasNoCluster) return;
     if ([...this.#callers.values()].every((isStranger) => isStranger)) goOn();
@@ -208,7 +208,10 @@ export class ClusterDiscovery {
     if (this.#host.log.bootstrap) this.#investigateRefusalOnce(address);
   }
 
-  /** Investigates a peer whose hello shows a newer members record, which only this node could have written. */
+  /**
+   * If this node is the only voter, investigates a peer with a newer members record, which only this node could have
+   * written.
+   */
   onHello({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
     const { log, roster } = this.#host;
     const isOurs = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);

@@ -19,11 +19,11 @@ import type { BaseHost } from '../host.js';
 import { type Answer, askNode, askStatus } from './ask.js';
 import { isSuccessorOf } from './lineage.js';
 
-/** Pause before the next round when no address led to an answer. */
+/** The pause before trying all addresses again, when none has admitted this node. */
 const roundMs = 300;
 /** How long a leader may take to answer: it may have to finish another change first. */
 const joinTimeoutMs = 15_000;
-/** How long a node may take to name its cluster. */
+/** The timeout for the status request that asks a node for its cluster id. */
 const statusTimeoutMs = 5_000;
 /** Maximum number of redirects to a leader that this node follows in one round. */
 const maxRedirects = 3;
@@ -46,7 +46,7 @@ export class Joining {
   readonly #joinOptions: JoinOptions;
   readonly #addresses: string[];
   readonly #startedAt: number;
-  /** Addresses still to ask in this round, and the redirects followed in it. */
+  /** The addresses still to ask in this pass over the list, and the number of redirects followed in this pass. */
   #remainingAddresses: string[];
   #redirects = 0;
   /** At least one node has answered, even if with an error. */
@@ -177,7 +177,7 @@ export class Joining {
     }
   }
 
-  /** Logs each reason once. */
+  /** Logs why the node cannot join yet, once per distinct reason. */
   #warnOnce(text: string): void {
     if (!this.#loggedWarnings.has(text))
       this.#host.options.log('warn', `cannot join yet: ${text}`, { event: 'join.delayed' });

@@ -111,7 +111,7 @@ export function formatMembers(members: Members): Uint8Array {
   return bytes;
 }
 
-/** Throws an Error for a malformed record, which no node of this version writes. */
+/** Parses a members record. Throws an Error if it is malformed, which no record written by this release is. */
 export function parseMembers(bytes: Uint8Array): Members {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (bytes.length < MembersOffset.members || view.getUint16(MembersOffset.format, true) !== MEMBERS_FORMAT)
@@ -201,7 +201,7 @@ export function withAddresses(members: Members, moves: readonly PeerAddress[]): 
   return moves.every(isFree) ? next : withAddresses(members, moves.filter(isFree));
 }
 
-/** Makes learners voters. The result is joint until a second entry ends it (`afterJointChange`). */
+/** Promotes learners to voters. The result is a joint membership, until a second entry ends it (`afterJointChange`). */
 export function withPromoted(members: Members, ids: readonly number[]): Members {
   return members.map((member) => {
     if (isVoter(member)) return { ...member, kind: Kind.stayingVoter };
@@ -209,7 +209,7 @@ export function withPromoted(members: Members, ids: readonly number[]): Members 
   });
 }
 
-/** Removes a member. `then`: whether its id is removed or may rejoin. The result is joint if the member has a vote. */
+/** Removes a member, whose final kind is `then`. If the member is a voter, the result is a joint membership. */
 export function withoutMember(members: Members, id: number, then: 'removed' | 'invited'): Members {
   const member = findMember(members, id);
   if (member === undefined) return members;

@@ -15,7 +15,7 @@
  *
  * - No process replaces one that still answers this node, with `--moved` or without.
  * - A node that has accepted a moved member refuses that directory at the address which it left, also after a restart
- *   (the note `formerAddresses`), unless it has moved back. Counting starts would not do: a restarted original
+ *   (the note `left`), unless it has moved back. Counting starts would not do: a restarted original
  *   overtakes its copy.
  * - Only a hello with `--moved` changes a recorded address of a cluster with several members.
  * - A node with `--moved` dials no address merely because its directory had recorded it.
@@ -29,7 +29,7 @@ import type { ReplicaHost } from '../host.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
 import { RetriedNote, readNote } from './notes.js';
 
-/** The address at which a member was found. Valid as long as the members record still has `recorded`. */
+/** The address at which a member was found. Valid while its address in the members record equals `recorded`. */
 interface Sighting {
   readonly address: string;
   readonly recorded: string | undefined;

@@ -126,7 +126,7 @@ export class Roster {
   readonly #membersEntries: readonly MembersEntry[];
   /** The current member list, including invited and removed nodes. */
   members: Members;
-  /** Index of the entry that set the record in force, as in Raft; 0 if no entry in the log did. */
+  /** The log index of the entry that set the current member list, or 0 if no entry in the log did. */
   index = 0;
   /** The log index of the newest member list that no leader can overwrite any more. */
   #settledIndex: number;
@@ -143,7 +143,7 @@ export class Roster {
   /** Members that have moved: their address comes from a newer record than this node has. */
   readonly #movedMembers = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
-  /** `settings`: what `scanMembers` found in the log. */
+  /** `settings` are the membership entries that `scanMembers` found in the log. */
   constructor(host: ReplicaHost, settings: readonly MembersEntry[]) {
     this.#host = host;
     this.#membersEntries = settings;
@@ -173,7 +173,7 @@ export class Roster {
     return this.index > 0 ? this.index : (this.#host.log.snapshot?.index ?? 0);
   }
 
-  /** This node's own member record, if the record in force lists its directory. */
+  /** This node's entry in the current member list, if that list has this node's data directory. */
   get own(): Member | undefined {
     return this.#listsSelf(this.members) ? findMember(this.members, this.#host.options.id) : undefined;
   }
@@ -184,7 +184,7 @@ export class Roster {
     return others.length === 0 && voter !== undefined && voter === this.own;
   }
 
-  /** The record in force removes this node, or gives its id to another directory. */
+  /** True if the current member list removes this node, or assigns its id to another data directory. */
   get isRemoved(): boolean {
     const member = findMember(this.members, this.#host.options.id);
     if (this.own) return false;
@@ -314,8 +314,8 @@ export class Roster {
     }
     if (this.#isLeaving(hello)) return undefined;
     if (bootstrap && this.#mayHaveNewerRecord(hello)) {
-      // This directory seems to be an old copy, and Raft would take the newer log for a corrupt one.
-      // cluster-discovery.ts checks it.
+      // Refuse for now, because this node's data directory seems to be an old copy, and Raft would treat the peer's
+      // newer log as corrupt. cluster-discovery.ts investigates.
       if (this.isSoleVoter && !this.#host.log.damaged)
         return refuseForNow(
           `node ${this.#host.options.id} has the only vote, as far as it knows, and first checks where the newer members come from`,

@@ -18,7 +18,7 @@ const boundsMs = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1_000, 2
 
 /** The shortest duration that LATENCY LATEST reports. */
 export const spikeMs = 100;
-/** Scripts can invent error codes, so codes beyond this limit count as ERR. */
+/** The most distinct error codes that are counted, because scripts can invent codes. Further codes count as ERR. */
 const maxErrorCodes = 128;
 
 export interface Spike {

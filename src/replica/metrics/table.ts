@@ -21,7 +21,7 @@ export type Figure = number | Readonly<Record<string, number>> | Distribution;
 /** The figures of a node at one moment, by the names of the metrics. Those that do not apply to it are left out. */
 export type Metrics = Readonly<Record<string, Figure>>;
 
-/** What several rows share, and is computed once. */
+/** Statistics that several metrics use, and that are therefore read only once. */
 interface Sample {
   readonly stats: StoreStats;
   readonly commandStats: CommandStats | undefined;

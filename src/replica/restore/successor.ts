@@ -32,7 +32,7 @@ import { LoadProgress } from '../snapshots/progress.js';
 import { encodeSnapshotMeta, NONCE_BYTES } from '../snapshots/snapshot-meta.js';
 import { type AddedRecord, rewrite } from './rewrite.js';
 
-/** 2025-01-01, from which revisions count. */
+/** 2025-01-01. A restored cluster's first revision is the number of microseconds since this date. */
 const EPOCH_MS = 1_735_689_600_000;
 /** The term of the snapshot. */
 const FIRST_TERM = 1;
@@ -81,7 +81,7 @@ export interface Successor {
   readonly cluster: string;
   readonly revision: number;
   readonly keys: number;
-  /** Where the old files of the directory are, if it had any. */
+  /** The path to which the data directory's old files were moved, if it had any. */
   readonly kept: string;
 }
 

@@ -23,7 +23,9 @@ export class Backlog {
     this.#replayEndIndex = replica.log.lastIndex();
   }
 
-  /** `restore` is the snapshot load in progress, if any. */
+  /**
+   * Logs loading progress, and hands over leadership if loading is slow. `restore` is the snapshot load in progress.
+   */
   tick(now: number, restore: Restore | undefined): void {
     const { env, options, store, raft, consensus } = this.#replica;
     if (!restore && !this.#isReplaying) {

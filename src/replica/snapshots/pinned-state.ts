@@ -9,7 +9,7 @@ import { NodeError } from '../../config/options.js';
 import type { SnapshotState } from '../../store/snapshot.js';
 import type { Replica } from '../replica.js';
 
-/** A backup whose client has read nothing for this long is closed if the snapshot is needed elsewhere. */
+/** A backup whose client has read nothing for this long is closed if the snapshot slot is needed elsewhere. */
 const stalledMs = 30_000;
 
 export class PinnedState {
@@ -18,7 +18,7 @@ export class PinnedState {
   #readAt: number;
   #whyClosed: string | undefined;
 
-  /** The store must not be in the middle of an entry. */
+  /** Pins the current state. The store must not be partway through applying an entry. */
   constructor(replica: Replica) {
     this.#replica = replica;
     this.state = replica.store.snapshotBegin();

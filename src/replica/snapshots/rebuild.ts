@@ -21,14 +21,14 @@ import type { NodeId } from '../../raft/types.js';
 import type { Replica } from '../replica.js';
 import { saveState } from './evidence.js';
 
-/** Pause between two requests. */
+/** The pause between two requests for a correct snapshot or for the members' state hashes. */
 const askAgainMs = 1_000;
 /** If a node diverges more often than this within an hour, its hardware may be broken, and it stops. */
 const maxRebuilds = 3;
 const hourMs = 3_600_000;
 /**
- * The file with the mark: a line of JSON with the index of the entry after which the state was wrong, and the ids of
- * the members whose state is right.
+ * The file that marks this node's state as diverged. It holds a line of JSON with the index of the entry after which
+ * the state was wrong, and the ids of the members whose state is right.
  */
 export const DIVERGED_FILE = 'diverged';
 
@@ -53,7 +53,7 @@ export class Rebuild {
     this.#replica = replica;
   }
 
-  /** The state is known to be wrong. */
+  /** True while this node's state is known to have diverged, and is not replaced yet. */
   get inProgress(): boolean {
     return this.#majority !== undefined;
   }
@@ -63,7 +63,7 @@ export class Rebuild {
     return this.inProgress && this.#evidence !== 'saved';
   }
 
-  /** Continues after a restart. Returns true if the state was wrong when the node stopped. */
+  /** Resumes a rebuild after a restart. Returns true if the state had diverged when the node stopped. */
   resume(now: number): boolean {
     const mark = this.#readMark();
     return mark !== undefined && this.begin(mark.index, mark.majority, now);
@@ -106,12 +106,12 @@ export class Rebuild {
       const ids = Array.isArray(majority) ? majority.filter((id) => Number.isSafeInteger(id)) : [];
       return { index: Number.isSafeInteger(index) ? index! : 0, majority: ids };
     } catch {
-      // An unreadable mark still says that the state is wrong.
+      // An unreadable `diverged` file still means that the state has diverged.
       return { index: 0, majority: [] };
     }
   }
 
-  /** Writes or deletes the mark. On a full disk the node goes on without it. */
+  /** Writes or deletes the `diverged` file. On a full disk the node continues without that file. */
   #writeMark(mark: Mark | undefined): void {
     const { disk } = this.#replica.env;
     const { dataDir: directory, log } = this.#replica.options;

@@ -12,7 +12,7 @@ import { outOfMemory } from '../health/memory.js';
 import { checkVersion } from '../membership/versions.js';
 import { decodeSnapshotMeta } from './snapshot-meta.js';
 
-/** Bytes of content in one slice, which takes about 2 ms to load. */
+/** The snapshot bytes loaded per slice, which takes about 2 ms. */
 const sliceBytes = 131_072;
 
 /**
@@ -29,7 +29,7 @@ export class Restore {
   #filledBytes = 0;
   #offset = 0;
 
-  /** Takes over the reader. Throws NodeError. */
+  /** Begins the load, and takes ownership of `reader`. Throws NodeError. */
   constructor(store: Store, reader: SnapshotReader) {
     const contents = decodeSnapshotMeta(reader.info);
     if (!contents) {

@@ -15,7 +15,7 @@
  * - Only offers of the leader count, and only for a snapshot with more entries than are known to be committed here.
  * - While the follower installs a snapshot, nothing may append to the log: the node holds back what could make Raft do
  *   so.
- * - The follower answers `sendDone` when the snapshot is durable, or not needed, or impossible to take.
+ * - The follower answers `snapshotDone` when the snapshot is durable, or not needed, or impossible to take.
  */
 
 import { LogError, type SnapshotInfo, type SnapshotReceiver } from '../../log/types.js';
@@ -25,9 +25,9 @@ import type { Replica } from '../replica.js';
 import { decodeSnapshotMeta, type SnapshotContents } from './snapshot-meta.js';
 import { chunkBytes } from './snapshot-sending.js';
 
-/** Bytes that the follower asks for ahead of what it has written. */
+/** The most bytes that the follower requests beyond those it has written to disk. */
 const windowBytes = 4 * chunkBytes;
-/** Pause before the follower repeats a request: the first, and the longest. */
+/** The initial and the maximum pause before the follower repeats a chunk request. */
 const firstPauseMs = 500;
 const longestPauseMs = 4_000;
 /** After this time without a chunk the follower stops, until the leader offers the snapshot again. */
@@ -223,7 +223,7 @@ export class SnapshotReceiving {
     this.#requestChunks(incoming);
   }
 
-  /** Asks again for missing chunks, and stops after a time without any. */
+  /** Requests missing chunks again, and stops the transfer after `timeoutMs` without a message. */
   tick(now: number): void {
     const incoming = this.#incoming;
     if (!incoming?.receiver || this.installing || incoming.writing) return;

@@ -27,12 +27,14 @@ import type { NodeId, SnapshotOrder } from '../../raft/types.js';
 import type { SnapshotDone, SnapshotRequest } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
-/** Bytes of content in one chunk: a block, so that each is read and verified once, and written once. */
+/**
+ * The content bytes per chunk: one block of the snapshot file, so each block is read, verified and written only once.
+ */
 export const chunkBytes = BLOCK_CONTENT;
-/** Pause before the leader repeats an offer: the first, and the longest. */
+/** The initial and the maximum pause before the leader repeats a snapshot offer. */
 const firstPauseMs = 200;
 const longestPauseMs = 2_000;
-/** An order fails after this time without progress. */
+/** A snapshot transfer fails after this long without progress. */
 const timeoutMs = 10_000;
 /**
  * How long after a transfer the log retains the entries that follow the snapshot, so that the member can catch up. The
@@ -43,7 +45,8 @@ const retainLogMs = 10_000;
 const catchUpMsPerByte = 240_000 / 1024 ** 3;
 
 /**
- * A member that needs the entries after `index`. They are kept `until` a time that progress extends up to `deadline`.
+ * A member that needs the entries after `index`. The log keeps them up to the time `until`, which is extended whenever
+ * the member makes progress, but not beyond `deadline`.
  */
 interface CatchingUpMember {
   index: number;
@@ -87,8 +90,8 @@ export class SnapshotSending {
   }
 
   /**
-   * The log must keep all entries after this index: the lowest last entry of the snapshots that are being sent, or
-   * the last entry of a member that catches up after one.
+   * The log must keep all entries after this index, for the members that are receiving a snapshot or catching up after
+   * one.
    */
   get retainAfterIndex(): number {
     const now = this.#replica.now();
@@ -129,7 +132,7 @@ export class SnapshotSending {
     this.#offerOrTimeOut(transfer, now);
   }
 
-  /** Repeats offers, and fails orders without progress. */
+  /** Repeats snapshot offers, and fails the transfers that make no progress. */
   tick(now: number): void {
     if (this.#catchingUpMembers.size > 0) this.#trackCatchUp(now);
     if (this.#transfers.size === 0) return;
@@ -233,7 +236,7 @@ export class SnapshotSending {
     for (const transfer of [...this.#transfers.values()]) this.#finishTransfer(transfer, false);
   }
 
-  /** Forgets all orders. */
+  /** Drops all transfers, without reporting a result to Raft. */
   stop(): void {
     for (const to of [...this.#transfers.keys()]) this.#drop(to);
   }
@@ -263,7 +266,7 @@ export class SnapshotSending {
     this.#transfers.delete(to);
   }
 
-  /** Reads a snapshot. If that is impossible, the order fails. If the snapshot is corrupt, the node takes a new one. */
+  /** Calls `read`, and fails the transfer if the snapshot is unreadable. Takes a new snapshot if it is corrupt. */
   #readOrFail<T>(transfer: OutgoingTransfer, read: () => T): T | undefined {
     try {
       return read();

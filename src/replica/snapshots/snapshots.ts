@@ -45,7 +45,7 @@ export class Snapshots {
   readonly #sending: SnapshotSending;
   readonly #receiving: SnapshotReceiving;
   readonly #rebuild: Rebuild;
-  /** The store does not have the installed snapshot yet. */
+  /** True from when a received snapshot is installed on disk until the store has loaded it. */
   isBeingLoaded = false;
   /** Bytes of all entries that the store has received since the node started. */
   stagedBytes = 0;
@@ -97,7 +97,7 @@ export class Snapshots {
     if (index > 0) this.#replica.consensus.sendToPeer(from, { type: 'state', index, hash });
   }
 
-  /** Takes a snapshot now, unless the store is in the middle of an entry. */
+  /** Takes a snapshot now, unless the store is partway through applying an entry. */
   take(): void {
     if (!this.#replica.applier.isBusy) this.#taking.take();
   }
@@ -121,7 +121,7 @@ export class Snapshots {
     this.#taking.backupPin?.close('its disk is full, and writes need the memory that the backup holds');
   }
 
-  /** The store keeps old versions for a snapshot or a backup. */
+  /** True while the store keeps old record versions for a snapshot or a backup. */
   get pinned(): boolean {
     return this.#taking.pinned;
   }
@@ -137,8 +137,8 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot of this node's state if one is due, and the store is not in the middle of an entry. To be called
-   * every second, and after enough applied entries.
+   * Takes a snapshot of this node's state if one is due, and the store is not partway through applying an entry. To be
+   * called every second, and after enough applied entries.
    */
   maintain(): void {
     const { applier, log, store } = this.#replica;

@@ -41,7 +41,7 @@ export class ExpiryClock {
     this.#entryInFlight = index === undefined ? undefined : { term, index };
   }
 
-  /** Sets the timer for `deadline`, unless an earlier timer is pending. After that one fires, `tick` sets the next. */
+  /** Sets the timer for `deadline`, unless an earlier timer is pending. Each `tick` sets the next timer. */
   #wait(deadline: number, ms: number): void {
     if (this.#timer !== undefined && this.#timer.deadline <= deadline) return;
     this.stop();

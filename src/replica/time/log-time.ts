@@ -36,7 +36,10 @@ export class LogTime {
   #wallOffset = 0;
   /** The real wall clock at the last stamp. */
   #realWall = 0;
-  /** The log's last entry at the last contact with a leader, when it was first seen, and the time of that contact. */
+  /**
+   * The index and term of the log's last entry at the latest leader contact, when that entry was first seen (`since`),
+   * and the time of that contact (`heardAt`).
+   */
   readonly #leaderContact = { index: 0, term: 0, since: 0, heardAt: 0 };
 
   /** The last result of `wallAt`. */
@@ -70,7 +73,7 @@ export class LogTime {
     return true;
   }
 
-  /** The stamp for a new entry of `term`, ms. */
+  /** Returns the log time in ms for a new entry of `term`, and records it as the last stamp. */
   stamp(term: number): number {
     // The wall clock is read first, so a pause between the two readings cannot make it seem ahead.
     const wall = this.#clock.wall();
@@ -143,7 +146,7 @@ export class LogTime {
     contact.heardAt = now;
   }
 
-  /** The log still ends with the entry that was the last one at the last contact with a leader. */
+  /** Whether the log's last entry is unchanged since the last contact with a leader. */
   #isLogUnchanged(): boolean {
     const { index, term } = this.#leaderContact;
     return index === this.#log.lastIndex() && term === this.#log.term(index);

@@ -17,7 +17,7 @@ export class Ticker {
   readonly #tickMs: number;
   readonly #onTick: () => void;
   #timer: Timer;
-  /** Ticks for Raft in one call of `onTick`. */
+  /** The number of Raft ticks that each call of `onTick` delivers. */
   #ticksPerCall = 1;
   #tickedAt = 0;
   /** When the timer should fire next; not known before its first call. */

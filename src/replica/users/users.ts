@@ -105,7 +105,10 @@ export class Users {
     if (this.#read()) this.#replica.application.connections.authorizeAll();
   }
 
-  /** Whether the entry of `#loggedUsers` has been applied, or never will be because a later term has been applied. */
+  /**
+   * Whether the entry of `#loggedUsers` has been applied, or never will be because an entry of a later term was
+   * applied.
+   */
   get #hasPassedLogged(): boolean {
     if (!this.#loggedUsers) return false;
     const { store, log } = this.#replica;

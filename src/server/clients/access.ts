@@ -20,7 +20,7 @@ export class Access {
     this.#store = node.replica.store;
   }
 
-  /** Lets the store know what the client may do now. Ends a connection whose user may not log in any more. */
+  /** Passes the client's current permissions to the store. Ends the connection if its user may no longer log in. */
   authorize(connection: Connection): void {
     const { client, slot } = connection;
     if (connection.isEnded) return;

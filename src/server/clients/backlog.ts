@@ -23,7 +23,7 @@ export class Backlog {
   readonly #lease: Lease;
   readonly #replies: Pool;
   #blocks: Buffer[] = [];
-  /** Bytes in use of the last block. */
+  /** The number of bytes used in the last block. */
   #lastBlockBytes = blockBytes;
   #lastUnsentBytes = 0;
   #lastInFlightBytes: number | undefined;
@@ -52,7 +52,7 @@ export class Backlog {
     return !this.hasFin && (this.bytes < 1024 ** 2 ? bytes >= limitBytes : bytes >= limitBytes / 2);
   }
 
-  /** Copies a chunk to the end. */
+  /** Appends a copy of a chunk to the backlog. */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
       if (this.#lastBlockBytes === blockBytes) {

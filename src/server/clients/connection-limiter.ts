@@ -32,7 +32,7 @@ class EventCounter {
 export class ConnectionLimiter {
   /** Maximum number of clients connected at once. */
   readonly maxConnections: number;
-  /** Clients turned away since the start. */
+  /** The number of clients rejected at the connection limit since the node started. */
   rejected = 0;
   readonly #options: Pick<NodeOptions, 'maxFiles' | 'memoryBytes' | 'log'>;
   readonly #rejectionCounter = new EventCounter();
@@ -71,7 +71,7 @@ export class ConnectionLimiter {
     );
   }
 
-  /** Logs the end of a subscriber that has kept others waiting. */
+  /** Logs that a slow subscriber was disconnected because other clients were waiting for its memory. */
   logSlowSubscriber(remote: string, unreadBytes: number): void {
     this.#options.log(
       'warn',

@@ -29,9 +29,11 @@ export class Connection {
   /** Bytes read since the store began to hold the slot. */
   readAheadBytes = 0;
   clogged = false;
-  /** Input that has not been passed to the store yet. Undefined instead of empty. */
+  /** Input that has not been passed to the store yet, or undefined if there is none. */
   backlog: Backlog | undefined;
-  /** Large input that is not complete (large-requests.ts), and whether it has to wait for memory. */
+  /**
+   * The large request and MULTI queue that are still arriving (large-requests.ts), and whether they wait for memory.
+   */
   largeRequest: LargeInputBuffer | undefined;
   largeQueue: LargeInputBuffer | undefined;
   awaitsMemory = false;
@@ -40,18 +42,21 @@ export class Connection {
   /** Total bytes received and sent. */
   inputBytes = 0;
   outputBytes = 0;
-  /** Bytes of short chunks since the last reply that the throttle has not counted yet. */
+  /** Input bytes that arrived in short chunks since the last reply, and that the throttle has not counted yet. */
   uncountedBytes = 0;
-  /** Closes a client that does not close after FIN, and a connection over the limit that sends nothing. */
+  /**
+   * The timer that destroys a connection that stays open after the node's FIN, or rejects an idle over-limit
+   * connection.
+   */
   lingerTimer: Timer | undefined;
-  /** Closes a client that has to log in and does not. */
+  /** The timer that closes the connection if a required login does not happen in time. */
   loginDeadline: Timer | undefined;
   /** The connection arrived when the connection limit was already reached. */
   readonly isOverLimit: boolean;
   /** The client is in the process that embeds this node. */
   readonly isEmbedded: boolean;
   client: Client | undefined;
-  /** The client's permissions, as the store last got them. */
+  /** The client's permissions, as last passed to the store. */
   permissions: Permissions | 'all' | 'none' = 'all';
   /** The permissions changed since the last reply, so the current command may have been checked against old ones. */
   hasNewPermissions = false;

@@ -3,7 +3,9 @@
 import type { Failure } from '../../commands/replies/reply.js';
 import { ArgBlocks } from '../../store/packed-args.js';
 
-/** Limits the number of buffers for an argument that arrives a few bytes at a time. */
+/**
+ * The most chunks that are buffered before an argument's block is allocated, in case it arrives a few bytes at a time.
+ */
 const maxPieces = 1_024;
 
 export class LargeInputBuffer {

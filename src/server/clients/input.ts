@@ -71,7 +71,7 @@ export class Input {
     this.#replica.wake();
   }
 
-  /** Feeds the store one block of each backlog. The next pass shows whether the store can take more. */
+  /** Feeds the store one block of each backlog. The loop's next pass shows whether the store can take more. */
   replay(): void {
     if (this.#connectionsToReplay.size === 0) return;
     const connections = [...this.#connectionsToReplay];

@@ -34,7 +34,7 @@ interface Dependencies {
 const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** The memory overhead of one argument on the thread that runs the request. */
 const argOverheadBytes = 64;
-/** Reserved ahead for arguments whose length is not known yet: one read of a socket. */
+/** The bytes reserved in advance for arguments whose length is not known yet: the size of one socket read. */
 const aheadBytes = 65_536;
 
 const tooSlowFailure = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
@@ -170,7 +170,7 @@ export class LargeRequests {
     return { request, release: () => lease.release() };
   }
 
-  /** Drops the queue of a connection; with `all`, its incomplete request too. */
+  /** Drops a connection's large MULTI queue. With `all`, also drops its incomplete large request. */
   discard(connection: Connection, all = true): void {
     connection.largeQueue = undefined;
     if (all) connection.largeRequest = undefined;
@@ -183,7 +183,7 @@ export class LargeRequests {
     this.#reserve(connection);
   }
 
-  /** Counts what a connection has sent, and reserves what it will send next. */
+  /** Charges the connection's lease for the large input received so far, and reserves memory for the next bytes. */
   #reserve(connection: Connection): void {
     const incompleteInputs = incompleteInputOf(connection);
     if (incompleteInputs.length === 0) return void this.#detach(connection)?.release();

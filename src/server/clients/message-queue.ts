@@ -13,7 +13,7 @@ import { Lease, type Pool } from './memory/pool.js';
 /** Work is counted in bytes. A message and a write each cost this much in addition to their length. */
 const messageCost = 32;
 const writeCost = 2_048;
-/** The work per slice: a few milliseconds. */
+/** The maximum cost of the writes in one slice, which takes a few milliseconds. */
 const sliceCost = 512 * 1024;
 
 export class MessageQueue {
@@ -45,7 +45,7 @@ export class MessageQueue {
     return pool.hasSpace() ? undefined : pool.space();
   }
 
-  /** Writes the messages of a connection now. Returns the cost of that. */
+  /** Writes a connection's queued messages now. Returns the work done, in the units of `sliceCost`. */
   flush(connection: Connection): number {
     const messages = this.#lease.bytes > 0 && this.#messages.get(connection);
     if (!messages) return 0;

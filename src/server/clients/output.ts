@@ -1,17 +1,21 @@
 /**
- * Everything that the node writes to clients, and what waits while they do not read it (memory/client-memory.ts).
+ * Writes all output to clients, and applies backpressure when they do not read it. Unread output is charged to the
+ * memory pools in memory/client-memory.ts.
  *
- *     unread                          what waits
- *     1 MiB of one connection         its commands: the connection is *clogged*
- *     half of the pool `replies`      the commands of every connection that has unread output
- *     all of that pool                the store's deferred reads: long replies, listings and polls for changes
- *     1.5 times that pool             writes and transactions that may return stored data
- *     the pool `medium_replies`       the executor's reads from 128 KiB up, and threads
- *     the pool `long_replies`         reads and threads whose reply has proved longer than `mediumBytes`
- *     the pool `long_messages`        publishers of long messages
+ *     when unread output fills        the node delays
+ *     1 MiB on one connection         that connection's commands: the connection is *clogged*
+ *     half of the `replies` pool      the commands of every connection that has unread output
+ *     the whole `replies` pool        the store's deferred reads: long replies, listings and polls for changes
+ *     1.5 times the `replies` pool    writes and transactions that may return stored data
+ *     the `medium_replies` pool       executor reads with replies of 128 KiB or more, and all long requests
+ *     the `long_replies` pool         reads and long requests whose reply turned out to exceed `mediumBytes`
+ *     the `long_messages` pool        clients that publish long messages
  *
- * Invariants: a reply is always accepted. The entries, batches and threads in flight bound the excess. Nothing bounds
- * the messages in flight, so subscribers have limits of their own. One client's replies can fill only `long_replies`.
+ * Invariants:
+ * - A finished reply is accepted even if its pool is full. The excess is bounded, because only a limited number of
+ *   entries, batches and long requests are in flight.
+ * - Pub/sub messages in flight have no such bound, so each subscriber has its own limit on unread output.
+ * - `long_replies` is the only pool that one client's replies can fill.
  */
 
 import { budgetedBytes } from '../../commands/replies/chunks.js';
@@ -33,7 +37,10 @@ interface Dependencies {
 const cloggedBytes = 1024 ** 2;
 /** A subscriber with more unread output than this loses its connection, as in Redis. */
 const maxPushedBytes = 32 * 1024 ** 2;
-/** At this multiple of the pool's limit, the slowest subscribers are disconnected, unless they hold very little. */
+/**
+ * When the `replies` pool exceeds this multiple of its limit, the slowest subscribers are disconnected. Subscribers
+ * with at most `harmlessBytes` unread are spared.
+ */
 const maxPushedLevel = 2;
 const harmlessBytes = 65_536;
 
@@ -46,7 +53,10 @@ export class Output {
   readonly #connectionsToPump = new Set<Connection>();
   #holdsReads = false;
   #holdsWrites = false;
-  /** The pool's `blockedMs` when the store last had no waiting reads, or writes. Each group waits as one request. */
+  /**
+   * The pool's `blockedMs` when the store's reads, and its writes, began to wait. The pool sees each group as one
+   * waiter.
+   */
   #readsSince = 0;
   #writesSince = 0;
 
@@ -87,7 +97,7 @@ export class Output {
     this.#writeLong(connection, isText ? [Buffer.from(reply, 'latin1')] : reply.chunks, lease);
   }
 
-  /** Writes something that the client has not asked for. */
+  /** Writes a push, such as a pub/sub message. Disconnects subscribers that have too much unread output. */
   push(connection: Connection, bytes: string | LongReply): void {
     if (connection.isEnded) return;
     if (typeof bytes === 'string') this.#writeShort(connection, bytes);
@@ -184,7 +194,7 @@ export class Output {
     connection.unread = undefined;
   }
 
-  /** Whether the store may answer deferred reads. If not, the node wakes when it may. */
+  /** Whether the store may answer deferred reads. If not, wakes the node's loop once the `replies` pool has space. */
   admitsReads(): boolean {
     const hasReads = this.#replica.store.deferredConnections > 0;
     if (!hasReads) this.#readsSince = this.#pool.blockedMs;

@@ -4,7 +4,7 @@ import type { Socket, SocketHandlers } from '../../env/env.js';
 import type { Lease } from './memory/pool.js';
 
 const pieceBytes = 128 * 1024;
-/** After this many bytes to one client, the node serves the others. */
+/** After writing this many bytes to one client, the node yields to other clients. */
 const bytesPerSlice = 4 * 1024 ** 2;
 
 interface PendingChunk {

@@ -4,7 +4,7 @@ import type { StoreEvent } from '../../store/store.js';
 
 export class StoreEvents {
   readonly #handle: (kind: StoreEvent, slot: number, arg: number) => void;
-  /** Three numbers for each event. The array never shrinks, to avoid allocations. */
+  /** The kind, slot and argument of each event, flattened. The array never shrinks, to avoid allocations. */
   readonly #numbers: number[] = [];
   #length = 0;
 

@@ -1,4 +1,4 @@
-/** What a connection hands to the node: a run of requests (assembly/front/redis/runs.ts), and where it is answered. */
+/** Routes a connection's run of requests (assembly/front/redis/runs.ts) to the executor or the node's own handlers. */
 
 import { encode } from '../../commands/replies/reply.js';
 import type { Submitted } from '../../executor/client.js';
@@ -21,7 +21,7 @@ export interface SubmittedRun {
 export function answerRun(node: ConnectionHost, { client, requests, large }: SubmittedRun): string | Promise<string> {
   if (large) return answerLarge(node, client, large);
   if (needsExecutor(requests) && !isSubscriber(client)) return node.execute(client, requests);
-  // Messages leave in order, and their round trips to the other nodes overlap.
+  // Start all PUBLISH commands at once. They are still sent in order, but their round trips to other nodes overlap.
   const replies = requests.map(({ args, packed }) =>
     packed ? answerPacked(node, client, packed) : node.redisReply(client, args),
   );

@@ -25,11 +25,11 @@ import { Lease, type Pool, stallBytesPerMs } from './memory/pool.js';
 
 /** A chunk of at least this size makes its connection a sender. It is the size of a full TLS record. */
 const longChunkBytes = 16_384;
-/** What one read of a socket gives at most. */
+/** The maximum size of one socket read. */
 const fullChunkBytes = 65_536;
-/** After this many bytes in one loop iteration, each sender gets one chunk. */
+/** Once senders have delivered this many bytes in one loop iteration, the node reads only one more chunk from each. */
 const iterationBytes = 2 * 1024 ** 2;
-/** The minimum charge for a sender, because more bytes are likely to follow. */
+/** The minimum bytes that a sender counts against the budget, because more input is likely to follow. */
 const minSenderBytes = 256 * 1024;
 const maxTurnMs = 10_000;
 /** A sender is slow once it is `maxLagMs` behind the rate `minBytesPerMs`. Throttled time does not count. */
@@ -58,9 +58,9 @@ interface Sender {
 
 export class Throttle {
   readonly #replica: ReplicaApi;
-  /** The total charge of all senders. */
+  /** The bytes that all senders together count against the budget. */
   readonly #lease: Lease;
-  /** The maximum charge for one sender. */
+  /** The maximum bytes that one sender counts against the budget. */
   readonly #maxSenderBytes: number;
   readonly #onThrottleChanged: (connection: Connection) => void;
   /** The current senders, oldest first. */
@@ -168,7 +168,7 @@ export class Throttle {
     this.#setWaiting(connection, sender, false);
   }
 
-  /** Chooses the senders of the next loop iteration. */
+  /** Chooses the senders that the node reads from in the next loop iteration. */
   admit(): void {
     this.#iterationBytes = 0;
     this.#isFull = false;

@@ -7,10 +7,10 @@ import type { ClientMemory } from './memory/client-memory.js';
 import { type Holder, Lease } from './memory/pool.js';
 import type { PacedSocket } from './paced-socket.js';
 
-/** What a stream keeps for each queued write, beside its bytes. */
+/** The memory overhead of each write that is queued in a socket. */
 const writeOverheadBytes = 256;
 
-/** The part of a connection that shows its progress. */
+/** The connection fields from which the client's progress is measured. */
 interface Traffic {
   readonly socket: Socket;
   readonly paced: PacedSocket | undefined;
@@ -31,7 +31,9 @@ export class UnreadOutput implements Holder {
   /** The socket's queued bytes when last measured, and the estimated number of queued writes. */
   #lastUnsentBytes = 0;
   #writes = 0;
-  /** Progress within long writes, which a socket counts in full until they are complete. */
+  /**
+   * The bytes sent so far from unfinished long writes. A socket counts a write as fully queued until it is complete.
+   */
   #partialBytes = 0;
   #lastInFlightBytes = 0;
 

@@ -7,12 +7,14 @@ import { bytesOf } from './acl.js';
 import { askOthers } from './clients.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';
 
-/** Maximum requests listed per node. The oldest come first, and they are the ones that have threads. */
+/**
+ * The most long requests listed per node. The oldest are listed, because they are the ones running on worker threads.
+ */
 const maxRunning = 100;
 
 type RunningRequest = Readonly<Record<string, string | number>>;
 
-/** The long requests of this node, as JSON of Latin-1 texts. */
+/** This node's long requests as JSON, with Latin-1 strings. */
 export function localLongRequests({ executor, replica }: CommandHost): string {
   const running = [...executor.activity.longRequests].slice(0, maxRunning).map((trace): RunningRequest => {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();

@@ -61,7 +61,7 @@ const maxElections = 3;
 /** Each node's current poll for a leader. It is shared, because thousands of clients may wait during an election. */
 const polls = new WeakMap<CommandHost, Promise<void>>();
 
-/** Resolves when there is a leader that this node can reach, or after some elections. */
+/** Resolves when this node can reach a leader, or after `maxElections` election timeouts. */
 function waitForLeader(node: CommandHost): Promise<void> {
   const poll = polls.get(node) ?? pollForLeader(node).finally(() => polls.delete(node));
   polls.set(node, poll);

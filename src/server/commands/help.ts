@@ -30,7 +30,7 @@ const categoriesOf = (row: RedisCommand): readonly string[] => redisCategoriesOf
 const search = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
   fields({ type, spec: fields(spec) });
 
-/** Where the search for keys begins, and how it finds them. */
+/** Builds the `begin_search` and `find_keys` fields of a key specification. */
 function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Reply, find: Reply] {
   const index = search('index', { index: first });
   if (kind === 'range')
@@ -53,7 +53,7 @@ function describeKeys({ place, flags, note }: KeySpec): Reply {
   return fields({ notes: note, flags: statusSet(flags.split(' ')), begin_search: begin, find_keys: find });
 }
 
-/** The first key, the last one and the step, as far as positions alone tell them. */
+/** The first key position, last key position and step for COMMAND INFO, ignoring keys without fixed positions. */
 function rangeOf(keys: readonly KeySpec[]): readonly number[] {
   const ranges = keys.map(({ place }) => place).filter(({ kind }) => kind === 'range');
   return ranges[0] ? [ranges[0].first, ranges.at(-1)!.last, ranges[0].step] : [0, 0, 0];
@@ -151,7 +151,7 @@ export const subcommandTables: Readonly<Record<string, Readonly<Record<string, o
   pubsub: pubsubSubcommands,
 };
 
-/** A command that needs a subcommand shows no flags, categories or keys of its own. */
+/** The commands as COMMAND reports them. A command that requires a subcommand shows no flags, categories or keys. */
 const commands: readonly RedisCommand[] = redisCommands.map((one) =>
   one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [], keys: [] } : one,
 );

@@ -75,7 +75,7 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
   const isPushed = client.replies !== 'on' && name.endsWith('subscribe');
   const writeAhead = (bytes: string) => node.connections[isPushed ? 'push' : 'writeAhead'](client, bytes);
   const request = { node, client, args, writeAhead };
-  // As in Redis, CLIENT CACHING outlasts other subcommands of CLIENT.
+  // As in Redis, CLIENT CACHING stays in effect across other CLIENT subcommands.
   if (name === 'client' && client.hasSentCaching) armCaching(client);
   if (name === 'auth' && client.protocol === 'line') return lineLogin(node, client, args);
   // Outside subscriber mode, `MULTI command…` is how the kernel asks the node to validate a queued command.

@@ -11,7 +11,7 @@ function crc16(text: string): number {
   return crc;
 }
 
-/** If a key has a part between `{` and the next `}` that is not empty, only this part counts. */
+/** Computes a key's cluster slot. If the key has a non-empty hash tag in braces, only that tag is hashed. */
 export function keySlot(key: string): number {
   const open = key.indexOf('{');
   const close = open < 0 ? -1 : key.indexOf('}', open + 1);

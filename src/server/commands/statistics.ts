@@ -77,7 +77,7 @@ export class Statistics {
     this.#sample = { at: now, parsed };
   }
 
-  /** Adds a sample of the used memory, and returns the highest one. */
+  /** Records the current memory usage, and returns the peak usage. */
   updatePeak(usedBytes: number): number {
     this.#peakBytes = Math.max(this.#peakBytes, usedBytes);
     return this.#peakBytes;

@@ -8,7 +8,7 @@
 
 /** The overhead that is counted for each key. */
 const keyOverheadBytes = 16;
-/** Bounds of one batch: the keys of a listener, and the bytes of all listeners together. */
+/** Limits for one batch of invalidations: the keys per listener, and the total bytes for all listeners. */
 export const maxPendingKeys = 10_000;
 const maxBatchBytes = 8 * 1024 ** 2;
 
@@ -56,7 +56,7 @@ export class Broadcast<Listener> {
     this.#prefixes.delete(listener);
   }
 
-  /** The position of the last group before `end` whose prefix is not above `text`, or -1. */
+  /** The index of the last group before `end` whose prefix sorts at or before `text`, or -1. */
   #floorIndex(text: string, end = this.#groups.length): number {
     let low = 0;
     for (let high = end; low < high; ) {

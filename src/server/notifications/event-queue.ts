@@ -4,7 +4,7 @@ import { Fifo } from '../../base/fifo.js';
 import type { Count } from '../../executor/listing/matcher.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
-/** The messages plus subscribers in one slice, which takes a few milliseconds. */
+/** The work per slice (a few milliseconds), counted as one unit per message plus one per receiving subscriber. */
 const workPerSlice = 2_000;
 
 /** Each step of `deliveries` sends one message. */
@@ -27,7 +27,7 @@ export class EventQueue {
     this.#runJobs();
   }
 
-  /** Calls `reached` after the deliveries so far, and before any later one. */
+  /** Calls `reached` after all deliveries queued so far, and before any that are queued later. */
   afterAll(reached: () => void): void {
     this.#jobs.push({ reached });
     this.#runJobs();

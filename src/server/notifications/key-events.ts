@@ -104,7 +104,7 @@ export class KeyEvents {
     return this.#wantedTypes;
   }
 
-  /** Handles the next change from the ring. */
+  /** Handles the next change from the change ring. */
   onChange(type: number, storedKey: string, revision: number): void {
     if ((this.#wantedTypes & (1 << type)) === 0) return;
     this.#advanceTo(revision);

@@ -55,7 +55,7 @@ export class Notifications {
     this.#readSettings();
   }
 
-  /** Begins or ends reading the ring, as needed. */
+  /** Starts or stops reading the change ring, depending on whether client tracking or keyspace events need it. */
   listen(): void {
     const { replica } = this.#node;
     if (!this.#ring) this.#confirmedAt = replica.now();
@@ -155,7 +155,7 @@ export class Notifications {
     if (isStale && !hasLeader()) await replica.conditions.until(hasLeader, options.requestTimeoutMs);
     const confirm = (): boolean | Promise<boolean> => {
       if (!hasLeader()) return false;
-      // Read the change ring now, because the barrier may pass in the middle of a batch of entries.
+      // Read the change ring now, because the barrier may pass partway through applying a batch of entries.
       replica.guardWith(() => this.#readRing(), undefined);
       this.#confirmedAt = Math.max(this.#confirmedAt, since);
       return new Promise((resolve) =>

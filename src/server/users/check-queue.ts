@@ -13,7 +13,7 @@ const maxAtOnce = 2;
 const restFactor = 4;
 /** An address is suspect after this many wrong passwords, until it sends a correct one. */
 const suspectThreshold = 3;
-/** Maximum number of entries of a table of logins. The oldest goes first. */
+/** The maximum size of a map that `setBounded` maintains. The oldest entry is dropped first. */
 const maxMapEntries = 10_000;
 
 type Check = () => Promise<void>;
@@ -26,7 +26,7 @@ function add(waiting: ChecksByAddress, address: string, check: Check): void {
   else waiting.set(address, [check]);
 }
 
-/** Takes the next check of an address that is eligible. */
+/** Dequeues the next password check, taking the eligible addresses in round-robin order. */
 function next(waiting: ChecksByAddress, isEligible: (address: string) => boolean): Check | undefined {
   for (const [address, queue] of waiting) {
     if (!isEligible(address)) continue;
@@ -51,7 +51,7 @@ export class CheckQueue {
   /** The number of wrong passwords from each address. A correct password sets it to -Infinity permanently. */
   readonly #failureCounts = new Map<string, number>();
   #runningCount = 0;
-  /** Whether a low-priority check is running, or the pause after it. */
+  /** True during a low-priority password check, and during the pause that follows it. */
   #isResting = false;
   #restTimer: Timer | undefined;
   #isStopped = false;

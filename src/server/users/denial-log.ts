@@ -21,7 +21,7 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-/** The same limits as in Redis. */
+/** The maximum length of the ACL log, and the time within which equal denials share an entry. Both match Redis. */
 const maxEntries = 128;
 const mergeWithinMs = 60_000;
 const maxClientNameBytes = 256;

@@ -153,7 +153,7 @@ function mayRequest(permissions: Permissions, request: ClusterRequest): boolean 
   return (permissions.categories & categories.admin) !== 0 && permissions.overrides?.get(commandOf(request)) !== false;
 }
 
-/** The command that does the same as a request; empty if there is none. */
+/** The Redis command that is equivalent to a cluster request, or an empty string if there is none. */
 function commandOf(request: ClusterRequest): string {
   if (request.request === 'user') return request.rules ? 'acl|setuser' : 'acl|deluser';
   if (request.request === 'script') return request.source === undefined ? 'script|flush' : 'script|load';

@@ -11,7 +11,7 @@ import type { LogEvent } from '../../env/log-event.js';
 import type { ReplicaApi } from '../../replica/api.js';
 
 const repeatIntervalMs = 60_000;
-/** The number of distinct lines that are remembered. The oldest is dropped first. */
+/** The most distinct log lines that are remembered in order to suppress repeats. The oldest is dropped first. */
 const maxLines = 1_000;
 
 const events = {

@@ -37,7 +37,7 @@ export class LocalAdmin {
     this.#secret = Uint8Array.from(node.env.random.bytes(SECRET_BYTES));
   }
 
-  /** Writes the file. On a full disk the node runs without it. */
+  /** Writes the admin file with the secret. On a full disk the node runs without that file. */
   begin(): void {
     const { env, options, listens } = this.#node;
     const fingerprint = env.network.tls?.fingerprint ?? null;

@@ -32,11 +32,14 @@ interface Dependencies {
 export const loginTimeoutMs = 10_000;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
-/** A wrong password is forgotten after this time without another. */
+/** The failure count of a user and address resets after this long without a wrong password. */
 const forgetMs = 60_000;
-/** Maximum number of undecided attempts of an address. More are refused. */
+/** The maximum number of pending login attempts per address. Further attempts are refused. */
 const maxPendingAttempts = 1_000;
-/** Clients with outdated passwords are expected to cause at most this many pending attempts. */
+/**
+ * With more pending attempts from an address than this, those of disconnected clients are dropped. Clients that merely
+ * have an outdated password should stay below it.
+ */
 const fewPendingAttempts = 8;
 
 interface Failures {
@@ -63,7 +66,7 @@ export class Logins {
   readonly #node: Dependencies;
   /** The HMAC key for *marks*, which identify a password and hash pair without revealing the password. */
   readonly #key: Uint8Array;
-  /** Marks of right passwords. */
+  /** The marks (see `#key`) of passwords that were verified as correct. */
   readonly #verifiedMarks = new Map<string, true>();
   /** Checks in progress, by mark. */
   readonly #checks = new Map<string, Promise<boolean>>();
@@ -98,7 +101,7 @@ export class Logins {
     this.#queue.stop();
   }
 
-  /** Whether the password is right, as far as that shows without scrypt. */
+  /** Whether the password can be accepted without scrypt: its digest matches, or the user has `nopass`. */
   #matchesWithoutScrypt(name: string, password: Uint8Array): boolean {
     const user = this.#node.replica.users.find(name);
     return user?.isOn === true && (user.isOpen || user.secrets.includes(digestOf(this.#node.env.secrets, password)));

@@ -44,7 +44,7 @@ export class ClientMemory {
     return bytes > mediumBytes ? this.pools.long_replies : this.pools.medium_replies;
   }
 
-  /** One figure for each pool, by its name. */
+  /** Returns the given statistic for each pool, keyed by pool name. */
   report(figure: 'bytes' | 'limitBytes' | 'waiters'): Record<string, number> {
     return Object.fromEntries(Object.entries(this.pools).map(([name, pool]) => [name, pool[figure]]));
   }

@@ -22,13 +22,15 @@ export const stallBytesPerMs = 65.536;
 export const maxStallMs = 10_000;
 /** The total time for which a lagging subscriber may delay other clients. It resets when the subscriber catches up. */
 export const maxSubscriberDelayMs = 1_000;
-/** A reader should drain its lease within `readingMs`. It counts as slow once it is `minLagMs` behind that pace. */
+/**
+ * A client should read its leased output within `readingMs`. It counts as slow once it is `minLagMs` behind that pace.
+ */
 const readingMs = 5_000;
 const minLagMs = 200;
 const maxLagMs = 1_000;
-/** A request is overdue when slow readers have filled the pool for this much of its wait. */
+/** A waiting request is overdue once slow readers have kept the pool full for this long during its wait. */
 export const maxBlockedMs = 8_000;
-/** Waiters admitted per loop iteration. Admitting all at once would exceed the limit, and delay heartbeats. */
+/** The most waiters admitted per loop iteration. Admitting all at once would exceed the limit, and delay heartbeats. */
 const admitBatchSize = 4;
 
 /** The pool usage, as a multiple of its limit, at which reads and writes start to wait. Writes get extra room. */
@@ -219,7 +221,10 @@ export class Pool {
     return [...this.#leases].filter(({ holder }) => holder?.isSubscriber?.()).sort(largestFirst);
   }
 
-  /** Measures stalls, and evicts. Returns whether any holder is left to watch. */
+  /**
+   * Measures each holder's progress, and evicts stalled or slow holders if requests wait. Returns true if holders
+   * remain.
+   */
   tick(): boolean {
     const heldLeases = [...this.#leases].filter(({ holder }) => holder);
     const awaitedLeases = heldLeases.filter(measureProgress);
