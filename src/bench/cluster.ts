@@ -6,8 +6,8 @@
  *
  * The clients run in a process of their own (load.ts), which reports its own CPU use. If that is close to 100 % of a
  * core, the benchmark has measured the clients and not the cluster. With `baseline` or `secure`, it measures the
- * cluster and the other one (bare-server.ts, local-cluster.ts) in turn, twice each, so that a disturbance of the
- * machine affects both. The reported ratio is that of their medians.
+ * cluster and the comparison target (bare-server.ts, local-cluster.ts) in turn, twice each, so that a disturbance of
+ * the machine affects both. The reported ratio is that of their medians.
  *
  * ## The counters
  *
@@ -122,7 +122,7 @@ export async function benchCluster(
   }
 }
 
-/** Starts a local cluster without TLS or login. This process's credentials belong to another cluster. */
+/** Starts a local cluster without TLS or login. Clears this process's credentials, which are for another cluster. */
 function startPlainCluster(): Promise<Service> {
   useTls(undefined);
   useLogin(() => undefined);

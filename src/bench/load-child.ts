@@ -1,6 +1,6 @@
 /**
- * A process of the load generator. It receives its options as one message, says when it is ready, begins when it is
- * told to, replies with the result, and ends.
+ * A process of the load generator. It receives its options as one message, reports that it is ready, waits for `begin`,
+ * replies with the result, and ends.
  *
  * It ignores signals, which reach the whole process group: its parent decides whether requests in flight get their
  * replies first. It ends with its parent.

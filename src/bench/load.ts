@@ -21,7 +21,7 @@ import { Values } from './workload.js';
 
 export interface LoadOptions {
   readonly targets: readonly Address[];
-  /** Default: the line protocol. */
+  /** The protocol that the clients speak. Default: the line protocol. */
   readonly protocol?: LoadProtocol;
   /** Number of connections, distributed evenly over the targets. */
   readonly clients: number;
@@ -31,7 +31,7 @@ export interface LoadOptions {
   readonly rate?: number;
   /** Share of GETs, 0 … 1; the rest are SETs. */
   readonly readRatio: number;
-  /** Whether each request is an HSET, of a hash with one field. Needs RESP. */
+  /** Whether each request is an HSET that sets a single field. Needs RESP. */
   readonly hashes?: boolean;
   /** A script that each request runs, in place of GETs and SETs. Needs RESP. */
   readonly script?: LoadScript;

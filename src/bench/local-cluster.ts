@@ -42,7 +42,7 @@ interface ClusterOptions {
   readonly user?: boolean;
   /** The ports at which the nodes reach each other, if a relay is between them. */
   readonly peerPorts?: readonly number[];
-  /** The `cli/main.js` of another build. */
+  /** Path to another build's `cli/main.js`, to run in place of this build. */
   readonly main?: string;
   readonly start?: typeof Program.start;
 }
@@ -128,7 +128,7 @@ function tlsFlags(directory: string, name: string): string[] {
   return ['--tls-cert', cert!, '--tls-key', key!, '--tls-ca', ca!];
 }
 
-/** Adds a user as the administrator of this machine. Returns its login. */
+/** Adds the benchmark's user, using the admin credentials in node 1's data directory. Returns the user's login. */
 function addUser(directory: string, port: number): Partial<Address> {
   const login = { user: 'bench', password: randomBytes(16).toString('base64url') };
   const dataDir = { DISTRIBUTED_DATA_DIR: join(directory, 'node-1') };

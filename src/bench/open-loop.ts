@@ -60,8 +60,8 @@ export class OpenLoop {
 }
 
 /**
- * Source of the pacing thread. Node.js timers can be 1 ms late, as long as a whole request; this thread is about 0.1 ms
- * late. Setting `cell` stops it.
+ * Source code of the pacing thread, which wakes within about 0.1 ms. Node.js timers can be 1 ms late, which is as long
+ * as a request takes. Setting `cell` stops the thread.
  */
 const ticker = `
 const { parentPort, workerData: { cell, start, interval } } = require('node:worker_threads');

@@ -51,7 +51,7 @@ export interface Measurement {
  * by one.
  */
 const GROUP_COMMANDS = 64;
-/** Fraction of the time spent measuring throughput. The rest times each call, for the percentile. */
+/** Fraction of a turn spent measuring throughput. In the remainder, calls are timed singly to get the p99. */
 const GROUP_SHARE = 0.75;
 const CHECK_COMMANDS = 4096;
 
@@ -145,7 +145,9 @@ class Row {
     return { results: hash.digest('hex'), state };
   }
 
-  /** Measures one turn. Each turn of a round resumes where the last stopped, so short turns do not reuse a few keys. */
+  /**
+   * Measures for `seconds`. Within a round, each call resumes at the next batch, so that short calls cover all keys.
+   */
   measure(seconds: number, hasMoreTurns = false): Measurement {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);
     if (!this.#isInRound) this.#prepare();
@@ -207,7 +209,7 @@ class Row {
       elapsed += took;
       histogram.add(took * 1e6);
     }
-    // Estimate the calls' CPU time from their share of the elapsed time: reading it per call would cost too much.
+    // Estimate the calls' CPU time from their share of the elapsed time. Calling `cpuMs` for each is too slow.
     const cpu = ((cpuMs() - cpuBefore) * elapsed) / (performance.now() - started);
     return {
       opsPerSecond: (histogram.count * this.#batch * 1000) / (cpu || elapsed),
@@ -271,7 +273,7 @@ async function handle(request: Request): Promise<FillResult | CheckResult | Meas
     return fill();
   }
   if (request.type === 'measure') return row!.measure(request.seconds, request.hasMoreTurns);
-  // Frees the old list first.
+  // Let the previous row's batches be garbage-collected before creating new ones.
   row = undefined;
   const next = new Row(subject, request.operation, request.batch, shape);
   if (request.type === 'check') return next.check();

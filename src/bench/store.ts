@@ -41,7 +41,7 @@ const TURN_SECONDS = 0.1;
 export interface BenchStoreOptions {
   readonly keys: number;
   readonly valueSize: number;
-  /** Seconds for each store in each round of a row. */
+  /** How long each store is measured in one round, for each operation and batch size. */
   readonly seconds: number;
   /** Operations to measure; default all. */
   readonly only?: readonly BenchOperation[];

@@ -56,7 +56,7 @@ export function* fillBatches(shape: DataShape): Generator<Uint8Array> {
   }
 }
 
-/** Creates the list of batches for one row. The same arguments give the same list. */
+/** Creates the batches for one operation and batch size. The same arguments give the same list. */
 export function makeList(operation: BenchOperation, shape: DataShape, batch: number): BatchList {
   switch (operation) {
     case 'set':
@@ -139,7 +139,8 @@ function deleteList(shape: DataShape, batch: number): BatchList {
 
 /**
  * Creates COMMITs that each check two keys and write the same two, like a transfer between accounts. Each key is in
- * only one COMMIT of the list. So the revisions that one pass over the list expects follow from the pass before.
+ * only one COMMIT of the list. So when the list repeats, each COMMIT expects the revision that it wrote itself last
+ * time.
  */
 function transactionList(shape: DataShape, batch: number): BatchList {
   const body = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);

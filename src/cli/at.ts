@@ -27,7 +27,10 @@ export interface AtFlags {
   readonly db?: number;
 }
 
-/** An `administrator` logs in through a local data directory whenever it can; a `client` only when it must. */
+/**
+ * The kind of command. An `administrator` prefers to log in through a local data directory; a `client` does so only
+ * when it must.
+ */
 type Role = 'client' | 'administrator';
 
 interface Target {
@@ -64,7 +67,7 @@ function explicitTarget(command: Command, role: Role): Target | undefined {
   const nodes = [...(takesAddresses(command) ? (command.processedArgs[0] as Address[]) : []), ...at];
   if (dataDir === undefined) return nodes.length > 0 ? { nodes } : undefined;
   chooseDataDir(dataDir);
-  // `del --data-dir drill` must not reach the cluster that a variable names.
+  // For clients, `--data-dir` overrides DISTRIBUTED_AT, so that `del --data-dir test` cannot hit another cluster.
   const isOverridden = role === 'client' && command.getOptionValueSource('at') === 'env';
   return { nodes: nodes.length === 0 || isOverridden ? localNodes() : nodes, usesDataDir: true };
 }
@@ -92,7 +95,7 @@ async function discoverTarget(role: Role): Promise<Target> {
   return { nodes: defaultNodes, usesDataDir: defaultNode.refuses };
 }
 
-/** Warns even without a terminal, as a script could change the wrong cluster. `used` are the chosen nodes. */
+/** Warns that the nodes `used` override DISTRIBUTED_AT, even in a script, which could change the wrong cluster. */
 function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
   const text = process.env.DISTRIBUTED_AT;
   if (!text || namesOneOf(text, used)) return;
@@ -102,7 +105,7 @@ function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
   );
 }
 
-/** An invalid list is no error here, because the command does not use it. */
+/** Whether the address list includes any of `nodes`. False for an invalid list, which the command ignores anyway. */
 function namesOneOf(list: string, nodes: readonly Address[]): boolean {
   try {
     const numeric = (one: Address): Address => (one.host === 'localhost' ? { ...one, host: '127.0.0.1' } : one);

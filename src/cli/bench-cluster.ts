@@ -1,4 +1,4 @@
-/** Runs `distributed bench cluster`. In a cluster that it has not started, it changes no key and leaves none behind. */
+/** Runs `distributed bench cluster`. On an existing cluster, it writes only new keys and deletes them afterwards. */
 import { randomBytes } from 'node:crypto';
 import { benchCluster } from '../bench/bench.js';
 import type { BenchClusterOptions } from '../bench/cluster.js';
@@ -42,7 +42,7 @@ export async function runBenchCluster(given: readonly Address[], options: BenchC
   return interruption.signal.aborted ? interruptedCode : 0;
 }
 
-/** Repeats, because a node with `--read stale` may not have listed the latest keys at first. */
+/** Deletes the prefix repeatedly until no key is left, as a node with `--read stale` may miss new keys at first. */
 const deleteKeys = (at: readonly Address[], prefix: string): Promise<void> =>
   withCluster({ at }, async (core) => {
     while ((await deletePrefix(core, prefix)) > 0);

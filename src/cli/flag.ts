@@ -38,7 +38,7 @@ const boundedParsers = {
   range: values.durationRange,
 };
 
-/** Undefined for the types that have no value on the command line, and for choices, which commander checks. */
+/** Parsers for option types without bounds. Undefined if a type takes no value, or commander checks it (`choice`). */
 const plainParsers = {
   host: values.host,
   address: (text: string) => formatAddress(values.address(text)),
@@ -88,7 +88,7 @@ export function readFlags<T extends OptionTable>(command: Command, table: T): Fl
   return Object.fromEntries(entries);
 }
 
-/** Reads the environment variable of a switch. Commander would take any value for yes. */
+/** Parses a boolean flag's environment variable. Commander would treat any value as true. */
 function isOn(variable: string): boolean {
   const text = process.env[variable] ?? '';
   if (/^(?:1|true|yes)$/i.test(text)) return true;
@@ -99,7 +99,7 @@ function isOn(variable: string): boolean {
   );
 }
 
-/** Adds the flags that `up` passes on. Returns a list to which parsing appends them, as the user typed them. */
+/** Adds the flags that `up` forwards to its nodes. The returned list is filled during parsing, as they were typed. */
 export function addPassedFlags(up: Command, table: OptionTable): readonly string[] {
   const words: string[] = [];
   for (const cliOption of flagRows(table).flatMap(([, row]) => (row.up ? [flagOf(row)] : [])))

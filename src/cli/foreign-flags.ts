@@ -15,7 +15,7 @@ const hints: Readonly<Record<string, string>> = {
   '--endpoints': 'name the nodes with --at HOST:PORT,…',
 };
 
-/** Throws a CliError for such a flag, if the command takes `--at` and has no flag of that name. */
+/** Throws a CliError with a hint if a command that takes `--at` gets a redis-cli or etcdctl flag that it lacks. */
 export function refuseForeignFlags(program: Command, args: readonly string[]): void {
   const [command, words] = commandIn(program, args);
   const own = command.options.flatMap(({ short, long }) => [short, long]);
@@ -38,7 +38,7 @@ function commandIn(parent: Command, args: readonly string[]): [Command, readonly
   return command ? commandIn(command, args.slice(1)) : [parent, args];
 }
 
-/** The flags before `--`, each with what may be its value. The value of one of the command's own flags is no flag. */
+/** Maps each flag before `--` to its possible value. Skips values of the command's own flags that look like flags. */
 function flagsIn(command: Command, words: readonly string[]): Map<string, string | undefined> {
   const flags = new Map<string, string | undefined>();
   for (let at = 0; at < words.length && words[at] !== '--'; at++) {

@@ -1,8 +1,9 @@
 /**
  * Chooses the login for commands that connect to nodes. The user comes from `--user` or the environment, and a missing
- * password is prompted for. No flag takes a password, because other users of the machine see arguments; a URL may.
+ * password is prompted for. No flag takes a password, because other users of the machine see arguments; a URL may still
+ * contain one.
  *
- * Commands need none of that on the machine of a node, if they may read its data directory
+ * Commands need no user or password on the machine of a node, if they may read its data directory
  * (src/server/users/local-admin.ts).
  */
 import { createHmac, randomBytes } from 'node:crypto';
@@ -22,7 +23,7 @@ import { flag } from './flag.js';
 import { defaultDataDir } from './serve/data-directories.js';
 import type * as values from './values.js';
 
-/** Adds the flag `--user`. `isLocal`: whether the command may be the administrator of this machine. */
+/** Adds the flag `--user`. `isLocal`: whether the command may log in through a local node's data directory. */
 export function addLogin(command: Command, isLocal: () => boolean, connects = () => true): void {
   command.addOption(flag('--user <name>', 'log in as this user; the password is asked for'));
   command.hook('preAction', async () => {
@@ -34,7 +35,7 @@ export function addLogin(command: Command, isLocal: () => boolean, connects = ()
   });
 }
 
-/** Turns on TLS and sets `--db` as the URLs among a command's nodes say. Returns the first that names a user. */
+/** Sets TLS and `--db` from the command's node URLs. Returns the first URL that names a user. */
 function applyUrls(command: Command): Address | undefined {
   const { at, db } = command.opts<{ at?: readonly Address[]; db?: number }>();
   const urls = [...command.processedArgs, at].flat().flatMap((one?: values.NodeAddress) => one?.url ?? []);
@@ -71,8 +72,8 @@ function loginFromToken(token: string): Login {
 const noPassword = () => new CliError('there is no password: type one, or send it as a line of standard input', 2);
 
 /**
- * The first line of standard input, which is no terminal. It does not wait for the end of a pipe. After a UTF-8
- * byte-order mark, the result also has the line with that mark, which is what a program sends that reads the same file.
+ * Reads a password from the first line of piped input, without waiting for EOF. If the input has a UTF-8 byte-order
+ * mark, also returns the password with the mark, because a program that reads the same file would send that form.
  */
 export async function readPasswords(): Promise<readonly string[]> {
   let bytes = Buffer.alloc(0);
@@ -119,7 +120,7 @@ export function askSecrets(questions: readonly string[]): Promise<readonly strin
   });
 }
 
-// The administrator of this machine
+// Logging in as administrator through a local data directory
 
 /** The data directory of `up`, which has a subdirectory for each node. */
 let upDataDir: string | undefined;
@@ -130,7 +131,7 @@ export function logInToOwnNodes(dataDir: string): void {
   useLogin(localLogin);
 }
 
-/** The directory of `--data-dir`. No other directory counts then, because its nodes may belong to another cluster. */
+/** The value of `--data-dir`. If set, no other directory is searched, as it may belong to another cluster. */
 let chosenDataDir: string | undefined;
 
 export function chooseDataDir(dataDir: string): void {

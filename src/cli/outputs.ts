@@ -12,8 +12,8 @@ import { Writable } from 'node:stream';
 const retryMs = 10;
 
 /**
- * Replaces the standard outputs that are pipes or sockets. To be called before either is used. `mayBlock`: the command
- * prints so little that it can wait for its reader, where an output cannot be opened again.
+ * Replaces the standard outputs that are pipes or sockets. To be called before either is used. `mayBlock` allows
+ * blocking writes to an output that cannot be reopened; it suits commands that print little.
  */
 export function isolateOutputs(mayBlock: boolean): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
@@ -34,7 +34,7 @@ function reopenPipe(fd: number): Writable | undefined {
   }
 }
 
-/** Writes in whatever mode the descriptor has: another program may have made it non-blocking. */
+/** Creates a stream that writes synchronously. Retries on EAGAIN, as another program may make `fd` non-blocking. */
 function blockingStream(fd: number): Writable {
   const write = (bytes: Buffer, encoding: BufferEncoding, done: (error?: Error) => void): void => {
     let written = 0;

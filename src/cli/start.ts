@@ -2,7 +2,7 @@
 import { isolateOutputs } from './outputs.js';
 
 async function start(): Promise<void> {
-  // The rest loads afterwards, because a module may use the standard outputs while it loads.
+  // Do this before importing anything else, because a module may use stdout or stderr while it loads.
   isolateOutputs(process.argv[2] === 'lock');
   const { run } = await import('./program.js');
   const { detectInvocation } = await import('../terminal/call.js');

@@ -13,7 +13,7 @@ import * as values from './values.js';
 
 type TlsFlags = OptionValues<typeof launchOptionTable, { default: unknown }>;
 
-/** `up` has no TLS flags, because its nodes get theirs from the environment. */
+/** Makes `up` read its client TLS settings from the environment, as its nodes do. It has no TLS flags. */
 export function addTlsOfEnvironment(up: Command): void {
   up.hook('preAction', () => {
     const { DISTRIBUTED_TLS_CA: tlsCa, DISTRIBUTED_TLS_CERT: tlsCert, DISTRIBUTED_TLS_KEY: tlsKey } = process.env;

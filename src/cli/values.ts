@@ -18,7 +18,7 @@ import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { bytesByUnit, parseSize } from '../protocol/size.js';
 
-/** A whole number in a range. */
+/** Returns a parser for a whole number in [min, max]. */
 export function integer(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -28,7 +28,7 @@ export function integer(min: number, max: number): (text: string) => number {
   };
 }
 
-/** A number in a range. */
+/** Returns a parser for a decimal number in [min, max]. */
 export function decimal(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -40,7 +40,7 @@ export function decimal(min: number, max: number): (text: string) => number {
 
 const milliseconds: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** A duration such as 500, 500ms, 5s or 2m, as milliseconds in a range. */
+/** Returns a parser that converts 500, 500ms, 5s or 2m to milliseconds, and checks the range. */
 export function duration(minMs: number, maxMs: number): (text: string) => number {
   return (text) => {
     const match = /^(\d{1,9}(?:\.\d{1,3})?)(ms|s|m|h|)$/.exec(text);
@@ -51,7 +51,7 @@ export function duration(minMs: number, maxMs: number): (text: string) => number
   };
 }
 
-/** A size such as 1000000, 512MiB or 2GiB, as bytes in a range. */
+/** Returns a parser that converts 1000000, 512MiB or 2GiB to bytes, and checks the range. */
 export function size(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = parseSize(text);
@@ -67,22 +67,19 @@ export function inUnits(size: number): string {
   return unit ? `${size / bytesByUnit[unit.toLowerCase()]!}${unit}` : `${size} ${size === 1 ? 'byte' : 'bytes'}`;
 }
 
-/**
- * A directory. An empty name is an error, although it would mean the current directory: it usually comes from a shell
- * variable that is not set.
- */
+/** Validates a directory name. Rejects an empty name, which usually comes from an unset shell variable. */
 export function directory(text: string): string {
   if (text === '') throw new InvalidArgumentError('It should name a directory; the current one is a dot.');
   return text;
 }
 
-/** The name of a file. */
+/** Validates that a file name is not empty. */
 export function file(text: string): string {
   if (text === '') throw new InvalidArgumentError('It should name a file.');
   return text;
 }
 
-/** A range of times such as 400-800, as milliseconds. */
+/** Returns a parser for a range of milliseconds, such as 400-800. */
 export function durationRange(minMs: number, maxMs: number): (text: string) => readonly [number, number] {
   return (text) => {
     const match = /^(\d{1,7})-(\d{1,7})$/.exec(text);
@@ -95,7 +92,7 @@ export function durationRange(minMs: number, maxMs: number): (text: string) => r
   };
 }
 
-/** An IP address or a host name, without a port. An IPv6 address may be in brackets, as it is in front of a port. */
+/** Parses an IP address or host name without a port. Brackets around an IPv6 address are removed. */
 export function host(text: string): string {
   const bare = text.replace(/^\[(.*)\]$/, '$1');
   if (!isIPv6(bare) && !/^[^\s:[\],=/]+$/.test(bare))
@@ -119,10 +116,10 @@ export function masterName(text: string): string {
   throw new InvalidArgumentError(`It should be ${masterNameForm}.`);
 }
 
-/** One host:port. */
+/** Parses one host:port. */
 export const address = (text: string): Address => parsed(text, parseAddress);
 
-/** A node to ask. The user, TLS and database of a URL count for all members, so login.ts applies them. */
+/** A node's address. If it came from a URL, login.ts applies that URL's user, TLS and database to all members. */
 export interface NodeAddress extends Address {
   readonly url?: Address;
 }
@@ -164,12 +161,12 @@ export function addresses(text: string, previous: readonly Address[] | undefined
   return [...(previous ?? []), address(text)];
 }
 
-/** `127.0.0.1:8080,127.0.0.1:8081`, or URLs. */
+/** Parses a comma-separated list of host:port addresses or URLs. */
 export function addressList(text: string): readonly Address[] {
   return text.split(',').map((one) => node(one.trim()));
 }
 
-/** Like `addressList`, but takes no URLs and returns texts. */
+/** Parses a comma-separated list of host:port addresses, without URLs, into normalized strings. */
 export function joinList(text: string): readonly string[] {
   return text.split(',').map((one) => formatAddress(address(one.trim())));
 }

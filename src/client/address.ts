@@ -36,7 +36,7 @@ export function parseAddress(text: string): Address {
 /** Hides the user and the password in a text such as `redis://app:secret@host`, because errors end up in logs. */
 export const withoutLogin = (text: string): string => text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
 
-/** Shows the host and the port of a wrong address. Its other fields may be a password or a private key. */
+/** Formats an invalid address for an error message. Shows only host and port, as other fields may be secrets. */
 function describeAddress(given: unknown): string {
   if (typeof given !== 'object' || given === null) return inspect(given);
   if (Array.isArray(given)) return 'a list';

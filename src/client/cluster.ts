@@ -11,7 +11,7 @@ import { ask, NoReply } from './connection.js';
 import { loginFor } from './login.js';
 
 const connectMs = 2_000;
-/** This timeout is long because the leader may have to finish another membership change first. */
+/** The reply timeout is long because the leader may have to finish another membership change first. */
 const replyTimeoutMs = 15_000;
 const pauseMs = 200;
 

@@ -132,7 +132,7 @@ export function blockMsOf(line: Uint8Array): number {
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * found[2] : 0;
 }
 
-/** The database that a line of SELECT asks for, or NaN; undefined for other lines. */
+/** Returns the database number of a SELECT line (NaN if invalid), or undefined for any other line. */
 export const selectedDatabase = (line: Uint8Array): number | undefined =>
   nameOf(line) === 'SELECT' ? Number(firstArgs(line, 2)[1]) : undefined;
 

@@ -206,7 +206,7 @@ export class Connection {
     if (this.#buffered?.length) this.#socket.write(Buffer.concat(this.#buffered.splice(0)));
   }
 
-  /** Pauses and resumes the delivery of replies. */
+  /** Pauses the delivery of replies until `resume`. */
   pause(): void {
     this.#socket.pause();
   }

@@ -9,7 +9,7 @@ export interface ErrorReply {
   readonly definite: boolean;
   readonly code: string;
   readonly text: string;
-  /** Tells apart replies that share a code on the wire. */
+  /** Distinguishes errors that have the same `code`. */
   readonly subcode: Subcode | undefined;
 }
 

@@ -45,7 +45,7 @@ type IoredisSettings = Login & {
   sentinelRetryStrategy?: (attempt?: number) => number;
   maxRetriesPerRequest?: null;
   autoResendUnfulfilledCommands?: boolean;
-  /** Never set. A program may add it for a connection that does not block. */
+  /** Never set by `ioredisOptions`. An application may add it if the connection runs no blocking commands. */
   commandTimeout?: number;
   tls?: Tls;
   sentinelTLS?: Tls;

@@ -17,7 +17,7 @@ const defaultTimeoutMs = 30_000;
 /** Added to the node's request timeout to allow for network delay. */
 const marginMs = 5_000;
 const probeTimeoutMs = 5_000;
-/** Number of checks during one timeout. A busy event loop delays one of them, not all. */
+/** Number of checks per timeout. Time is counted in checks, so a blocked event loop cannot cause a timeout. */
 const checksPerTimeout = 10;
 /** The fraction of the timeout after which the client probes the node, early enough to get the answer in time. */
 const probeFraction = 0.8;
@@ -27,7 +27,7 @@ export const replyTimeoutFor = (requestMs: number, leastMs: number): number => M
 
 interface WatchedConnection {
   readonly connection: Pick<Connection, 'address' | 'heardMs'>;
-  /** The timeout if the application has not chosen one, and the node does not need longer. */
+  /** The minimum reply timeout, used if the application has not set one. */
   readonly leastMs?: number;
   /** The longest pause between two checks. The timeout ends at most two such pauses late. */
   readonly maxCheckMs?: number;
@@ -61,9 +61,9 @@ export function watchReplyTimeout(watched: WatchedConnection, configuredMs?: num
     // The first check may have come right after the request, so it does not count.
     if ((unansweredChecks - 1) * checkMs >= limitMs + blockedMs) giveUp(limitMs);
   };
-  // Check only after the event loop has delivered what has arrived.
+  // Defer each check until the event loop has read any replies that have arrived.
   const timer = setInterval(() => setImmediate(check), checkMs);
-  // Under jsdom a timer is a number, and there is no global setImmediate.
+  // `unref` is missing under jsdom, where a timer is a number. (jsdom also lacks a global setImmediate.)
   timer.unref?.();
   return timer;
 }

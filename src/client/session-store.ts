@@ -3,7 +3,7 @@
  * installs only the one that it uses.
  *
  * A session is one key with its JSON, as connect-redis stores it, so servers with either store share their sessions.
- * A session id is a secret, and appears in no message of this file.
+ * A session id is a secret, and appears in no error message.
  */
 /// <reference types="node" preserve="true" />
 import { EventEmitter } from 'node:events';
@@ -145,7 +145,7 @@ class SessionStore extends EventEmitter {
     return session as Session;
   }
 
-  /** Generates a session only to learn its classes. The request keeps its id. */
+  /** Gets express-session's classes by generating a throwaway session. The request keeps its session id. */
   #findClasses(request: SessionRequest): ExpressClasses {
     const { sessionID } = request;
     try {
@@ -178,7 +178,7 @@ class SessionStore extends EventEmitter {
   }
 }
 
-/** Makes the cookie that the constructor of express-session would make of these fields. */
+/** Rebuilds a cookie from its stored fields, as express-session's Cookie constructor would. */
 function restoreCookie(prototype: object, { expires = null, originalMaxAge = null, ...fields }: CookieData = {}) {
   // The setter of `expires` overwrites `originalMaxAge`, so the order matters.
   const times = { expires: typeof expires === 'string' ? new Date(expires) : expires, originalMaxAge };

@@ -65,7 +65,7 @@ export function decodeList(line: Buffer): (Buffer | null)[] | undefined {
 export interface Page {
   /** The revision of the state in which the page was read. */
   readonly revision: number;
-  /** Keys in order. They have values only if these were asked for, and are not too large for the page. */
+  /** The keys, in order. `value` is set only if values were requested and this value fits in the page. */
   readonly entries: readonly { readonly key: Buffer; readonly value: Buffer | undefined; readonly isTooLarge?: true }[];
   /** The next page begins at this key, or below it in reverse. Undefined on the last page. */
   readonly next: Buffer | undefined;
@@ -95,7 +95,7 @@ export function decodePage(line: Buffer): Page | undefined {
   return reader.skip('}') && reader.isAtEnd ? { revision, entries, next } : undefined;
 }
 
-/** The byte for which a backslash and this character stand; -1 if they are not an escape of two characters. */
+/** Maps the character after a backslash to the byte that it encodes, or to -1 if that is no two-character escape. */
 const shortEscapes = table({ '"': 0x22, '\\': 0x5c, '/': 0x2f, b: 8, f: 12, n: 10, r: 13, t: 9 }, -1);
 
 /**
@@ -176,7 +176,7 @@ export class Reader {
     return Number(text);
   }
 
-  /** Reads the string at the current position into memory of its own. Returns undefined if there is none. */
+  /** Reads the quoted string at the current position into a new Buffer. Returns undefined if there is none. */
   string(): Buffer | undefined {
     const from = this.at + 1;
     const quote = this.#line[this.at] === QUOTE ? this.#line.indexOf(QUOTE, from) : -1;
@@ -255,7 +255,7 @@ export class Reader {
     const unit = unitAt(this.#line, this.at);
     if (unit === undefined) return false;
     this.at += 6;
-    // A lone surrogate from dc80 to dcff stands for a byte, which is its low half.
+    // A lone surrogate from U+DC80 to U+DCFF encodes one raw byte in its low 8 bits.
     if (unit >= 0xdc80 && unit <= 0xdcff) {
       decoded[this.#end++] = unit;
       return true;

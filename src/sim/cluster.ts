@@ -29,7 +29,7 @@ export class SimNode {
   readonly host: SimHost;
   readonly store: StoreKind;
   disk: SimDisk;
-  /** The node, once it serves. */
+  /** The running node, set once it has started. */
   running: RunningNode | undefined;
   /** The error that stopped the node since its last start, if there was one. */
   failure: string | undefined;
@@ -49,8 +49,8 @@ export class SimNode {
   }
 
   /**
-   * Makes the disk take this long for a write, in ms, until the returned function is called. Slowdowns may overlap and
-   * end in any order; the newest one counts.
+   * Makes each disk write take `min` to `max` ms, until the returned function is called. Slowdowns may overlap and end
+   * in any order; the newest one applies.
    */
   slowDisk(min: number, max: number): () => void {
     const slowdown = [min, max] as const;
@@ -99,7 +99,7 @@ export class SimCluster {
   optionsOf: (node: SimNode) => Partial<NodeOptions> = () => ({});
   /** Creates an observer for a node at each of its starts. */
   observe: ((node: SimNode) => NodeObserver) | undefined;
-  /** Random numbers for the program, determined by the seed. */
+  /** Seeded random numbers for the test program. */
   readonly random: SeededRandom;
   readonly #options: Partial<NodeOptions>;
   readonly #clientEnv: Env;
@@ -234,7 +234,7 @@ export class SimCluster {
     node.disk.crash(mode);
   }
 
-  /** Ends the wait for the start of a node whose process has died. */
+  /** Stops counting a node as starting (`World.unsettled`), after its process has died. */
   forget(node: SimNode): void {
     this.#endStart.get(node)?.();
     this.#endStart.delete(node);

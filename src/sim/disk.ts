@@ -14,8 +14,8 @@
  * - `crash('kill')`: the process dies, but the machine keeps its page cache. Of an unfinished write, a random number of
  *   its first sectors is written.
  *
- * A crash closes all open files and locks: a file from before it throws, and never calls back. The next life of the
- * node can use the disk at once.
+ * A crash closes all open files and locks: a file from before it throws, and never calls back. The restarted node can
+ * use the disk at once.
  *
  * ## Failures
  *
@@ -55,8 +55,8 @@ export interface SimDiskOptions {
 
 export type CrashMode = 'drop' | 'tear' | 'kill';
 /**
- * The steps that `fail` can make fail. `onStep` reports all of them but `read`, which changes nothing. `complete` is
- * the end of an asynchronous write.
+ * The disk operations into which `fail` can inject an error. `onStep` reports all except `read`. `complete` is the end
+ * of an asynchronous write.
  */
 export type DiskStep = 'create' | 'write' | 'complete' | 'sync' | 'rename' | 'unlink' | 'syncDir' | 'read';
 
@@ -70,7 +70,7 @@ interface Content {
 interface Inode {
   seen: Content;
   durable: Content;
-  /** The numbers of the seen sectors that the next sync will write. */
+  /** Indexes of the sectors in the page cache that the next sync will make durable. */
   readonly dirty: Set<number>;
 }
 
@@ -137,7 +137,7 @@ function copyOf(content: Content): Content {
   return { sectors: [...content.sectors], size: content.size };
 }
 
-/** Makes one seen sector durable. */
+/** Copies one sector from the page cache to the medium. */
 function persistSector(inode: Inode, number: number): void {
   const { durable, seen } = inode;
   while (durable.sectors.length <= number) durable.sectors.push(ZEROS);
@@ -174,7 +174,7 @@ export class SimDisk implements Disk {
   onStep: (step: DiskStep, path: string) => void = () => {};
   /** The size of the disk in bytes. */
   capacity: number;
-  /** Whether an overwrite needs free space for its bytes, until the write has ended. */
+  /** Simulates a copy-on-write file system, where even an overwrite needs free space while it is in progress. */
   copies = false;
   /** Selects the files and directories for which syncs, and writes with `dsync`, make nothing durable. */
   lying: (path: string) => boolean = () => false;
@@ -182,9 +182,7 @@ export class SimDisk implements Disk {
   latency: (path: string) => number = () => 0;
   /** The number of writes so far, including synchronous ones. */
   writes = 0;
-  /**
-   * For each file: the place of the last durable asynchronous write. The most recent write of all is the last entry.
-   */
+  /** The byte range of each file's last durable asynchronous write. The most recently written file comes last. */
   readonly lastWrites = new Map<string, { readonly position: number; readonly bytes: number }>();
   readonly #schedule: SimDiskOptions['schedule'];
   readonly #random: SimDiskOptions['random'];
@@ -199,7 +197,7 @@ export class SimDisk implements Disk {
   #unfinishedWrites = new Set<UnfinishedWrite>();
   #faults: Fault[] = [];
   #locks = new Set<string>();
-  /** How often each file is open. A file that was removed keeps its space until it is closed. */
+  /** The number of open handles per file. A removed file keeps its space until it is closed. */
   #openFiles = new Map<Inode, number>();
   /** Write completions delayed until `letGo`. Undefined if `hold` is not in effect. */
   #heldCompletions: (() => void)[] | undefined;
@@ -450,7 +448,7 @@ export class SimDisk implements Disk {
     if (!this.#directories.has(path)) throw new DiskError('missing', `no directory ${path}`);
   }
 
-  /** Reports a step, and throws if `fail` has selected it. */
+  /** Reports a disk operation to `onStep`, and throws if `fail` has scheduled an error for it. */
   #step(step: DiskStep, path: string): void {
     const fault = this.#takeFault(step, path);
     if (fault) throw fault;

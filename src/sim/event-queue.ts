@@ -42,7 +42,7 @@ export class EventQueue {
     return event;
   }
 
-  /** Inserts an event again that `pop` returned. It comes after all other events at the same time. */
+  /** Requeues a popped event for `time`, after all other events at that time. */
   again(event: SimEvent, time: number): void {
     event.time = time;
     event.sequence = this.#sequence++;

@@ -8,7 +8,7 @@ import type { SimCluster, SimNode } from './cluster.js';
 export interface FeedClientOptions {
   readonly from?: Omit<LogRequest, 'request'> | undefined;
   readonly login?: Login;
-  /** Receives each mark, and the entries since the one before. */
+  /** Called for each `Mark` in the feed, with the log entries received since the previous mark. */
   readonly onMark?: (mark: Mark, entries: readonly Uint8Array[]) => void;
   readonly onClose?: () => void;
 }

@@ -30,10 +30,7 @@ export interface Conditions {
   readonly resetChance: number;
   /** The number of bytes that the system buffers for a receiver that does not read. */
   readonly windowBytes: number;
-  /**
-   * Larger packets, in bytes, are always lost, and all later packets wait for them. This happens if a part of the route
-   * accepts only smaller packets than both ends assume.
-   */
+  /** Simulates an MTU black hole: a packet with more bytes than this never arrives, and blocks all later packets. */
   readonly mostPacketBytes?: number;
 }
 
@@ -109,14 +106,14 @@ export class Pipe {
 
 export class SimNetwork {
   readonly world: World;
-  /** The conditions between hosts for which `between` has set no others. May be changed at any time. */
+  /** The default conditions, for routes not configured with `between`. May be changed at any time. */
   conditions: Conditions = calm;
   /** Additional host names. May be changed at any time. */
   readonly aliases = new Map<string, SimHost>();
   readonly #routeConditions = new Map<string, Conditions>();
   readonly #cuts = new Set<string>();
   readonly #sockets = new Set<SimSocket>();
-  /** The pipes in which packets wait. */
+  /** The pipes whose packets are blocked by a cut route or an unreachable host. */
   readonly held = new Set<Pipe>();
   readonly #listeners = new Map<SimHost, Map<number, BoundListener>>();
   #nextPort = FIRST_EPHEMERAL_PORT;
@@ -192,7 +189,7 @@ export class SimNetwork {
     return this.#routeConditions.get(routeOf(from, to)) ?? this.conditions;
   }
 
-  /** The time of a packet in ms: the delay of the route, and the transfer time that the bandwidth allows. */
+  /** Returns a packet's random delay and its bandwidth-limited transfer time, both in ms. */
   time(from: SimHost, to: SimHost, bytes: number): { delay: number; transfer: number } {
     const { delayMs, lossChance, bytesPerMs } = this.conditionsOf(from, to);
     const { random } = this.world;

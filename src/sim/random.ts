@@ -45,12 +45,12 @@ export class SeededRandom implements Random {
     return this.word() / 4_294_967_296;
   }
 
-  /** An integer from `min` to `max`, both included. */
+  /** Returns a random integer in [min, max]. */
   integer(min: number, max: number): number {
     return min + Math.floor(this.float() * (max - min + 1));
   }
 
-  /** A number in [min, max). */
+  /** Returns a random number in [min, max). */
   between(min: number, max: number): number {
     return min + this.float() * (max - min);
   }
@@ -59,7 +59,7 @@ export class SeededRandom implements Random {
     return this.float() < probability;
   }
 
-  /** An element of a list that is not empty. */
+  /** Returns a random element of a non-empty list. */
   pick<T>(list: readonly T[]): T {
     return list[this.integer(0, list.length - 1)]!;
   }

@@ -11,12 +11,10 @@ import type { SimHost } from './world.js';
 
 /** The largest chunk that a process reads at once. */
 const MAX_CHUNK_BYTES = 65_536;
-/** The longest delay of a late read. */
+/** Maximum delay of a read that `joinChance` has postponed. */
 const MAX_LATE_MS = 1;
 
-/**
- * An error of the system. It has no stack, because creating one would take most of the time of a refused connection.
- */
+/** A simulated socket error. It has no stack trace, which would dominate the cost of a refused connection. */
 export class NetworkError extends Error {
   readonly code: string;
   constructor(code: string, message: string) {
@@ -48,7 +46,7 @@ export class SimSocket implements Socket {
   #needsDrain = false;
   /** The number of sent bytes that the other process has not read, as far as this end knows. */
   #unreadBytes = 0;
-  /** Whether the window is closed and this end has asked the other one to open it. */
+  /** Whether the send window is full and this end has sent a window probe. */
   #probing = false;
   #ended = false;
   #finSent = false;
@@ -56,7 +54,7 @@ export class SimSocket implements Socket {
   #inbox: Uint8Array[] = [];
   /** The number of bytes that the process has read and this end has not acknowledged. */
   #unacknowledgedBytes = 0;
-  /** Whether the other end has asked for its window to open. */
+  /** Whether the peer has sent a window probe that is not yet acknowledged. */
   #isProbed = false;
   #paused = false;
   #isReadScheduled = false;

@@ -1,12 +1,13 @@
 /**
- * Simulated threads. A task runs at once, on copies of its data, and its result arrives after the time that it has
- * reported. Its memory is not limited, because the size of a heap differs from run to run.
+ * Simulated threads. A task runs at once, on copies of its data, and its result arrives after the simulated running
+ * time that the task reported through `mayGoOn`. Its memory is not limited, because the size of a heap differs from run
+ * to run.
  */
 import type { Thread, ThreadContext, ThreadResult, Threads, ThreadTask, Timer, Timers } from '../env/env.js';
 
 /** Round-trip time of a message to a thread. */
 const messageMs = 0.2;
-/** Tasks share the stack of the simulation. */
+/** The stack size reported to tasks, which run on the simulation's own stack. */
 const stackMb = 1;
 
 function resultOf<Input, Output>(

@@ -5,7 +5,7 @@ import type { Monitor } from './monitor.js';
 import { Subjects } from './scripts.js';
 
 const maxSlow = 100;
-/** Rates are means since the oldest reading in this window. */
+/** Command rates are averaged over at most this period. */
 const windowMs = 5_000;
 const minSpanMs = 500;
 /** Commands that the web UI itself polls with, which are left out of the rates. */
@@ -81,7 +81,7 @@ function ratesOf(before: Reading, now: Reading): Activity['rates'] {
   if (spanMs < minSpanMs) return null;
   return [...now.calls].flatMap(([name, calls]) => {
     const old = before.calls.get(name) ?? 0;
-    // A restart or CONFIG RESETSTAT begins the counters again.
+    // A lower count means that a restart or CONFIG RESETSTAT has reset the counter.
     const added = calls < old ? calls : calls - old;
     return added === 0 || ownCommands.has(name) ? [] : [[name, (1_000 * added) / spanMs] as const];
   });

@@ -89,7 +89,7 @@ export interface NodeSample {
   readonly memoryBytes: number;
   /** The size of the log plus the newest snapshot. */
   readonly diskBytes: number;
-  /** The age of the cluster's current reservation, or 0 if there is none. */
+  /** The age of the cluster's current key reservation, or 0 if there is none. */
   readonly reservationMs: number;
 }
 
@@ -101,7 +101,7 @@ export interface Sample {
 }
 
 export interface Election {
-  /** When the server of the page first saw the term, which may have begun much earlier. */
+  /** When the web UI's server first saw this term, which may have begun much earlier. */
   readonly time: number;
   readonly term: number;
   readonly leader: number;
@@ -135,7 +135,7 @@ export interface Search {
 export interface KeyRow {
   readonly key: Bytes;
   readonly type: KeyType;
-  /** The bytes of a string, or the elements of a collection. */
+  /** A string's length in bytes, or a collection's number of elements. */
   readonly size: number;
   /** The remaining TTL, or null if the key does not expire. */
   readonly ttlMs: number | null;
@@ -282,7 +282,7 @@ export interface Activity {
   readonly rates: readonly (readonly [command: string, perSecond: number])[] | null;
   /** The latest 100 slow log entries, newest first. */
   readonly slow: readonly SlowRequest[];
-  /** The members that `rates` and `slow` lack. */
+  /** Ids of the members that did not answer, so their data is missing from `rates` and `slow`. */
   readonly missing: readonly number[];
 }
 
@@ -337,7 +337,7 @@ export interface ReplyTable {
 export type NodeAction = 'kill' | 'freeze' | 'continue' | 'restart';
 type Done = Record<string, never>;
 
-/** Each request may have a field `database`, by default 0. For a console it counts when its connection opens. */
+/** The API's requests and replies. Any request may set `database` (default 0); `console` uses it only to connect. */
 export interface Requests {
   /** A page of up to 50 keys. `from` is the `next` of the page before. A search may return an empty page. */
   keys: {
@@ -346,7 +346,7 @@ export interface Requests {
   };
   /** The key segments that follow the prefix, up to a slash or colon. `isCut` means that there may be more. */
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
-  /** Memory usage under a prefix. Each poll scans more keys. No sum predates the first call with this `scan`. */
+  /** Memory usage under a prefix. Each poll scans more keys. A new `scan` id starts counting afresh. */
   usage: { request: { prefix: Bytes; scan: string }; reply: Usage & { isComplete: boolean } };
   /** Deletes one batch of keys, except those of locks. `from` is the `next` of the batch before. */
   deletePrefix: { request: { prefix: Bytes; from?: Bytes }; reply: { deleted: number; next: Bytes | null } };
@@ -368,8 +368,8 @@ export interface Requests {
   /** Selects the prefix for a tab's `changes` events, or none if null. Must be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
   /**
-   * Lists locks. Each poll searches more keys for locks; `isComplete` once all have been searched. `searched` counts
-   * the keys of the present pass, and is null if one call searches all. `isCut`: there may be more locks than these.
+   * Lists locks. Each poll scans more keys, and `isComplete` is set after one full pass. `searched` counts the keys
+   * scanned in this pass, or is null if one call scanned them all. `isCut` means that there may be more locks.
    */
   locks: {
     request: { prefix: Bytes };
@@ -394,7 +394,7 @@ export interface Requests {
 }
 
 export type ServerEvent =
-  /** The first event of each stream, with the recent past. `demo` is null without `up --ui`. */
+  /** The first event of each stream, with recent samples and elections. `demo` is null without `up --ui`. */
   | {
       readonly type: 'hello';
       readonly tab: string;

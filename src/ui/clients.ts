@@ -68,7 +68,7 @@ export class ClientReader {
       this.#links.set(node, new Link(address));
     }
     const link = this.#links.get(node)!;
-    // The id 0 marks a client of another member.
+    // Skip lines with id 0, which are clients of other members.
     const lines = (await link.read<Bytes>('CLIENT', 'LIST')).split('\n').filter((line) => /^id=[1-9]/.test(line));
     // Versions before 0.7 have no ACL LOG.
     const entries = await link

@@ -43,7 +43,7 @@ export class DemoLoad {
     this.#chooseLink = chooseLink;
   }
 
-  /** After a stop, the load still reads back what it has written. */
+  /** Starts or stops the writes. After a stop, the remaining writes are still verified. */
   setRunning(isRunning: boolean): void {
     if (isRunning !== this.state.isRunning) this.#acknowledgedMs = undefined;
     this.state.isRunning = isRunning;
@@ -96,7 +96,7 @@ export class DemoLoad {
     if (readyWrites.length === 0) return;
     const values = await link.read<(string | null)[]>('MGET', ...readyWrites.map(({ key }) => key));
     for (const [i, { key, value, sentMs }] of readyWrites.entries()) {
-      // With --read stale a read may be old. CAS goes through the log.
+      // Confirm a mismatch with CAS, which goes through the log, because a read may be old with --read stale.
       if (values[i] === value || (await link.write('CAS', key, value, value)) !== null) this.state.verified++;
       else if (performance.now() - sentMs < ttlMs) this.state.lost++;
       this.#unverified.shift();

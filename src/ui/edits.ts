@@ -2,8 +2,9 @@
  * Changes a key only if it has not changed since the page read it.
  *
  * A string has a revision, which ATOMIC checks. No command shows the revision of a collection, so the page has the
- * revision of the whole store at which it read the key. Two checks then cover the time since without a gap: CHANGES up
- * to a moment after a WATCH, and that WATCH up to EXEC. WATCH exists in RESP alone, so the edit has its own connection.
+ * revision of the whole store at which it read the key. The edit WATCHes the key, then uses CHANGES to check that the
+ * key was not written since that revision. The WATCH covers the remaining time until EXEC. WATCH exists in RESP alone,
+ * so the edit has its own connection.
  */
 import { randomUUID } from 'node:crypto';
 import { on } from 'node:events';
@@ -47,7 +48,7 @@ async function commandsOf(link: Link, type: Exclude<KeyType, 'string'>, key: Byt
   const { name } = edit;
   if (edit.action === 'remove') {
     if (type !== 'list') return [[{ hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' }[type], key, name]];
-    // No command removes an element by its index.
+    // No command removes a list element by index, so overwrite it with a unique marker and remove the marker.
     const marker = randomUUID();
     return [
       ['LSET', key, name, marker],
@@ -132,7 +133,7 @@ function openResp(address: Address) {
     }
     return replies;
   };
-  // The iterator stops listening after the first error.
+  // Ignore later socket errors, which would be unhandled because `chunks` stops listening after the first.
   socket.on('error', () => {});
   return { ask, close: () => socket.destroy() };
 }

@@ -16,7 +16,7 @@ const pauseMs = 250;
 const retryMs = 1_000;
 const waitMs = 5_000;
 const maxChanges = 100;
-/** A reply with this many characters may have been cut, at 256 KiB. */
+/** A CHANGES reply with more characters than this counts as a gap, since the node may have truncated it at 256 KiB. */
 const largeLength = 64 * 1024;
 
 export class Feed {
@@ -57,7 +57,7 @@ export class Feed {
     const hasGap = !page || page.skip !== undefined || all.length > maxChanges || length > largeLength;
     if (hasGap) await this.#skipToPresent();
     else this.#revision = page.revision;
-    // Each holder of a lock renews it every few seconds, which would push the changes of data out of sight.
+    // Hide lock keys, whose frequent renewals would crowd out the data changes.
     const shown = all.filter(([, key]) => !isLockKey(key));
     const changes = shown.slice(-maxChanges).map(([type, key, , revision]) => ({ type, key, revision }) as Change);
     if (hasGap || all.length > 0) this.#send(changes, hasGap || shown.length < all.length);
@@ -75,7 +75,7 @@ export class Feed {
       this.#link = new Link(address);
     }
     const link = this.#link;
-    // A frozen node would hold the feed until the link's timeout.
+    // End the poll if another node is chosen. A frozen node would otherwise block the feed until the link times out.
     const timer = setInterval(() => this.#chosenAddress() === address || link.close(), pauseMs);
     try {
       return await link.read<ChangePage>('CHANGES', 'AFTER', after, 'WAIT', waitMs, this.#prefix);

@@ -48,7 +48,7 @@ const statuses: Readonly<Record<Problem['code'], number>> = {
 };
 
 export interface Routes {
-  /** Takes over a response whose head has been set for a stream of events. */
+  /** Serves server-sent events on a response whose headers are already set. */
   events(stream: ServerResponse): void;
   request(name: string, body: unknown): Promise<object>;
 }

@@ -40,7 +40,7 @@ export class Link {
     return this.#send(args, unknownOutcomeError);
   }
 
-  /** Fails the commands that wait. The next command opens another connection. */
+  /** Closes the connection and fails pending commands. The next command reconnects. */
   close(): void {
     for (const other of this.#databaseLinks.values()) other.close();
     if (!this.#current) return;
@@ -83,7 +83,7 @@ export class Link {
   }
 }
 
-/** With the flag `u`, the class matches no half of a surrogate pair. */
+/** Matches a lone surrogate that encodes a byte. The `u` flag keeps it from matching half of a surrogate pair. */
 const escapedByte = /([\udc80-\udcff])/u;
 
 export function toBuffer(text: Bytes): Buffer {

@@ -97,7 +97,7 @@ export class Monitor {
     if (phase === ticksPerSample - 1) this.#sample();
   }
 
-  /** The probes whose nodes answer. If seeds span clusters, the first one found is used while any of it answers. */
+  /** Returns the probes whose nodes answer. If the seeds span clusters, sticks to one cluster while it answers. */
   #responsiveProbes(): ResponsiveProbe[] {
     const all = [...this.#probes.values()].filter((probe): probe is ResponsiveProbe => probe.status !== undefined);
     const ids = all.map(({ status }) => status.cluster).filter((id) => id);
@@ -134,7 +134,7 @@ export class Monitor {
     const leader = leaderOf(answering)?.status.id ?? null;
     if (answering.length === 0) return { members, leader, problem: this.#noNodeError().message };
     const memoryLimit = answering.find(({ status }) => status.applied === highest)!.status.memory.limit;
-    // Each node counts from its own start.
+    // Take the maximum, because each node counts evictions only since it started.
     const evictions = Math.max(...answering.map(({ status }) => status.evictions ?? 0)) || undefined;
     const shortages = shortagesOf(
       members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []),
@@ -184,7 +184,7 @@ export class Monitor {
   }
 }
 
-/** Finds the leader of the highest term. A partitioned or frozen leader still claims to lead an older one. */
+/** Finds the leader of the highest term. A partitioned or frozen leader still claims to lead an older term. */
 function leaderOf(answering: readonly ResponsiveProbe[]): ResponsiveProbe | undefined {
   const term = Math.max(...answering.map(({ status }) => status.term));
   return answering.find(({ status }) => status.role === 'leader' && status.term === term);

@@ -7,7 +7,7 @@ import { messageOf, UiError } from './problem.js';
 
 /** A node is unresponsive after this many polls without a reply. A timer would also count this process's pauses. */
 const maxUnansweredPolls = 4;
-/** The pause after a refused login, whose check is expensive for a node. */
+/** Delay before retrying a refused login, because password checks are expensive for a node. */
 const deniedPauseMs = 5_000;
 
 interface Histogram {
@@ -51,7 +51,7 @@ export class Probe {
     return (this.#missedPolls ?? 0) >= maxUnansweredPolls;
   }
 
-  /** Resolves when the node has answered, or at once if a request is already in flight. */
+  /** Requests STATUS and waits for the reply. If a request is already in flight, only counts a missed poll. */
   async poll(): Promise<void> {
     if (this.#missedPolls !== undefined) this.#missedPolls++;
     if (this.isUnresponsive)
@@ -87,7 +87,7 @@ export class Probe {
     this.#isMeasuring = false;
   }
 
-  /** Returns each sample once. */
+  /** Returns the latest metrics sample and clears it. */
   takeSample(): NodeSample | undefined {
     const sample = this.#sample;
     this.#sample = undefined;
@@ -102,12 +102,12 @@ export class Probe {
   #markUnavailable(error: UiError): void {
     this.status = undefined;
     this.error = error;
-    // The counters of a restarted node begin again.
+    // Forget the last metrics, because the node may restart, which resets its counters.
     this.#last = undefined;
   }
 }
 
-/** The probes' own commands do not count, so an idle cluster shows 0. */
+/** Sums the command counters, excluding the probes' STATUS and METRICS, so that an idle cluster shows 0. */
 function commandsOf({ distributed_commands_total: counts = {} }: Metrics): number {
   return Object.entries(counts).reduce(
     (sum, [name, n]) => (name === 'status' || name === 'metrics' ? sum : sum + n),

@@ -14,18 +14,18 @@ const maxBaseParts = 8;
 /** Bounds of the page size, which grows while no queue is found. */
 const minPageKeys = 16;
 const maxPageKeys = 2_000;
-/** Work is counted in listed keys. */
+/** The work budget per call, and the cost of one command. One listed key costs one unit. */
 const workPerCall = 50_000;
 const workPerCommand = 25;
 /** The pause between two passes, per unit of work done. */
 const pauseMsPerWork = 0.5;
-/** Wait long after a denial, because the node logs each one. */
+/** Delay before retrying after a permission error. It is long, because the node logs each denial. */
 const deniedPauseMs = 60_000;
 
 export class QueueSearch {
   readonly bases = new Set<Bytes>();
   isComplete = false;
-  /** Set while the user may not list the prefix. */
+  /** The permission error, while the user may not list the prefix. */
   denial: unknown;
   readonly #prefix: Bytes;
   #from: Bytes;
@@ -83,7 +83,7 @@ export class QueueSearch {
   }
 }
 
-/** BullMQ writes this field when a program opens the queue, or with the first job. */
+/** The `meta` field that identifies a queue. BullMQ writes it when the queue is opened or gets its first job. */
 export const markField = 'opts.maxLenEvents';
 
 const isQueue = async (link: Link, base: Bytes): Promise<boolean> =>

@@ -19,7 +19,7 @@ export class Queues {
   readonly #searches = new Map<string, QueueSearch>();
 
   async list(link: Link, prefix: Bytes): Promise<Requests['queues']['reply']> {
-    // Most queues are under the default prefix: they appear at once, also for a user that may read nothing else.
+    // Search `defaultPrefix` separately, so its queues appear at once, even if the user may read nothing else.
     const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((one) => this.#search(link, one));
     await Promise.all(searches.map((search) => search.advance(link)));
     const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
@@ -52,7 +52,7 @@ async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
   if (mark === null) return undefined;
   const jobs = Object.fromEntries(states.map((state, i) => [state, sizes[i]])) as Queue['jobs'];
   const firsts = jobs.prioritized > 0 ? await firstOfEachPriority(link, base) : [];
-  // Jobs with the option `lifo` join at the other end.
+  // Check both ends of each list for the oldest job, because `lifo` jobs are added at the opposite end.
   const ends = (['wait', 'paused'] as const)
     .filter((state) => jobs[state] > 0)
     .flatMap((state) => [0, -1].map((index) => link.read<Bytes | null>('LINDEX', base + state, index)));
@@ -64,7 +64,7 @@ async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
 const shortened = (text: Bytes): Bytes =>
   text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength).replace(/[\ud800-\udbff]$/, '')}…`;
 
-/** The score of a failed job is the time of its failure. */
+/** Reads a queue's most recently failed jobs. A job's score is the time of its failure. */
 export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob[]> {
   const newest = await link.read<[Bytes, string][]>('ZREVRANGE', `${base}failed`, 0, maxFailedJobs - 1, 'WITHSCORES');
   return Promise.all(
@@ -92,7 +92,7 @@ async function firstOfEachPriority(link: Link, base: Bytes): Promise<Bytes[]> {
   return ids;
 }
 
-/** A delayed job counts from when it became due, or a nightly job would always look a day old. */
+/** Returns a job's age, excluding its scheduled delay. Otherwise a nightly job would always look a day old. */
 async function ageOf(link: Link, job: Bytes): Promise<number | undefined> {
   const [added, options] = await link.read<(Bytes | null)[]>('HMGET', job, 'timestamp', 'opts');
   return Number(added) > 0 ? Math.max(0, Date.now() - Number(added) - delayOf(options)) : undefined;

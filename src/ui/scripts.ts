@@ -14,7 +14,7 @@ const sha1 = (bytes: Buffer): string => createHash('sha1').update(bytes).digest(
 const isCommand = (name: string, args: readonly Bytes[]): boolean =>
   args.length > 1 && args[0]!.toUpperCase().replace(/_RO$/, '') === name;
 
-/** The first line with words, which is often a comment that says what the script does. */
+/** Returns a script's title: its first line of text, often a comment that says what the script does. */
 function titleOf(source: Bytes): Bytes {
   const line = /^(?!#!)[ \t[=-]*(\p{L}.*)/mu.exec(source.slice(0, 1_000))?.[1] ?? '';
   return [...line].slice(0, titleLength).join('');
@@ -39,7 +39,7 @@ export class Subjects {
   /** Known scripts, by their own digest and by their excerpt's: clients send EVAL first, then EVALSHA. */
   readonly #scripts = new Map<string, Subject>();
 
-  /** Reads each script once. Titles are optional, so the slow log does not wait for a cluster without a leader. */
+  /** Fetches an EVALSHA script's source once, for its title. Runs in the background, as it may wait for a leader. */
   learn(link: Link, args: readonly Bytes[]): void {
     if (!isCommand('EVALSHA', args)) return;
     const script = this.of(args);

@@ -6,15 +6,15 @@ import { Feed } from './feed.js';
 import type { Link } from './link.js';
 import { UiError } from './problem.js';
 
-/** A page that leaves this much unread is disconnected. It connects again by itself. */
+/** A tab with more unread event bytes than this is disconnected. It reconnects by itself. */
 const maxUnreadBytes = 4 * 1024 ** 2;
-/** A blocking command could otherwise occupy the console for good. */
+/** A console command is interrupted after this long, so that a blocking command cannot hang the console. */
 const maxCommandMs = 30_000;
 
-/** The client of `distributed cli`: it follows the cluster, and never lets a part of a lost transaction run alone. */
+/** The CLI's `ClusterClient`. It fails over between nodes, and never runs the rest of a lost transaction. */
 export interface LineClient {
   send(line: Buffer): void;
-  /** Answers all open lines with an error. */
+  /** Fails all pending commands with an error reply. */
   interrupt(): void;
   close(): void;
   readonly lacksCommit: boolean;

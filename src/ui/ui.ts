@@ -4,8 +4,8 @@
  * Concept: the server is an ordinary client, with the TLS and the login of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
  *
- * Invariants: no failure of the cluster ends the server. Each is a sentence in a reply or an event, and the next
- * request or tick tries again. Histories, tabs and unread events are bounded.
+ * Invariants: no failure of the cluster ends the server. Each failure becomes an error message in a reply or an event,
+ * and the next request or tick tries again. Histories, tabs and unread events are bounded.
  */
 import type { ServerResponse } from 'node:http';
 import type { Address } from '../client/address.js';

@@ -94,7 +94,7 @@ function loadCa(directory: string): CertificateAndKey {
   return { cert: `${new X509Certificate(own.cert)}`, key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}` };
 }
 
-/** Never overwrites a file: a certificate may be in use, and a lost CA key cannot be recovered. */
+/** Writes both files, but never overwrites: a certificate may be in use, and a lost CA key cannot be recovered. */
 function save(directory: string, name: string, { cert, key }: CertificateAndKey): void {
   const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
   const found = files.find((file) => existsSync(file));

@@ -71,7 +71,7 @@ export async function makeCa(name: string, days: number): Promise<CertificateAnd
   return { cert: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
 }
 
-/** Makes a key, and a certificate for it that `ca` signs. It serves for both ends of a connection. */
+/** Creates a key and a certificate signed by `ca`, valid for both server and client authentication. */
 export async function issue(
   ca: CertificateAndKey,
   { name, names, days }: CertificateSubject,

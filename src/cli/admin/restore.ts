@@ -1,4 +1,7 @@
-/** Runs `distributed backup restore` and `distributed recover`, which make a new cluster of one in a data directory. */
+/**
+ * Runs `distributed backup restore` and `distributed recover`, which make a new single-node cluster in a data
+ * directory.
+ */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type OpenOptions, openBackup } from '../../archive/open.js';

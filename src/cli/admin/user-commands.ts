@@ -52,7 +52,7 @@ const expectUser = async (send: Send, command: Command, name: string): Promise<v
     throw new CliError(`there is no user ${name}; add it with: distributed user add ${name}`);
 };
 
-/** The note in the reply to a change about members that still apply the old permissions; empty if there are none. */
+/** Returns the text after `OK` in an ACL reply, which names any members that still apply the old permissions. */
 const noteIn = (reply: unknown): string => (typeof reply === 'string' ? reply.slice('OK'.length) : '');
 
 /** Changes a user, and prints a confirmation. */
@@ -135,7 +135,7 @@ function addPasswordAndToken(user: Command, send: Send): void {
       await expectUser(send, command, name);
       const secret = String(await send(command, 'GENPASS'));
       const note = noteIn(await send(command, 'SETUSER', name, `>${secret}`));
-      // Programs take all of standard output for the token.
+      // Print the note to stderr, because scripts read all of stdout as the token.
       if (note !== '') process.stderr.write(`made a token of ${name}${note}\n`);
       printLine(`${name}:${secret}`);
     });
@@ -192,7 +192,7 @@ async function passwordRules(name: string): Promise<string[]> {
   return passwords.map((password) => `>${password}`);
 }
 
-/** The terminal does not show the password, so the user types it twice. */
+/** Prompts for a new password twice, because the terminal does not echo it. */
 async function typedPassword(name: string): Promise<string> {
   const [password, again] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
   if (password !== '' && password !== again) throw new CliError('the passwords do not match; nothing has changed', 2);

@@ -36,7 +36,7 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   await new Follower({ archive, addresses, retention, intervalMs, signal, log }).run().finally(stopListening);
 }
 
-/** Summarizes a run. `from` is null if it has no base (not restorable); `gap` describes entries missing before it. */
+/** Summarizes a gapless range of the archive. `from` is null without a base; `gap` describes the gap before it. */
 function summarizeRun(run: Run, before: Run | undefined) {
   const { bases, segmentCount, bytes, end } = run;
   const [first] = bases;

@@ -110,7 +110,7 @@ export async function verifyBackup(path: string, flags: VerifyFlags): Promise<vo
   ];
   const json = { ...facts, ...(damaged.length > 0 && { damaged }) };
   await print(`${flags.json ? JSON.stringify(json) : lines.join('\n')}\n`);
-  // Monitoring must notice damage while an older base still makes up for it.
+  // Fail although an older base can still be restored, so that monitoring notices the damage in time.
   if (damaged.length > 0)
     throw new CliError(
       `the archive has ${pluralize(damaged.length, 'damaged base')}; a restore still works, with an older base. ` +

@@ -19,7 +19,7 @@ export function period(text: string): number {
   return ms;
 }
 
-/** A date with a zone, a time of the last 24 hours with a zone, or a period before now; in ms since the Unix epoch. */
+/** Parses `2030-01-31T14:04Z`, `14:04Z` (within the last 24 hours) or `10m` (ago) into Unix milliseconds. */
 export const moment = (text: string): number => momentAt(text, Date.now());
 
 export function momentAt(given: string, nowMs: number): number {
@@ -33,7 +33,7 @@ export function momentAt(given: string, nowMs: number): number {
   const offset = offsetOf(zone, `${day ? `${day}T` : ''}${time ?? '00:00'}${seconds}`);
   const date = day ?? new Date(nowMs).toISOString().slice(0, 10);
   const ms = Date.parse(`${date}T${(time ?? '00:00').padStart(5, '0')}${seconds.replace(',', '.')}Z`);
-  // JavaScript takes February 30 for a day in March.
+  // Check the round trip, because `Date.parse` accepts February 30 as a day in March.
   if (Number.isNaN(ms) || !new Date(ms).toISOString().startsWith(date))
     throw new InvalidArgumentError('There is no such date.');
   const dayMs = unitMs.d!;

@@ -23,7 +23,7 @@ export function addOpenFlags(command: Command): Command {
   return command;
 }
 
-/** The name of one of these flags that the user has passed. */
+/** Returns the name of the first of `openFlags` that is on the command line, if any. */
 export function openFlagIn(command: Command): string | undefined {
   return openFlags().find((flag) => command.getOptionValueSource(flag.attributeName()) === 'cli')?.long;
 }

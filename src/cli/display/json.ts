@@ -12,7 +12,7 @@ export interface Literal {
 }
 export type Json = string | Literal | Json[] | Map<string, Json>;
 
-/** Indentation grows with the square of the depth, so deeper JSON counts as plain text. */
+/** JSON nested deeper than this is shown as plain text, because its total indentation grows quadratically. */
 const maxDepth = 32;
 const nextToken = /["[\]{},:]|[^\s[\]{},:]+/g;
 const opens = (token: string | undefined): boolean => token === '[' || token === '{';

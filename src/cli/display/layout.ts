@@ -1,7 +1,7 @@
 /**
  * Fits text into the columns of a terminal. All texts here are printable already, and have no colours yet.
  *
- * Invariant: no line of a table is wider than its view, if that has at least `minViewWidth` columns.
+ * Invariant: no line of a table is wider than its view, provided that the view has at least `minViewWidth` columns.
  */
 import type { Paint, Style } from './style.js';
 
@@ -11,7 +11,7 @@ export interface View {
 }
 
 const zeroWidth = /(?!\u00ad)[\p{Mn}\p{Me}\p{Cf}\u1160-\u11ff]/u;
-/** Emoji, and the classes Wide and Fullwidth of Unicode Standard Annex 11. A flag is two narrow characters. */
+/** Emoji, and the classes Wide and Fullwidth of Unicode Standard Annex 11. A flag emoji is two narrow characters. */
 const doubleWidth = [
   /(?!\p{Regional_Indicator})\p{Emoji_Presentation}/u,
   /[\u1100-\u115f\u2329\u232a\u2e80-\u303e\u3041-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe19]/u,
@@ -64,7 +64,7 @@ function fittingEnd(text: string, start: number, width: number): number {
 
 export const minViewWidth = 20;
 
-/** Puts `first` before the first line, and as many blanks before the others. */
+/** Prefixes the first line with `first`, and indents the remaining lines by `width` spaces. */
 export const hangingIndent = (first: string, width: number, lines: readonly string[]): string[] =>
   lines.map((line, at) => (at === 0 ? first : ' '.repeat(width)) + line);
 
@@ -78,9 +78,9 @@ export interface Cell {
 }
 
 const gap = '  ';
-/** A narrower column is harder to read than rows that are shown one by one. */
+/** If a column would have to shrink below this width, each row is shown vertically instead. */
 const minColumnWidth = 9;
-/** One large value must not push the other rows off the screen. */
+/** Cells are cut off after this many lines, so that one large value cannot fill the screen. */
 const maxCellLines = 8;
 
 /** Rows in aligned columns, below their headings if there are any. The widest columns shrink, and their cells wrap. */

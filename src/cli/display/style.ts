@@ -1,4 +1,4 @@
-/** Colours. They only repeat what the text says, so an output without them loses nothing. */
+/** Terminal colours. They never carry information that the text lacks. */
 
 /** Parameters of SGR (ECMA-48 §8.3.117). The basic colours follow the theme of the terminal, light or dark. */
 const codes = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
@@ -9,5 +9,5 @@ export type Paint = (style: Style, text: string) => string;
 export const coloured: Paint = (style, text) => (text === '' ? '' : `\x1b[${codes[style]}m${text}\x1b[0m`);
 export const uncoloured: Paint = (_, text) => text;
 
-/** How to paint on a terminal, by the convention of no-color.org. */
+/** Returns the `Paint` for a terminal: coloured, unless NO_COLOR is set or TERM is `dumb`. */
 export const terminalPaint = (): Paint => (process.env.NO_COLOR || process.env.TERM === 'dumb' ? uncoloured : coloured);

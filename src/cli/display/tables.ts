@@ -14,13 +14,13 @@ export interface Table {
   readonly headings: readonly string[];
   readonly rows: readonly (readonly Cell[])[];
   readonly footer?: string;
-  /** Lines that follow the table as they are. */
+  /** Lines of function source code, printed verbatim below the table. */
   readonly source?: readonly string[];
 }
 
 export type Fields = Map<string, Json>;
 
-/** The headings of a list of rows, by the command that replies with it. */
+/** Column headings for list replies, matched by command name and number of columns. */
 const headingsByCommand: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^B?Z/, ['member', 'score']],
   [/^H/, ['field', 'value']],
@@ -67,11 +67,11 @@ export function tableOfReply(command: string, subcommand: string, json: Json): T
   return tableOfList(command, /^B?ZPOPM/.test(command) && isRow(json) ? [json] : json);
 }
 
-/** Undefined unless the items are rows with the same columns. */
+/** Converts a list to a table. Returns undefined unless all items have the same columns. */
 export const tableOfList = (command: string, items: readonly Json[]): Table | undefined =>
   streamEntries(command, items) ?? rowsOfLists(command, items) ?? rowsOfMaps(items);
 
-/** The plain fields of a map as one table, and the other fields. */
+/** Splits a map into a table of its scalar or empty fields, and a list of its nested fields. */
 export function splitFields(fields: Fields): { plain: Table[]; nested: [string, Json][] } {
   const isPlain = ([, json]: [string, Json]): boolean => isScalar(json) || isEmpty(json);
   const rows = [...fields]
@@ -139,7 +139,7 @@ function timeOf(unixSeconds: Json): Cell {
   return { text: time.replace(new Date().toJSON().slice(0, 11), '').replace('T', ' ') };
 }
 
-/** An entry of the slow log may have 4 KiB of arguments. */
+/** Slow log commands are truncated to this many characters, since their arguments may take 4 KiB. */
 const maxCommandLength = 110;
 
 function slowLog(entries: readonly Json[]): Table | undefined {

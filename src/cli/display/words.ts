@@ -15,7 +15,7 @@ export const textOf = (bytes: Buffer): string =>
     ? bytes.toString()
     : bytes.toString('latin1').replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0)));
 
-/** The printable lines of a text that is meant to be read as lines. Tabs stay. */
+/** Splits a text into lines, and escapes unprintable characters other than tabs. */
 export const linesOf = (text: string): string[] =>
   text
     .replace(/\r?\n$/, '')

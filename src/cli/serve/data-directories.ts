@@ -59,9 +59,9 @@ export function localPeersOf(dataDir: string, id: number): number[] {
 export const defaultDataDir = 'data';
 
 /**
- * Where `up` keeps its cluster without --data-dir: in a directory of its own. A node that is started alone keeps its
- * state in `data/node-<id>`, and would wait for the others if it found a member of that cluster there. Earlier versions
- * of `up` used `data` too; such a cluster stays where it is.
+ * Returns the default data directory of `up`, `data/up`. It is separate from `data/node-<id>`, because a node started
+ * alone would otherwise open a member's directory and wait for the other members. Earlier versions of `up` used `data`
+ * too; such a cluster stays where it is.
  */
 export function dataDirOfUp(): string {
   const own = join(defaultDataDir, 'up');

@@ -31,14 +31,14 @@ import { type NodeReport, readReport } from './node-report.js';
 export interface SupervisorOptions {
   /** The port of each node. The ids of the nodes are 1, 2, 3 and so on. */
   readonly ports: readonly number[];
-  /** Node i keeps its state in the directory `node-<i>` in this one. */
+  /** The parent of the nodes' data directories, which are named `node-<id>`. */
   readonly dataDir: string;
   /** The port on which node 1 serves commands over HTTP. */
   readonly restPort?: number | undefined;
   /** More flags for every node. */
   readonly nodeFlags?: readonly string[];
   readonly logLevel: LogLevel;
-  /** Drops the warnings of nodes that stop: each of them loses its links to the others. */
+  /** Hides the nodes' warnings during shutdown, when each would report its lost peer connections. */
   readonly stopsSilently?: boolean;
   /** Gets the line that each node prints when it is ready for the first time. */
   readonly ready: (line: string) => void;
@@ -54,7 +54,7 @@ const host = '127.0.0.1';
 /** The pause before the first restart. It doubles with each restart, up to `maxPauseMs`. */
 const firstPauseMs = 100;
 const maxPauseMs = 10_000;
-/** After a run of this length, the pause before a restart is `firstPauseMs` again. */
+/** Once a node has run this long, its restart delay is reset to `firstPauseMs`. */
 const stableMs = 30_000;
 /** The supervisor kills a node that has not stopped within this time. */
 const maxStopMs = 20_000;
@@ -67,7 +67,7 @@ class SupervisedNode {
   readonly id: number;
   readonly port: number;
   process: ChildProcess | undefined;
-  /** Whether it was ready at least once, in any of its processes. */
+  /** Whether the node has ever been ready, including before a restart. */
   wasReady = false;
   /** True if the cluster has rejected this node, so the supervisor does not restart it. */
   isExcluded = false;
@@ -153,14 +153,14 @@ export class Supervisor {
     clearTimeout(timer);
   }
 
-  /** Kills all nodes that still run. Resolves when their ports are free, unless a disk hangs and so keeps a process. */
+  /** Kills all nodes that still run. Resolves when their ports are free, or after `maxKillMs` if one hangs on I/O. */
   async kill(): Promise<void> {
     this.#stopping = true;
     for (const node of this.#nodes) clearTimeout(node.restartTimer);
     await Promise.race([this.#signalAll('SIGKILL'), sleep(maxKillMs, undefined, { ref: false })]);
   }
 
-  /** Resolves when all processes have ended. */
+  /** Sends the signal to all running nodes, and resolves when they have exited. */
   async #signalAll(signal: NodeJS.Signals): Promise<void> {
     const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
     for (const { process } of this.#running()) process.kill(signal);
@@ -216,14 +216,14 @@ export class Supervisor {
     const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
-      // This process reads the lines of its nodes as text.
+      // Unset the log format, because the supervisor parses the nodes' output as plain text.
       env: { ...process.env, DISTRIBUTED_LOG_FORMAT: undefined, DISTRIBUTED_REST_PORT: restPort },
     });
     node.process = child;
     node.startedMs = performance.now();
     node.lastMessage = '';
     node.ending = undefined;
-    // If this process has no descriptor left, the child has neither a process nor streams. It then counts as dead.
+    // The streams are missing if `spawn` ran out of file descriptors. The node then counts as dead.
     const { stdout, stderr } = child;
     if (stdout) createInterface({ input: stdout }).on('line', (line) => this.#onReady(node, line));
     if (stderr) createInterface({ input: stderr }).on('line', (line) => this.#onErrorLine(node, line));
@@ -266,7 +266,7 @@ export class Supervisor {
     );
   }
 
-  /** A node prints a single line on standard output: that it is ready. */
+  /** Handles a node's ready line, the only line that it prints on standard output. */
   #onReady(node: SupervisedNode, line: string): void {
     if (node.wasReady) {
       this.#options.log(`node ${node.id} is back`);

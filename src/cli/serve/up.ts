@@ -10,7 +10,7 @@ import { Terminal } from '../shell/terminal.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
-  /** Defaults to `warn`; on a terminal only errors, why a node cannot serve, and clients with a wrong protocol. */
+  /** Defaults to `warn`. On a terminal, the default shows only errors, unavailability and wrong-protocol clients. */
   readonly logLevel: LogLevel | undefined;
   /** The web page's port (0 for any free port), or undefined for no page. */
   readonly uiPort: number | undefined;

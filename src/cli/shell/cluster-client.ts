@@ -32,11 +32,11 @@
  *
  * ## Refusals of a node without a leader
  *
- * A member that is cut off from the others refuses every command that needs a leader, after a timeout. The client
- * holds such a refusal back until the node has answered all lines that were sent. If the node executed none of them,
- * and another member knows a leader, the client sends them all there again, in their order. Otherwise it gives the
- * replies as they came. It never sends a refused write again after a later write that was, or may have been, executed:
- * that would change their order.
+ * A member that is cut off from the others refuses every command that needs a leader, after a timeout. The client holds
+ * such a refusal back until the node has answered all lines that were sent. If the node executed none of them, and
+ * another member knows a leader, the client sends them all there again, in their order. Otherwise it gives the replies
+ * as they came. It never sends a refused write again after a later write that was, or may have been, executed: that
+ * would change their order.
  *
  * ## Invariants
  *
@@ -113,7 +113,7 @@ interface PendingLine {
   readonly selects?: number | undefined;
   /** A SESSION command of the client itself. */
   readonly isInternal?: true;
-  /** `undecided`: an EXEC that may become a COMMIT or a ROLLBACK. `aborted`: it has become a ROLLBACK. */
+  /** Set for an EXEC: `undecided` until it becomes a COMMIT or a ROLLBACK; `aborted` if it became a ROLLBACK. */
   readonly exec?: 'undecided' | 'aborted' | undefined;
   /** The line's sequence number in the retry session. */
   sequence?: number;
@@ -161,13 +161,13 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
-  /** Whether a command of that transaction got an error. */
+  /** Whether a command in the open transaction got an error. */
   #hasFailedCommand = false;
   /** The last AUTH that the node has accepted on the present connection. */
   authLine: Buffer | undefined;
   #hasExplainedMulti = false;
   #abortReply: string | undefined;
-  /** Each search for a node reads the database from here. */
+  /** The options passed to `Members`. SELECT updates `database`, so that new connections select it too. */
   readonly #search: MembersOptions & { database: number };
   #paused = false;
   /** True once `unblock` has half-closed the connection. */
@@ -251,12 +251,12 @@ export class ClusterClient {
     return this.#items.length - this.#head;
   }
 
-  /** Whether a BEGIN has had no COMMIT or ROLLBACK yet. Its transaction is open, or was lost or refused. */
+  /** Whether a BEGIN still awaits its COMMIT or ROLLBACK, even if the transaction was lost or refused. */
   get lacksCommit(): boolean {
     return this.inTransaction || this.#abortReply !== undefined;
   }
 
-  /** Stops and starts the delivery of replies. */
+  /** Pauses the delivery of replies until `resume`. */
   pause(): void {
     this.#paused = true;
     this.#link.wire?.pause();
@@ -281,7 +281,7 @@ export class ClusterClient {
     return true;
   }
 
-  /** Stops waiting: gives every open line an error, sends nothing again, and opens a new connection. */
+  /** Stops waiting: gives every pending line an error, sends nothing again, and opens a new connection. */
   interrupt(): void {
     if (this.unanswered === 0) return;
     const dropped = this.#link.wire?.address;
@@ -373,7 +373,7 @@ export class ClusterClient {
     }
   }
 
-  /** The retry session is gone, so the outcome of a line that was sent in it can no longer be learned. */
+  /** Removes a line's sequence when the retry session is gone. A line that was sent then gets its `unknownReply`. */
   #dropSequence(item: PendingLine): void {
     if (item.sequence === undefined) return;
     item.answer ??= item.unknownReply;
@@ -406,7 +406,7 @@ export class ClusterClient {
     if (this.#holdRefusal(line)) return;
     this.#leaderlessNodes = 0;
     const { sequence } = this.#items[this.#head]!;
-    // This node cannot say what became of the write. Another member can, because the write has a sequence.
+    // This node does not know the write's outcome. Resend it to another member, which can look up its sequence.
     if (sequence !== undefined && line[0] === 0x55 && othersKnowOutcome(parseError(line.toString()))) {
       this.#onConnectionLost(this.#link.wire!.address, line.toString());
       return;
@@ -462,7 +462,7 @@ export class ClusterClient {
     this.#head = 0;
   }
 
-  /** Lines after a QUIT are not sent. */
+  /** Closes the client after a QUIT, and drops the lines queued behind it. */
   #quit(): void {
     this.close();
     this.#items = [];
@@ -569,7 +569,7 @@ export class ClusterClient {
     this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause();
-    // A check that was due before the client left this node may still run.
+    // Compare the connection, because a timeout check may still run after the client has switched nodes.
     const isWaiting = () => this.#link.wire === wire && this.#next > this.#head && !this.#paused;
     const blockMs = () => waitMsOf(this.#items[this.#head]!.line);
     const giveUp = (limitMs: number) => this.#onConnectionLost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
@@ -628,7 +628,7 @@ export class ClusterClient {
     return item.unknownReply;
   }
 
-  /** Gives all open lines an error. The lines after a BEGIN among them get it too, until their transaction ends. */
+  /** Fails all pending lines with `text`. If they leave a transaction open, its future lines get the same error. */
   #failPending(text: string): void {
     this.#sequencer.onAbandoned();
     for (const item of this.#items.slice(this.#head)) {
@@ -670,8 +670,8 @@ const othersKnowOutcome = ({ code, subcode }: ErrorReply): boolean =>
 const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
 
 /**
- * The transaction that a sent line belonged to when the connection was lost: `none`; one that is `gone`, because its
- * COMMIT was not sent; or one that is `undecided`, because its COMMIT was sent.
+ * The state of a sent line's transaction when the connection was lost: `none` outside a transaction, `gone` if the
+ * COMMIT was not sent, `undecided` if it was.
  */
 type TransactionFate = 'none' | 'gone' | 'undecided';
 

@@ -1,4 +1,4 @@
-/** Completes commands and options, tells where a key belongs, and makes hints, all from the command table. */
+/** Tab completion and argument hints, derived from the command table. */
 import { atomicClauses, type Command } from '../../protocol/commands.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { familyNames, streamCommands } from './help.js';
@@ -15,7 +15,7 @@ export interface Completions {
   readonly choices: readonly string[];
   /** True if `choices` is truncated. */
   readonly hasMore?: boolean;
-  /** The beginning that all choices share, which replaces the word. */
+  /** The common prefix of all choices. It replaces the word being completed. */
   readonly common: string;
 }
 
@@ -35,10 +35,10 @@ function wordsOf(line: string): string[] {
   return words.length > 0 && line.endsWith(words.at(-1)!) ? words : [...words, ''];
 }
 
-/** A longer line is pasted data. */
+/** Lines longer than this are assumed to be pasted data, and are not completed. */
 const maxCompletedChars = 4_096;
 
-/** The word at the end of a line, and the commands or options that it may become; `key` if it is a key instead. */
+/** Returns the line's last word and its command or option completions, or `key` if a key belongs there. */
 export function complete(line: string): [word: string, found: Completions | 'key'] {
   if (line.length > maxCompletedChars) return ['', { choices: [], common: '' }];
   const [first = '', ...given] = wordsOf(line);

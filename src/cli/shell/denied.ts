@@ -1,4 +1,4 @@
-/** Names the keys of a denied command. The node's reply does not, and programs rely on its released text. */
+/** Names the keys of a denied command. The node's reply omits them, and cannot change because programs rely on it. */
 import { commandNamed, keysOf } from '../../commands/table/lookup.js';
 import { atomicClauses, commands, messages } from '../../protocol/commands.js';
 import { parseJson } from '../display/json.js';

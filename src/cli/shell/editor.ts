@@ -3,8 +3,8 @@
  * network, dim hints behind the cursor, and output above the line.
  *
  * Invariants:
- * - Hints are on the screen only while the cursor is at the end of the line, and go before the next key has an effect.
- *   So they never stay in the scrollback.
+ * - Hints are on the screen only while the cursor is at the end of the line, and are erased before the next key has an
+ *   effect. So they never stay in the scrollback.
  * - No key waits for a completion. A completion that arrives after another key is dropped.
  */
 import { createInterface, type Interface, type Key } from 'node:readline';
@@ -39,7 +39,7 @@ export class LineEditor {
   /** Readline's own handler of keys. */
   readonly #readlineKeyHandler: (text: string | undefined, key: Key) => void;
   #prompt = '';
-  /** False from the end of a line until the next prompt. */
+  /** Whether a prompt is showing. False from when the user submits a line until the next prompt. */
   #isPrompting = false;
   #search: HistorySearch | undefined;
   #keyCount = 0;
@@ -88,7 +88,7 @@ export class LineEditor {
   print(lines: readonly string[]): void {
     const { rows } = this.#readline.getCursorPos();
     const up = this.#isPrompting && rows > 0 ? `\x1b[${rows}A` : '';
-    // Readline moves up by the rows of the line before it draws it again.
+    // End with one newline per wrapped input row, because readline moves up that far before it redraws the input.
     this.#output.write(`${up}\r${eraseBelow}${lines.join('\n')}\n${up && '\n'.repeat(rows)}`);
     if (this.#isPrompting) this.#redraw();
   }

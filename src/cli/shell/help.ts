@@ -74,7 +74,7 @@ export function localHelp(words: readonly string[], view: View): string[] | unde
   return [...commands, ...notes.flatMap((note) => ['', ...wrap(note, view.width)])];
 }
 
-/** In a narrower view, the commands go below the name of their family. */
+/** Minimum terminal width for showing a family's commands beside its name rather than below it. */
 const minTwoColumns = 60;
 
 function overview(view: View): string[] {
@@ -94,7 +94,7 @@ const signatureLines = (text: string, view: View): string[] =>
     line.replace(/\S.*/, (words) => view.paint('bold', words)),
   );
 
-/** The node's reply to `HELP command`: the signature, then sentences. */
+/** Formats the node's reply to `HELP command`, which is the signature followed by a description. */
 export const commandHelp = ([first = '', ...rest]: readonly string[], view: View): string[] => [
   ...signatureLines(printable(first), view),
   ...rest.flatMap((line) => wrap(printable(line), view.width)),

@@ -7,9 +7,9 @@ import { appendFileSync, chmodSync, mkdirSync, readFileSync, renameSync, rmSync,
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
 
-/** The number of lines to keep. The file is shortened to it once it has more than twice as many lines. */
+/** History lines to keep. The file is trimmed to this count once it has more than twice as many. */
 const maxLines = 1_000;
-/** Longer lines, in characters, are data rather than commands to recall, and are not kept. */
+/** Lines with more characters than this are assumed to be data, and are left out of the history. */
 const maxChars = 4_096;
 
 /**
@@ -51,7 +51,7 @@ export class History {
   }
 }
 
-/** A line of AUTH or ACL SETUSER may have a password. */
+/** Whether to save a line. AUTH and ACL SETUSER are excluded, because they may contain a password. */
 const worthKeeping = (line: string): boolean =>
   line.trim() !== '' && line.length <= maxChars && !/^\s*"?(auth|acl"?\s+"?setuser)\b/i.test(line);
 

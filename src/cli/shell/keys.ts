@@ -13,8 +13,8 @@ const maxKeys = 60;
 const timeoutMs = 3_000;
 
 /**
- * The keys that begin with a word, which may begin with a quote that is still open. `login`: a line of AUTH that the
- * user has typed. Rejects with an Error that gives the reason.
+ * Completes `word`, which may have an unclosed quote, to the keys that start with it. `login` is the AUTH line that the
+ * user last typed. Rejects with an Error that gives the reason.
  */
 export async function completeKey(
   address: string,

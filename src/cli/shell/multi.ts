@@ -15,7 +15,7 @@ export const multiNote =
 
 export const execAborted = 'ERR aborted EXEC rolled the transaction back, because one of its commands got an error';
 
-/** A semicolon after MULTI is passed on, so that the node refuses it as a mistyped BEGIN. */
+/** Matches an alias at the start of a line. `MULTI;` matches too, so that it is refused as a mistyped BEGIN. */
 const aliasAtStart = /^[ \t]*("?)(multi|exec|discard)\1(?=[ \t\r;]|$)/i;
 const maxStartBytes = 256;
 

@@ -19,14 +19,11 @@ import { Script } from './script.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
 import { nameOf } from './typed.js';
 
-/**
- * The default limit of the server, in bytes. For a longer line the server closes the connection, and the lines after it
- * are lost.
- */
+/** The server's default limit on bytes per line. A longer line would close the connection and lose later lines. */
 const maxLine = 8_388_608;
 const newline = Buffer.from('\n');
 const listStart = '['.charCodeAt(0);
-/** Limits repeated advice, which a script that lists keys in a loop would get each time. */
+/** Maximum number of KEYS hints per run, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
 const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
@@ -157,7 +154,7 @@ class PipeRunner {
     this.#readMore();
   }
 
-  /** Whether later input is fixed already. Only a program that holds both pipes can react to a reply. */
+  /** Whether the next input cannot depend on this reply. Only a program that pipes both input and output can react. */
   #isAhead(): boolean {
     if (this.#stream || this.#isMidLine || this.#input.readableLength > 0 || this.#isFile) return true;
     const output = statsOf(this.#output);
@@ -173,7 +170,7 @@ class PipeRunner {
       queueMicrotask(() => this.#continueIfAnswered());
   }
 
-  /** Other mistakes get an error, but a KEYS that has not listed what was meant looks like a success. */
+  /** Prints a hint if a KEYS probably did not list what the user meant, a mistake that gets no error reply. */
   #explainList(sent: Buffer, reply: Buffer): void {
     const command = sent.toString();
     const advice = nameOf(command) === 'KEYS' ? keysAdvice(command, reply.toString()) : undefined;
@@ -199,8 +196,8 @@ class PipeRunner {
   }
 
   /**
-   * A reader such as `head` may leave early, and the script still runs to its end. But the input from another program
-   * may have no end, so the CLI stops then, as it does if the replies are lost for another reason.
+   * Handles an output error. If only the reader (such as `head`) has exited, a finite script still runs to its end. The
+   * CLI stops on any other error, or if the input is an open pipe, which may never end.
    */
   #outputFailed(error: Error): void {
     if (!this.#hasOutput) return;
@@ -227,7 +224,7 @@ class PipeRunner {
     this.#end();
   }
 
-  /** QUIT in a transaction is a failure only if the input has ended. Programs rely on both exit codes. */
+  /** Handles QUIT. Inside a transaction it sets exit code 1 only if the input has ended, as existing scripts expect. */
   #quit(): void {
     if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rolledBack}`);
     this.#failed ||= this.#client.lacksCommit && this.#hasInputEnded;
@@ -242,7 +239,7 @@ class PipeRunner {
     this.#input.removeAllListeners('data');
     this.#input.destroy();
     this.#write();
-    // The callback runs when all earlier output is written, but before the stream reports an error.
+    // Wait one more iteration, because the write callback runs before the stream emits a write error.
     const finish = () => setImmediate(() => this.#finish(this.#failed ? 1 : 0));
     if (this.#hasOutput) this.#output.write('', finish);
     else finish();

@@ -1,6 +1,6 @@
 /**
  * Lays out a reply for a terminal. The shape of the reply decides: a list becomes numbered lines, a map a line for each
- * field, and a list of like rows a table (display/tables.ts).
+ * field, and a list of uniform rows a table (display/tables.ts).
  *
  * Invariant: every text from a node passes `printable`.
  */
@@ -77,7 +77,7 @@ class Layout {
     return [...this.#lines(json[1], view), view.paint('dim', cursorNote(json[0]))];
   }
 
-  /** A string is never broken into lines, so that the user can copy it. */
+  /** Lays out any value. Strings are never wrapped, so that the user can copy them. */
   #lines(json: Json, view: View): string[] {
     if (typeof json === 'string') return indentJson(json, view.paint) ?? [view.paint('green', quoted(json))];
     if (isScalar(json) || isEmpty(json)) {
@@ -97,7 +97,7 @@ class Layout {
     );
   }
 
-  /** Plain fields come first, in one table. Each other field follows below its name. */
+  /** Lays out a map: first one table of its scalar fields, then each nested field below its name. */
   #fields(fields: Fields, view: View): string[] {
     const { plain, nested } = splitFields(fields);
     const sections = nested.flatMap(([name, json]) => [

@@ -15,9 +15,9 @@ import { closingQuote, curlyQuoteWarning, InputConverter, isBlankOrComment } fro
 /** The byte-order mark. It can also begin a later line, where several files were joined. */
 const byteOrderMark = Buffer.from('\ufeff');
 
-/** The number of warnings about single lines. Further doubtful lines are only counted. */
+/** Maximum number of per-line warnings. Further suspicious lines are only counted. */
 const maxWarnings = 10;
-/** Longer suggestions, in characters, are not printed. */
+/** Maximum length of a "did you mean" suggestion. A longer one is not printed. */
 const maxSuggestionChars = 200;
 
 export class Script {
@@ -62,7 +62,7 @@ export class Script {
 }
 
 const hasInnerCr = (line: Buffer): boolean => line.subarray(0, -1).includes('\r');
-/** `line` has one character for each byte. */
+/** Whether a line, decoded as Latin-1, is a comment. */
 const isComment = (line: string): boolean => /^(?:\xef\xbb\xbf)?\s*#/.test(line);
 
 /** Splits at each CR outside the double quotes of a command. */
@@ -114,15 +114,12 @@ function warningFor(line: Buffer): string | undefined {
   return `${what}; ${meant.length > maxSuggestionChars ? 'use double quotes' : `did you mean: ${meant}`}`;
 }
 
-/** The first characters of doubtful words, among them the first byte of a curly quote. */
+/** First characters that make a word suspicious. 0xe2 is the first byte of a curly quote in UTF-8. */
 const suspiciousStarts = "'[{\xe2";
 const blanks = /[ \t\r]*/y;
 const blank = /[ \t]|$/g;
 
-/**
- * Whether a word begins with one of the `suspiciousStarts`. `line` has one character for each byte: to decode a long
- * value as UTF-8 takes much longer than to pass over it.
- */
+/** Whether any word begins with one of `suspiciousStarts`. `line` is Latin-1, which decodes much faster than UTF-8. */
 function hasSuspiciousWord(line: string): boolean {
   for (let at = 0; ; ) {
     blanks.lastIndex = at;

@@ -3,7 +3,7 @@ import type { Key } from 'node:readline';
 import { printable } from '../../terminal/report.js';
 
 export class HistorySearch {
-  /** Newest first. */
+  /** The history lines, newest first. */
   readonly #lines: readonly string[];
   /** What the user had typed before the search. */
   readonly draft: string;
@@ -38,7 +38,7 @@ export class HistorySearch {
     return true;
   }
 
-  /** Commands are case-insensitive, so the search is too. */
+  /** Moves to the first history line at or after index `from` that contains the query, ignoring case. */
   #find(from: number): void {
     const query = this.#query.toLowerCase();
     const found = this.#lines.findIndex((line, at) => at >= from && line.toLowerCase().includes(query));

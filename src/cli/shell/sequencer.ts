@@ -21,7 +21,7 @@ export interface Line {
 export class Sequencer {
   readonly #session: Session;
   #isUserManaged = false;
-  /** Whether the connection may have the CLI's session. A SESSION that the node refuses can leave it there. */
+  /** Whether the CLI's session may be attached to the connection. It can stay attached if the user's SESSION fails. */
   #isAttached = false;
   /** The user's pending SESSION command, which will replace the CLI's session. */
   #replacement: Buffer | undefined;
@@ -55,8 +55,8 @@ export class Sequencer {
   }
 
   /**
-   * Checks a line for session commands of the user. A SESSION ends the CLI's own session. A SEQ without a
-   * successful SESSION before it gets the returned error: otherwise it would use the CLI's session.
+   * Handles SESSION and SEQ typed by the user. SESSION ends the CLI's own session. Returns an error for a SEQ without a
+   * successful SESSION before it, which would otherwise use the CLI's session.
    */
   checkSessionCommand(line: Buffer): string | undefined {
     const name = this.#isUserManaged && !this.#isAttached ? undefined : sessionCommandOf(line);
@@ -109,7 +109,7 @@ export class Sequencer {
     return this.#session.requestLine();
   }
 
-  /** Handles the reply to the command from `requestLine`. */
+  /** Handles the reply to the SESSION command that `ask` returned. */
   onSessionReply(reply: string): SessionOutcome {
     const outcome = this.#session.handleReply(reply);
     if (outcome === 'has') this.#isAttached = true;

@@ -48,8 +48,8 @@ export function streamCommandIn(line: Buffer): StreamCommand | undefined {
 }
 
 /**
- * Resolves with an error reply if the command is refused or fails, and with undefined once `signal` has aborted.
- * `client` must have no unanswered line, because earlier lines decide on the user and the transaction.
+ * Runs a subscription or MONITOR. Resolves with an error reply if it fails, or undefined once `signal` aborts.
+ * `client` must have no unanswered line, because earlier lines may log in or begin a transaction.
  */
 export async function runStream(
   command: StreamCommand,
@@ -79,7 +79,7 @@ function refusalOf({ name, args }: StreamCommand, client: ClusterClient): string
   return undefined;
 }
 
-/** The login of a line of AUTH that the node has accepted. */
+/** Extracts the user and password from an AUTH line that the node has accepted. */
 function loginIn(line: Buffer | undefined): Login | undefined {
   const [first, second] = ((line && argsOf(line)) ?? []).slice(1).map(String);
   if (first === undefined) return undefined;

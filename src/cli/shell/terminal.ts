@@ -35,7 +35,7 @@ interface TerminalOptions extends ClusterClientOptions {
   readonly isRaw?: boolean;
   /**
    * Whether the program stops the nodes when the user leaves (`distributed up`). If so, Ctrl-C on an empty line outside
-   * a transaction leaves, instead of showing a new prompt. Ctrl-Z does nothing, because the nodes would continue
+   * a transaction exits, instead of showing a new prompt. Ctrl-Z does nothing, because the nodes would continue
    * without their supervisor.
    */
   readonly wholeCluster?: boolean;
@@ -48,7 +48,7 @@ const commandAliases: ReadonlyMap<string, string> = new Map([
   ['exit', 'QUIT'],
 ]);
 const clearScreen = '\x1b[H\x1b[2J';
-/** A blocking command that has waited this long gets a note. */
+/** After a blocking command has waited this long, the CLI prints that Ctrl-C ends the wait. */
 const blockedNoteMs = 500;
 
 export class Terminal {
@@ -65,7 +65,7 @@ export class Terminal {
   /** The command that waits for its reply. */
   #command: string | undefined;
   #blockedNote: NodeJS.Timeout | undefined;
-  /** Ends the command, if that is a subscription or MONITOR. */
+  /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
   #isClosing = false;
   #resolveExit: (code: number) => void = () => {};
@@ -287,7 +287,7 @@ export class Terminal {
     setImmediate(this.#onContinue);
   }
 
-  /** Another program may have changed the terminal mode. Switching raw mode off and on restores it in any case. */
+  /** Resumes after Ctrl-Z. Toggles raw mode to restore it, as another program may have changed the terminal mode. */
   readonly #onContinue = (): void => {
     if (this.#isClosing) return;
     this.#options.input.setRawMode(false);

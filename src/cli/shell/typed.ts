@@ -17,7 +17,7 @@
 import { decodeString } from '../../client/strings.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 
-/** The first character of a word that is still open, or that the protocol reads in another way. */
+/** A quote or bracket that opens a word which may contain blanks or span lines. */
 type Opener = '"' | "'" | '{' | '[';
 
 /** Whether a line has no command, because it is blank or a comment. */
@@ -42,7 +42,7 @@ const shellPiece = /'([^']*)'|\\(.)|([^ \t'"\\]+)/sy;
 const jsonMark = /["\\{}[\]“”„]/g;
 /** Matches enough of a word to cover any command name. */
 const wordStart = /[^ \t]{0,32}/y;
-/** The commands whose usage names a value. In others a bracket may stay open, as in `ZRANGEBYLEX z [a +`. */
+/** Commands whose values get bracket matching. Other commands may leave a bracket open, as in `ZRANGEBYLEX z [a +`. */
 const valueCommands: ReadonlySet<string> = new Set(
   lineCommands
     .filter(({ usage }) => /\b(?:value|expected|element|member|message|arg|clause)\b/.test(usage))
@@ -83,7 +83,7 @@ function isEscaped(text: string, at: number, from: number): boolean {
   return (at - first) % 2 === 1;
 }
 
-/** A value is at most the seventh word: SEQ n FROM m SET key value. */
+/** How many leading words `#words` records. At most six precede the first value: SEQ n FROM m SET key. */
 const maxWords = 6;
 
 /** Escapes a text for use between double quotes. */
@@ -93,7 +93,7 @@ export class InputConverter {
   #line = '';
   /** The quote or bracket that continues in the next line. */
   open: Opener | undefined;
-  /** The first quote or bracket that the protocol would read in another way, if there is one. */
+  /** The first quote or bracket that this converter interprets differently from the line protocol, if any. */
   firstAmbiguousOpener: Opener | undefined;
   /** The first curly quotation mark where a quote could begin. */
   curly: string | undefined;
@@ -106,7 +106,7 @@ export class InputConverter {
   #at = 0;
   readonly #takesValues: (command: string) => boolean;
 
-  /** `takesValues` gets the name of a command in lower case. */
+  /** `takesValues` says whether a command, named in lower case, gets bracket matching for its values. */
   constructor(takesValues = (command: string) => valueCommands.has(command)) {
     this.#takesValues = takesValues;
   }
@@ -238,7 +238,7 @@ export class InputConverter {
     this.#line += `${escaped(this.#text.slice(start, this.#at))}"`;
   }
 
-  /** Reads up to the next mark outside of JSON's strings, and returns it. A string ends on its line. */
+  /** Advances past the next `jsonMark` character and returns it. Skips a JSON string that closes on this line. */
   #jsonMark(): string | undefined {
     jsonMark.lastIndex = this.#at;
     const found = jsonMark.exec(this.#text);

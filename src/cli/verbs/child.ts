@@ -3,7 +3,8 @@
  *
  * Node.js reports a child that a real-time signal has ended as if it had exited with 0, because it has no name for the
  * signal. Linux shows the true status in /proc, but only until the child is reaped, which the event loop of the
- * spawning thread does at once. So a second thread spawns the child, and sleeps until the first has read the status.
+ * spawning thread does at once. So a second thread spawns the child, and sleeps until the main thread has read the
+ * status.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -18,7 +19,7 @@ interface Task {
   readonly gate: Int32Array;
 }
 
-/** Reports `pid` and later `exitCode`, or else `spawnError` or `isLate`. */
+/** Runs the command. Reports `pid` and later `exitCode`, or `spawnError` or `isLate` if it does not start. */
 export function runChild(command: readonly string[], startByMs: number, report: (update: GuardReport) => void): void {
   const task: Task = { command, startByMs, gate: new Int32Array(new SharedArrayBuffer(4)) };
   let pid: number | undefined;
@@ -31,7 +32,7 @@ export function runChild(command: readonly string[], startByMs: number, report: 
     Atomics.notify(task.gate, 0);
   };
   process.on('SIGCHLD', poll);
-  // Without outputs of its own, the thread would open those of the process (see outputs.ts).
+  // Give the worker its own stdout and stderr, or it would make the process's outputs non-blocking (outputs.ts).
   new Worker(new URL(import.meta.url), { workerData: task, stdout: true, stderr: true }).on(
     'message',
     (update: GuardReport) => {
@@ -46,10 +47,10 @@ export function runChild(command: readonly string[], startByMs: number, report: 
 function endingSignal(pid: number): number | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The fields from the third on, as in proc(5). The second is the name, which may hold blanks.
+    // Split the proc(5) fields that follow the process name, which may itself contain spaces.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const [state, parent, status] = [fields[0], fields[1], fields[49]];
-    // /proc may be that of another namespace.
+    // A different parent means that /proc belongs to another PID namespace.
     if (Number(parent) !== process.pid) return 0;
     return state === 'Z' ? Number(status) & 0x7f : undefined;
   } catch {
@@ -60,7 +61,7 @@ function endingSignal(pid: number): number | undefined {
 function spawnChild({ command: [file, ...args], gate }: Task, post: (update: GuardReport) => void): void {
   const failed = (error: NodeJS.ErrnoException) => post({ spawnError: error.code ?? error.message });
   try {
-    // Node.js makes a process group only together with a session, which has no controlling terminal.
+    // `detached` creates the process group. It also starts a new session, so the child has no controlling terminal.
     const child = spawn(file!, args, { stdio: 'inherit', detached: true }).once('error', failed);
     if (child.pid === undefined) return;
     child.once('exit', (code, signal) => post({ exitCode: code ?? exitCodeOfSignal(signal!) }));

@@ -24,7 +24,7 @@ export async function withCluster<R>(
         core.end(new DistributedError('unreachable', noNodeMessage([...failures.values()])));
       throw error;
     });
-  // A malformed token throws here, not in the search for a node.
+  // Call `login` now, so that a malformed DISTRIBUTED_TOKEN throws here and not during node discovery.
   login(addresses[0]!);
   const core: Engine = new Engine({
     platform: realPlatform(open),

@@ -15,7 +15,7 @@ const errorCode = 3;
 const lockErrorCode = 125;
 const dayMs = 86_400_000;
 
-/** Users of Redis and of `flock` mean seconds by a plain number, which `duration` takes for milliseconds. */
+/** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
 const withUnit =
   (minMs: number, maxMs: number) =>
   (text: string): number => {
@@ -30,7 +30,7 @@ const exitCodes = (one: string): string => `Exit codes: 0 done; ${one}2 wrong us
 export function addVerbs(program: Command, finish: Finish): void {
   const verb = (name: string, summary: string, onError = errorCode): Command => {
     const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
-    // The first hook, because those of `addAt` may fail.
+    // Register this hook first, so that errors in the hooks of `addAt` also exit with `onError`.
     const command = program.command(name).hook('preAction', () => exitOnErrorWith(onError));
     return addAt(command.summary(summary), 'client').addOption(dbFlag()).addOption(timeout.default(10_000, '10s'));
   };

@@ -9,7 +9,7 @@ import { type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './p
 
 const [graceText, ...command] = process.argv.slice(2);
 const graceMs = Number(graceText);
-/** Polling is needed because no event signals that a process group is empty. */
+/** How often to check whether the process group is empty, which no event reports. */
 const pollMs = 20;
 
 let group: number | undefined;
@@ -43,7 +43,7 @@ function endGroup(): void {
   isEnding = true;
   clearTimeout(termTimer);
   signalGroup(id, 'SIGTERM');
-  // A deadline that has passed means that the lock is lost already. Then the command gets no more time.
+  // Never let the grace period extend past `killAtMs`, after which the lock may be lost.
   const lastMs = Math.min(killAtMs, monotonicMs() + graceMs);
   const check = (): void => {
     const isOver = monotonicMs() >= lastMs;
@@ -76,5 +76,5 @@ process.on('message', (order: GuardOrder) => {
   else signalGroup(group, order.signal);
 });
 process.on('disconnect', endGroup);
-// A service manager signals all processes of a service. The parent passes these on, and the guard must stay.
+// Ignore signals, which a service manager sends to every process. The parent forwards them to the command.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2']) process.on(signal, () => {});

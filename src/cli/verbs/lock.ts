@@ -1,7 +1,7 @@
 /**
  * `lock`: runs a command while this process holds a lock.
  *
- * Concept: this process renews the lock. A second one, the guard (guard.ts), runs the command, and ends its process
+ * Concept: this process renews the lock. A second process, the guard (guard.ts), runs the command, and ends its process
  * group at a deadline, which this process postpones after each renewal. So the command also ends in time if this
  * process is killed or stopped. If the guard is killed, this process ends the group.
  *
@@ -29,7 +29,10 @@ import type { LockFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
-/** Fractions of the TTL: from SIGTERM to SIGKILL, from SIGKILL until `held` ends, and between guard updates. */
+/**
+ * Fractions of the TTL. `grace`: from SIGTERM to SIGKILL. `margin`: from SIGKILL until `held` becomes false.
+ * `orderInterval`: between deadline updates sent to the guard.
+ */
 const grace = 0.2;
 const margin = 0.05;
 const orderInterval = 0.02;
@@ -64,7 +67,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
   });
 }
 
-/** Undefined if the lock stays taken, or the signal aborts. */
+/** Acquires the lock. Resolves with undefined if `--wait` runs out or `signal` aborts. */
 async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
   const options = { ttlMs: flags.ttl, label: flags.label, signal };
   const note = setTimeout(
@@ -90,7 +93,7 @@ async function runGuarded(lock: Lock, name: string, command: readonly string[], 
     env,
   });
   const sendToGuard = (message: GuardOrder): void => void guard.send(message, () => {});
-  // The clock is read first, so a pause between the two readings makes the deadline earlier.
+  // Read the clock before `remainingMs`, so that a pause between the two can only make the deadline earlier.
   const postpone = () => sendToGuard({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * margin });
   postpone();
   const timer = setInterval(postpone, Math.min(ttlMs * orderInterval, 1_000));

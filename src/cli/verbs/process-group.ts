@@ -1,7 +1,7 @@
 /** What `lock` and its guard share. The guard loads nothing else, so that it starts quickly. */
 import { constants } from 'node:os';
 
-/** A new deadline, by `monotonicMs`, or a signal for the command. */
+/** A message to the guard: a new kill deadline (in `monotonicMs` time), or a signal to forward to the command. */
 export type GuardOrder = { readonly killAtMs: number } | { readonly signal: NodeJS.Signals };
 
 export interface GuardReport {

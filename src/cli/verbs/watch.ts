@@ -20,7 +20,7 @@ const styles: Readonly<Record<Event['type'], Style>> = {
   reset: 'yellow',
 };
 
-/** Resolves when the reader of the output has gone. */
+/** Prints changes until the reader of standard output closes it. */
 export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
     const args = ['RANGE', prefix, prefixEnd(Buffer.from(prefix)), 'LIMIT', '1'];

@@ -91,7 +91,7 @@ export class BackendGroup {
     return this.#backends.at(-1)!;
   }
 
-  /** Invalidates the target both before and after a write, because a rejected write may still have happened. */
+  /** Runs a write. Invalidates its target before and after, even on an error, as the write may still have happened. */
   change<R>(target: Target, write: () => Promise<R>): Promise<R> {
     this.#forget(target);
     return this.pending.track(target, write).finally(() => this.#forget(target));

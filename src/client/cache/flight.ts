@@ -1,10 +1,10 @@
 /**
- * One miss of a key in this process, with the leases of memcache (Nishtala et al., NSDI 2013): the flight finds a
- * value, waits for another process to store one, or takes the lease and computes it.
+ * A flight handles one cache miss in this process, using memcache-style leases (Nishtala et al., NSDI 2013): the flight
+ * finds a value, waits for another process to store one, or takes the lease and computes it.
  *
  * The lease is the key's own value, so any `set`, `delete` or eviction revokes it. A flight that has waited too long
- * computes under the lease that it has seen. Then the first result is stored, so a hung function blocks no caller,
- * and the result of a slow function is still stored.
+ * also computes, sharing the other process's lease. Whichever result is ready first is stored, so a hung function
+ * blocks no caller, and the result of a slow function is still stored.
  *
  * A computation that leaves nothing to store replaces its lease with a short-lived *marker*. Flights that see the
  * marker compute in parallel; otherwise the waiters for a missing row would take the lease one after another.
@@ -31,7 +31,9 @@ import {
 } from './values.js';
 
 const maxRenewMs = 1_000;
-/** A marker's TTL, which spans several polls by a waiter. A longer computation renews it like a lease. */
+/**
+ * A marker's TTL, long enough for several polls by a waiter. A computation that outlasts this TTL renews the marker.
+ */
 const markerMs = 1_000;
 /** Bounds of the interval at which a waiting flight polls the key, because the cache may have no change feed. */
 const minPollMs = 10;
@@ -74,7 +76,7 @@ export class Flight {
   readonly #miss: Miss;
   #lease: string | undefined;
   #marker: string | undefined;
-  /** When a computation without a lease began, and in which outage. */
+  /** Set if the computation runs without a lease: its start time, and the cluster outage at that time, if any. */
   #unleased: { readonly since: number; readonly outage: object | undefined } | undefined;
   /** The most recently requested lease. The key may hold it before the reply arrives. */
   #requestedLease: string | undefined;
@@ -102,7 +104,9 @@ export class Flight {
       });
   }
 
-  /** Whether a call that began at this time may join. Without a lease, the flight would not notice an invalidation. */
+  /**
+   * Whether a call begun at `startedAt` may share this flight. Restricted without a lease, as invalidations go unseen.
+   */
   canJoin(startedAt: number): boolean {
     if (!this.#unleased) return true;
     const { since, outage } = this.#unleased;

@@ -8,9 +8,9 @@ import { type Encoding, type Payload, sizeOfText } from './values.js';
 
 const codec = jsonCodec<unknown>();
 
-/** Upper estimates of V8's memory beyond the text. A property of a new shape also takes a hidden class and a name. */
+/** Upper estimates of V8's overhead per primitive, per object, and per property of a new shape (hidden class). */
 const [primitiveBytes, objectBytes, newPropertyBytes] = [32, 72, 192];
-/** V8 stores an object with this many properties as a hash table, which shares nothing with others. */
+/** From this many properties on, V8 stores an object as a hash table instead of sharing a hidden class. */
 const minDictionarySize = 128;
 /** Limits nesting, because `clone` is recursive. */
 const maxDepth = 64;
@@ -82,7 +82,7 @@ function estimateBytes(value: unknown, shapes: Set<string>, depthLeft: number): 
   for (const item of Object.values(value)) bytes += estimateBytes(item, shapes, depthLeft - 1);
   if (Array.isArray(value)) return bytes;
   const names = Object.keys(value);
-  // Integer names come first. They index a sparse array that belongs to the object alone.
+  // Dictionaries and objects with integer keys (which `Object.keys` lists first) share no shape, and cost more.
   if (names.length >= minDictionarySize || /^\d/.test(names[0] ?? ''))
     return bytes + 2 * newPropertyBytes * names.length;
   const known = shapes.size;

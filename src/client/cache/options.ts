@@ -4,9 +4,9 @@ import { checkInteger, checkNames, checkTimeout, checkTtl } from '../db/argument
 export interface CacheOptions {
   /** The TTL of an entry, unless its call gives another. */
   readonly ttlMs: number;
-  /** How long this process may go on returning a value that another has replaced or deleted. Default: 1,000. */
+  /** How long this process may go on returning a value that another process has replaced or deleted. Default: 1,000. */
   readonly maxStaleMs?: number | undefined;
-  /** The memory for local copies; 0: none. Default: 32 MiB. */
+  /** Maximum memory for local copies, in bytes; 0 disables them. Default: 32 MiB. */
   readonly maxLocalBytes?: number | undefined;
   /**
    * A request times out when the cluster has answered no request for this long, and at the latest after ten times as

@@ -4,7 +4,8 @@
  * client treats the affected keys as misses, and deletes them when the cluster answers again.
  *
  * Invariant: a key leaves the list only when a write that was called after the failed write has succeeded, or with a
- * warning. Tickets give that order, and the client's session makes writes take effect in ticket order.
+ * warning. Each write gets an increasing ticket number, and the client's session makes writes take effect in ticket
+ * order.
  */
 import { onAbort } from '../core/abort.js';
 import type { Core, RequestOptions } from '../core/core.js';
@@ -27,7 +28,7 @@ interface FailedWrites {
   hasWarned: boolean;
 }
 
-/** The limit for all lists together: 10,000 keys, or fewer if they are long. */
+/** Limit on pending deletions across all caches: 10,000 keys, or fewer if the keys are long (see `weightOf`). */
 const maxWeight = 10_000;
 const weightOf = (key: string | undefined): number => (key === undefined ? 0 : 1 + (key.length >> 8));
 /** Deletions per batch, which limits how long they delay the client's other requests. */

@@ -2,8 +2,8 @@
  * Times out the requests of a cache when the cluster answers none of them. Per-request deadlines would fail a whole
  * burst that a healthy cluster is working through.
  *
- * The time without replies is counted in steps, and a late step counts no more than a punctual one: after a blocked
- * event loop, timers run before the replies that have long arrived are read.
+ * Idle time is counted in short timer steps, each capped at its planned length. Otherwise a blocked event loop would
+ * cause a timeout, because timers run before waiting replies are read.
  */
 import type { CallOptions, Core } from '../core/core.js';
 import { DistributedError, hasCode, replyOf, withUnknownOutcome } from '../core/errors.js';

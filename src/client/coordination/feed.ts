@@ -15,12 +15,12 @@ import type { Channel, Core } from '../core/core.js';
 import { hasCode } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
 
-/** A buffer is full at this size. It may exceed it by one reply, or one transaction. */
+/** A subscription's buffer counts as full at this size. One reply or transaction may take it beyond that. */
 const maxBufferBytes = 1 << 20;
 /** Estimated memory of a buffered change, excluding its key and value. */
 const changeBytes = 256;
 const longWaitMs = 30_000;
-/** The poll timeout while a subscription must reach a revision even if its prefixes do not change. */
+/** The poll's WAIT while a subscription is waiting for a target revision, which may change none of its keys. */
 const shortWaitMs = 10;
 
 export interface Change {
@@ -42,14 +42,14 @@ interface Reply {
 }
 
 export interface SubscriptionOptions {
-  /** No prefix may begin with another. */
+  /** The key prefixes to follow. None may be a prefix of another. */
   readonly prefixes: readonly string[];
   readonly after: number;
-  /** Ends the subscription with its reason. */
+  /** Aborting this signal ends the subscription, with the abort reason as its error. */
   readonly signal: AbortSignal;
   /** Whether to try the other nodes before failing with `compacted`. */
   readonly triesAllNodes?: boolean;
-  /** Whether the first change is all that matters. */
+  /** Whether the subscription ends after delivering its first changes. */
   readonly isOnce?: boolean;
 }
 

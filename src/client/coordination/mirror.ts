@@ -17,7 +17,7 @@ export interface Mirror<T> extends ReadonlyMap<string, T> {
   readonly revision: number;
   /** Keys omitted from the mirror because their values cannot be decoded or exceed 1 MiB. */
   readonly errors: ReadonlyMap<string, Error>;
-  /** Aborts when the mirror no longer follows the cluster. It keeps its last state. */
+  /** Aborts when the mirror stops receiving changes. The mirror keeps its last contents. */
   readonly signal: AbortSignal;
   /** Resolves after the next change. Rejects with the reason of `signal` if the mirror ends first. */
   changed(options?: ChangedOptions): Promise<void>;
@@ -131,7 +131,7 @@ class LiveMap<T, In> extends Map<string, T> implements Mirror<T> {
     if (isState) this.#clearState();
     for (const change of changes) {
       const key = change.key.slice(this.#scope.prefix.length);
-      // A collection matters only where it replaces a string.
+      // Ignore writes to a collection, unless it replaces a string key that the mirror knows.
       const isCollection = change.type === 'modify' && !isLargeString(change);
       if (isLockKey(change.key) || (isCollection && !this.has(key) && !this.#errors.has(key))) continue;
       isChanged = true;

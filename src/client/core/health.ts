@@ -26,7 +26,7 @@ export interface DbEvents {
 }
 
 const heartbeatMs = 1_000;
-/** Delay before `unavailable`. It outlasts a failover, which would otherwise make all service instances unready. */
+/** Delay before the state becomes `unavailable`. Longer than a failover, which must not fail readiness checks. */
 const graceMs = 5_000;
 
 export class Health {

@@ -34,7 +34,7 @@ export interface Platform {
   after(ms: number, callback: () => void): Timer;
   /** Runs `callback` after the current callback and any promise callbacks that are running now. */
   defer(callback: () => void): void;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   random(): number;
   warn?(text: string): void;
   /** Implements `Core.onTestServerChange`. Returns a function that stops listening. */

@@ -11,8 +11,8 @@
 import { window } from '../sequences.js';
 
 /**
- * The state of the session on the present connection: not requested; requested, and all later lines wait for the reply;
- * in use; or refused.
+ * The session's state on this connection: `none` (not requested), `asked` (later lines wait for the reply), `has`
+ * (attached), or `cannot` (refused).
  */
 type State = 'none' | 'asked' | 'has' | 'cannot';
 
@@ -24,7 +24,7 @@ export type SessionOutcome =
   | 'gone'
   /** The cluster cannot commit anything at the moment. */
   | 'unavailable'
-  /** The node knows no sessions, or has no capacity for one. */
+  /** The node does not support sessions, or has no capacity for another. */
   | 'cannot';
 
 /** When the window is full, the client waits for this many replies, and then sends the next lines together. */
@@ -36,7 +36,7 @@ export const longestLine = 8_388_608 - 64;
 
 export class Session {
   state: State = 'none';
-  /** Whether the state of this node may be older than earlier replies. */
+  /** Whether the connected node may have older data than the client has already seen. */
   isBehind = false;
   /** The lowest sequence that may be resent. Sent as FROM, it prevents lower ones from ever being executed. */
   lowest = 1;
@@ -63,13 +63,13 @@ export class Session {
     this.#isWindowFull = false;
   }
 
-  /** The next sequence; undefined if too many have no reply. */
+  /** Returns the next sequence number, or undefined if too many writes are unanswered. */
   next(): number | undefined {
     this.#isWindowFull = this.#next - this.lowest >= (this.#isWindowFull ? batch : window);
     return this.#isWindowFull ? undefined : this.#next++;
   }
 
-  /** The text to send in front of a line. */
+  /** Returns the SEQ prefix for a write with this sequence number. */
   prefix(sequence: number): string {
     return `SEQ ${sequence} FROM ${this.lowest} `;
   }

@@ -10,7 +10,7 @@ import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
 import type { Address } from '../address.js';
 import { DistributedError, type ErrorCode } from './errors.js';
 
-/** The message of all events of one operation. docs/reference/client.md describes the fields. */
+/** The object published with every trace event of one operation. docs/reference/client.md describes the fields. */
 export interface Trace {
   readonly operation: string;
   readonly database: number;

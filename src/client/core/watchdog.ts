@@ -9,8 +9,8 @@
  * A node holds a write back while a long request has its key reserved, and its greeting tells of the reservation.
  * Every other node would do the same, so that delay does not count.
  *
- * With a fixed limit the client probes only its own node, once the limit passes, and leaves it unless a reservation is
- * the cause.
+ * If `limitMs` is set, the client probes only its own node, once the limit passes, and leaves it unless a reservation
+ * is the cause.
  */
 
 import { isFound } from './discovery.js';
@@ -33,7 +33,7 @@ interface WatchdogHost {
 
 const probeMs = 1_000;
 const minTimeoutMs = 3_000;
-/** Tolerance for a node learning of a reservation later than it received the write that is held back. */
+/** How much younger than the wait a key reservation may be and still explain it, as a node may learn of it late. */
 const reservationLagMs = 500;
 
 export class Watchdog {

@@ -21,7 +21,7 @@ export interface CommandOptions extends CallOptions {
 type Argument = Word | number | bigint;
 export type CommandArguments = Argument[] | [...Argument[], CommandOptions];
 
-/** An integer is a bigint only if a number cannot hold it. Scores are strings, and maps are objects. */
+/** A reply to `command`. Integers are bigints only if too large for a number; scores are strings; maps are objects. */
 export type CommandReply =
   | string
   | Buffer
@@ -55,7 +55,7 @@ const refusals: readonly (readonly [RegExp, string])[] = [
   [/^WAIT(AOF)? /, 'can block later calls; leave it out, because a write that resolves is on the disks of a majority'],
 ];
 
-/** Subcommands that are safe to repeat, although others of their command are not. */
+/** Subcommands that are safe to resend, although their parent command is classed as a write. */
 const repeatableCommands =
   /^(SCRIPT (LOAD|EXISTS|SHOW)|FUNCTION (LIST|DUMP|STATS)|CONFIG GET|ACL (WHOAMI|LIST|USERS|GETUSER|CAT)|CLIENT LIST) /;
 

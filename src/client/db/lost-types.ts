@@ -10,7 +10,7 @@ export function isOpaque(value: object): boolean {
   return ArrayBuffer.isView(value) || isNativeError(value) || Object.keys(value).length === 0;
 }
 
-/** Returns the name of a type in `root` that its JSON, `text`, does not preserve. */
+/** Returns the name of a type in `root` that is lost in its JSON form `text`, if there is one. */
 export function lostTypeIn(root: unknown, text: string, countsDates: boolean): string | undefined {
   // Every lossy type leaves one of these patterns in the JSON, so most values need no search.
   if (!/\{(?:\}|"0":|"type":"Buffer")/.test(text) && !(countsDates && /\dZ"/.test(text))) return undefined;

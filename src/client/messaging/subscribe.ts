@@ -16,12 +16,12 @@ export interface SubscribeOptions extends CallOptions {
   readonly patterns?: boolean | undefined;
 }
 
-/** `reset` means that messages may have been missed. The subscription is active again by then. */
+/** A pub/sub message, or a `reset`, which means that messages may have been missed but the subscription is active. */
 export type Message<T> =
   | { readonly type: 'message'; readonly channel: string; readonly value: T }
   | { readonly type: 'reset' };
 
-/** Unread messages beyond this are dropped, and replaced by a reset. */
+/** If unread messages exceed this many bytes, all of them are dropped and replaced by a `reset`. */
 const maxBufferBytes = 16 * 1024 ** 2;
 /** Estimated memory of a buffered message, excluding its channel and value. */
 const messageBytes = 256;
@@ -92,7 +92,7 @@ class Inbox implements Listener {
     this.#bytes = 0;
   }
 
-  /** Keeps the process alive while it waits. Throws once the subscription has ended. */
+  /** Waits until `condition` holds, keeping the process alive. Throws once the subscription has ended. */
   async until(condition: () => boolean): Promise<void> {
     for (this.#wait.signal.throwIfAborted(); !condition(); this.#wait.signal.throwIfAborted())
       await new Promise<void>((resolve) => {

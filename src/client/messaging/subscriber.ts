@@ -19,7 +19,7 @@ import type { Word } from '../line-codec.js';
 import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
 
 const pollMs = 1_000;
-/** The pause before a new connection, so that a node that closes each one is not flooded. */
+/** Delay before reconnecting, so that a node that closes every connection is not flooded. */
 const retryMs = 100;
 /** The client switches nodes after `maxLeaderlessPolls` without a leader, and reconnects after `maxUnansweredPolls`. */
 const maxLeaderlessPolls = 3;
@@ -36,7 +36,7 @@ export interface Listener {
   fail(error: unknown): void;
 }
 
-/** A request whose replies are outstanding. An error takes the place of all of them. */
+/** A request that still expects `replies` replies. A single error reply ends it. */
 interface Request {
   replies: number;
   confirmed?(): void;
@@ -49,7 +49,7 @@ export class Subscriber {
   readonly #core: Core;
   readonly #channel: Channel;
   readonly #listeners = new Set<Listener>();
-  /** The listeners by the names of their channels, and of their patterns. */
+  /** The listeners by channel name (index 0) and by pattern (index 1). */
   readonly #byName = [new Map<string, Set<Listener>>(), new Map<string, Set<Listener>>()] as const;
   /** The listeners whose subscriptions are confirmed on the current connection. */
   readonly #confirmedListeners = new Set<Listener>();

@@ -15,7 +15,7 @@ export interface Place {
 export interface ViewProps {
   readonly isShown: boolean;
   readonly place: Place;
-  /** Typing replaces the entry in the history, so that "back" does not go letter by letter. */
+  /** Navigates to a place. Typing uses `replaceState`, so that the Back button does not go letter by letter. */
   readonly go: (place: Place, how?: 'pushState' | 'replaceState') => void;
 }
 
@@ -51,7 +51,7 @@ export function useAddress(): [View, (view: View) => ViewProps] {
   return [view, propsOf];
 }
 
-/** State that is dropped when `scope` changes, as "back" can do at any time. */
+/** Like `useState`, but resets when `scope` changes, for example through the browser's Back button. */
 export function useScoped<T>(scope: string): [T | undefined, (value: T | undefined) => void] {
   const [state, setState] = useState<{ scope: string; value?: T }>({ scope });
   if (state.scope !== scope) setState({ scope });

@@ -16,9 +16,9 @@ interface Stored {
 }
 
 /**
- * Parses a cache value, or returns undefined for any other string. Every cache value has a TTL. A program may use
- * `db.cache` on a prefix that is not declared as a cache, but there a string that people also write, such as `#fff` or
- * `=1`, is shown as it is.
+ * Parses a cache value, or returns undefined for any other string. Every cache value has a TTL. `db.cache` also works
+ * outside declared caches (`isInCache` is false), but there ambiguous strings such as `#fff` or `=1` count as plain
+ * strings.
  */
 export function cachedValue({ text: stored, isCut, ttlMs }: Stored, isInCache: boolean): CachedValue | undefined {
   if (ttlMs === null) return undefined;

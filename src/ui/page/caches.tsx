@@ -4,7 +4,7 @@ import { database, type Live } from './connection.js';
 import { count, rounded, size } from './format.js';
 import { Card, Text } from './parts.js';
 
-/** Every node counts for the whole cluster, so one is enough. */
+/** Picks any node that reports caches, since each node's cache statistics cover the whole cluster. */
 const nodeOf = (sample?: Sample) => Object.values(sample?.nodes ?? {}).find(({ caches }) => caches?.length);
 
 export function cachesOf({ samples, cluster }: Live): readonly CacheSample[] {

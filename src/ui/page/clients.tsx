@@ -57,7 +57,7 @@ function Table<Row>({ columns, rows }: { readonly columns: Columns<Row>; readonl
 
 export function ClientsView() {
   const [filter, setFilter] = useState('');
-  // Polling without permission would fill the log of denials.
+  // Stop polling once access is denied, or the polls would fill ACL LOG.
   const [isDenied, setDenied] = useState(false);
   // The last reply stays while the user types a filter.
   const [reply, setReply] = useState<Clients>();

@@ -150,7 +150,7 @@ function DemoCard({ demo, cluster }: { readonly demo: Demo; readonly cluster: Cl
   );
 }
 
-/** The same threshold as in the alert DistributedArchiveTooOld. */
+/** Age at which the continuous backup is shown as stale, as in the alert DistributedArchiveTooOld. */
 const staleArchiveMs = 600_000;
 
 function ArchiveCard({ ageMs }: { readonly ageMs: number }) {

@@ -142,7 +142,7 @@ export interface Live {
 }
 
 export type Changes = Extract<ServerEvent, { type: 'changes' }>;
-/** Changes are events, not state: a listener must see each one, also when two arrive before a render. */
+/** Key changes go to listeners rather than into state, so that none is lost when two arrive before a render. */
 export type ChangeListeners = Set<(event: Changes) => void>;
 
 function apply(live: Live, event: Exclude<ServerEvent, Changes>): Live {
@@ -160,7 +160,7 @@ function apply(live: Live, event: Exclude<ServerEvent, Changes>): Live {
   }
 }
 
-/** Follows the event stream, and opens it again after any failure, which EventSource does only after some. */
+/** Follows the event stream and reopens it after any failure. EventSource itself retries only some failures. */
 export function useLive(): [Live, ChangeListeners] {
   const cluster = { members: [], leader: null };
   const [live, setLive] = useState<Live>({ connection: 'opening', cluster, samples: [], elections: [], demo: null });

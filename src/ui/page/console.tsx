@@ -70,7 +70,7 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
   return { entries, send, selected: selected.current, clear: () => setEntries([]) };
 }
 
-/** Up and down go through the earlier lines, and come back to the unfinished one. */
+/** Command history for the arrow keys. Moving past the newest line restores the unfinished input. */
 function useHistory() {
   const { current: history } = useRef({ lines: [] as string[], back: 0, unfinished: '' });
   const remember = (line: string): void => {
@@ -100,7 +100,7 @@ export function ConsoleView(props: Props) {
   }, [isShown]);
   const showNewest = (): void => void log.current!.scrollTo(0, log.current!.scrollHeight);
   useLayoutEffect(showNewest, [entries]);
-  // A narrower window wraps the lines anew, and a phone's keyboard or the bar of a transaction shortens the log.
+  // Keep the newest line visible when the log is resized, as by a phone's keyboard or the transaction bar.
   useLayoutEffect(() => new ResizeObserver(showNewest).observe(log.current!), []);
   const run = (line: string): void => {
     input.current?.focus();
@@ -163,7 +163,7 @@ export function ConsoleView(props: Props) {
 
 function Reply({ line = '', reply }: { readonly line?: string; readonly reply: string }) {
   if (/^\s*help\b/i.test(line) && reply.startsWith('[')) {
-    // A line of HELP is a usage, a run of blanks and a summary, or a sentence.
+    // Split HELP lines into columns: two or more spaces separate a command's usage from its summary.
     const rows = (JSON.parse(reply) as string[]).map((text) => text.trim().split(/ {2,}/));
     return (
       <div class="help">

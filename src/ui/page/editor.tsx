@@ -29,7 +29,7 @@ export const columns: Readonly<Record<KeyType, readonly [string, string?]>> = {
 
 type Fields = Readonly<Partial<Record<'name' | 'text' | 'quoted' | 'seconds', string>>>;
 
-/** Focuses its first field or button, and submits at Ctrl-Enter too. */
+/** A form that focuses its first field or button, and also submits on Ctrl-Enter. */
 function Form({ onSubmit, children }: { onSubmit: (fields: Fields) => void; children: ComponentChildren }) {
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea, button')?.focus(), []);
@@ -41,7 +41,7 @@ function Form({ onSubmit, children }: { onSubmit: (fields: Fields) => void; chil
       }
       onSubmit={(event) => {
         event.preventDefault();
-        // FormData may turn a line feed into CR LF.
+        // Read the fields directly, because FormData may turn LF into CR LF.
         const fields = event.currentTarget.querySelectorAll<HTMLInputElement>('[name]');
         onSubmit(Object.fromEntries([...fields].map(({ name, value }) => [name, value])));
       }}

@@ -20,7 +20,7 @@ export function duration(ms: number): string {
   return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${count(Math.floor(seconds / 86_400))} d`;
 }
 
-/** Controls, bytes that are not UTF-8, and characters that have no width or reorder text. The joiner of emoji stays. */
+/** Matches control, zero-width and bidi characters, and non-UTF-8 bytes, but not the emoji joiner. */
 const invisible = String.raw`[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}\u00ad\u200b\u2060\ufeff]`;
 /** For `split`: every second part is a run of invisible characters. */
 export const invisibleInLine = new RegExp(`(${invisible}+)`, 'u');
@@ -48,7 +48,7 @@ export function unquoted(text: string): Bytes | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 
-/** A typed key or prefix stands for itself, unless it is in double quotes: then it may have JSON's escapes. */
+/** Parses a typed key or prefix: as a JSON string if it is in double quotes, otherwise literally. */
 export const fromInput = (text: string): Bytes => unquoted(text) ?? text;
 export const toInput = (key: Bytes): string =>
   invisibleInLine.test(key) || fromInput(key) !== key ? quoted(key) : key;

@@ -5,7 +5,7 @@ import { counted } from './format.js';
 
 export type Condition = 'leader' | 'member' | 'frozen' | 'down';
 
-/** Prefers the process state, because a kill or freeze is known before the node stops answering. */
+/** Classifies a member. Its process state takes precedence, as it shows a kill or freeze before polls fail. */
 export function conditionOf({ id, process, status }: Member, { leader }: Cluster): Condition {
   if (process === 'frozen') return 'frozen';
   if (process === 'killed' || !status) return 'down';

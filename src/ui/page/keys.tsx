@@ -1,4 +1,4 @@
-/** The Keys view: a page of the keys with a prefix, which follows their changes, beside one key. */
+/** The Keys view: a live, paged list of the keys under a prefix, beside a pane for the selected key. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Bytes, Change, KeyType, ListedKey, Search } from '../api.js';
 import { useScoped, type ViewProps } from './address.js';
@@ -17,12 +17,12 @@ interface Props extends ViewProps {
 }
 
 const maxRecent = 200;
-/** Unless a value is longer than this, the column of values leaves its space to the keys. */
+/** The value column is widened only if some preview has more characters than this. */
 const shortPreview = 12;
 /** The longest preview, as in `KeyRow`. */
 const previewBytes = 100;
 const foldersIntervalMs = 2_000;
-/** A search reads many keys, so it does not follow each change. */
+/** Search results refresh at this interval instead of on each change, because a search reads many keys. */
 const searchIntervalMs = 10_000;
 const keyTypes: readonly KeyType[] = ['string', 'hash', 'list', 'set', 'zset', 'stream'];
 
@@ -31,7 +31,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
   const [recent, setRecent] = useState<readonly Change[]>([]);
   const [problem, setProblem] = useState<string>();
   const [isStarted, setStarted] = useState(false);
-  // The server keeps the prefix that arrives last, so these requests must not overtake each other.
+  // Serialize `watch` requests, because the server uses whichever prefix arrives last.
   const queue = useRef<Promise<unknown>>(Promise.resolve());
   useEffect(() => {
     setStarted(false);
@@ -44,7 +44,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
         if (!isCurrent) return;
         await request('watch', { tab, prefix: isShown ? prefix : null });
         setStarted(isCurrent);
-        // The page of keys may have been read before the watch began.
+        // Reload the keys, which may have changed before the watch began.
         onChange();
       })
       .catch((error) => isCurrent && setProblem(failureOf(error).message));
@@ -63,7 +63,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
   return { recent, problem, isLive: isStarted && problem === undefined };
 }
 
-/** The end of a prefix behind its last slash or colon, with which the name of each folder begins. */
+/** Returns the part of `prefix` after its last slash or colon. Each folder's label starts with it. */
 const partialName = (prefix: Bytes): Bytes => prefix.split(/[/:]/).at(-1)!;
 
 /** Buttons for the sub-prefixes up to the next slash or colon. They are polled, as the search is expensive. */
@@ -161,7 +161,7 @@ export function KeysView(props: Props) {
   };
   useEffect(() => {
     if (pane || !opener.current || document.activeElement instanceof HTMLInputElement) return;
-    // The row of a deleted key may be gone.
+    // Focus the button that opened the pane, or the prefix field if that button's row is gone.
     (opener.current.isConnected ? opener.current : list.current?.querySelector('input'))?.focus();
   }, [pane]);
   const close = () => setPane(undefined);

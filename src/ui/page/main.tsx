@@ -29,7 +29,7 @@ import { QueuesView, useHasQueues } from './queues.js';
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
-/** Replaces the entry in the history, because a page that "back" restores would show the wrong choice. */
+/** Switches database. Replaces the history entry, as a page restored by Back would show the wrong selection. */
 const choose = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
 
 function User() {

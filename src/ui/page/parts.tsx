@@ -28,7 +28,7 @@ const shortLength = 16;
 /** The most characters rendered for each end of a key, which is more than any column shows. */
 const maxEndLength = 200;
 
-/** A key on one line. One that does not fit loses its middle, because neighbours differ at their ends. */
+/** Shows a key on one line. If it is too long, its middle is elided, because adjacent keys differ at their ends. */
 export function Shortened({ bytes }: { readonly bytes: Bytes }) {
   if (bytes.length <= shortLength) return <Text bytes={bytes} />;
   const characters = [...bytes];
@@ -73,7 +73,7 @@ export function Ttl({ ttlMs, time }: { readonly ttlMs: number; readonly time: nu
   return <>{duration(time + ttlMs - Date.now())}</>;
 }
 
-/** A problem, as a sentence. Renders nothing without one. */
+/** Shows an error or warning. Renders nothing if `children` is empty. */
 export function Notice({ children, isWarning }: Parent & { readonly isWarning?: boolean }) {
   if (!children) return null;
   return (
@@ -154,12 +154,12 @@ export function PrefixInput({ value, onInput }: { readonly value: string; readon
   );
 }
 
-/** Pages by cursor. `cursors` has the start of each page after the first, up to the one that is shown. */
+/** Previous and Next buttons. `cursors` holds the start cursors of the pages from the second to the current one. */
 export function Pager(props: { cursors: readonly string[]; next?: string | null; onChange: (to: string[]) => void }) {
   const { cursors, next, onChange } = props;
   const isLast = typeof next !== 'string';
   if (cursors.length === 0 && isLast) return null;
-  // A disabled button would lose the focus.
+  // Use `aria-disabled`, because a `disabled` button would lose the keyboard focus.
   return (
     <div class="pager">
       <span class="muted">Page {count(cursors.length + 1)}</span>

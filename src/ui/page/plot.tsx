@@ -24,7 +24,7 @@ const height = 126;
 const minSeconds = 20;
 const dashes = [[], [5, 3], [1.5, 2.5]];
 const byteSteps = Array.from({ length: 45 }, (_, power) => 2 ** power);
-/** A canvas knows no CSS, so every drawing asks for the colours of the present theme. */
+/** Reads a CSS variable of the current theme. Called on each draw, because a canvas cannot use CSS. */
 const colour = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name);
 
 function markElections({ ctx, bbox }: uPlot, positions: readonly number[]): void {
@@ -47,7 +47,7 @@ function markLimit(plot: uPlot, limit: number | undefined): void {
 
 const topOf = (max: number, limit = 0): number => 1.15 * (4 * max >= limit ? Math.max(max, limit) : max);
 
-/** Leaves out a label that the edge would cut. */
+/** Formats the time axis labels, omitting any that the right edge would clip. */
 const timeLabels = (plot: uPlot, times: number[]): string[] =>
   times.map((time) => (plot.valToPos(time, 'x', true) / devicePixelRatio > plot.width - 26 ? '' : clock(time)));
 
@@ -84,7 +84,7 @@ function optionsOf(propsRef: { readonly current: Props }, onCursor: (index: numb
         stroke: () => colour(leads(id) ? '--accent' : '--faint'),
         fill: () => (leads(id) ? `${colour('--accent')}18` : 'transparent'),
         width: 1.5,
-        // A value between two gaps has no line.
+        // Draw points only for values between two gaps, which no line would show.
         points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolated(plot.data[series]!) },
       })),
       { stroke: () => colour('--good'), fill: () => `${colour('--good')}30`, points: { show: false } },

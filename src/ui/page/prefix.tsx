@@ -20,7 +20,7 @@ export function totalOf({ reply, failure }: Sums): string {
   return `${counted(reply.keys, 'key')} · ${size(reply.bytes)}${reply.isComplete ? '' : ' so far…'}`;
 }
 
-/** A pane that can be closed takes the focus. */
+/** A side pane. It takes the focus on opening if it has `onClose`. */
 function Pane({ title, onClose, children }: { title: string; onClose?: () => void; children: ComponentChildren }) {
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => onClose && heading.current?.focus(), []);

@@ -16,7 +16,7 @@ const columns: readonly (readonly [label: string, ...JobState[]])[] = [
   ['Failed', 'failed'],
 ];
 
-/** Whether to offer the view. A user that may not search all keys gets it, and can type a prefix there. */
+/** Whether to show the Queues tab: if a queue exists, or if the search is denied, so the user can type a prefix. */
 export function useHasQueues(view: View): boolean {
   const [isFound, setFound] = useState(false);
   const { reply, failure, refresh } = useQuery('queues', { prefix: '' }, { isActive: !isFound, intervalMs: 30_000 });
