@@ -21,12 +21,12 @@ class Member {
 
   constructor(id: number, bytes: number) {
     this.id = id;
-    const tell = (to: number, content: object): void => {
+    const sendToPeer = (to: number, content: object): void => {
       sent.push({ ...content, from: id, to, term: this.term } as SpaceNotice);
     };
     const raft = (): object => ({ term: this.term, role: this.leader === id ? 'leader' : 'follower' });
     const leader = (): number => this.leader;
-    const consensus = { membership: { voters: [1, 2], outgoing: [], learners: [] }, tell };
+    const consensus = { membership: { voters: [1, 2], outgoing: [], learners: [] }, sendToPeer };
     Object.defineProperties(consensus, { raft: { get: raft }, leader: { get: leader } });
     this.freeSpace = new ClusterSpace({
       ...{ id, options: { log: () => {} }, wake: () => {}, consensus, capacity: { own: 0 }, outbox: {}, reads: {} },

@@ -18,7 +18,7 @@ function ordered(least = 1) {
     options: { log() {} },
     store: { crc32c: () => 0 },
     log: { snapshot: info, openSnapshot: () => ({ info, close() {} }) },
-    consensus: { tell() {}, raftForInput: () => raft },
+    consensus: { sendToPeer() {}, raftForInput: () => raft },
   };
   const sending = new SnapshotSending(replica as never, { hasDiverged: false, isTaking: true, take() {} });
   sending.order({ to: 2, least });

@@ -12,7 +12,7 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
     logTime: { age: () => state.age },
     leading: () => (role === 'leader' ? { term: 3, logTime: 5_000 } : undefined),
     proposeEmpty: () => state.did.push('appendResponse'),
-    tell: (to: number) => state.did.push(`asked ${to}`),
+    sendToPeer: (to: number) => state.did.push(`asked ${to}`),
   };
   const freeSpace = {
     get refuses() {
