@@ -120,7 +120,7 @@ export function wholeEntries(bytes: Uint8Array, length: number): number {
 
 /** Enforces the order of snapshot and load calls. */
 export class SnapshotGuard {
-  private snapshot = false;
+  private isSnapshotInProgress = false;
   private load: 'none' | 'under way' | 'failed' = 'none';
   private why: LoadFailure | undefined;
 
@@ -136,22 +136,23 @@ export class SnapshotGuard {
 
   beginSnapshot(): void {
     this.requireNoLoad('snapshotBegin');
-    if (this.snapshot) throw new Error('store: snapshotBegin was called, but a snapshot is already being written');
-    this.snapshot = true;
+    if (this.isSnapshotInProgress)
+      throw new Error('store: snapshotBegin was called, but a snapshot is already being written');
+    this.isSnapshotInProgress = true;
   }
 
   requireSnapshot(method: string): void {
-    if (!this.snapshot) throw new Error(`store: ${method} was called without snapshotBegin`);
+    if (!this.isSnapshotInProgress) throw new Error(`store: ${method} was called without snapshotBegin`);
   }
 
   endSnapshot(): void {
     this.requireSnapshot('snapshotEnd');
-    this.snapshot = false;
+    this.isSnapshotInProgress = false;
   }
 
   beginLoad(nothingStaged: boolean): void {
     if (this.load === 'failed') this.requireNoLoad('loadBegin');
-    if (this.snapshot) throw new Error('store: a snapshot is being written; end it before a load');
+    if (this.isSnapshotInProgress) throw new Error('store: a snapshot is being written; end it before a load');
     if (!nothingStaged) throw new Error('store: committed records are staged; apply them before a load');
     this.load = 'under way';
   }

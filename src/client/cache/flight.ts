@@ -141,7 +141,7 @@ export class Flight {
 
   async #compute(): Promise<Outcome> {
     const { encoding, settings } = this.#host;
-    const overdue = this.#backgroundTimer(settings.maxWaitMs, this.#abandon);
+    const abandonTimer = this.#backgroundTimer(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
     else this.#unleased = { since: this.#remote.core.now(), outage: this.#remote.outage };
     let stored: Word | undefined;
@@ -149,7 +149,7 @@ export class Flight {
       const value = await this.#miss.compute();
       if (value !== undefined) stored = toStored(encoding, value);
     } finally {
-      overdue.cancel();
+      abandonTimer.cancel();
       this.#renewal?.cancel();
       this.#renewal = undefined;
       await this.#storeOrMark(stored);

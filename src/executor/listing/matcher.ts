@@ -41,9 +41,9 @@ export class Matcher implements Meter {
   }
 
   /** The names that match a pattern. */
-  async matchingNames(glob: Glob, matchingNames: readonly string[]): Promise<readonly string[]> {
+  async matchingNames(glob: Glob, candidates: readonly string[]): Promise<readonly string[]> {
     const found: string[] = [];
-    await this.each(matchingNames, (name) => {
+    await this.each(candidates, (name) => {
       if (glob.matches(name, this)) found.push(name);
     });
     return found;

@@ -19,12 +19,12 @@ const sourceOf = ({ head, code }: Library): string => head + code;
 
 /** Compiles libraries, skipping sources that the cluster already has, since many clients load the same at startup. */
 async function compileLibraries({ executor, replica }: CommandHost, sources: readonly string[]): Promise<Library[]> {
-  const librariesBySource = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
+  const librariesByHeadLine = new Map((await executor.libraries.read()).libraries.map((one) => [one.head, one]));
   const libraries: Library[] = [];
   for (const source of sources) {
     if (source.length > MAX_LIBRARY_BYTES) throw librariesTooLarge;
     await pause(replica);
-    const same = librariesBySource.get(source.slice(0, source.indexOf('\n')));
+    const same = librariesByHeadLine.get(source.slice(0, source.indexOf('\n')));
     const early = same && sourceOf(same) === source ? same : libraryOf(source, shortBudget(replica.workClock));
     const library = early === overrun ? await executor.longRequests.libraryOf(source) : early;
     if (library instanceof Failure) throw library;
