@@ -55,7 +55,7 @@ describe('the metadata of a snapshot', () => {
   it('has the layout documented in the source', () => {
     const names = Object.entries(MetaOffset).filter(([name]) => name !== 'members');
     const text = readFileSync(new URL('../../../src/replica/snapshots/snapshot-meta.ts', import.meta.url), 'utf8');
-    const from = text.indexOf('folder identity of the member that made it');
+    const from = text.indexOf('directory identity of the member that made it');
     const drawing = text.slice(text.lastIndexOf('```', from), text.indexOf('```', from));
     const rows = [...drawing.matchAll(/^[ *]*(\d+) {2}\S/gm)].map(([, at]) => Number(at));
     expect(rows).toEqual([...names.map(([, at]) => at), MetaOffset.members].sort((a, b) => a - b));
