@@ -25,7 +25,10 @@ export interface BaseOptions {
   readonly log: NodeLog;
 }
 
-/** Takes the base backups of one archive run. The log feed continues meanwhile, so a long upload loses no entry. */
+/**
+ * Takes the base backups of one archive run (see catalog.ts). The log feed continues meanwhile, so a long upload loses
+ * no entry.
+ */
 export class Bases {
   newest: StoredObject | undefined;
   readonly #options: BaseOptions;

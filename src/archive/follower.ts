@@ -46,7 +46,7 @@ export class Follower {
   #bytes = 0;
   /** When the last segment was stored, if any. */
   #storedAt: number | undefined;
-  /** The date of the last stored mark, if it has not been reported to the node yet. */
+  /** The date of the last stored feed mark, if it has not been reported to the node yet. */
   #unreportedMs: number | undefined;
   #warning = { text: '', at: 0 };
 

@@ -33,7 +33,7 @@ export interface Archive {
   readonly keys: Keys;
 }
 
-/** A mark, and the entries since the mark before it. */
+/** A mark (a log index with its date), and the entries since the previous mark. */
 export interface FeedPart {
   readonly entries: readonly Uint8Array[];
   readonly mark: Mark;

@@ -24,7 +24,7 @@ export interface Plan {
   /** The bases from which the target can be restored, newest first. Never empty. */
   readonly bases: readonly StoredObject[];
   readonly target: Target;
-  /** The last moment of an earlier run, for the error if all bases are damaged. */
+  /** The last moment of an earlier archive run, for the error message if all bases are damaged. */
   readonly earlierMs?: number | undefined;
 }
 

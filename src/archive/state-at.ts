@@ -35,7 +35,7 @@ import { type Fetched, readAhead } from './read-ahead.js';
 export interface ArchivedState extends Backup {
   /** The store that holds the state. It produces `chunks` lazily. */
   readonly store: Store;
-  /** The last moment that the state's run covers. */
+  /** The last moment that the state's archive run (see catalog.ts) covers. */
   readonly endMs: number;
   /** The damaged bases that were skipped. */
   readonly damaged: readonly string[];

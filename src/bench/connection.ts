@@ -1,4 +1,7 @@
-/** One connection of the load generator: it sends a round of requests, waits for the replies, and sends the next. */
+/**
+ * One connection of the load generator: it sends a round (a group of pipelined requests), waits for the replies, and
+ * sends the next.
+ */
 
 import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../client/address.js';

@@ -1,7 +1,7 @@
 /** Request counts and latencies of a load run. */
 import { Histogram } from './statistics.js';
 
-/** The requests of one round, their number, and how many of them are GETs. */
+/** A round of the load generator: requests that are sent together, their number, and how many of them are GETs. */
 export interface Round {
   readonly bytes: Buffer;
   readonly count: number;

@@ -60,7 +60,10 @@ const CONCURRENT_OPENS = 100;
 /** How long an open loop waits for outstanding replies after its last scheduled request. */
 const DRAIN_MS = 5_000;
 
-/** Creates rounds with random keys. All connections cycle through the same list, each from its own starting point. */
+/**
+ * Creates rounds (groups of pipelined requests) with random keys. All connections cycle through the same list, each
+ * from its own starting point.
+ */
 function makeRounds(options: LoadOptions): Round[] {
   const { pipeline, valueSize, keys, readRatio, script } = options;
   const values = new Values(valueSize, 12);

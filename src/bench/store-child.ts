@@ -51,7 +51,9 @@ export interface Measurement {
  * by one.
  */
 const GROUP_COMMANDS = 64;
-/** Fraction of a turn spent measuring throughput. In the remainder, calls are timed singly to get the p99. */
+/**
+ * Fraction of each `measure` call spent measuring throughput. In the remainder, calls are timed singly to get the p99.
+ */
 const GROUP_SHARE = 0.75;
 const CHECK_COMMANDS = 4096;
 
@@ -146,7 +148,8 @@ class Row {
   }
 
   /**
-   * Measures for `seconds`. Within a round, each call resumes at the next batch, so that short calls cover all keys.
+   * Measures for `seconds`. Within a benchmark round (see store.ts), each call resumes at the next batch, so that short
+   * calls cover all keys.
    */
   measure(seconds: number, hasMoreTurns = false): Measurement {
     if (this.#operation === 'encode') return this.#measureEncode(seconds);

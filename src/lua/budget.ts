@@ -4,7 +4,7 @@
  */
 import { ScriptEnd } from './values.js';
 
-/** The run has used up its budget. The script may still succeed with a larger one. */
+/** The script has used up its instruction budget. It may still succeed with a larger one. */
 export class Overrun extends ScriptEnd {}
 
 /** Extra capabilities of a script's worker thread, which the node's own thread lacks. */
@@ -22,7 +22,7 @@ const stepsPerCheck = 50_000;
 export class Budget {
   steps = 0;
   readonly thread: OwnThread | undefined;
-  /** Returns true if the run has taken too much time, which ends it. */
+  /** Returns true if the script has taken too much time, which ends it. */
   readonly isLate: () => boolean;
   #maxSteps: number;
   #nextCheck = 0;

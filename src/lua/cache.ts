@@ -47,7 +47,7 @@ export class ScriptCache {
     const { main } = entry;
     this.#machine.reset(budget);
     if (!main) return compile(source, this.#machine, this.#chunk);
-    // Register the script as the first chunk, which is the position that it had when it was compiled.
+    // Register the script as the first Lua chunk, which is the position that it had when it was compiled.
     this.#machine.addChunk(this.#chunk);
     return main;
   }

@@ -7,7 +7,7 @@ export interface Token {
   readonly kind: string;
   readonly text: string;
   readonly value: number;
-  /** The location, in the machine's numbering. */
+  /** The token's location: its line number plus the base from `Machine.addChunk`. */
   readonly line: number;
   /** The token's text in an error message. */
   readonly shown: string;

@@ -96,7 +96,7 @@ export class Machine {
     forgetCost();
   }
 
-  /** Clears all state of the last run, however it ended. Compiled functions stay valid. */
+  /** Clears all state of the last script execution, however it ended. Compiled functions stay valid. */
   reset(budget: Budget): void {
     this.#budget = budget;
     this.#state = this.#tail = this.discardedCallee = undefined;
@@ -106,7 +106,7 @@ export class Machine {
     forgetCost();
   }
 
-  /** Returns an accessor for state that is created lazily, once per run. */
+  /** Returns an accessor for state that is created lazily, once per script execution. */
   perRun<T extends object>(make: () => T): () => T {
     return () => {
       this.#state ??= new Map();
@@ -120,7 +120,7 @@ export class Machine {
     return this.#line % linesPerChunk;
   }
 
-  /** Registers a chunk, and returns the base to add to its line numbers. */
+  /** Registers a Lua chunk (a unit of compiled source), and returns the base to add to its line numbers. */
   addChunk(name: string): number {
     return (this.#chunks.push(name) - 1) * linesPerChunk;
   }

@@ -170,7 +170,7 @@ function contentOf(bytes: Uint8Array): Content {
 }
 
 export class SimDisk implements Disk {
-  /** Called before each step takes effect. A test can call `fork` in it, to try a crash at that point. */
+  /** Called before each `DiskStep` takes effect. A test can call `fork` in it, to try a crash at that point. */
   onStep: (step: DiskStep, path: string) => void = () => {};
   /** The size of the disk in bytes. */
   capacity: number;

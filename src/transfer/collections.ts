@@ -16,10 +16,10 @@ export type FieldTtls = (key: string, fields: Args) => Promise<readonly number[]
 
 type Rows = readonly [section: Section, rows: readonly Row[]];
 
-/** A part ends when it has `partRows` rows, or as soon as its size reaches `partBytes`. */
+/** A `Part` (see source.ts) ends when it has `partRows` rows, or as soon as its size reaches `partBytes`. */
 export const partRows = 1_000;
 export const partBytes = 256 * 1024;
-/** The first page of a collection is short, because its elements may be large. */
+/** The first request for a collection's elements asks for only this many, because they may be large. */
 const firstCount = 32;
 
 export const bytesIn = (row: Row): number => row.reduce((sum, arg) => sum + arg.length, 0);
@@ -121,8 +121,8 @@ class CollectionReader {
   }
 
   /**
-   * Reads all pages. If there were several, rechecks the length to confirm that the key still exists, because a deleted
-   * key looks like the end of the collection.
+   * Reads the whole collection. If that took several requests, rechecks the length to confirm that the key still
+   * exists, because a deleted key looks like the end of the collection.
    */
   async *read(type: Part['type']): AsyncGenerator<Rows> {
     const length = [lengthCommands[type], this.#key];
@@ -262,7 +262,9 @@ export function commandsOf(part: Part, expiry: Expiry): Args[] {
 /** Margin for a cluster clock that runs ahead, so that the maximum date is not refused. */
 const maxSkewMs = 86_400_000;
 
-/** Yields one command per run of fields with the same expiry, which keeps their order and sets TTLs atomically. */
+/**
+ * Yields one command per group of adjacent fields with equal expiry. That keeps their order, and sets TTLs atomically.
+ */
 function* hashCommands(key: string, rows: readonly Row[], expiry: Expiry): Generator<Args> {
   for (let from = 0, to = 0; from < rows.length; from = to) {
     const first = rows[from]!;

@@ -28,7 +28,10 @@ export class Monitor {
   readonly #seeds: readonly string[];
   readonly #emit: (event: ServerEvent) => void;
   readonly #processOf: (id: number) => ProcessState | undefined;
-  /** Probes of the seeds and members, by address. A member may be reachable only at a seed's address. */
+  /**
+   * Probes of the seeds (configured addresses) and members, by address. A member may be reachable only at a seed's
+   * address.
+   */
   readonly #probes = new Map<string, Probe>();
   #chosenProbe: Probe | undefined;
   #members: NodeStatus['members'] = [];

@@ -10,7 +10,7 @@ export interface CodecHost {
 export interface LoadCodec {
   /** Number of error replies that the last chunk completed. */
   readonly failed: number;
-  /** Sends the requests of a round, as `requestOf` made them. */
+  /** Sends a group of pipelined requests, as `requestOf` encoded them. */
   send(requests: Buffer): void;
   /** Reads a chunk, which may begin and end anywhere. Returns how many successful replies it completed. */
   receive(bytes: Buffer, length: number): number;

@@ -23,7 +23,7 @@ import { nameOf } from './typed.js';
 const maxLine = 8_388_608;
 const newline = Buffer.from('\n');
 const listStart = '['.charCodeAt(0);
-/** Maximum number of KEYS hints per run, so that a script with KEYS in a loop does not flood stderr. */
+/** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
 const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
@@ -212,7 +212,7 @@ class PipeRunner {
     this.#end();
   }
 
-  /** Once all lines have replies, starts the pending stream, or finishes if the input has ended. */
+  /** Once all lines have replies, starts the pending subscription or MONITOR, or finishes if the input has ended. */
   #continueIfAnswered(): void {
     if (this.#isFinished || this.#client.unanswered > 0 || this.#stream?.running) return;
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());

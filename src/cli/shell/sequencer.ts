@@ -117,7 +117,10 @@ export class Sequencer {
     return outcome;
   }
 
-  /** Called when the CLI gives up on all pending lines, so their sequences no longer count towards the window. */
+  /**
+   * Called when the CLI gives up on all pending lines, so their sequences no longer count towards the limit on
+   * unanswered writes.
+   */
   onAbandoned(): void {
     this.#session.abandonPending();
   }

@@ -95,9 +95,9 @@ export class InputConverter {
   open: Opener | undefined;
   /** The first quote or bracket that this converter interprets differently from the line protocol, if any. */
   firstAmbiguousOpener: Opener | undefined;
-  /** The first curly quotation mark where a quote could begin. */
+  /** The first curly quotation mark (such as “) typed in place of a plain quote. Callers warn the user about it. */
   curly: string | undefined;
-  /** The beginnings of the words so far, in lower case, except those within a value. */
+  /** The first `maxWords` arguments, truncated and in lower case. `#isValue` finds the command name in them. */
   readonly #words: string[] = [];
   /** The number of open brackets. */
   #depth = 0;

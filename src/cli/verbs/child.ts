@@ -1,5 +1,5 @@
 /**
- * Runs the command of `lock` for the guard, and finds out how it has ended.
+ * Runs the command of `lock` for the guard process (guard.ts), and finds out how it has ended.
  *
  * Node.js reports a child that a real-time signal has ended as if it had exited with 0, because it has no name for the
  * signal. Linux shows the true status in /proc, but only until the child is reaped, which the event loop of the

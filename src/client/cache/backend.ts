@@ -34,7 +34,7 @@ export class Backend {
     this.copies = new Copies(this.remote, this.encoding, settings);
   }
 
-  /** Joins the key's flights until one has an outcome that is fresh enough for this caller. */
+  /** Joins the key's flights (flight.ts) until one has an outcome that is fresh enough for this caller. */
   async load(key: string, compute: () => unknown, ttlMs: number): Promise<Outcome> {
     const { maxStaleMs, maxWaitMs } = this.settings;
     const startedAt = this.remote.core.now();

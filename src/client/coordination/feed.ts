@@ -216,7 +216,7 @@ class Feed {
     else subscription.close(error);
   }
 
-  /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next round. */
+  /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next poll. */
   async #fetchChanges(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
     const { signal } = this.#pollController;
     const poll = async (...options: readonly string[]): Promise<Reply> =>

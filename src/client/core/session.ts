@@ -27,7 +27,7 @@ export type SessionOutcome =
   /** The node does not support sessions, or has no capacity for another. */
   | 'cannot';
 
-/** When the window is full, the client waits for this many replies, and then sends the next lines together. */
+/** When the limit on unanswered writes is reached, the client awaits this many replies before it sends more. */
 const batch = 128;
 /** After this time without use, the client confirms the session before it uses it. The server keeps it for an hour. */
 const idleMs = 600_000;
@@ -110,7 +110,7 @@ export class Session {
     this.#lastUsedMs = this.#now();
   }
 
-  /** Gives up on all unanswered lines, so their sequences no longer count towards the window. */
+  /** Gives up on all unanswered lines, so their sequences no longer count towards the `window` limit. */
   abandonPending(): void {
     this.lowest = this.#next;
   }

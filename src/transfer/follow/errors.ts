@@ -5,8 +5,8 @@ import { CliError, printNotice } from '../../terminal/report.js';
 export class FatalError extends CliError {}
 
 /**
- * An error after which the copy can never become exact. It is recorded in the position, so that no later run resumes.
- * The message gives only the cause; the advice depends on the position, and is added later.
+ * An error after which the copy can never become exact. It is recorded in the position, so that no later import
+ * resumes. The message gives only the cause; the advice depends on the position, and is added later.
  */
 export class Unrecoverable extends FatalError {}
 

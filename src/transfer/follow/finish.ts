@@ -164,7 +164,10 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
     throw await mismatchError(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }
 
-/** Unshifts all expiry dates. Repeats until a pass changes nothing, as a scan can miss a key renamed meanwhile. */
+/**
+ * Restores the real expiry dates (see ../position.ts). Repeats until a pass changes nothing, as a scan can miss a key
+ * renamed meanwhile.
+ */
 async function restoreDates(copy: Copy): Promise<void> {
   let count = 0;
   const work = async (): Promise<void> => {

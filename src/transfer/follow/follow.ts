@@ -67,7 +67,7 @@ export async function follow(addresses: readonly Address[], url: Address, option
   });
 }
 
-/** The checks before a run changes anything. */
+/** Runs the checks that must pass before `--follow` changes anything. */
 async function checkStart(url: Address, copy: Copy, earlier: Position | undefined, options: FollowOptions) {
   if (earlier?.phase === 'finishing')
     throw new FatalError('the import is being finished; if that has stopped, run --finish');
@@ -134,7 +134,7 @@ export function checkResumable(position: Position, url: Address): void {
 
 /**
  * Runs `work`, adds recovery advice to its errors, and records an `Unrecoverable` error in the position. `earlier` is
- * the position before this run.
+ * the position before this command started.
  */
 export async function handlingFailure(copy: Copy, earlier: Position | undefined, work: () => Promise<void>) {
   try {

@@ -43,7 +43,7 @@ export async function applyStream(url: Address, copy: Copy, replication: Replica
 
 /**
  * Copies the function libraries from Redis. If Redis is unreachable, it only prints a notice, so that the spooled
- * writes are still committed. A later run copies the libraries again.
+ * writes are still committed. A later `--follow` or `--finish` copies the libraries again.
  */
 async function copyLibraries(url: Address, copy: Copy, runId: string | undefined): Promise<void> {
   const libraries = await librariesOf(url, runId).catch((error: Error) => {

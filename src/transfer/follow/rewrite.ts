@@ -149,7 +149,10 @@ export class Rewriter {
     );
   }
 
-  /** Shifts a date. Old dates are clamped to yesterday, which has the same effect and still looks shifted. */
+  /**
+   * Shifts an expiry date (see ../position.ts). Old dates are clamped to yesterday, which has the same effect and still
+   * looks shifted.
+   */
   #shift(dateMs: number): string {
     const nowMs = Date.now();
     const isCut = dateMs > nowMs + MAX_TTL_MS;
