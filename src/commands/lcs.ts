@@ -10,7 +10,7 @@ import { Failure, Fields, type Reply } from './replies/reply.js';
 const maxCells = 2 ** 27;
 const tooLarge = new Failure(`ERR too-large LCS takes values whose lengths have a product of up to ${maxCells}`);
 
-/** A run of bytes common to both values, with its start position in each. */
+/** A stretch of bytes common to both values, with its start position in each. */
 interface Match {
   a: number;
   b: number;

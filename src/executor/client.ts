@@ -38,7 +38,7 @@ export interface Client {
   hasSentCaching: boolean;
   /** True if a tracking client has redirected its invalidations to this client. */
   isRedirectTarget: boolean;
-  /** A reply is being sent in pieces (long/streamed-read.ts), which no push may interrupt. */
+  /** A reply is being sent in parts (long/streamed-read.ts), which no push may interrupt. */
   isStreaming: boolean;
   /** The client's last executor calls were read-only, so dropping their replies is harmless. */
   hasOnlyRead: boolean;

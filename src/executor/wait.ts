@@ -65,7 +65,7 @@ function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
   if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
     return keys.map((key, order) => ({ key, after: afterOf(order), order }));
   const pieces: Buffer[] = [];
-  // Encode in batches, because concatenating millions of small strings uses many times their length in memory.
+  // Encode in chunks, because concatenating millions of small strings uses many times their length in memory.
   for (let at = 0; at < keys.length; ) {
     const writer = new Writer();
     for (const end = Math.min(at + maxWeight, keys.length); at < end; at++) {

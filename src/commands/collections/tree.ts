@@ -60,7 +60,7 @@ export const minBulkItems = 16;
 const maxWalkedEntries = 8;
 
 const runEntries = 16;
-/** Scratch buffer for `#search`: the offsets of the entries in the current run, and of its end. */
+/** Scratch buffer for `#search`: the offsets of the entries in the current group, and of its end. */
 const offsets = new Uint16Array(runEntries + 1);
 
 /** A position in a page, linked to the root through its parents. The root has no parent or page number. */
@@ -418,8 +418,8 @@ export class Tree {
   }
 
   /**
-   * Scans to the run of entries that contains the key, then binary-searches that run. This skips through half a page on
-   * average but compares few keys, which may be large.
+   * Scans to the group of entries that contains the key, then binary-searches that group. This skips through half a
+   * page on average but compares few keys, which may be large.
    */
   #search(page: string, key: string, height: number): number {
     let at = 0;

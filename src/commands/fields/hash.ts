@@ -18,7 +18,7 @@ import type { Reply } from '../replies/reply.js';
 import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from './deadlines.js';
 
 export const maxOrderedFields = 128;
-/** Expired fields are deleted in batches of about this many fields or bytes, so that they share leaf edits. */
+/** Expired fields are deleted in groups of about this many fields or bytes, so that they share leaf edits. */
 const [groupFields, groupBytes] = [64, 16 * 1024];
 
 /** Opens a hash without removing its expired fields. */
@@ -63,7 +63,7 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
     return expiredTotal;
   }
   let count = 0;
-  // Each batch also counts towards `maxPages`, which bounds the work on dense or long fields.
+  // Each group of fields also counts towards `maxPages`, which bounds the work on dense or long fields.
   for (let work = 0; count < expiredTotal && work + hash.pages.changedCount < maxPages; ) {
     const fields = takeEarliest(hash, Math.min(expiredTotal - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
     if (hash.meta === '') hash.main.deleteAll(fields, false);

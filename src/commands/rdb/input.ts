@@ -1,5 +1,5 @@
 /**
- * The lengths and strings of RDB, from bytes that may arrive in pieces. Parsers are generators, which yield undefined
+ * The lengths and strings of RDB, from bytes that may arrive in chunks. Parsers are generators, which yield undefined
  * when they need more input. So one parser serves a payload in memory and a file of any size.
  *
  * Invariant: a length alone allocates nothing. Its bytes must have arrived, and it must be within the limit.

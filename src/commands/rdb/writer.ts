@@ -31,7 +31,7 @@ function rdbLength(value: number | bigint): string {
 
 export const rdbString = (text: string): string => rdbLength(text.length) + text;
 
-/** A value's RDB type code (`Encoding`), and its serialized bytes in pieces. */
+/** A value's RDB type code (`Encoding`), and its serialized bytes in chunks. */
 type EncodedValue = readonly [number, Iterable<string>];
 
 /** Encodes a key's value as RDB. The dialect matters only for streams, and for hashes with field TTLs. */

@@ -3,8 +3,8 @@
  * in a read, on a thread, or in the leader's round, whose results bring the cost back. So the figures belong to the
  * node that the client has asked, and include neither the commit nor the wait of a blocked client.
  *
- * Caveat: a run on the node's thread that was rolled back, because it was too long or met a reservation, does not
- * count.
+ * Caveat: an execution on the node's thread that was rolled back, because it was too long or met a reservation, does
+ * not count.
  */
 
 import type { Denial } from '../../protocol/permissions.js';

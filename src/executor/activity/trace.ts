@@ -6,7 +6,7 @@ import type { Clock } from '../../env/env.js';
 import type { Client } from '../client.js';
 import { type Call, type Cost, declaredKeys, partsOf } from '../request.js';
 
-/** The number of keys that a complete run has read or written, and its hit and miss counts. */
+/** The number of keys that a complete attempt has read or written, and its hit and miss counts. */
 export interface Touched extends Omit<Cost, 'micros'> {
   readonly keys: number;
 }
@@ -76,7 +76,7 @@ export class Trace {
     this.wait.start();
   }
 
-  /** Times a run that has just begun on a thread. */
+  /** Times an attempt that has just begun on a thread. */
   timeRun<T>(run: Promise<T>): Promise<T> {
     this.wait.stop();
     this.run.start();

@@ -1,8 +1,9 @@
 /**
- * The *footprint* of a run: what it has read and listed, compact enough to send to every member. A key is a hash of 52
- * bits, so a million of them take 8 MB in a single array.
+ * The *footprint* of a long request's attempt (attempt.ts): what it has read and listed, compact enough to send to
+ * every member. A key is a hash of 52 bits, so a million of them take 8 MB in a single array.
  *
- * Invariant: a footprint covers every key that the run has read. It may cover others, which costs a wait or a conflict.
+ * Invariant: a footprint covers every key that the attempt has read. It may cover others, which costs a wait or a
+ * conflict.
  */
 
 import { latin1View } from '../../base/latin1.js';

@@ -121,7 +121,7 @@ export class ReservationHolder {
       await sleep(this.#replica, Math.min(left() + 1, renewMs));
   }
 
-  /** Uploads the pieces of a run that read at log time `runTime`. Empties `pieces` as it goes, to free memory. */
+  /** Uploads the pieces of an attempt that read at log time `runTime`. Empties `pieces` as it goes, to free memory. */
   async upload(pieces: Piece[], runTime: number): Promise<boolean> {
     const inFlight: Promise<number>[] = [];
     for (let number = 0; pieces.length + inFlight.length > 0; ) {

@@ -1,6 +1,6 @@
 /**
- * The keys that a run has read, each once and with its revision. There may be millions, so they are packed into one
- * buffer:
+ * The keys that an attempt (attempt.ts) has read, each once and with its revision. There may be millions, so they are
+ * packed into one buffer:
  *
  *     entry   0  f64  hash (footprint.ts)   8  f64  revision   16  u32  key length   20  key
  */

@@ -3,10 +3,10 @@
  * set that it never sees. This file is the members' side; holder.ts is the requester's.
  *
  * The leader grants one reservation at a time, in order of arrival, since two could wait for each other. The holder
- * sends the footprint of each run (footprint.ts) to all members. Their fronts then hold writes to these keys back, and
- * the leader's rounds return them. All other writes go on. The leader also *watches* the keys: it notes the last entry
- * that may have written one. The holder checks its reads on a state after that entry, sends its effects as the pieces
- * of a chain, and commits.
+ * sends the footprint of each attempt (footprint.ts) to all members. Their fronts then hold writes to these keys back,
+ * and the leader's rounds return them. All other writes go on. The leader also *watches* the keys: it notes the last
+ * entry that may have written one. The holder checks its reads on a state after that entry, sends its effects as the
+ * pieces of a chain, and commits.
  *
  * Invariants:
  *

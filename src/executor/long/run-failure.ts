@@ -7,7 +7,7 @@ type Subject = 'script' | 'command' | 'transaction';
 export class RunFailure extends Failure {
   readonly #reason: (subject: Subject) => string;
 
-  /** `code` is ERR for an aborted run and TRYAGAIN for a rejected one. The text says "script"; see `forProgram`. */
+  /** `code` is ERR for an aborted request and TRYAGAIN for a rejected one. The text says "script"; see `forProgram`. */
   constructor(code: 'ERR' | 'TRYAGAIN', reason: (subject: Subject) => string) {
     super(`${code} ${reason('script')}; nothing was done`);
     this.#reason = reason;
@@ -21,7 +21,7 @@ export class RunFailure extends Failure {
   }
 }
 
-/** The error for a run that was terminated from outside. */
+/** The error for a long request that was terminated from outside. */
 export const endedFailure = (how: string): RunFailure => new RunFailure('ERR', (subject) => `the ${subject} ${how}`);
 
 export const contentionFailure = new RunFailure(

@@ -37,7 +37,10 @@ interface Dependencies {
   readonly server: Server;
 }
 
-/** A turn ends after `minTurnBytes` if the socket is full, and always after `maxTurnBytes`. */
+/**
+ * A turn (one uninterrupted stretch of writing) ends after `minTurnBytes` if the socket is full, and always after
+ * `maxTurnBytes`.
+ */
 const minTurnBytes = 256 * 1024;
 const maxTurnBytes = 2 * 1024 ** 2;
 /** Streamed reads are served oldest first, this many at a time. Serving all at once would make all of them slow. */

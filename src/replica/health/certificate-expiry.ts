@@ -1,5 +1,6 @@
 /**
- * Warns before the node's certificate, or a CA certificate in its chain, expires: once a day in the last four weeks.
+ * Warns before the node's certificate, or a CA certificate in its certificate chain, expires: once a day in the last
+ * four weeks.
  */
 
 import type { NodeLog } from '../../config/options.js';

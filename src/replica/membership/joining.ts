@@ -25,7 +25,7 @@ const roundMs = 300;
 const joinTimeoutMs = 15_000;
 /** The timeout for the status request that asks a node for its cluster id. */
 const statusTimeoutMs = 5_000;
-/** Maximum number of redirects to a leader that this node follows in one round. */
+/** Maximum number of redirects to a leader that this node follows in one pass over the addresses. */
 const maxRedirects = 3;
 const maxAddresses = 32;
 

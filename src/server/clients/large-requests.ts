@@ -58,7 +58,7 @@ export class LargeRequests {
 
   #begin(connection: Connection, privateBytes = 0): LargeInputBuffer {
     const inputBuffer = new LargeInputBuffer(new ArgBlocks(privateBytes));
-    // A request's first piece has already been read and cannot wait, so reject it if the pool is far over its limit.
+    // A request's first chunk has already been read and cannot wait, so reject it if the pool is far over its limit.
     const { limits } = this.#executor;
     const isFull = this.#pool.bytes > this.#pool.limitBytes + limits.replyBytes + requestBytesOf(limits);
     if (isFull && !this.#leases.has(connection)) inputBuffer.refusal = failure('requestsFull');

@@ -121,7 +121,7 @@ export class Output {
     this.#afterWrite(connection, text.length);
   }
 
-  /** Writes long output piece by piece as the socket drains, so that subscribers can share a message's chunks. */
+  /** Writes long output in parts as the socket drains, so that subscribers can share a message's chunks. */
   #writeLong(connection: Connection, chunks: readonly Uint8Array[], lease: Lease): void {
     this.messages.flush(connection);
     if (connection.isEnded) return;

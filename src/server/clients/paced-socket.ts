@@ -1,4 +1,4 @@
-/** A socket wrapper that sends long output in pieces as the client reads. Later writes queue behind that output. */
+/** A socket wrapper that sends long output in parts as the client reads. Later writes queue behind that output. */
 
 import type { Socket, SocketHandlers } from '../../env/env.js';
 import type { Lease } from './memory/pool.js';

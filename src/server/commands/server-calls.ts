@@ -23,9 +23,11 @@ const handlers: Readonly<Record<string, Handler>> = {
   memory: memoryStats,
 };
 
-/** The size limit for a script's server calls, as the main thread builds the answers and copies them for each run. */
+/** The size limit for a script's server calls, as the main thread builds the answers and copies them for each rerun. */
 const maxBytes = 2 * 1024 ** 2;
-/** The limit on server calls. Each may force a rerun, so it also stops a script that makes a new call in every run. */
+/**
+ * The limit on server calls. Each may force a rerun, so it also stops a script that makes a new call in every rerun.
+ */
 const maxServerCalls = 2_000;
 const tooManyServerCalls = new Failure(
   `ERR a script may make ${maxServerCalls} server-state calls, with ${maxBytes >> 20} MiB in all; nothing was done`,
