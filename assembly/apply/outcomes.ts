@@ -27,9 +27,9 @@
  * line protocol. LONG announces large strings that exceed the usual limit of a reply. APPLIED, GAP and ROUND are for
  * the host, not for a client.
  *
- * Outcomes go to *streams*: one for each front (memory/fronts.ts), one for the host, and one for the caller of `run`.
- * The state half writes a stream and frees what has been read. No client may learn of a write before other clients can
- * read it, so outcomes are released only when the state is published.
+ * Outcomes go to *streams*: one for each front (memory/fronts.ts), one for the host, and one for the caller of `run()`
+ * (apply.ts). The state half writes a stream and frees what has been read. No client may learn of a write before other
+ * clients can read it, so outcomes are released only when the state is published.
  *
  * Invariant: an outcome never extends over two blocks, a list with its elements included.
  */
@@ -65,21 +65,21 @@ export const LONG: u32 = 19;
 /** Flags stored with the slot. UNDONE: the request was not executed. IS_READ: it was a read. */
 export const UNDONE: u32 = 64 << 16;
 export const IS_READ: u32 = 128 << 16;
-/** The slot in the outcomes of `run`, which belong to no connection. */
+/** The slot in the outcomes of `run()` (apply.ts), which belong to no connection. */
 export const NO_SLOT: u32 = 0xffff;
 /** Maximum bytes of an argument that an error message quotes. */
 export const SHOWN: u32 = 64;
 
 export const SESSION_NOTE_BYTES: u32 = 20;
 
-/** The streams for the host (notes, and the outcomes of its own commands), and for the caller of `run`. */
+/** The streams for the host (notes, and the outcomes of its own commands), and for the caller of `run()` (apply.ts). */
 export const FOR_HOST: usize = OUTCOMES_STATE;
 export const FOR_CALLER: usize = OUTCOMES_STATE + offsetof<Stream>();
 
 /** Limit for the outcome bytes of one slice. The slice ends at this limit, so that clients get their replies. */
 export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
-// ---- writing to the stream or chain `o`: `to` is the slot and its flags
+// ---- writing to the stream or buffer chain `o`: `to` is the connection slot and its flags
 
 /** Writes the head of an outcome with space for `bytes` more. Returns the address for them. */
 function put(o: usize, to: u32, kind: u32, bytes: u32): usize {

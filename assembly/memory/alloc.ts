@@ -122,7 +122,7 @@ export function listClass(list: u32): u32 {
   return list >= CLASSES ? list - CLASSES : list;
 }
 
-/** Whether the page of blocks or the run that begins at `entry` holds records. */
+/** Whether the heap page or multi-page allocation that begins at `entry` holds records. */
 export function isRecordPage(entry: Page): bool {
   return <u32>entry.list >= CLASSES;
 }
@@ -247,7 +247,7 @@ function freeAll(front: u32): void {
   }
 }
 
-/** Removes the records in a segment from the counts. */
+/** Subtracts the records in a heap page or multi-page allocation from the allocator's counters. */
 function uncountRecords(pages: u32, entry: Page): void {
   let records: u32 = 1;
   let bytes = pages << 16;

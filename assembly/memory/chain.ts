@@ -1,6 +1,6 @@
 /**
- * Chains of blocks: one part of the kernel writes at the end, another one reads from the beginning. Outcomes
- * (apply/outcomes.ts) and replies (front/output.ts) wait in chains.
+ * Buffer chains, which are linked lists of memory blocks: one part of the kernel writes at the end, another one reads
+ * from the beginning. Outcomes (apply/outcomes.ts) and replies (front/output.ts) wait in chains.
  */
 import { alloc, free } from './alloc';
 import { check, FAIL_CHAIN } from './memory';
@@ -38,7 +38,7 @@ function asBlock(at: usize): Block {
   return changetype<Block>(at);
 }
 
-/** A chain of outcomes (apply/outcomes.ts), with the position of its reader. */
+/** A buffer chain of outcomes (apply/outcomes.ts), with the position of its reader. */
 @unmanaged
 export class Stream extends Chain {
   block: u32; // block that is being read, 0: none
@@ -61,7 +61,7 @@ const SLACK: u32 = 32;
 const FIRST_BLOCK: u32 = 32_000;
 const LARGEST_BLOCK: u32 = 1 << 20;
 
-/** Makes an empty chain write to a fixed area, which must have space for everything. */
+/** Makes an empty buffer chain write to a fixed area, which must have space for everything. */
 export function chainInitFixed(c: usize, start: usize, end: usize): void {
   asChain(c).at = <u32>start;
   asChain(c).end = <u32>end;
@@ -72,7 +72,7 @@ export function chainAt(c: usize): usize {
   return asChain(c).at;
 }
 
-/** Moves the chain's write position to `at`. */
+/** Moves the buffer chain's write position to `at`. */
 export function chainAdvance(c: usize, at: usize): void {
   asChain(c).at = <u32>at;
 }
@@ -137,7 +137,7 @@ export function chainFirst(c: usize): usize {
   return asChain(c).first;
 }
 
-/** The address after the contents of one of the chain's blocks. */
+/** The address after the contents of one of the buffer chain's blocks. */
 export function blockEnd(c: usize, block: usize): usize {
   return block == asChain(c).last ? asChain(c).at : asBlock(block).end;
 }
@@ -158,14 +158,14 @@ export function dropFirst(c: usize): void {
   freeBlock(first);
 }
 
-/** Empties a fully read chain, keeping its block for reuse if the block is small. */
+/** Empties a fully read buffer chain, keeping its block for reuse if the block is small. */
 export function clearLast(c: usize): void {
   const last: usize = asChain(c).last;
   if (asBlock(last).size > FIRST_BLOCK) dropFirst(c);
   else asChain(c).at = <u32>last + BLOCK_HEADER;
 }
 
-/** Empties the chain without freeing its blocks. Returns the first one, or 0. */
+/** Empties the buffer chain without freeing its blocks. Returns the first one, or 0. */
 export function detachBlocks(c: usize): usize {
   const first: usize = asChain(c).first;
   if (first != 0) endBlock(c);
@@ -173,7 +173,7 @@ export function detachBlocks(c: usize): usize {
   return first;
 }
 
-/** Frees a block that has left its chain, and returns the next one, or 0. */
+/** Frees a block that has left its buffer chain, and returns the next one, or 0. */
 export function freeBlock(block: usize): usize {
   const next: usize = asBlock(block).next;
   if (asBlock(block).inUse == 0) free(<u32>block);
@@ -181,7 +181,7 @@ export function freeBlock(block: usize): usize {
   return next;
 }
 
-/** Total bytes used in the chain's blocks. */
+/** Total bytes used in the buffer chain's blocks. */
 export function chainBytes(c: usize): u32 {
   const last = asChain(c).last;
   return last == 0 ? 0 : asChain(c).filledBytes + asChain(c).at - last;

@@ -50,7 +50,7 @@ export class CompactState {
   first: u32; // first page of the window that is being emptied; 0: none
   end: u32; // the page after the window
   at: u32; // the page to empty next
-  longestRun: u32; // longest run that compaction tries to move, in pages
+  longestRun: u32; // length of the longest multi-page record that compaction tries to move, in pages
   failures: u32; // failed attempts so far: windows that could not be emptied or were too short
   awaitsSnapshot: u32; // 1: only a running snapshot can free more memory
   moved: u64; // records moved so far
@@ -67,7 +67,7 @@ export const compaction = changetype<CompactState>(COMPACT_STATE);
  */
 export const CO_CLASSES: u32 = 64;
 
-/** Results of `makeFreeRun`. `apply` and `run` use the same codes. */
+/** Results of `makeFreeRun`. `apply()` and `run()` in apply/apply.ts use the same codes. */
 export const DONE: u32 = 0;
 export const MORE: u32 = 1;
 export const NO_MEMORY: u32 = 2;
@@ -288,7 +288,7 @@ function emptySome(need: u32): u32 {
     return MORE;
   }
   compactStop();
-  // Allow long runs to move again, since the emptied window may have room for them.
+  // Allow long multi-page records to move again, since the emptied window may have room for them.
   compaction.longestRun = u32.MAX_VALUE;
   // Reserve the pages in this slice: before the next one, clients could allocate them.
   return reserve(need) ? endSearch(DONE) : MORE;

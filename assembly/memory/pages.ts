@@ -216,7 +216,7 @@ export function allocatePages(n: u32): u32 {
   return page;
 }
 
-/** Frees a whole run that `allocatePages` returned. */
+/** Frees all `n` consecutive pages that one call of `allocatePages` returned. */
 export function releasePages(page: u32, n: u32): void {
   check(page >= firstHeapPage() && page + n <= totalPages(), FAIL_FREE);
   // Clear the kind, or the scan in spill.ts could mistake this stale entry inside a run for records.
@@ -322,7 +322,7 @@ function grow(n: u32): bool {
   return true;
 }
 
-/** Merges a run with its free neighbours and puts the result on the list of its length. */
+/** Merges `n` consecutive pages with adjacent free pages, and puts the result on the free list for its length. */
 function freeRun(page: u32, n: u32): void {
   let first = page;
   let length = n;

@@ -70,7 +70,7 @@ const INNER_BYTES: u32 = 1276;
  */
 export const NODE_OF_ORDER: u32 = 0xfffffffe;
 export const UNLINKED_NODE: u32 = 0xfffffffd;
-/** Marks an inner node whose heads have not been computed yet. */
+/** Marks an inner node whose key heads (heads.ts) have not been computed yet. */
 export const NO_HEADS: u32 = 0xffffffff;
 
 /** Offset of the path of the last search: for each level from the leaf on, u32 node, u32 position in it. */

@@ -27,7 +27,7 @@ import { EQUAL, firstDifference, laterWord, symbolAt, UNKNOWN, wordOf } from './
 const LESS: u32 = EQUAL - 1;
 /** Value of `order.next` when the following entry's word is unchanged. A changed word is never 0. */
 export const SAME_WORD: u64 = 0;
-/** Result of `childByHeads` when the heads alone cannot determine the child. */
+/** Result of `childByHeads` when the key heads (heads.ts) alone cannot determine the child. */
 export const UNDECIDED: u32 = u32.MAX_VALUE;
 const BETWEEN: i32 = -1;
 const BEFORE_ALL: i32 = -2;
@@ -66,7 +66,7 @@ export function findName(leaf: nodes.IndexNode, name: u32): u32 {
   return at;
 }
 
-/** Compares 16 names with `target`. Returns a bitmask of the matching positions. */
+/** Compares 16 key names (32-bit ids, see table.ts) with `target`. Returns a bitmask of the matching positions. */
 // @ts-ignore: decorator
 @inline
 function sameNames(leaf: nodes.IndexNode, first: u32, target: v128): u64 {

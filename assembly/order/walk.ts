@@ -25,7 +25,7 @@ export const BEFORE: u32 = 3;
 /** Special key length that stands for a key greater than all keys. */
 export const LAST_KEY: u32 = u32.MAX_VALUE;
 
-/** Maximum number of keys that one step can examine. */
+/** Maximum number of keys that one call of `listKeys` can examine. */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**

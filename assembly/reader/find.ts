@@ -16,7 +16,7 @@ import { Published } from '../table/version';
 import { Wipes } from '../table/wipe';
 import { ReaderSlot } from './slot';
 
-/** After this many steps a loop checks the epoch, because it may follow memory that was reused. */
+/** After this many iterations, a loop checks the epoch, because it may be following pointers in reused memory. */
 const STEPS_PER_CHECK: u32 = 256;
 /** An invalid (odd) epoch, used to make `unchanged` fail and so restart the read. */
 const NO_EPOCH: u32 = 0xffffffff;
@@ -92,7 +92,7 @@ function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, 
   return none<RecordHeader>();
 }
 
-/** The newest record of the key with this name, or 0 if none. */
+/** The newest record of the key with this name (its 32-bit id, see table/table.ts), or 0 if none. */
 export function findByName(reader: ReaderSlot, name: u32): RecordHeader {
   const record = probeName(reader, reader.slots, reader.log, 0, name);
   const old = reader.old;
@@ -125,7 +125,7 @@ function isKey(record: RecordHeader, key: u32, keyWord: u32): bool {
   );
 }
 
-/** The live version at the reader's revision in the chain that begins with `record`. */
+/** The live version at the reader's revision in the version chain that begins with `record`. */
 export function version(reader: ReaderSlot, record: RecordHeader): RecordHeader {
   if (reader.isPinned == 0 || !record) return walk(reader, record);
   while (unchanged(reader)) {

@@ -22,8 +22,8 @@ export class ReaderSlot {
   old: u32; // address of the old table, or 0
   oldLog: u32; // log2 of the old table's slot count
   watermark: u32; // old-table slots below this index have moved
-  entries: u32; // entries in the last page of a range
-  more: u32; // 1: there may be more entries after the page
+  entries: u32; // number of entries that the last range read returned
+  more: u32; // 1: the range may have more entries than that read returned
   mark: u64; // revision of the last wipe at or before `revision` (assembly/table/wipe.ts)
   foundRevision: f64; // revision of the last record that was found
   foundDeadline: f64; // deadline of the last record found

@@ -29,7 +29,7 @@ export class Readers {
   next: u64; // bytes in use at which the next epoch begins
   pins: u32; // number of pins at which other threads read (assembly/reader/pin.ts)
   isTemporary: u32; // 1: readers are disabled when the last pin is released
-  unlinking: u32; // sequence lock for readers at a pin: odd while versions leave their chains
+  unlinking: u32; // sequence lock for readers at a pin: odd while record versions are being unlinked
 }
 export const readers = changetype<Readers>(READERS_STATE);
 

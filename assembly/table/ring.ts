@@ -166,7 +166,7 @@ export function addChange(type: u32, revision: u64, data: u32, keyLen: u32, valu
   }
 }
 
-/** Records the deletion of a live key, unless a run of deletions would fill three quarters of the ring. */
+/** Records the deletion of a live key, unless consecutive deletions would fill three quarters of the ring. */
 export function addDeletion(revision: u64, key: u32, keyLen: u32): void {
   if (ring.isStopped) return;
   const database = markedDatabase(key, keyLen) % DATABASE_COUNT;

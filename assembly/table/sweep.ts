@@ -16,7 +16,10 @@ import { isWiped, wipes } from './wipe';
 import { snapshotPassed } from './snapshot-state';
 import { cleanSome } from '../memory/spill';
 
-/** Maximum keys that one step can list: those of a range, plus those that probing has displaced past it. */
+/**
+ * Maximum keys that one call of `listRange` can return: those of its slot range, plus those that probing has displaced
+ * past it.
+ */
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 /** Number of hash table slots scanned as one range (of the smaller table during a resize). */
 const RANGE: u64 = 64;
@@ -31,7 +34,7 @@ export function sweeping(): bool {
   return wipes.mark != 0 && wipes.cursor != SCAN_END;
 }
 
-/** The tag up to which wiped records are invisible to all readers, and so can be freed. */
+/** The hash tag (scan.ts) up to which wiped records are invisible to all readers, and so can be freed. */
 function sweepLimit(): u64 {
   if (published() < wipes.mark) return 0;
   if (anyReaders() && oldestReader() < wipes.mark) nextEpoch();

@@ -109,7 +109,10 @@ export class ArgBlocks {
   #at = 0;
   readonly #privateBytes: number;
 
-  /** The first `privateBytes` use unshared memory without ballast, because short requests never go to a thread. */
+  /**
+   * The first `privateBytes` use unshared memory without a `ballast` buffer, because short requests never go to a
+   * thread.
+   */
   constructor(privateBytes = 0) {
     this.#privateBytes = privateBytes;
   }

@@ -17,7 +17,7 @@ export interface PinnedState {
   readonly revision: number;
   /** The log time against which deadlines are checked. */
   readonly timeMs: number;
-  /** The revision of the last wipe. */
+  /** The revision at which all keys were last deleted (assembly/table/wipe.ts). */
   readonly mark: number;
 }
 

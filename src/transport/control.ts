@@ -154,7 +154,9 @@ export class Fields {
   }
 }
 
-/** Number of bytes after the first byte of a fixed-size token, indexed by that first byte − 0xc0; -1: not used here. */
+/**
+ * Number of bytes after the first byte of a fixed-size token, indexed by that first byte − 0xc0; -1 for other tokens.
+ */
 const fixedSize: readonly number[] = [
   // nil, (unused), false, true, bin 8, bin 16, bin 32, ext 8, ext 16, ext 32, float 32, float 64
   0, -1, 0, 0, -1, -1, -1, -1, -1, -1, -1, 8,
@@ -169,7 +171,7 @@ const ARRAY_16 = 0xdc;
 /** How many elements each enclosing array still lacks, by depth. */
 const remainingByDepth = new Int32Array(MAX_DEPTH + 1);
 
-/** Whether the bytes are exactly one value that consists only of the tokens used here. Allocates nothing. */
+/** Whether the bytes are exactly one value that consists only of the allowed MessagePack types. Allocates nothing. */
 function wellFormed(bytes: Uint8Array, from: number, to: number): boolean {
   let depth = 0;
   remainingByDepth[0] = 1;
@@ -203,7 +205,10 @@ function arrayLength(bytes: Uint8Array, token: number, at: number, to: number): 
   return at + 2 <= to ? (bytes[at]! << 8) | bytes[at + 1]! : to;
 }
 
-/** Length in bytes of the scalar after its `token`; -1: a token that is not used here. May exceed the input. */
+/**
+ * The number of bytes that follow a MessagePack scalar's first byte, `token`, or -1 for a type that control parts do
+ * not allow. The caller must check that the input has that many bytes.
+ */
 function scalarSize(bytes: Uint8Array, token: number, at: number): number {
   if (token < 0x80 || token >= 0xe0) return 0;
   if ((token & 0xe0) === 0xa0) return token & 0x1f;

@@ -166,7 +166,7 @@ export class SendQueue {
     this.#offset = firstOffset(message);
   }
 
-  /** Writes the message's next `length` raw bytes. */
+  /** Writes the message's next `length` raw bytes, which may span several of its buffers. */
   #writePieces(message: PeerMessage, length: number): void {
     let left = length;
     while (left > 0) {

@@ -184,8 +184,8 @@ function limitError(): u32 {
 }
 
 /**
- * Evaluates one window of checks and returns their count. On failure, returns -1 with `state.place` at the failed
- * check.
+ * Evaluates one window (window.ts) of checks and returns their count. On failure, returns -1 with `state.place` at the
+ * failed check.
  */
 function checkWindow(at: u32): i32 {
   const n = min(state.checks, WINDOW);

@@ -1,4 +1,4 @@
-/** Finds the part of the ring that the next reply to a watcher covers. */
+/** Finds the part of the change ring (table/ring.ts) that the next reply to a watcher covers. */
 import { databaseOf, prefixLength } from '../stored-keys';
 import { selectedDb } from '../databases';
 import { conn } from '../conn';

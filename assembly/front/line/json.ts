@@ -19,7 +19,7 @@ import { NO_SLOT, putByte, replyTooLong, replySlot, reserve, advanceOutput } fro
 import { loadShort } from '../../memory/memory';
 
 const QUOTE: u32 = 34;
-/** Input bytes encoded per step. Escaping can make them up to six times as long. */
+/** Maximum input bytes encoded at a time. Escaping can make them up to six times as long. */
 const PIECE_BYTES: u32 = 4096;
 const LOW_ESCAPE: u32 = ascii('\\u00');
 const HIGH_ESCAPE: u32 = ascii('\\udc');

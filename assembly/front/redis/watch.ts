@@ -42,15 +42,18 @@ function asCheck(at: usize): Check {
 
 /** The size of a check without its key. */
 const CHECK_HEAD: u32 = 12;
-/** Above this many watched keys, duplicates are no longer detected: the search would take too long. */
+/** Above this many watched keys, WATCH no longer checks whether a key is already watched: that would be too slow. */
 const MAX_SEARCHED: u32 = 1_000;
-/** Duplicate detection also stops once a WATCH has compared this many bytes of similar keys. */
+/** WATCH also stops looking for already watched keys once it has compared this many key bytes. */
 const MAX_COMPARED: u32 = 32 << 20;
-/** Bytes at each end of a key that are compared first. */
+/** The search for an already watched key first compares this many bytes at each end of the key. */
 const END_BYTES: u32 = 16;
-/** No key gets this revision, 2^53 - 1, so a check for it fails. */
+/** A revision that no key ever has (2^53 - 1). A WATCH check that expects this revision always fails. */
 const CONFLICT_REVISION: u64 = 0x1f_ffff_ffff_ffff;
-/** Marks the check of an absent key until `copyChecks`. The other bits are the published revision at the WATCH. */
+/**
+ * Flag in `Check.revision`: the key was absent at WATCH. The field's other bits then hold the store's published
+ * revision at that time. `copyChecks` replaces the whole field.
+ */
 const ABSENT: u64 = (<u64>1) << 63;
 /** A result of `barrierState`: EXEC has yet to pass a read barrier. */
 export const BARRIER_NEEDED = u32.MAX_VALUE;

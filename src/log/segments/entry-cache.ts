@@ -1,4 +1,4 @@
-/** Keeps the newest entries in memory: a run without gaps that ends with the last entry of the log. */
+/** Keeps the newest entries in memory: a consecutive range that ends with the last entry of the log. */
 import { assert } from '../../base/assert.js';
 import type { Entry } from '../../raft/types.js';
 

@@ -24,7 +24,7 @@ class Page {
 
 export class EntryTable {
   #pages: Page[] = [];
-  /** The row of the first entry in the first page. */
+  /** The row number of the first entry within `#pages[0]`. */
   #firstRow = 0;
   #count = 0;
   /** Index of the entry before the first. */

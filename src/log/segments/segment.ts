@@ -107,11 +107,14 @@ interface FillOptions {
   readonly to: number;
   /** Called after each chunk, which ends at `end`. True stops the filling. */
   readonly stopped: (end: number) => boolean;
-  /** Whether a batch waits for the file. */
+  /** Whether a log write is waiting for this segment file. */
   readonly isUrgent: () => boolean;
 }
 
-/** Fills part of a file (at least one sector) with its pattern, chunk by chunk. Chunks are aligned to their size. */
+/**
+ * Fills part of a file (at least one sector) with the fill pattern (sector.ts), chunk by chunk. Chunks are aligned to
+ * their size.
+ */
 function fillFile(file: DiskFile, fillOptions: FillOptions, done: (error?: DiskError) => void): void {
   const { place, to } = fillOptions;
   let chunk = new Uint8Array(0);
@@ -131,8 +134,8 @@ function fillFile(file: DiskFile, fillOptions: FillOptions, done: (error?: DiskE
 }
 
 /**
- * Durably overwrites the file between `from` and `to` with the pattern, so that no old data can come back. Rejects with
- * DiskError.
+ * Durably overwrites the file between `from` and `to` with the fill pattern (sector.ts), so that no old data can come
+ * back. Rejects with DiskError.
  */
 export async function refill(disk: Disk, path: string, place: SegmentId, from: number, to: number): Promise<void> {
   if (from >= to) return;

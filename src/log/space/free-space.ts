@@ -31,7 +31,7 @@ import { MIN_SEGMENT, type Space, spaceOf } from './space.js';
 const MAX_ENTRY_BYTES = 1024 ** 3;
 /** Number of `check` calls between attempts to create a segment beyond the directory's inferred size limit. */
 const CHECKS_BETWEEN_TRIALS = 60;
-/** The disk counts as full once a batch has waited through this many consecutive `check` calls. */
+/** The disk counts as full once a log write has waited for space through this many consecutive `check` calls. */
 const MAX_WAITING_CHECKS = 3;
 /**
  * A directory may try to grow to this multiple of its inferred size limit. The excess is smaller than the minimum space
@@ -57,7 +57,7 @@ interface SpaceHost {
   canShorten(): boolean;
   /** Whether the node has applied no entry since its start. */
   hasAppliedNothing(): boolean;
-  /** Whether a batch waits for disk space. */
+  /** Whether a log write is waiting for disk space. */
   batchWaits(): boolean;
   /** Whether the disk had no space for a spare segment. */
   lacksSpare(): boolean;
@@ -91,9 +91,9 @@ export class DiskFreeSpace {
   #checksWithLimit = 0;
   /** Whether a spare segment is being created to test if `#limit` still applies. */
   #isTrial = false;
-  /** Size in bytes of the last segment that a batch asked for. */
+  /** Size in bytes of the segment that a waiting log write last requested. */
   #requestedSegmentBytes = 0;
-  /** Number of checks in a row that found a batch waiting. */
+  /** Number of consecutive `check` calls that found a log write waiting for disk space. */
   #checksWithWaitingBatch = 0;
   /** The largest entry with client data that may be appended now, in bytes: a power of two, or 0 if none may. */
   entryBytes = 0;

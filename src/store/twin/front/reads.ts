@@ -223,7 +223,7 @@ export class Reads {
     return count;
   }
 
-  /** Returns the reply to a constant, GET, TTL, PTTL, MGET, EXISTS or COUNT. */
+  /** Returns the reply for a precomputed item, or to GET, TTL, PTTL, MGET, EXISTS or COUNT. */
   line(kind: ItemKind, args: ItemArgs, view: View): string {
     if (kind === ItemKind.constant) return args as string;
     this.answeredCount++;
