@@ -453,7 +453,7 @@ describe('the files of a certificate', () => {
     ['cert', 'cut off in its chain', own.cert + issuer.cert.slice(0, 200), 'does not hold a certificate'],
     ['ca', 'empty', '', 'does not hold CA certificates'],
     ['ca', 'cut off', issuer.cert.slice(0, 200), 'does not hold CA certificates'],
-    ['ca', 'cut off in its second', own.cert + issuer.cert.slice(0, 200), 'does not hold certificates'],
+    ['ca', 'cut off in its second', own.cert + issuer.cert.slice(0, 200), 'does not hold CA certificates'],
   ] as const)('are not reloaded if the %s file is %s', (kind, _, text, message) => {
     const files = filesOf(issuer, own);
     const warnings: string[] = [];
