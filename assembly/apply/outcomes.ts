@@ -79,112 +79,112 @@ export const FOR_CALLER: usize = OUTCOMES_STATE + offsetof<Stream>();
 /** Limit for the outcome bytes of one slice. The slice ends at this limit, so that clients get their replies. */
 export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
-// ---- writing to the stream or buffer chain `o`: `to` is the connection slot and its flags
+// ---- writing to the stream or buffer chain `stream`: `to` is the connection slot and its flags
 
 /** Writes the head of an outcome with space for `bytes` more. Returns the address for them. */
-function put(o: usize, to: u32, kind: u32, bytes: u32): usize {
-  const at = chainReserve(o, 4 + bytes);
+function put(stream: usize, to: u32, kind: u32, bytes: u32): usize {
+  const at = chainReserve(stream, 4 + bytes);
   store<u32>(at, to | (kind << 16));
-  chainAdvance(o, at + 4 + bytes);
+  chainAdvance(stream, at + 4 + bytes);
   return at + 4;
 }
 
-export function putDone(o: usize, to: u32): void {
-  put(o, to, DONE, 0);
+export function putDone(stream: usize, to: u32): void {
+  put(stream, to, DONE, 0);
 }
 
-export function putNil(o: usize, to: u32): void {
-  put(o, to, NIL, 0);
+export function putNil(stream: usize, to: u32): void {
+  put(stream, to, NIL, 0);
 }
 
-export function putInteger(o: usize, to: u32, n: i64): void {
-  store<i64>(put(o, to, INTEGER, 8), n);
+export function putInteger(stream: usize, to: u32, n: i64): void {
+  store<i64>(put(stream, to, INTEGER, 8), n);
 }
 
-export function putBytes(o: usize, to: u32, p: usize, length: u32): void {
-  putWithLength(o, to, BYTES, p, length);
+export function putBytes(stream: usize, to: u32, p: usize, length: u32): void {
+  putWithLength(stream, to, BYTES, p, length);
 }
 
-export function putLine(o: usize, to: u32, p: usize, length: u32): void {
-  putWithLength(o, to, LINE, p, length);
+export function putLine(stream: usize, to: u32, p: usize, length: u32): void {
+  putWithLength(stream, to, LINE, p, length);
 }
 
-function putWithLength(o: usize, to: u32, kind: u32, p: usize, length: u32): void {
-  copy(<u32>inline.always(putBlank(o, to, kind, length)), <u32>p, length);
+function putWithLength(stream: usize, to: u32, kind: u32, p: usize, length: u32): void {
+  copy(<u32>inline.always(putBlank(stream, to, kind, length)), <u32>p, length);
 }
 
 /** Writes the header of a BYTES or LINE outcome. Returns the address at which the caller writes the content. */
-export function putBlank(o: usize, to: u32, kind: u32, length: u32): usize {
-  const at = put(o, to, kind, 4 + pad4(length));
+export function putBlank(stream: usize, to: u32, kind: u32, length: u32): usize {
+  const at = put(stream, to, kind, 4 + pad4(length));
   store<u32>(at, length);
   return at + 4;
 }
 
 /** Writes a reference to bytes, which must stay in place until the outcome is read. */
-export function putBytesAt(o: usize, to: u32, p: usize, length: u32): void {
-  const at = put(o, to, BYTES_AT, 8);
+export function putBytesAt(stream: usize, to: u32, p: usize, length: u32): void {
+  const at = put(stream, to, BYTES_AT, 8);
   store<u32>(at, length);
   store<u32>(at, <u32>p, 4);
 }
 
 /** Begins VALUES or a LIST. The caller adds `elements` outcomes, which take at most `bytes` bytes together. */
-export function putElements(o: usize, to: u32, kind: u32, elements: u32, bytes: u32): void {
-  chainReserve(o, 8 + bytes);
-  store<u32>(put(o, to, kind, 4), elements);
+export function putElements(stream: usize, to: u32, kind: u32, elements: u32, bytes: u32): void {
+  chainReserve(stream, 8 + bytes);
+  store<u32>(put(stream, to, kind, 4), elements);
 }
 
-export function putError(o: usize, to: u32, error: u32): void {
-  put(o, to | (error << 24), ERROR, 0);
+export function putError(stream: usize, to: u32, error: u32): void {
+  put(stream, to | (error << 24), ERROR, 0);
 }
 
 /** Writes an error that quotes an argument. Only its first SHOWN bytes need to be readable. */
-export function putErrorArg(o: usize, to: u32, error: u32, arg: usize, length: u32): void {
+export function putErrorArg(stream: usize, to: u32, error: u32, arg: usize, length: u32): void {
   const quotedBytes = min(length, SHOWN);
-  const at = put(o, to | (error << 24), ERROR_WORD, 4 + pad4(quotedBytes));
+  const at = put(stream, to | (error << 24), ERROR_WORD, 4 + pad4(quotedBytes));
   store<u32>(at, length);
   copy(<u32>at + 4, <u32>arg, quotedBytes);
 }
 
-export function putErrorNumber(o: usize, to: u32, error: u32, n: u64): void {
-  store<u64>(put(o, to | (error << 24), ERROR_NUMBER, 8), n);
+export function putErrorNumber(stream: usize, to: u32, error: u32, n: u64): void {
+  store<u64>(put(stream, to | (error << 24), ERROR_NUMBER, 8), n);
 }
 
-export function putTextAt(o: usize, to: u32, text: usize, length: u32): void {
-  const at = put(o, to, TEXT_AT, 8);
+export function putTextAt(stream: usize, to: u32, text: usize, length: u32): void {
+  const at = put(stream, to, TEXT_AT, 8);
   store<u32>(at, length);
   store<u32>(at, <u32>text, 4);
 }
 
-export function putSessionNote(o: usize, to: u32, number: u64, owner: u64): void {
-  chainReserve(o, SESSION_NOTE_BYTES + 12);
-  const at = put(o, to, SESSION, 16);
+export function putSessionNote(stream: usize, to: u32, number: u64, owner: u64): void {
+  chainReserve(stream, SESSION_NOTE_BYTES + 12);
+  const at = put(stream, to, SESSION, 16);
   store<u64>(at, number);
   store<u64>(at, owner, 8);
 }
 
-export function putWritten(o: usize, to: u32, revision: u64, deleted: u32): void {
-  const at = put(o, to, MET, 12);
+export function putWritten(stream: usize, to: u32, revision: u64, deletedCount: u32): void {
+  const at = put(stream, to, MET, 12);
   store<u64>(at, revision);
-  store<u32>(at, deleted, 8);
+  store<u32>(at, deletedCount, 8);
 }
 
 /** Begins the outcome of a read at a revision. The caller adds one outcome of at most `bytes` bytes. */
-export function putRevision(o: usize, to: u32, revision: u64, bytes: u32): void {
-  chainReserve(o, 12 + bytes);
-  putNote(o, to, REVISION, revision);
+export function putRevision(stream: usize, to: u32, revision: u64, bytes: u32): void {
+  chainReserve(stream, 12 + bytes);
+  putNote(stream, to, REVISION, revision);
 }
 
 /** Writes an outcome that holds one u64: REVISION, LONG, UNMET, APPLIED, GAP or ROUND. */
-export function putNote(o: usize, to: u32, kind: u32, n: u64): void {
-  store<u64>(put(o, to, kind, 8), n);
+export function putNote(stream: usize, to: u32, kind: u32, n: u64): void {
+  store<u64>(put(stream, to, kind, 8), n);
 }
 
 /** Writes a copy of the outcome of `bytes` bytes at `from`, for the slot and with the flags in `to`. */
-export function putCopy(o: usize, to: u32, from: usize, bytes: u32): void {
-  const at = chainReserve(o, bytes);
+export function putCopy(stream: usize, to: u32, from: usize, bytes: u32): void {
+  const at = chainReserve(stream, bytes);
   copy(<u32>at, <u32>from, bytes);
   store<u32>(at, (load<u32>(from) & 0xff3f0000) | to);
-  chainAdvance(o, at + bytes);
+  chainAdvance(stream, at + bytes);
 }
 
 // ---- reading
@@ -256,28 +256,28 @@ export function afterOutcome(at: usize): usize {
 }
 
 /** The next released outcome of a stream, or 0. More follow it, up to `outcomesEnd`. */
-export function nextOutcome(o: usize): usize {
-  const read: usize = asStream(o).read;
-  if (read == asStream(o).released) return 0;
-  let block: usize = asStream(o).block;
-  if (block != 0 && read != blockEnd(o, block)) return read;
-  block = block == 0 ? chainFirst(o) : nextBlock(block);
-  asStream(o).block = <u32>block;
-  asStream(o).read = <u32>block + BLOCK_HEADER;
+export function nextOutcome(stream: usize): usize {
+  const readAt: usize = asStream(stream).read;
+  if (readAt == asStream(stream).released) return 0;
+  let block: usize = asStream(stream).block;
+  if (block != 0 && readAt != blockEnd(stream, block)) return readAt;
+  block = block == 0 ? chainFirst(stream) : nextBlock(block);
+  asStream(stream).block = <u32>block;
+  asStream(stream).read = <u32>block + BLOCK_HEADER;
   return block + BLOCK_HEADER;
 }
 
 /** The end address of the released outcomes in the block that is being read. */
-export function outcomesEnd(o: usize): usize {
-  const block: usize = asStream(o).block;
-  const released: usize = asStream(o).released;
-  const end = blockEnd(o, block);
-  return released > block && released < end ? released : end;
+export function outcomesEnd(stream: usize): usize {
+  const block: usize = asStream(stream).block;
+  const releasedEnd: usize = asStream(stream).released;
+  const end = blockEnd(stream, block);
+  return releasedEnd > block && releasedEnd < end ? releasedEnd : end;
 }
 
 /** Notes that outcomes up to `at` are read. */
-export function outcomesRead(o: usize, at: usize): void {
-  asStream(o).read = <u32>at;
+export function outcomesRead(stream: usize, at: usize): void {
+  asStream(stream).read = <u32>at;
 }
 
 /** Event codes that `nextNote` returns to the host (src/store/store.ts). */
@@ -303,9 +303,9 @@ export function nextNote(): u32 {
 
 // ---- streams, for the state half
 
-/** Makes all outcomes written to stream `o` readable. */
-export function release(o: usize): void {
-  asStream(o).released = <u32>chainAt(o);
+/** Makes all outcomes written to stream `stream` readable. */
+export function release(stream: usize): void {
+  asStream(stream).released = <u32>chainAt(stream);
 }
 
 /** Makes the outcomes for the host and all fronts readable. Called when the state is published. */
@@ -317,29 +317,29 @@ export function releaseOutcomes(): void {
 /** Whether all outcomes have been released, so that none is waiting for publication. */
 export function allReleased(): bool {
   for (let i: u32 = 0; i < fronts.listLength; i++) {
-    const o = channelAt(i);
-    if (channelAt(i) && chainAt(addressOf(o)) != o.released) return false;
+    const stream = channelAt(i);
+    if (channelAt(i) && chainAt(addressOf(stream)) != stream.released) return false;
   }
   return chainAt(FOR_HOST) == asStream(FOR_HOST).released;
 }
 
-/** Frees the outcomes of stream `o` that have been read. */
-export function tidyStream(o: usize): void {
-  if (asStream(o).block == 0) return;
-  while (chainFirst(o) != asStream(o).block) dropFirst(o);
-  if (asStream(o).read != <u32>chainAt(o)) return;
-  clearLast(o);
-  asStream(o).block = <u32>chainFirst(o);
-  asStream(o).read = <u32>chainAt(o);
-  release(o);
+/** Frees the outcomes of stream `stream` that have been read. */
+export function tidyStream(stream: usize): void {
+  if (asStream(stream).block == 0) return;
+  while (chainFirst(stream) != asStream(stream).block) dropFirst(stream);
+  if (asStream(stream).read != <u32>chainAt(stream)) return;
+  clearLast(stream);
+  asStream(stream).block = <u32>chainFirst(stream);
+  asStream(stream).read = <u32>chainAt(stream);
+  release(stream);
 }
 
 /** Frees a whole stream. */
-export function dropStream(o: usize): void {
-  while (chainFirst(o) != 0) dropFirst(o);
-  asStream(o).block = 0;
-  asStream(o).read = 0;
-  release(o);
+export function dropStream(stream: usize): void {
+  while (chainFirst(stream) != 0) dropFirst(stream);
+  asStream(stream).block = 0;
+  asStream(stream).read = 0;
+  release(stream);
 }
 
 /** Frees what fronts have read. */
@@ -357,8 +357,8 @@ export function beginSlice(): void {
 /** Whether fronts have read everything that is released. */
 export function allRead(): bool {
   for (let i: u32 = 0; i < fronts.listLength; i++) {
-    const o = channelAt(i);
-    if (channelAt(i) && o.read != o.released) return false;
+    const stream = channelAt(i);
+    if (channelAt(i) && stream.read != stream.released) return false;
   }
   return true;
 }

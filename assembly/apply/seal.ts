@@ -43,7 +43,7 @@ const PARTS: usize = ARGS_BASE + 16;
 
 /** Seals the fronts' open entries into one entry. Returns the number of parts, or 0 if there are no commands. */
 export function seal(): u32 {
-  const places = fronts.listLength;
+  const frontCount = fronts.listLength;
   let parts: u32 = 0;
   let bytes: u32 = 0;
   let commands: u32 = 0;
@@ -51,20 +51,20 @@ export function seal(): u32 {
   let sessions: u32 = 0;
   let carried: u32 = 0;
   let sequence: u64 = 0;
-  const first = load<u32>(SEAL_STATE);
-  for (let i: u32 = 0; i < places; i++) {
-    const place = (first + i) % places;
-    const channel = channelAt(place);
+  const firstFront = load<u32>(SEAL_STATE);
+  for (let i: u32 = 0; i < frontCount; i++) {
+    const frontIndex = (firstFront + i) % frontCount;
+    const channel = channelAt(frontIndex);
     if (!channel || channel.commands == 0) continue;
     bytes += channel.bytes;
     persists += channel.persists;
     sessions += channel.sessions;
-    const carriedHere = channel.carried;
-    carried += carriedHere;
+    const frontCarried = channel.carried;
+    carried += frontCarried;
     const isFull = bytes > MAX_OPERATIONS || persists > MAX_PERSISTS || sessions > MAX_SESSIONS;
-    if (parts != 0 && (isFull || (carriedHere != 0 && carried > MAX_EXPECTED))) {
+    if (parts != 0 && (isFull || (frontCarried != 0 && carried > MAX_EXPECTED))) {
       // The remaining fronts wait for the next entry, and go first in it.
-      store<u32>(SEAL_STATE, place);
+      store<u32>(SEAL_STATE, frontIndex);
       break;
     }
     if (parts == 0) sequence = nextSequence();
@@ -129,13 +129,13 @@ export function refusal(reason: u32): u32 {
  * `mayHaveLeft`: the entry may have left the node, so the outcome of its writes is unknown.
  */
 export function giveUp(sequence: f64, reason: u32, mayHaveLeft: u32): void {
-  const number = <u64>sequence;
-  check(number > 0 && number <= lastSequence(), FAIL_SEQUENCE);
+  const entrySequence = <u64>sequence;
+  check(entrySequence > 0 && entrySequence <= lastSequence(), FAIL_SEQUENCE);
   const unknownError = reason == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
-  giveUpSealed(number, refusal(reason), mayHaveLeft != 0 ? unknownError : refusal(reason));
+  giveUpSealed(entrySequence, refusal(reason), mayHaveLeft != 0 ? unknownError : refusal(reason));
   store<u32>(PARTS, SEAL_STATE + EMPTY_ENTRY);
   store<u32>(PARTS, OPERATIONS, 4);
-  describeEntry(number, 0, 1);
+  describeEntry(entrySequence, 0, 1);
 }
 
 /** Ends the requests of all open entries with an error. */

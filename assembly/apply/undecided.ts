@@ -101,20 +101,20 @@ export function dismissFront(region: u32): void {
 // ---- failing requests that were not executed
 
 /** Fails a request without executing it. A request that the front already answered keeps that answer. */
-function refuse(o: usize, request: usize, forReads: u32, forWrites: u32, flags: u32): void {
+function refuse(stream: usize, request: usize, readError: u32, writeError: u32, flags: u32): void {
   const kind = requests.requestKind(request);
   const to = requests.requestSlot(request) | flags;
-  if (kind == requests.ANSWERED) outcomes.putCopy(o, to, asRequest(request).data, asRequest(request).length);
-  else outcomes.putError(o, to, kind == requests.COMMAND ? forWrites : forReads);
+  if (kind == requests.ANSWERED) outcomes.putCopy(stream, to, asRequest(request).data, asRequest(request).length);
+  else outcomes.putError(stream, to, kind == requests.COMMAND ? writeError : readError);
 }
 
-function refuseAll(list: requests.RequestList, forReads: u32, forWrites: u32, flags: u32): void {
-  const o = streamOf(list);
-  if (o == 0) return;
+function refuseAll(list: requests.RequestList, readError: u32, writeError: u32, flags: u32): void {
+  const stream = streamOf(list);
+  if (stream == 0) return;
   const end = requests.listEnd(addressOf(list));
   const first: usize = addressOf(list) + requests.LIST_HEADER;
   for (let request = first; request < end; request += requests.requestBytes(request)) {
-    refuse(o, request, forReads, forWrites, flags);
+    refuse(stream, request, readError, writeError, flags);
   }
 }
 
@@ -133,28 +133,28 @@ function settle(): void {
   }
 }
 
-function markGivenUp(list: requests.RequestList, forReads: u32, forWrites: u32): void {
+function markGivenUp(list: requests.RequestList, readError: u32, writeError: u32): void {
   list.state = GIVEN_UP;
-  list.forReads = forReads;
-  list.forWrites = forWrites;
+  list.forReads = readError;
+  list.forWrites = writeError;
 }
 
 /**
  * Settles abandoned lists between slices. Releases their outcomes at once, unless earlier outcomes await publication.
  */
 function settleNow(): void {
-  const released = outcomes.allReleased();
+  const wasAllReleased = outcomes.allReleased();
   settle();
-  if (released) outcomes.releaseOutcomes();
+  if (wasAllReleased) outcomes.releaseOutcomes();
 }
 
 /** Gives up the sealed entry `sequence`: its requests end with an error, after the requests before them. */
-export function giveUpSealed(sequence: u64, forReads: u32, forWrites: u32): void {
-  const applying = state.applying;
-  if (applying && applying.sequence == sequence) return;
+export function giveUpSealed(sequence: u64, readError: u32, writeError: u32): void {
+  const currentList = state.applying;
+  if (currentList && currentList.sequence == sequence) return;
   for (let list = state.first; list; list = list.next) {
     if (list.sequence != sequence || list.state != UNDECIDED) continue;
-    markGivenUp(list, forReads, forWrites);
+    markGivenUp(list, readError, writeError);
   }
   settleNow();
 }
@@ -208,11 +208,11 @@ export function currentStream(): usize {
 function answerUntilCommand(): bool {
   const list = state.applying;
   const end = requests.listEnd(addressOf(list));
-  const o = streamOf(list);
+  const stream = streamOf(list);
   let request: usize = state.request;
   while (request < end && requests.requestKind(request) != requests.COMMAND) {
     if (outcomes.outcomesFull()) return false;
-    if (o != 0) answerRequest(o, request);
+    if (stream != 0) answerRequest(stream, request);
     request += requests.requestBytes(request);
     state.request = <u32>request;
   }
@@ -223,13 +223,13 @@ function answerUntilCommand(): bool {
  * Answers a request between two commands. A read is refused if the unread outcomes and the first replies built from
  * them would use more than half of the spare pages. The estimate assumes half-empty reply blocks.
  */
-function answerRequest(o: usize, request: usize): void {
+function answerRequest(stream: usize, request: usize): void {
   const unreadBytes = outcomes.outcomesWaiting();
-  const full =
+  const isMemoryShort =
     unreadBytes > maxUnreadBytes() || !leavesOwed(min(unreadBytes, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
-  if (requests.requestKind(request) == requests.ANSWERED) refuse(o, request, 0, 0, 0);
-  else if (full) refuse(o, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
-  else readCurrent(o, requests.requestSlot(request) | outcomes.IS_READ, request);
+  if (requests.requestKind(request) == requests.ANSWERED) refuse(stream, request, 0, 0, 0);
+  else if (isMemoryShort) refuse(stream, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
+  else readCurrent(stream, requests.requestSlot(request) | outcomes.IS_READ, request);
 }
 
 /**

@@ -293,10 +293,10 @@ export function heldAppend(c: Connection, p: usize, n: u32): bool {
 }
 
 function growHeld(c: Connection, n: u32): bool {
-  const old = c.held;
+  const oldBuffer = c.held;
   const start = c.heldFrom;
   const bytes = heldBytes(c);
-  let buffer = old;
+  let buffer = oldBuffer;
   if (bytes + n > c.heldCapacity || start < bytes) {
     if (n > MAX_HELD_BYTES - bytes) return false;
     const capacity = min(max(grownCapacity(bytes + n), 256), MAX_HELD_BYTES);
@@ -304,8 +304,8 @@ function growHeld(c: Connection, n: u32): bool {
     if (buffer == 0) return false;
     c.heldCapacity = capacity;
   }
-  memory.copy(buffer, old + start, bytes);
-  if (buffer != old && old != 0) heapFree(old);
+  memory.copy(buffer, oldBuffer + start, bytes);
+  if (buffer != oldBuffer && oldBuffer != 0) heapFree(oldBuffer);
   c.held = buffer;
   c.heldFrom = 0;
   c.heldEnd = bytes;
@@ -409,13 +409,13 @@ export function connHold(c: Connection, cause: u32): void {
  * replies are complete.
  */
 export function connNotify(c: Connection): void {
-  const held = c.cause != Cause.NONE;
-  if (!held) c.waitingSince = 0;
-  const notified = (c.flags & Flag.HELD) != 0;
-  if (held && !notified) {
+  const isHeld = c.cause != Cause.NONE;
+  if (!isHeld) c.waitingSince = 0;
+  const wasHoldReported = (c.flags & Flag.HELD) != 0;
+  if (isHeld && !wasHoldReported) {
     c.flags |= Flag.HELD;
     emit(EVENT_HOLD, connSlot(c), 0);
-  } else if (!held && notified) {
+  } else if (!isHeld && wasHoldReported) {
     c.flags &= ~Flag.HELD;
     emit(EVENT_UNHOLD, connSlot(c), 0);
   }
@@ -449,19 +449,19 @@ export function connReplied(c: Connection, bytes: u32, done: bool): void {
 
 /** Counts a request of the connection as answered. */
 export function connAnswered(c: Connection): void {
-  const left = c.unanswered - 1;
-  check(left != <u32>-1, FAIL_CONNECTION);
-  c.unanswered = left;
+  const unansweredLeft = c.unanswered - 1;
+  check(unansweredLeft != <u32>-1, FAIL_CONNECTION);
+  c.unanswered = unansweredLeft;
   c.answered++;
   const cause = c.cause;
-  if (left == 0) {
+  if (unansweredLeft == 0) {
     c.flags &= ~(Flag.READING | Flag.WRITING | Flag.BARRIER);
     c.longestWrite = 0;
     dropCommands(c);
     if ((c.flags & Flag.CLOSED) != 0) return connRetire(c);
     if (cause == Cause.IDLE || cause == Cause.WINDOW) unblock(c);
     else if (cause == Cause.NONE) connFinish(c);
-  } else if (cause == Cause.WINDOW && left <= c.window) unblock(c);
+  } else if (cause == Cause.WINDOW && unansweredLeft <= c.window) unblock(c);
 }
 
 export function dropCommands(c: Connection): void {

@@ -2,10 +2,10 @@
 import { pad4 } from '../memory/memory';
 
 /** Writes an operation's header and returns the address for its data. */
-export function putOperation(at: usize, code: u32, flags: u32, key: u32, value: u32): usize {
+export function putOperation(at: usize, code: u32, flags: u32, keyLength: u32, valueLength: u32): usize {
   store<u32>(at, code | (flags << 8));
-  store<u32>(at, key, 4);
-  store<u32>(at, value, 8);
+  store<u32>(at, keyLength, 4);
+  store<u32>(at, valueLength, 8);
   return at + 12;
 }
 

@@ -97,12 +97,12 @@ export function findCommand(arg: usize, length: u32): Command | null {
 
 /** Checks the blob and builds the hash table of names. */
 export function textsInit(): void {
-  const commands = load<u32>(TEXT_BASE, 4);
+  const commandCount = load<u32>(TEXT_BASE, 4);
   check(load<u32>(TEXT_BASE) == MAGIC, FAIL_TEXTS);
-  check(commands < NAMES_MASK, FAIL_TEXTS);
+  check(commandCount < NAMES_MASK, FAIL_TEXTS);
   check(load<u32>(TEXT_BASE, 20) <= TEXT_SIZE, FAIL_TEXTS);
   memory.fill(OWN + F_NAMES, 0, (NAMES_MASK + 1) << 4);
-  for (let i: u32 = 0; i < commands; i++) {
+  for (let i: u32 = 0; i < commandCount; i++) {
     const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
     check(command.code == i + 1, FAIL_TEXTS);
     const name = command.letters;

@@ -68,10 +68,10 @@ export function classOf(n: u32): u32 {
   return (shift << 3) + ((n - 1) >> shift) - 24;
 }
 
-/** Size in bytes of a block of class `c`. */
-export function classBytes(c: u32): u32 {
-  if (c < 32) return (c + 1) << 4;
-  return (9 + (c & 7)) << ((c >> 3) + 2);
+/** Size in bytes of a block of class `sizeClass`. */
+export function classBytes(sizeClass: u32): u32 {
+  if (sizeClass < 32) return (sizeClass + 1) << 4;
+  return (9 + (sizeClass & 7)) << ((sizeClass >> 3) + 2);
 }
 
 /**
@@ -88,7 +88,7 @@ export function roundUp(n: u32): u32 {
 export function alloc(bytes: u32): u32 {
   if (CHECKS) {
     const block = allocBlock(bytes + GUARD_BEFORE + GUARD_AFTER, 0);
-    return block == 0 ? 0 : guard(block, bytes);
+    return block == 0 ? 0 : addCanaries(block, bytes);
   }
   return allocBlock(bytes, 0);
 }
@@ -97,13 +97,13 @@ export function alloc(bytes: u32): u32 {
 export function allocRecord(bytes: u32): u32 {
   if (CHECKS) {
     const block = allocBlock(bytes + GUARD_BEFORE + GUARD_AFTER, CLASSES);
-    return block == 0 ? 0 : guard(block, bytes);
+    return block == 0 ? 0 : addCanaries(block, bytes);
   }
   return inline.always(allocBlock(bytes, CLASSES));
 }
 
 export function free(ptr: u32): void {
-  if (CHECKS) freeBlock(unguard(ptr));
+  if (CHECKS) freeBlock(checkCanaries(ptr));
   else inline.always(freeBlock(ptr));
 }
 
@@ -132,17 +132,17 @@ function isBlock(ptr: u32): bool {
   return ptr >= HEAP_BASE && (ptr & 15) == 0 && pageOf(ptr) < totalPages();
 }
 
-/** Allocates a block of `n` bytes. `family` is CLASSES for a record, otherwise 0. */
-function allocBlock(n: u32, family: u32): u32 {
-  if (n > LARGEST_BLOCK) return allocRun(n, family);
-  const c = classOf(max<u32>(n, 1));
-  const list = c + family;
+/** Allocates a block of `n` bytes. `listOffset` is CLASSES for a record, otherwise 0. */
+function allocBlock(n: u32, listOffset: u32): u32 {
+  if (n > LARGEST_BLOCK) return allocRun(n, listOffset);
+  const sizeClass = classOf(max<u32>(n, 1));
+  const list = sizeClass + listOffset;
   let page = load<u32>(OWN + (list << 2), AS_PAGES);
   if (page == 0) {
     page = newPage(list);
     if (page == 0) return 0;
   }
-  const size = classBytes(c);
+  const size = classBytes(sizeClass);
   const entry = pageEntry(page);
   let block = entry.length;
   let next: u32 = 0;
@@ -151,13 +151,13 @@ function allocBlock(n: u32, family: u32): u32 {
     entry.length = next;
   } else {
     block = entry.bump;
-    const after = block + size;
-    entry.bump = after + size <= (page + 1) << 16 ? after : 0;
+    const blockEndAt = block + size;
+    entry.bump = blockEndAt + size <= (page + 1) << 16 ? blockEndAt : 0;
   }
   entry.used++;
   if (next == 0 && entry.bump == 0) unlinkPage(list, page, entry);
   updateCounts(<i64>size, 1);
-  if (family != 0) countRecords(1);
+  if (listOffset != 0) countRecords(1);
   return block;
 }
 
@@ -194,15 +194,15 @@ function blockBytes(ptr: u32): u32 {
   return classBytes(listClass(<u32>entry.list));
 }
 
-function allocRun(n: u32, family: u32): u32 {
+function allocRun(n: u32, listOffset: u32): u32 {
   if (n > LARGEST_RUN) return 0;
   const pages = (n + PAGE_BYTES - 1) >> 16;
   const page = allocatePages(pages);
   if (page == 0) return 0;
   updateCounts((<i64>pages) << 16, 1);
-  if (family != 0) {
+  if (listOffset != 0) {
     paidPages(pages);
-    pageEntry(page).list = <u8>family;
+    pageEntry(page).list = <u8>listOffset;
     countRecords(1);
   }
   return page << 16;
@@ -281,8 +281,8 @@ function newPage(list: u32): u32 {
 
 function emptyPage(list: u32, page: u32, entry: Page): void {
   const isOwnPage = isOwn(page);
-  const isOnly = entry.next == 0 && entry.prev == 0;
-  if (isOnly && (isOwnPage || ownPool().front == 0)) return;
+  const isOnlyPage = entry.next == 0 && entry.prev == 0;
+  if (isOnlyPage && (isOwnPage || ownPool().front == 0)) return;
   unlinkPage(list, page, entry);
   if (isOwnPage) freeOwnPage(page, entry);
   else releasePages(page, 1);
@@ -325,14 +325,14 @@ function freeOwnPage(page: u32, entry: Page): void {
 
 /**
  * Whether compaction can empty the segment that begins with `page`: it is free, an empty page of blocks, or holds only
- * records, and no run in it is longer than `longest` pages.
+ * records, and no run in it is longer than `maxRunPages` pages.
  */
-export function canBeEmptied(page: u32, longest: u32): bool {
+export function canBeEmptied(page: u32, maxRunPages: u32): bool {
   const entry = pageEntry(page);
   const kind = entry.kind;
   if (kind == KIND_FREE) return true;
   if (kind == KIND_BLOCKS) return isRecordPage(entry) || entry.used == 0;
-  return kind == KIND_RUN && isRecordPage(entry) && entry.length <= longest;
+  return kind == KIND_RUN && isRecordPage(entry) && entry.length <= maxRunPages;
 }
 
 /** Whether a page of blocks has a free block, and so is on the list of its class. */
@@ -416,7 +416,7 @@ function canary(ptr: u32): u32 {
   return (ptr * 0x9e3779b1) ^ 0xc0ffee11;
 }
 
-function guard(block: u32, bytes: u32): u32 {
+function addCanaries(block: u32, bytes: u32): u32 {
   const ptr = block + GUARD_BEFORE;
   const word = canary(ptr);
   memory.fill(ptr, 0xa5, bytes);
@@ -428,7 +428,7 @@ function guard(block: u32, bytes: u32): u32 {
   return ptr;
 }
 
-function unguard(ptr: u32): u32 {
+function checkCanaries(ptr: u32): u32 {
   check(isBlock(ptr), FAIL_FREE);
   const block = ptr - GUARD_BEFORE;
   const word = canary(ptr);

@@ -128,8 +128,8 @@ function garbageIn(segment: Segment): u32 {
 
 /** Bounds-checks an arena item, because a reader on another thread may have read a stale handle or length. */
 export function isItem(handle: u32, length: u32): bool {
-  const committed = atomic.load<u32>(ARENAS_STATE, offsetof<Arenas>('committed'));
-  if (length > MAX_ITEM_BYTES || handle >> SEGMENT_SHIFT >= committed) return false;
+  const committedSegments = atomic.load<u32>(ARENAS_STATE, offsetof<Arenas>('committed'));
+  if (length > MAX_ITEM_BYTES || handle >> SEGMENT_SHIFT >= committedSegments) return false;
   return (handle & (SEGMENT_UNITS - 1)) + unitsOf(length) < SEGMENT_UNITS;
 }
 
@@ -157,8 +157,8 @@ export function putItem(owner: u32, from: u32, length: u32): u32 {
 }
 
 function allocateItem(units: u32): u32 {
-  const used = segmentOf(arenas.head).used;
-  if (arenas.head == 0 || used >= arenas.fillLimit || used + units > SEGMENT_UNITS - 2) openSegment();
+  const usedUnits = segmentOf(arenas.head).used;
+  if (arenas.head == 0 || usedUnits >= arenas.fillLimit || usedUnits + units > SEGMENT_UNITS - 2) openSegment();
   const handle = arenas.head;
   arenas.head += units;
   arenas.live += units;
@@ -230,9 +230,9 @@ function chooseVictim(): u32 {
 
 /** Moves an item to the segment being filled, and updates its handle, which is stored at address `at`. */
 export function moveItem(at: u32, length: u32): void {
-  const old = load<u32>(at);
+  const oldHandle = load<u32>(at);
   const handle = allocateItem(unitsOf(length));
-  copyItem(handle, old, length);
+  copyItem(handle, oldHandle, length);
   atomic.store<u32>(at, handle);
-  freeItem(old, length);
+  freeItem(oldHandle, length);
 }

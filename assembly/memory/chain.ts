@@ -62,84 +62,84 @@ const FIRST_BLOCK: u32 = 32_000;
 const LARGEST_BLOCK: u32 = 1 << 20;
 
 /** Makes an empty buffer chain write to a fixed area, which must have space for everything. */
-export function chainInitFixed(c: usize, start: usize, end: usize): void {
-  asChain(c).at = <u32>start;
-  asChain(c).end = <u32>end;
+export function chainInitFixed(chain: usize, start: usize, end: usize): void {
+  asChain(chain).at = <u32>start;
+  asChain(chain).end = <u32>end;
 }
 
 /** The address of the next byte. */
-export function chainAt(c: usize): usize {
-  return asChain(c).at;
+export function chainAt(chain: usize): usize {
+  return asChain(chain).at;
 }
 
 /** Moves the buffer chain's write position to `at`. */
-export function chainAdvance(c: usize, at: usize): void {
-  asChain(c).at = <u32>at;
+export function chainAdvance(chain: usize, at: usize): void {
+  asChain(chain).at = <u32>at;
 }
 
-export function chainHasSpace(c: usize, n: u32): bool {
-  return asChain(c).at + n <= asChain(c).end;
+export function chainHasSpace(chain: usize, n: u32): bool {
+  return asChain(chain).at + n <= asChain(chain).end;
 }
 
 /** Makes space for `n` bytes in one block, with slack after them. Returns the address of the next byte. */
-export function chainReserve(c: usize, n: u32): usize {
-  if (!chainHasSpace(c, n)) chainAdd(c, n);
-  return chainAt(c);
+export function chainReserve(chain: usize, n: u32): usize {
+  if (!chainHasSpace(chain, n)) chainAdd(chain, n);
+  return chainAt(chain);
 }
 
 /** Adds a block with space for `n` bytes, for which the caller has reserved pages. */
-function chainAdd(c: usize, n: u32): void {
-  check(chainTryAdd(c, n), FAIL_CHAIN);
+function chainAdd(chain: usize, n: u32): void {
+  check(chainTryAdd(chain, n), FAIL_CHAIN);
 }
 
 /** Adds a block with space for `n` bytes. False if the heap has none, even at its hard limit. */
-export function chainTryAdd(c: usize, n: u32): bool {
-  const last: usize = asChain(c).last;
-  const defaultSize = last == 0 ? FIRST_BLOCK : min(asBlock(last).size * 2, LARGEST_BLOCK);
+export function chainTryAdd(chain: usize, n: u32): bool {
+  const lastBlock: usize = asChain(chain).last;
+  const defaultSize = lastBlock == 0 ? FIRST_BLOCK : min(asBlock(lastBlock).size * 2, LARGEST_BLOCK);
   const size = max(defaultSize, BLOCK_HEADER + n + SLACK);
   let block: usize = alloc(size);
   // Raise the soft limit if necessary, because a partly written reply cannot be refused.
   while (block == 0 && raiseLimit((size >> 16) + 2)) block = alloc(size);
-  if (block != 0) append(c, block, size, 0);
+  if (block != 0) append(chain, block, size, 0);
   return block != 0;
 }
 
 /** Adds an area of `size` bytes outside the heap as a block with space for `n` bytes. For `inUse`, see `Block`. */
-export function chainAddFixed(c: usize, n: u32, area: usize, size: u32, inUse: usize): void {
-  check(load<u32>(inUse) == 0 && BLOCK_HEADER + n + SLACK <= size, FAIL_CHAIN);
-  store<u32>(inUse, 1);
-  append(c, area, size, inUse);
+export function chainAddFixed(chain: usize, n: u32, area: usize, size: u32, inUseFlagAt: usize): void {
+  check(load<u32>(inUseFlagAt) == 0 && BLOCK_HEADER + n + SLACK <= size, FAIL_CHAIN);
+  store<u32>(inUseFlagAt, 1);
+  append(chain, area, size, inUseFlagAt);
 }
 
-function append(c: usize, block: usize, size: u32, inUse: usize): void {
-  const last: usize = asChain(c).last;
+function append(chain: usize, block: usize, size: u32, inUseFlagAt: usize): void {
+  const lastBlock: usize = asChain(chain).last;
   asBlock(block).next = 0;
   asBlock(block).size = size;
-  asBlock(block).inUse = <u32>inUse;
-  if (last == 0) asChain(c).first = <u32>block;
+  asBlock(block).inUse = <u32>inUseFlagAt;
+  if (lastBlock == 0) asChain(chain).first = <u32>block;
   else {
-    endBlock(c);
-    asBlock(last).next = <u32>block;
+    endBlock(chain);
+    asBlock(lastBlock).next = <u32>block;
   }
-  asChain(c).last = <u32>block;
-  asChain(c).at = <u32>block + BLOCK_HEADER;
-  asChain(c).end = <u32>block + size - SLACK;
+  asChain(chain).last = <u32>block;
+  asChain(chain).at = <u32>block + BLOCK_HEADER;
+  asChain(chain).end = <u32>block + size - SLACK;
 }
 
 /** Notes where the contents of the last block end. */
-function endBlock(c: usize): void {
-  const last: usize = asChain(c).last;
-  asBlock(last).end = asChain(c).at;
-  asChain(c).filledBytes = asChain(c).filledBytes + asChain(c).at - <u32>last;
+function endBlock(chain: usize): void {
+  const lastBlock: usize = asChain(chain).last;
+  asBlock(lastBlock).end = asChain(chain).at;
+  asChain(chain).filledBytes = asChain(chain).filledBytes + asChain(chain).at - <u32>lastBlock;
 }
 
-export function chainFirst(c: usize): usize {
-  return asChain(c).first;
+export function chainFirst(chain: usize): usize {
+  return asChain(chain).first;
 }
 
 /** The address after the contents of one of the buffer chain's blocks. */
-export function blockEnd(c: usize, block: usize): usize {
-  return block == asChain(c).last ? asChain(c).at : asBlock(block).end;
+export function blockEnd(chain: usize, block: usize): usize {
+  return block == asChain(chain).last ? asChain(chain).at : asBlock(block).end;
 }
 
 /** The block after this one, or 0. */
@@ -148,29 +148,29 @@ export function nextBlock(block: usize): usize {
 }
 
 /** Frees the first block, whose contents have been read. */
-export function dropFirst(c: usize): void {
-  const first: usize = asChain(c).first;
-  if (first == asChain(c).last) memory.fill(c, 0, CHAIN_BYTES);
+export function dropFirst(chain: usize): void {
+  const firstBlock: usize = asChain(chain).first;
+  if (firstBlock == asChain(chain).last) memory.fill(chain, 0, CHAIN_BYTES);
   else {
-    asChain(c).first = asBlock(first).next;
-    asChain(c).filledBytes -= asBlock(first).end - <u32>first;
+    asChain(chain).first = asBlock(firstBlock).next;
+    asChain(chain).filledBytes -= asBlock(firstBlock).end - <u32>firstBlock;
   }
-  freeBlock(first);
+  freeBlock(firstBlock);
 }
 
 /** Empties a fully read buffer chain, keeping its block for reuse if the block is small. */
-export function clearLast(c: usize): void {
-  const last: usize = asChain(c).last;
-  if (asBlock(last).size > FIRST_BLOCK) dropFirst(c);
-  else asChain(c).at = <u32>last + BLOCK_HEADER;
+export function clearLast(chain: usize): void {
+  const lastBlock: usize = asChain(chain).last;
+  if (asBlock(lastBlock).size > FIRST_BLOCK) dropFirst(chain);
+  else asChain(chain).at = <u32>lastBlock + BLOCK_HEADER;
 }
 
 /** Empties the buffer chain without freeing its blocks. Returns the first one, or 0. */
-export function detachBlocks(c: usize): usize {
-  const first: usize = asChain(c).first;
-  if (first != 0) endBlock(c);
-  memory.fill(c, 0, CHAIN_BYTES);
-  return first;
+export function detachBlocks(chain: usize): usize {
+  const firstBlock: usize = asChain(chain).first;
+  if (firstBlock != 0) endBlock(chain);
+  memory.fill(chain, 0, CHAIN_BYTES);
+  return firstBlock;
 }
 
 /** Frees a block that has left its buffer chain, and returns the next one, or 0. */
@@ -182,7 +182,7 @@ export function freeBlock(block: usize): usize {
 }
 
 /** Total bytes used in the buffer chain's blocks. */
-export function chainBytes(c: usize): u32 {
-  const last = asChain(c).last;
-  return last == 0 ? 0 : asChain(c).filledBytes + asChain(c).at - last;
+export function chainBytes(chain: usize): u32 {
+  const lastBlock = asChain(chain).last;
+  return lastBlock == 0 ? 0 : asChain(chain).filledBytes + asChain(chain).at - lastBlock;
 }

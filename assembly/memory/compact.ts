@@ -186,15 +186,15 @@ function chooseShorter(need: u32): bool {
  * Chooses the window of at least `need` pages that is cheapest to empty. Skips page runs of `runLimit` pages or more.
  */
 function chooseWindow(need: u32, runLimit: u32): bool {
-  const free = countSpace(runLimit);
-  const total = totalPages();
+  const freePageCount = countSpace(runLimit);
+  const pageCount = totalPages();
   let bestCost: u32 = u32.MAX_VALUE;
   let chosenPage: u32 = 0;
-  let chosenLeft: u32 = 0;
+  let chosenSkippedPages: u32 = 0;
   let chosenEnd: u32 = 0;
   let first = firstHeapPage();
   let end = first;
-  while (end < total) {
+  while (end < pageCount) {
     const pages = segmentPages(end);
     if (pages >= runLimit || !alloc.canBeEmptied(end, compaction.longestRun)) {
       while (first < end) first = countSegment(first, -1);
@@ -207,19 +207,19 @@ function chooseWindow(need: u32, runLimit: u32): bool {
     if (end - first < need || compaction.cost >= bestCost) continue;
     // Exclude the unneeded part of a leading free run: it may be the only place for the window's records.
     const left = pageEntry(first).kind == KIND_FREE ? end - first - need : 0;
-    if (compaction.newPages + compaction.runs + compaction.free - left > free) continue;
+    if (compaction.newPages + compaction.runs + compaction.free - left > freePageCount) continue;
     bestCost = compaction.cost;
     chosenPage = first;
-    chosenLeft = left;
+    chosenSkippedPages = left;
     chosenEnd = end;
   }
-  if (chosenLeft != 0) splitFree(chosenPage, chosenLeft);
-  compaction.first = chosenPage + chosenLeft;
+  if (chosenSkippedPages != 0) splitFree(chosenPage, chosenSkippedPages);
+  compaction.first = chosenPage + chosenSkippedPages;
   compaction.end = chosenEnd;
   return chosenPage != 0;
 }
 
-function classAt(c: u32): u32 {
+function classCounterAt(c: u32): u32 {
   return COMPACT_STATE + CO_CLASSES + (c << 2);
 }
 
@@ -229,22 +229,22 @@ function classAt(c: u32): u32 {
  * than `runLimit`.
  */
 function countSpace(runLimit: u32): u32 {
-  let free: u32 = 0;
-  const counts = <u32>offsetof<CompactState>('free');
-  memory.fill(COMPACT_STATE + counts, 0, CO_CLASSES - counts + 4 * alloc.CLASSES);
+  let freePageCount: u32 = 0;
+  const countsOffset = <u32>offsetof<CompactState>('free');
+  memory.fill(COMPACT_STATE + countsOffset, 0, CO_CLASSES - countsOffset + 4 * alloc.CLASSES);
   for (let page = firstHeapPage(), pages: u32 = 0; page < totalPages(); page += pages) {
     const entry = pageEntry(page);
     const kind = entry.kind;
     pages = segmentPages(page);
-    if (kind == KIND_FREE && pages < runLimit) free += pages;
+    if (kind == KIND_FREE && pages < runLimit) freePageCount += pages;
     if (kind != KIND_BLOCKS || !alloc.isRecordPage(entry)) continue;
     const c = alloc.listClass(<u32>entry.list);
-    store<u32>(classAt(c), load<u32>(classAt(c)) + PAGE_BYTES / alloc.classBytes(c) - <u32>entry.used);
+    store<u32>(classCounterAt(c), load<u32>(classCounterAt(c)) + PAGE_BYTES / alloc.classBytes(c) - <u32>entry.used);
   }
   for (let c: u32 = 0; c < alloc.CLASSES; c++) {
-    store<u32>(classAt(c), load<u32>(classAt(c)) / (PAGE_BYTES / alloc.classBytes(c)));
+    store<u32>(classCounterAt(c), load<u32>(classCounterAt(c)) / (PAGE_BYTES / alloc.classBytes(c)));
   }
-  return free;
+  return freePageCount;
 }
 
 /**
@@ -261,8 +261,8 @@ function countSegment(page: u32, sign: i32): u32 {
     compaction.cost += sign * (pages << 12);
   } else if (alloc.isRecordPage(entry)) {
     const c = alloc.listClass(<u32>entry.list);
-    const left = load<i32>(classAt(c));
-    store<i32>(classAt(c), left - sign);
+    const left = load<i32>(classCounterAt(c));
+    store<i32>(classCounterAt(c), left - sign);
     if (min(left, left - sign) < 0) compaction.newPages += sign;
     compaction.cost += sign * ((<u32>entry.used * alloc.classBytes(c)) >> 4);
   }

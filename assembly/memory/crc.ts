@@ -52,36 +52,36 @@ export function crc32c(ptr: u32, len: u32, seed: u32): u32 {
   let p = ptr;
   let n = len;
   while (n >= MIN_FOLDED) {
-    const piece = min(n & ~15, MAX_FOLDED);
-    fold(p, piece, c);
-    c = byTables(FOLDED_REST, REST_BYTES, 0);
-    p += piece;
-    n -= piece;
+    const foldBytes = min(n & ~15, MAX_FOLDED);
+    fold(p, foldBytes, c);
+    c = crcByTables(FOLDED_REST, REST_BYTES, 0);
+    p += foldBytes;
+    n -= foldBytes;
   }
-  return ~byTables(p, n, c);
+  return ~crcByTables(p, n, c);
 }
 
 /** Folds `n` bytes, a multiple of 16, into those at FOLDED_REST. `c` is the remainder of the bytes before them. */
 function fold(p: u32, n: u32, c: u32): void {
-  const rest = n - REST_BYTES;
+  const restOffset = n - REST_BYTES;
   v128.store(FOLDED, v128.xor(v128.load(p), i32x4(c, 0, 0, 0)));
-  for (let i: u32 = 16; i < rest; i += 16) v128.store(i, withEarlier(v128.load(p + i), i), FOLDED);
-  for (let i = rest; i < n; i += 16) {
-    v128.store(i - rest, withEarlier(v128.load(p + i), i), FOLDED_REST);
+  for (let i: u32 = 16; i < restOffset; i += 16) v128.store(i, xorEarlier(v128.load(p + i), i), FOLDED);
+  for (let i = restOffset; i < n; i += 16) {
+    v128.store(i - restOffset, xorEarlier(v128.load(p + i), i), FOLDED_REST);
     // These bytes belong to the result and are not folded further, so store zeros in their place.
     v128.store(i, i32x4.splat(0), FOLDED);
   }
 }
 
 /** XORs `bytes`, at offset `i`, with the five earlier vectors that fold onto that offset. */
-function withEarlier(bytes: v128, i: u32): v128 {
-  const far = v128.xor(v128.load(i, FOLDED - 418), v128.load(i, FOLDED - 390));
-  const middle = v128.xor(v128.load(i, FOLDED - 340), v128.load(i, FOLDED - 310));
-  return v128.xor(v128.xor(far, middle), v128.xor(bytes, v128.load(i, FOLDED - 130)));
+function xorEarlier(bytes: v128, i: u32): v128 {
+  const farXor = v128.xor(v128.load(i, FOLDED - 418), v128.load(i, FOLDED - 390));
+  const middleXor = v128.xor(v128.load(i, FOLDED - 340), v128.load(i, FOLDED - 310));
+  return v128.xor(v128.xor(farXor, middleXor), v128.xor(bytes, v128.load(i, FOLDED - 130)));
 }
 
 /** Updates the CRC remainder `c` with `n` bytes, using the lookup tables. */
-function byTables(p: u32, n: u32, c: u32): u32 {
+function crcByTables(p: u32, n: u32, c: u32): u32 {
   for (; n >= 16; n -= 16, p += 16) {
     c = word(12, load<u32>(p) ^ c) ^ word(8, load<u32>(p, 4)) ^ word(4, load<u32>(p, 8)) ^ word(0, load<u32>(p, 12));
   }

@@ -69,13 +69,13 @@ const MAX_FRONTS: u32 = 64;
 const REGION_PAGES: u32 = FRONT_SIZE / PAGE_BYTES;
 
 /** Address of entry `i` in the list of fronts. */
-function placeOf(i: u32): u32 {
+function frontEntryAt(i: u32): u32 {
   return FRONTS_STATE + FR_REGIONS + (i << 2);
 }
 
 /** The channel of front `i`, or 0 if that entry is empty. */
 export function channelAt(i: u32): Channel {
-  const region: usize = load<u32>(placeOf(i));
+  const region: usize = load<u32>(frontEntryAt(i));
   return region == 0 ? none<Channel>() : changetype<Channel>(region + F_CHANNEL);
 }
 
@@ -83,7 +83,7 @@ export function channelAt(i: u32): Channel {
 export function frontBytes(): u64 {
   let bytes: u64 = 0;
   for (let i: u32 = 0; i < fronts.listLength; i++) {
-    if (channelAt(i)) bytes += changetype<Allocator>(load<u32>(placeOf(i))).bytes;
+    if (channelAt(i)) bytes += changetype<Allocator>(load<u32>(frontEntryAt(i))).bytes;
   }
   return bytes;
 }
@@ -91,7 +91,7 @@ export function frontBytes(): u64 {
 /** Allocates a new front's region and returns its address; 0 if memory is exhausted or there are too many fronts. */
 export function beginFront(): u32 {
   let i: u32 = 0;
-  while (i < fronts.listLength && load<u32>(placeOf(i)) != 0) i++;
+  while (i < fronts.listLength && load<u32>(frontEntryAt(i)) != 0) i++;
   if (i == MAX_FRONTS) return 0;
   const region = allocateRegion(REGION_PAGES) << 16;
   if (region == 0) return 0;
@@ -99,7 +99,7 @@ export function beginFront(): u32 {
   // Store the front's number in its allocator state, so that its pages can be found later.
   changetype<Owner>(region + OWNER).front = i + 1;
   ownPages(region, (region + <u32>F_BLOCKS) >> 16, F_BLOCKS_SIZE / PAGE_BYTES);
-  store<u32>(placeOf(i), region);
+  store<u32>(frontEntryAt(i), region);
   fronts.listLength = max(fronts.listLength, i + 1);
   return region;
 }
@@ -108,9 +108,9 @@ export function beginFront(): u32 {
 export function endFront(channel: Channel): void {
   if (channel.ended == 0 || channel.lists != 0) return;
   const region = <u32>(<usize>addressOf(channel) - F_CHANNEL);
-  const number = changetype<Owner>(region + OWNER).front;
+  const frontNumber = changetype<Owner>(region + OWNER).front;
   fronts.clientBytes -= channel.clientBytes;
-  store<u32>(placeOf(number - 1), 0);
-  freePagesOf(number);
+  store<u32>(frontEntryAt(frontNumber - 1), 0);
+  freePagesOf(frontNumber);
   freeRegion(region >> 16, REGION_PAGES);
 }

@@ -84,19 +84,19 @@ export function copy(dst: u32, src: u32, n: u32): void {
       memory.copy(dst, src, n);
       return;
     }
-    const last = n - 16;
-    for (let i: u32 = 0; i < last; i += 16) v128.store(dst + i, v128.load(src + i));
-    v128.store(dst + last, v128.load(src + last));
+    const lastOffset = n - 16;
+    for (let i: u32 = 0; i < lastOffset; i += 16) v128.store(dst + i, v128.load(src + i));
+    v128.store(dst + lastOffset, v128.load(src + lastOffset));
   } else if (n >= 8) {
-    const last = n - 8;
-    const tail = load<u64>(src + last);
+    const lastOffset = n - 8;
+    const tail = load<u64>(src + lastOffset);
     store<u64>(dst, load<u64>(src));
-    store<u64>(dst + last, tail);
+    store<u64>(dst + lastOffset, tail);
   } else if (n >= 4) {
-    const last = n - 4;
-    const tail = load<u32>(src + last);
+    const lastOffset = n - 4;
+    const tail = load<u32>(src + lastOffset);
     store<u32>(dst, load<u32>(src));
-    store<u32>(dst + last, tail);
+    store<u32>(dst + lastOffset, tail);
   } else if (n > 0) {
     store<u8>(dst, load<u8>(src));
     if (n > 1) {
@@ -109,13 +109,13 @@ export function copy(dst: u32, src: u32, n: u32): void {
 /** Whether the `n` bytes at `a` equal those at `b`. */
 export function equal(a: u32, b: u32, n: u32): bool {
   if (n >= 8) {
-    const last = n - 8;
-    for (let i: u32 = 0; i < last; i += 8) if (load<u64>(a + i) != load<u64>(b + i)) return false;
-    return load<u64>(a + last) == load<u64>(b + last);
+    const lastOffset = n - 8;
+    for (let i: u32 = 0; i < lastOffset; i += 8) if (load<u64>(a + i) != load<u64>(b + i)) return false;
+    return load<u64>(a + lastOffset) == load<u64>(b + lastOffset);
   }
   if (n >= 4) {
-    const last = n - 4;
-    return load<u32>(a) == load<u32>(b) && load<u32>(a + last) == load<u32>(b + last);
+    const lastOffset = n - 4;
+    return load<u32>(a) == load<u32>(b) && load<u32>(a + lastOffset) == load<u32>(b + lastOffset);
   }
   for (let i: u32 = 0; i < n; i++) if (load<u8>(a + i) != load<u8>(b + i)) return false;
   return true;
@@ -126,8 +126,8 @@ export function equal(a: u32, b: u32, n: u32): bool {
  * runs past the end of memory.
  */
 export function loadShort(p: usize, end: usize): v128 {
-  const places = i8x16(16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31);
-  return i8x16.swizzle(v128.load(end - 16), i8x16.sub(places, i8x16.splat(<i8>(end - p))));
+  const laneIndexes = i8x16(16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31);
+  return i8x16.swizzle(v128.load(end - 16), i8x16.sub(laneIndexes, i8x16.splat(<i8>(end - p))));
 }
 
 /** n rounded up to a multiple of 4. */

@@ -125,21 +125,21 @@ export function firstHeapPage(): u32 {
   return HEAP_BASE >> 16;
 }
 
-/** Initializes the page allocator; call it once per memory. `maximum` limits the memory in pages (0: MAX_PAGES). */
-export function initPages(maximum: u32): void {
+/** Initializes the page allocator; call it once per memory. `maxPages` limits the memory in pages (0: MAX_PAGES). */
+export function initPages(maxPages: u32): void {
   const first = firstHeapPage();
-  const total = min<u32>(<u32>memory.size(), MAX_PAGES);
-  check(total > first, FAIL_PAGES);
-  heap.total = total;
-  heap.limit = maximum == 0 || maximum > MAX_PAGES ? MAX_PAGES : max(maximum, total);
+  const pageCount = min<u32>(<u32>memory.size(), MAX_PAGES);
+  check(pageCount > first, FAIL_PAGES);
+  heap.total = pageCount;
+  heap.limit = maxPages == 0 || maxPages > MAX_PAGES ? MAX_PAGES : max(maxPages, pageCount);
   heap.fresh = first;
-  freeRun(first, total - first);
+  freeRun(first, pageCount - first);
 }
 
-/** Sets the soft limit to `maximum` pages. The host calls this once. */
-export function shouldHave(maximum: u32): void {
+/** Sets the soft limit to `maxPages` pages. The host calls this once. */
+export function shouldHave(maxPages: u32): void {
   pageBudget.hardLimit = heap.limit;
-  pageBudget.softLimit = maximum;
+  pageBudget.softLimit = maxPages;
   restoreSoftLimit();
 }
 
@@ -162,10 +162,10 @@ export function restoreSoftLimit(): void {
 
 /** Raises the limit by `n` pages, beyond the soft limit. False when the hard limit is reached. */
 export function raiseLimit(n: u32): bool {
-  const maximum = heap.limit;
+  const maxPages = heap.limit;
   const last = pageBudget.hardLimit;
-  if (maximum >= last) return false;
-  heap.limit = n < last - maximum ? maximum + n : last;
+  if (maxPages >= last) return false;
+  heap.limit = n < last - maxPages ? maxPages + n : last;
   return true;
 }
 
@@ -236,14 +236,16 @@ export function owedPages(): u32 {
 
 /** Subtracts `n` pages, allocated for records or a table, from the reservation. */
 export function paidPages(n: u32): void {
-  const reserved = pageBudget.reserved;
-  pageBudget.reserved = reserved - min(reserved, n);
+  const reservedPages = pageBudget.reserved;
+  pageBudget.reserved = reservedPages - min(reservedPages, n);
 }
 
-/** Whether clients can allocate `n` more pages and still leave the current entry its reservation, minus `spare`. */
-export function leavesOwed(n: u32, spare: u32): bool {
-  const reserved = pageBudget.reserved;
-  return reserved <= spare || reserve(reserved - spare + n);
+/**
+ * Whether clients can allocate `n` more pages and still leave the current entry its reservation, minus `sparePages`.
+ */
+export function leavesOwed(n: u32, sparePages: u32): bool {
+  const reservedPages = pageBudget.reserved;
+  return reservedPages <= sparePages || reserve(reservedPages - sparePages + n);
 }
 
 /**
@@ -277,7 +279,7 @@ export function splitFree(page: u32, n: u32): void {
 /** Grows memory to its limit, if the system allows it. Pages that are never written cost nothing. */
 export function growWhole(): void {
   const headroom = heap.limit - totalPages();
-  if (headroom != 0) grow(trailingFree() + headroom);
+  if (headroom != 0) grow(trailingFreePages() + headroom);
 }
 
 function binOf(n: u32): u32 {
@@ -301,24 +303,24 @@ function findRun(n: u32): u32 {
 }
 
 /** Length of the free run at the end of memory, in pages. */
-function trailingFree(): u32 {
+function trailingFreePages(): u32 {
   const entry = pageEntry(totalPages() - 1);
   const kind = entry.kind;
   return kind == KIND_FREE || kind == KIND_FREE_LAST ? entry.length : 0;
 }
 
 function grow(n: u32): bool {
-  const total = totalPages();
-  const headroom = heap.limit - total;
-  const neededPages = n - min(n, trailingFree());
+  const pageCount = totalPages();
+  const headroom = heap.limit - pageCount;
+  const neededPages = n - min(n, trailingFreePages());
   if (neededPages > headroom) return false;
-  let step = min(max(neededPages, max(GROW_PAGES, total >> 5)), headroom);
-  if (memory.grow(step) < 0) {
-    step = neededPages;
-    if (memory.grow(step) < 0) return false;
+  let growthPages = min(max(neededPages, max(GROW_PAGES, pageCount >> 5)), headroom);
+  if (memory.grow(growthPages) < 0) {
+    growthPages = neededPages;
+    if (memory.grow(growthPages) < 0) return false;
   }
-  heap.total = total + step;
-  freeRun(total, step);
+  heap.total = pageCount + growthPages;
+  freeRun(pageCount, growthPages);
   return true;
 }
 
@@ -327,18 +329,18 @@ function freeRun(page: u32, n: u32): void {
   let first = page;
   let length = n;
   if (page > firstHeapPage()) {
-    const before = pageEntry(page - 1);
-    const kind = before.kind;
+    const previousEntry = pageEntry(page - 1);
+    const kind = previousEntry.kind;
     if (kind == KIND_FREE || kind == KIND_FREE_LAST) {
-      first = page - before.length;
+      first = page - previousEntry.length;
       length += page - first;
       unlinkFree(first);
     }
   }
-  const after = page + n;
-  if (after < totalPages() && pageEntry(after).kind == KIND_FREE) {
-    length += pageEntry(after).length;
-    unlinkFree(after);
+  const nextPage = page + n;
+  if (nextPage < totalPages() && pageEntry(nextPage).kind == KIND_FREE) {
+    length += pageEntry(nextPage).length;
+    unlinkFree(nextPage);
   }
   linkFree(first, length);
 }

@@ -38,8 +38,8 @@ export function storedOffset(offset: u32, base: u32): u32 {
 /** Whether a stored offset is neither LOW nor HIGH. */
 // @ts-ignore: decorator
 @inline
-export function isExact(stored: u32): bool {
-  return stored - 1 < EXACT;
+export function isExact(encodedOffset: u32): bool {
+  return encodedOffset - 1 < EXACT;
 }
 
 /** Rebuilds the full partial-key word of entry `i`, whose offset is known to be `offset`. */
@@ -47,15 +47,15 @@ export function isExact(stored: u32): bool {
 @inline
 export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
   const word = <u64>(storedWord(node, i) & 0xffffff) << 24;
-  const more: u64 = node.level == 0 ? 0xffffff : <u64>load<u32>(addressOf(node) + (i << 2), N_MORE) >> 8;
-  return (<u64>offset << 48) | word | more;
+  const extraSymbols: u64 = node.level == 0 ? 0xffffff : <u64>load<u32>(addressOf(node) + (i << 2), N_MORE) >> 8;
+  return (<u64>offset << 48) | word | extraSymbols;
 }
 
 /** The partial-key word of entry `i` (not the first). Reads the keys if the offset is not stored exactly. */
 export function wordAt(node: IndexNode, i: u32): u64 {
-  const stored = storedWord(node, i) >> 24;
-  if (isExact(stored)) return exactWord(node, i, <u32>node.base + EXACT - stored);
-  return wordBetween(nameAt(node, i - 1), nameAt(node, i), stored == LOW ? 0 : <u32>node.base + EXACT);
+  const encodedOffset = storedWord(node, i) >> 24;
+  if (isExact(encodedOffset)) return exactWord(node, i, <u32>node.base + EXACT - encodedOffset);
+  return wordBetween(nameAt(node, i - 1), nameAt(node, i), encodedOffset == LOW ? 0 : <u32>node.base + EXACT);
 }
 
 export function setWordAt(node: IndexNode, i: u32, word: u64): void {
@@ -65,27 +65,29 @@ export function setWordAt(node: IndexNode, i: u32, word: u64): void {
   if (node.level != 0) store<u32>(addressOf(node) + (i << 2), <u32>word << 8, N_MORE);
 }
 
-/** The partial-key word of key `name` relative to key `before`. Their first `from` bytes are known to be equal. */
-function wordBetween(before: u32, name: u32, from: u32): u64 {
+/**
+ * The partial-key word of key `name` relative to key `previousName`. Their first `from` bytes are known to be equal.
+ */
+function wordBetween(previousName: u32, name: u32, from: u32): u64 {
   const record = namedRecord(name);
   const key = record.key;
   const length = record.keyLength;
   // The index's very first entry has no name and stands for the empty key.
-  if (before == 0) return wordOf(key, length, 0);
-  const other = namedRecord(before);
-  return wordOf(key, length, firstDifference(other.key, other.keyLength, key, length, from));
+  if (previousName == 0) return wordOf(key, length, 0);
+  const previous = namedRecord(previousName);
+  return wordOf(key, length, firstDifference(previous.key, previous.keyLength, key, length, from));
 }
 
 /** The partial-key word of entry `at`, relative to the index node's first entry. */
 export function wordFromFirst(node: IndexNode, at: u32): u64 {
   // Start at the last entry with the smallest offset: its word is the same relative to every earlier entry.
   let from: u32 = 1;
-  let earliest = HIGH + 1;
+  let earliestOffset = HIGH + 1;
   for (let i: u32 = 1; i <= at; i++) {
-    const stored = storedWord(node, i) >> 24;
-    if (stored == LOW) break;
-    from = select<u32>(i, from, stored >= earliest);
-    earliest = max(earliest, stored);
+    const encodedOffset = storedWord(node, i) >> 24;
+    if (encodedOffset == LOW) break;
+    from = select<u32>(i, from, encodedOffset >= earliestOffset);
+    earliestOffset = max(earliestOffset, encodedOffset);
   }
   let word = wordAt(node, from);
   for (let i = from + 1; i <= at; i++) word = joinWords(word, wordAt(node, i));
@@ -96,14 +98,14 @@ export function wordFromFirst(node: IndexNode, at: u32): u64 {
 // @ts-ignore: decorator
 @inline
 function insertInto(list: u32, at: u32, n: u32, value: u32): void {
-  const place = list + (at << 2);
+  const insertAt = list + (at << 2);
   let i = list + (n << 2);
-  if (i >= place + 16) {
-    const first = v128.load(place);
-    for (; i > place + 16; i -= 16) v128.store(i - 12, v128.load(i - 16));
-    v128.store(place + 4, first);
-  } else for (; i > place; i -= 4) store<u32>(i, load<u32>(i - 4));
-  store<u32>(place, value);
+  if (i >= insertAt + 16) {
+    const first = v128.load(insertAt);
+    for (; i > insertAt + 16; i -= 16) v128.store(i - 12, v128.load(i - 16));
+    v128.store(insertAt + 4, first);
+  } else for (; i > insertAt; i -= 4) store<u32>(i, load<u32>(i - 4));
+  store<u32>(insertAt, value);
 }
 
 /** Removes the value at position `at` from a list of `n` values, u32 each. */
@@ -171,17 +173,17 @@ export function chooseBase(node: IndexNode): void {
   const n = <u32>node.count;
   let exact = true;
   for (let i: u32 = 1; i < n; i++) {
-    const stored = storedWord(node, i) >> 24;
-    if (!isExact(stored)) exact = false;
+    const encodedOffset = storedWord(node, i) >> 24;
+    if (!isExact(encodedOffset)) exact = false;
   }
   if (exact) return;
   const words = ORDER_STATE + OR_WORDS;
-  let largest: u32 = 0;
+  let largestOffset: u32 = 0;
   for (let i: u32 = 1; i < n; i++) {
     const word = wordAt(node, i);
     store<u64>(words + (i << 3), word);
-    if (offsetOf(word) != FAR_OFFSET) largest = max(largest, offsetOf(word));
+    if (offsetOf(word) != FAR_OFFSET) largestOffset = max(largestOffset, offsetOf(word));
   }
-  node.base = <u16>(largest - min(largest, EXACT - 1));
+  node.base = <u16>(largestOffset - min(largestOffset, EXACT - 1));
   for (let i: u32 = 1; i < n; i++) setWordAt(node, i, load<u64>(words + (i << 3)));
 }

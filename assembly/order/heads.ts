@@ -2,13 +2,13 @@
  * Heads: four bytes of each key in an inner node, by which a search finds the child without going from entry to entry.
  *
  *     head of an entry, i32, so that vectors can compare it
- *      0 … 31   the bytes of the key behind its first `skip` ones, the first one highest, zeros behind its end;
+ *      0 … 31   the bytes of the key behind its first `skipBytes` ones, the first one highest, zeros behind its end;
  *               bit 31 is inverted;  MIN_HEAD in the first entry, MAX_HEAD behind the last one
  *
  *     entries   ""   user:1204   user:1377   user:2056      skip 5, heads "1204", "1377", "2056"
  *
- * All keys in the node share their first `skip` bytes, except for the index's sentinel first entry. So does any key
- * that sorts between them, so inserting between existing entries keeps the heads valid. If a new entry lacks the
+ * All keys in the node share their first `skipBytes` bytes, except for the index's sentinel first entry. So does any
+ * key that sorts between them, so inserting between existing entries keeps the heads valid. If a new entry lacks the
  * prefix, or entries are copied from another node, the node is marked NO_HEADS and the next search recomputes the
  * heads.
  */
@@ -31,13 +31,13 @@ function setHeadAt(node: IndexNode, i: u32, head: i32): void {
   store<i32>(addressOf(node) + (i << 2), head, N_HEADS);
 }
 
-/** A key's head: its four bytes after the first `skip` bytes. The key must have at least `skip` bytes. */
+/** A key's head: its four bytes after the first `skipBytes` bytes. The key must have at least `skipBytes` bytes. */
 // @ts-ignore: decorator
 @inline
-export function headOf(key: u32, length: u32, skip: u32): i32 {
+export function headOf(key: u32, length: u32, skipBytes: u32): i32 {
   // Load backwards to stay within the key, then shift out the earlier bytes.
-  const end = min(length, skip + 4);
-  const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skip + 4 - end) << 3);
+  const end = min(length, skipBytes + 4);
+  const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skipBytes + 4 - end) << 3);
   return <i32>bytes ^ MIN_HEAD;
 }
 
@@ -47,10 +47,10 @@ export function headOf(key: u32, length: u32, skip: u32): i32 {
  */
 // @ts-ignore: decorator
 @inline
-export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skip: u32, equalBytes: u32): bool {
-  if (length < skip) return false;
-  const same = i8x16.bitmask(i8x16.eq(v128.load(key + skip - 16), v128.load(addressOf(node), N_SKIPPED)));
-  return equalBytes + <u32>clz(~(same << 16)) >= skip;
+export function hasNodePrefix(node: IndexNode, key: u32, length: u32, skipBytes: u32, equalBytes: u32): bool {
+  if (length < skipBytes) return false;
+  const equalMask = i8x16.bitmask(i8x16.eq(v128.load(key + skipBytes - 16), v128.load(addressOf(node), N_SKIPPED)));
+  return equalBytes + <u32>clz(~(equalMask << 16)) >= skipBytes;
 }
 
 /** Computes the key heads of an inner index node. Returns the length of the common prefix that they skip. */
@@ -58,42 +58,42 @@ export function makeHeads(node: IndexNode): u32 {
   const n = <u32>node.count;
   const first: u32 = nameAt(node, 0) == 0 ? 1 : 0;
   // With only one key, the prefix would be that whole key and rarely match. Use the child's last key too.
-  const last = lastName(first + 1 == n ? childAt(node, first) : node);
-  const skip = first < n ? sharedBytes(nameAt(node, first), last) : 0;
-  if (skip != 0) v128.store(addressOf(node), v128.load(namedRecord(last).key + skip - 16), N_SKIPPED);
+  const lastKeyName = lastName(first + 1 == n ? childAt(node, first) : node);
+  const skipBytes = first < n ? sharedBytes(nameAt(node, first), lastKeyName) : 0;
+  if (skipBytes != 0) v128.store(addressOf(node), v128.load(namedRecord(lastKeyName).key + skipBytes - 16), N_SKIPPED);
   setHeadAt(node, 0, MIN_HEAD);
-  for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skip));
+  for (let i: u32 = 1; i < n; i++) setHeadAt(node, i, namedHead(nameAt(node, i), skipBytes));
   for (let i = n; i < MAX_ENTRIES; i++) setHeadAt(node, i, MAX_HEAD);
-  store<u32>(addressOf(node), skip, N_SKIP);
-  return skip;
+  store<u32>(addressOf(node), skipBytes, N_SKIP);
+  return skipBytes;
 }
 
 function lastName(node: IndexNode): u32 {
   return nameAt(node, <u32>node.count - 1);
 }
 
-function namedHead(name: u32, skip: u32): i32 {
+function namedHead(name: u32, skipBytes: u32): i32 {
   const record = namedRecord(name);
-  return headOf(record.key, record.keyLength, skip);
+  return headOf(record.key, record.keyLength, skipBytes);
 }
 
 /** Length of the common prefix of two keys. */
 function sharedBytes(a: u32, b: u32): u32 {
-  const one = namedRecord(a);
-  const other = namedRecord(b);
-  return min(firstDifference(one.key, one.keyLength, other.key, other.keyLength, 0), one.keyLength);
+  const recordA = namedRecord(a);
+  const recordB = namedRecord(b);
+  return min(firstDifference(recordA.key, recordA.keyLength, recordB.key, recordB.keyLength, 0), recordA.keyLength);
 }
 
 /** Computes the key head of a new or changed entry. The other entries' heads must be valid. */
 export function updateHead(node: IndexNode, at: u32): void {
-  const skip = load<u32>(addressOf(node), N_SKIP);
-  if (at == 0 || skip == NO_HEADS) return;
+  const skipBytes = load<u32>(addressOf(node), N_SKIP);
+  if (at == 0 || skipBytes == NO_HEADS) return;
   const name = nameAt(node, at);
   const isLast = at + 1 == node.count;
-  const before = nameAt(node, at - 1);
-  const neighbour = isLast ? before : nameAt(node, at + 1);
-  if (neighbour == 0 || ((isLast || before == 0) && sharedBytes(name, neighbour) < skip)) clearHeads(node);
-  else setHeadAt(node, at, namedHead(name, skip));
+  const previousName = nameAt(node, at - 1);
+  const neighbour = isLast ? previousName : nameAt(node, at + 1);
+  if (neighbour == 0 || ((isLast || previousName == 0) && sharedBytes(name, neighbour) < skipBytes)) clearHeads(node);
+  else setHeadAt(node, at, namedHead(name, skipBytes));
 }
 
 /**
@@ -101,13 +101,13 @@ export function updateHead(node: IndexNode, at: u32): void {
  * determines the head, which saves two cache misses.
  */
 export function advanceHead(node: IndexNode, at: u32, word: u64): void {
-  const skip = load<u32>(addressOf(node), N_SKIP);
+  const skipBytes = load<u32>(addressOf(node), N_SKIP);
   const offset = offsetOf(word);
   // Invalidate the heads: with no other key in the node, the new key may not share the skipped prefix.
   if (node.count == 1) return clearHeads(node);
-  if (at == 0 || offset < skip || offset == FAR_OFFSET) return updateHead(node, at);
-  if (offset >= skip + 4) return;
-  let shift = (skip + 3 - offset) << 3;
+  if (at == 0 || offset < skipBytes || offset == FAR_OFFSET) return updateHead(node, at);
+  if (offset >= skipBytes + 4) return;
+  let shift = (skipBytes + 3 - offset) << 3;
   let bytes = ((<u32>(headAt(node, at) ^ MIN_HEAD) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
   for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
     if (symbols >> 24 == UNKNOWN) return updateHead(node, at);
@@ -136,13 +136,13 @@ export function lastNotGreater(node: IndexNode, head: i32): u32 {
   const first = 15 * quarter;
   const at = addressOf(node) + (first << 2);
   const target = i32x4.splat(head);
-  const greater = laneBits(
+  const greaterMask = laneBits(
     v128.gt<i32>(v128.load(at, N_HEADS + 4), target),
     v128.gt<i32>(v128.load(at, N_HEADS + 20), target),
     v128.gt<i32>(v128.load(at, N_HEADS + 36), target),
     v128.gt<i32>(v128.load(at, N_HEADS + 52), target),
   );
-  return first + ctz(greater | 0x10000);
+  return first + ctz(greaterMask | 0x10000);
 }
 
 /** Packs the sixteen lane results of four vector comparisons into a bitmask. */

@@ -112,12 +112,12 @@ function stepByHeads(first: u32, end: u32): u32 {
     const key = asWaiting(entry).record.key;
     const length = asWaiting(entry).record.keyLength;
     const node = asWaiting(entry).node;
-    const differs = asWaiting(entry).differs;
+    const diffOffset = asWaiting(entry).differs;
     // NO_HEADS exceeds any key length, so `hasNodePrefix` fails for it.
-    const skip = load<u32>(addressOf(node), N_SKIP);
-    if (differs == EQUAL) return entry;
-    if (!hasNodePrefix(node, key, length, skip, differs)) return entry;
-    const at = childByHeads(node, key, length, skip, differs, entry + <u32>offsetof<WaitingKey>('differs'));
+    const skipBytes = load<u32>(addressOf(node), N_SKIP);
+    if (diffOffset == EQUAL) return entry;
+    if (!hasNodePrefix(node, key, length, skipBytes, diffOffset)) return entry;
+    const at = childByHeads(node, key, length, skipBytes, diffOffset, entry + <u32>offsetof<WaitingKey>('differs'));
     if (at == UNDECIDED) return entry;
     asWaiting(entry).node = childAt(node, at);
   }
@@ -126,12 +126,12 @@ function stepByHeads(first: u32, end: u32): u32 {
 
 /** Prefetches the leaves that the keys have reached. The loop is short and flat, so cache misses overlap. */
 function touchLeaves(end: u32): void {
-  let sum: u32 = 0;
+  let prefetchSum: u32 = 0;
   for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const node = asWaiting(entry).node;
-    sum += touchFourLines(addressOf(node)) + touchFourLines(addressOf(node) + 4 * CACHE_LINE);
+    prefetchSum += touchFourLines(addressOf(node)) + touchFourLines(addressOf(node) + 4 * CACHE_LINE);
   }
-  orderWork.prefetchSum = sum;
+  orderWork.prefetchSum = prefetchSum;
 }
 
 // @ts-ignore: decorator
@@ -142,12 +142,12 @@ function touchFourLines(at: u32): u32 {
 
 /** Prefetches the key heads of the leaves' parents. Higher tree nodes are few, and usually cached. */
 function touchHeads(end: u32): void {
-  let sum: u32 = 0;
+  let prefetchSum: u32 = 0;
   for (let entry = BATCH_KEYS; entry < end; entry += 16) {
     const node = asWaiting(entry).node;
-    sum += touchFourLines(addressOf(node) + N_HEADS) + load<u32>(addressOf(node), N_SKIP);
+    prefetchSum += touchFourLines(addressOf(node) + N_HEADS) + load<u32>(addressOf(node), N_SKIP);
   }
-  orderWork.prefetchSum = sum;
+  orderWork.prefetchSum = prefetchSum;
 }
 
 function addKey(entry: u32): void {
@@ -165,13 +165,13 @@ function addKey(entry: u32): void {
 }
 
 function addToLeaf(leaf: IndexNode, at: u32, key: u32, length: u32, name: u32): void {
-  const differs = order.differs;
+  const diffOffset = order.differs;
   if (length == 0) return setNameAt(leaf, 0, name);
-  check(differs != EQUAL, FAIL_ORDER);
+  check(diffOffset != EQUAL, FAIL_ORDER);
   const isLast = at == leaf.count;
-  const next = order.next;
-  addLeafEntry(leaf, at, key, length, differs, name);
-  if (!isLast && next != SAME_WORD) setWordAt(leaf, at + 1, next);
+  const nextWord = order.next;
+  addLeafEntry(leaf, at, key, length, diffOffset, name);
+  if (!isLast && nextWord != SAME_WORD) setWordAt(leaf, at + 1, nextWord);
   leaf.appended = isLast ? leaf.appended + 1 : 0;
 }
 
@@ -201,11 +201,11 @@ export function keyWillLeave(record: RecordHeader): bool {
 
 /** Cancels a queued removal, because the key is written again. */
 export function keyStays(record: RecordHeader): void {
-  let after = leavingKeys();
-  while (after != 0 && leavingRecord(after - 1) != record) after--;
-  check(after != 0, FAIL_ORDER);
+  let positionAfter = leavingKeys();
+  while (positionAfter != 0 && leavingRecord(positionAfter - 1) != record) positionAfter--;
+  check(positionAfter != 0, FAIL_ORDER);
   const last = leavingKeys() - 1;
-  store<u32>((after - 1) << 2, addressOf(leavingRecord(last)), REMOVAL_QUEUE);
+  store<u32>((positionAfter - 1) << 2, addressOf(leavingRecord(last)), REMOVAL_QUEUE);
   orderWork.queuedRemovals = last;
 }
 
@@ -250,9 +250,9 @@ export function removeLeaving(): void {
  */
 // @ts-ignore: decorator
 @inline
-function removeWithin(leaf: IndexNode, wasAt: u32, name: u32): bool {
+function removeWithin(leaf: IndexNode, oldPosition: u32, name: u32): bool {
   // The leaf may have been merged and freed. Reading it is still safe, because removals allocate nothing.
   if (leaf.kind != NODE_OF_ORDER || mayJoin(<u32>leaf.count - 1)) return false;
-  const at = wasAt < <u32>leaf.count && nameAt(leaf, wasAt) == name ? wasAt : findName(leaf, name);
+  const at = oldPosition < <u32>leaf.count && nameAt(leaf, oldPosition) == name ? oldPosition : findName(leaf, name);
   return at != 0 && dropLeafEntry(leaf, at);
 }

@@ -27,8 +27,8 @@ export function addLeafEntry(leaf: IndexNode, at: u32, key: u32, length: u32, di
 
 // @ts-ignore: decorator
 @inline
-function openGap(place: u32, end: u32): void {
-  for (let from = place + ((end - place) & ~15); from >= place; from -= 16) {
+function openGap(entryAt: u32, end: u32): void {
+  for (let from = entryAt + ((end - entryAt) & ~15); from >= entryAt; from -= 16) {
     v128.store(from, v128.load(from, N_WORDS), N_WORDS + 4);
     v128.store(from, v128.load(from, N_NAMES), N_NAMES + 4);
   }
@@ -39,22 +39,22 @@ function openGap(place: u32, end: u32): void {
 @inline
 export function dropLeafEntry(leaf: IndexNode, at: u32): bool {
   const n = <u32>leaf.count;
-  const place = addressOf(leaf) + (at << 2);
-  const word = load<u32>(place, N_WORDS);
+  const entryAt = addressOf(leaf) + (at << 2);
+  const word = load<u32>(entryAt, N_WORDS);
   // The last entry serves as its own successor. The resulting word lands past the end, where it is harmless.
-  const next = load<u32>(addressOf(leaf) + (min(at + 1, n - 1) << 2), N_WORDS);
-  if (!isExact(word >> 24) || !isExact(next >> 24)) return false;
+  const nextWord = load<u32>(addressOf(leaf) + (min(at + 1, n - 1) << 2), N_WORDS);
+  if (!isExact(word >> 24) || !isExact(nextWord >> 24)) return false;
   if (n > MAX_WITH_SLACK) dropEntry(leaf, at);
-  else closeGap(place, addressOf(leaf) + (n << 2));
-  store<u32>(place, joinStored(word, next), N_WORDS);
+  else closeGap(entryAt, addressOf(leaf) + (n << 2));
+  store<u32>(entryAt, joinStoredWords(word, nextWord), N_WORDS);
   leaf.count = <u16>(n - 1);
   return true;
 }
 
 // @ts-ignore: decorator
 @inline
-function closeGap(place: u32, end: u32): void {
-  for (let to = place; to < end; to += 16) {
+function closeGap(entryAt: u32, end: u32): void {
+  for (let to = entryAt; to < end; to += 16) {
     v128.store(to, v128.load(to, N_WORDS + 4), N_WORDS);
     v128.store(to, v128.load(to, N_NAMES + 4), N_NAMES);
   }
@@ -63,10 +63,10 @@ function closeGap(place: u32, end: u32): void {
 /** `joinWords` for two words of a leaf whose offsets are stored exactly. */
 // @ts-ignore: decorator
 @inline
-function joinStored(b: u32, c: u32): u32 {
+function joinStoredWords(b: u32, c: u32): u32 {
   const sharedBytes = <i32>(b >> 24) - <i32>(c >> 24);
   // c shares its first `sharedBytes` bytes with b; the rest come from c.
-  const own = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
+  const ownSymbols = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
   const shift = <u32>min(sharedBytes - 1, 2) << 3;
-  return select<u32>(c, (b & ~(0xffff >> shift)) | (own >> shift), sharedBytes <= 0);
+  return select<u32>(c, (b & ~(0xffff >> shift)) | (ownSymbols >> shift), sharedBytes <= 0);
 }

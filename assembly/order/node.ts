@@ -144,9 +144,9 @@ export function unlockNodes(): void {
 
 // @ts-ignore: decorator
 @inline
-function countNode(level: u32, by: i32): void {
-  if (level == 0) order.leaves += by;
-  else order.inner += by;
+function countNode(level: u32, delta: i32): void {
+  if (level == 0) order.leaves += delta;
+  else order.inner += delta;
 }
 
 /** Allocates an empty node; 0 when memory is exhausted. */

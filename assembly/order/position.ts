@@ -21,25 +21,25 @@ export function positionOf(key: u32, length: u32): f64 {
 /** The newest record (possibly a deletion) of the key at `position`; 0 for the sentinel before the first key. */
 export function recordAt(position: f64): RecordHeader {
   let node = order.root;
-  let rest = position * <f64>node.count;
+  let positionInNode = position * <f64>node.count;
   for (let level = <u32>node.level; level != 0; level--) {
-    const at = min(<u32>rest, <u32>node.count - 1);
+    const at = min(<u32>positionInNode, <u32>node.count - 1);
     node = childAt(node, at);
-    rest = (rest - <f64>at) * <f64>node.count;
+    positionInNode = (positionInNode - <f64>at) * <f64>node.count;
   }
-  const name = nameAt(node, min(<u32>rest, <u32>node.count - 1));
+  const name = nameAt(node, min(<u32>positionInNode, <u32>node.count - 1));
   return name == 0 ? none<RecordHeader>() : namedRecord(name);
 }
 
 /** The fraction of the position range (0 to 1) that the entry at `position` covers. */
 export function widthAt(position: f64): f64 {
   let node = order.root;
-  let rest = position * <f64>node.count;
+  let positionInNode = position * <f64>node.count;
   let entries = <f64>node.count;
   while (node.level != 0) {
-    const at = min(<u32>rest, <u32>node.count - 1);
+    const at = min(<u32>positionInNode, <u32>node.count - 1);
     node = childAt(node, at);
-    rest = (rest - <f64>at) * <f64>node.count;
+    positionInNode = (positionInNode - <f64>at) * <f64>node.count;
     entries *= <f64>node.count;
   }
   return 1 / entries;

@@ -60,8 +60,8 @@ export function findLeaf(key: u32, length: u32): nodes.IndexNode {
 /** The position of a key in a leaf that must contain it. Compares only the unique 32-bit key names, not the keys. */
 export function findName(leaf: nodes.IndexNode, name: u32): u32 {
   const target = i32x4.splat(name);
-  const hits = sameNames(leaf, 0, target) | sameNames(leaf, 16, target) | sameNames(leaf, 32, target);
-  const at = <u32>ctz(hits | sameNames(leaf, nodes.MAX_ENTRIES - 16, target));
+  const matchMask = sameNames(leaf, 0, target) | sameNames(leaf, 16, target) | sameNames(leaf, 32, target);
+  const at = <u32>ctz(matchMask | sameNames(leaf, nodes.MAX_ENTRIES - 16, target));
   check(at < leaf.count, FAIL_ORDER);
   return at;
 }
@@ -71,13 +71,13 @@ export function findName(leaf: nodes.IndexNode, name: u32): u32 {
 @inline
 function sameNames(leaf: nodes.IndexNode, first: u32, target: v128): u64 {
   const at = addressOf(leaf) + nodes.N_NAMES + (first << 2);
-  const same = laneBits(
+  const equalMask = laneBits(
     i32x4.eq(v128.load(at), target),
     i32x4.eq(v128.load(at, 16), target),
     i32x4.eq(v128.load(at, 32), target),
     i32x4.eq(v128.load(at, 48), target),
   );
-  return (<u64>same) << first;
+  return (<u64>equalMask) << first;
 }
 
 /** Finds the child of an inner node for a key, usually from the heads alone. Leaves `order.next` undefined. */
@@ -118,10 +118,10 @@ export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip:
  * BEFORE_ALL if it is less, or else the offset at which it is greater.
  */
 function comparePrefix(name: u32, key: u32, length: u32, skip: u32): i32 {
-  const other = namedRecord(name).key;
-  const at = firstDifference(key, min(length, skip), other, skip, 0);
+  const otherKey = namedRecord(name).key;
+  const at = firstDifference(key, min(length, skip), otherKey, skip, 0);
   if (at == EQUAL) return BETWEEN;
-  return at == length || load<u8>(key + at) < load<u8>(other + at) ? BEFORE_ALL : at;
+  return at == length || load<u8>(key + at) < load<u8>(otherKey + at) ? BEFORE_ALL : at;
 }
 
 /**
@@ -179,17 +179,17 @@ function searchWord(key: u32, at: u32, base: u32): u32 {
 // @ts-ignore: decorator
 @inline
 function firstNotLess(node: nodes.IndexNode, from: u32, n: u32, target: u32): u32 {
-  const minimum = i32x4.splat(target);
+  const minWords = i32x4.splat(target);
   for (let i = from; i < n; i += 16) {
     // The last load may run past the words into the names array. Those results are ignored.
     const at = addressOf(node) + (i << 2);
-    const hits = laneBits(
-      v128.ge<u32>(v128.load(at, nodes.N_WORDS), minimum),
-      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 16), minimum),
-      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 32), minimum),
-      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 48), minimum),
+    const matchMask = laneBits(
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS), minWords),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 16), minWords),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 32), minWords),
+      v128.ge<u32>(v128.load(at, nodes.N_WORDS + 48), minWords),
     );
-    if (hits != 0) return min(i + <u32>ctz(hits), n);
+    if (matchMask != 0) return min(i + <u32>ctz(matchMask), n);
   }
   return n;
 }
@@ -227,11 +227,11 @@ function compareSymbols(node: nodes.IndexNode, i: u32, key: u32, length: u32, at
 function compareFullKey(node: nodes.IndexNode, i: u32, key: u32, length: u32, from: u32, hasExactOffset: bool): u32 {
   nodes.order.keysRead++;
   const record = namedRecord(nodes.nameAt(node, i));
-  const other = record.key;
+  const otherKey = record.key;
   const otherLength = record.keyLength;
-  if (hasExactOffset) setWordAt(node, i, wordOf(other, otherLength, from));
-  const at = firstDifference(key, length, other, otherLength, from);
-  if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(other + at))) return at;
-  nodes.order.next = wordOf(other, otherLength, at);
+  if (hasExactOffset) setWordAt(node, i, wordOf(otherKey, otherLength, from));
+  const at = firstDifference(key, length, otherKey, otherLength, from);
+  if (at == EQUAL || at == otherLength || (at < length && load<u8>(key + at) > load<u8>(otherKey + at))) return at;
+  nodes.order.next = wordOf(otherKey, otherLength, at);
   return LESS;
 }

@@ -56,8 +56,8 @@ export function splitNode(level: u32): void {
   if (node == order.root) growRoot(level);
   else if (<u32>pathNode(level + 1).count == MAX_ENTRIES) splitNode(level + 1);
   const at = pathAt(level);
-  const atEnd = at == MAX_ENTRIES - 1 && node.appended >= APPEND_STREAK;
-  const splitAt = atEnd ? at : MAX_ENTRIES / 2;
+  const splitsAtEnd = at == MAX_ENTRIES - 1 && node.appended >= APPEND_STREAK;
+  const splitAt = splitsAtEnd ? at : MAX_ENTRIES / 2;
   // Recompute the word from the key, because inner nodes store more of it than leaves.
   const record = namedRecord(nameAt(node, splitAt));
   const word = wordOf(record.key, record.keyLength, offsetOf(wordFromFirst(node, splitAt)));
@@ -115,7 +115,7 @@ export function removeEntry(level: u32): void {
   if (at == 0) replaceKey(level + 1, wordAt(node, 1), nameAt(node, 1));
   else if (at + 1 < n) setWordAt(node, at + 1, joinWords(wordAt(node, at), wordAt(node, at + 1)));
   dropEntry(node, at);
-  join(level);
+  mergeIfSparse(level);
 }
 
 /** Replaces the key of the path's entry at this level with its successor `name`. `word` is relative to the old key. */
@@ -137,7 +137,7 @@ export function mayJoin(n: u32): bool {
 }
 
 /** Merges the search path's tree node at this level with a neighbour, if both have few entries. */
-function join(level: u32): void {
+function mergeIfSparse(level: u32): void {
   const node = pathNode(level);
   const n = <u32>node.count;
   if (node == order.root) {
@@ -150,12 +150,12 @@ function join(level: u32): void {
   if (level == 0 && !mayJoin(n)) return;
   const parent = pathNode(level + 1);
   const at = pathAt(level + 1);
-  if (at + 1 < <u32>parent.count && n + <u32>childAt(parent, at + 1).count <= MERGE_LIMIT) joinNext(level, at);
-  else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= MERGE_LIMIT) joinNext(level, at - 1);
+  if (at + 1 < <u32>parent.count && n + <u32>childAt(parent, at + 1).count <= MERGE_LIMIT) mergeWithNext(level, at);
+  else if (at > 0 && n + <u32>childAt(parent, at - 1).count <= MERGE_LIMIT) mergeWithNext(level, at - 1);
 }
 
 /** Merges child `at + 1` of the path's parent node into child `at`. */
-function joinNext(level: u32, at: u32): void {
+function mergeWithNext(level: u32, at: u32): void {
   const parent = pathNode(level + 1);
   const left = childAt(parent, at);
   const right = childAt(parent, at + 1);
@@ -172,14 +172,14 @@ function joinNext(level: u32, at: u32): void {
 
 // ---- memory
 
-/** Upper bound for the pages that new index nodes need, for `more` keys plus the queued insertions (keys.ts). */
-export function nodePages(more: u32): u32 {
-  const keys = more + orderWork.queuedInserts;
+/** Upper bound for the pages that new index nodes need, for `addedKeys` keys plus the queued insertions (keys.ts). */
+export function nodePages(addedKeys: u32): u32 {
+  const keys = addedKeys + orderWork.queuedInserts;
   if (keys == 0) return 0;
   // Each existing leaf may split twice almost immediately. Every further split needs several more keys.
   const leaves = min(keys, 2 * order.leaves + (keys >> 3) + 1);
-  const inner = min(leaves, order.inner + (leaves >> 4) + 1) + 2;
-  return leaves / LEAVES_IN_PAGE + inner / INNER_IN_PAGE + 2;
+  const innerNodes = min(leaves, order.inner + (leaves >> 4) + 1) + 2;
+  return leaves / LEAVES_IN_PAGE + innerNodes / INNER_IN_PAGE + 2;
 }
 
 /**

@@ -29,22 +29,22 @@ export const LAST_KEY: u32 = u32.MAX_VALUE;
 const MAX_LISTED: u32 = SCAN_SIZE / 4;
 
 /**
- * Examines up to `maximum` user keys in order, starting at `key`. Stores the records that are live at `revision` and
+ * Examines up to `maxKeys` user keys in order, starting at `key`. Stores the records that are live at `revision` and
  * log time `time` at SCAN_BASE, and returns their count. `revision` must be pinned or published. Resume from
  * `lastExamined`.
  */
-export function listKeys(key: u32, length: u32, start: u32, maximum: u32, revision: u64, time: u64): u32 {
-  const down = start >= DOWN_FROM;
-  const bound = min(maximum, MAX_LISTED);
-  const n = down ? namesDown(key, length, start, bound) : namesUp(key, length, start, bound);
+export function listKeys(key: u32, length: u32, start: u32, maxKeys: u32, revision: u64, time: u64): u32 {
+  const isDescending = start >= DOWN_FROM;
+  const keyLimit = min(maxKeys, MAX_LISTED);
+  const n = isDescending ? listNamesDown(key, length, start, keyLimit) : listNamesUp(key, length, start, keyLimit);
   const end = SCAN_BASE + (n << 2);
   // Use separate short loops, so that the cache misses overlap.
-  let sum: u32 = 0;
-  for (let at = SCAN_BASE; at < end; at += 4) sum += touchName(load<u32>(at));
+  let prefetchSum: u32 = 0;
+  for (let at = SCAN_BASE; at < end; at += 4) prefetchSum += touchName(load<u32>(at));
   for (let at = SCAN_BASE; at < end; at += 4) store<u32>(at, addressOf(namedRecord(load<u32>(at))));
-  for (let at = SCAN_BASE; at < end; at += 4) sum += asRecord(load<u32>(at)).keyWord;
-  orderWork.prefetchSum = sum;
-  orderWork.last = n < bound ? none<RecordHeader>() : asRecord(load<u32>(end - 4));
+  for (let at = SCAN_BASE; at < end; at += 4) prefetchSum += asRecord(load<u32>(at)).keyWord;
+  orderWork.prefetchSum = prefetchSum;
+  orderWork.last = n < keyLimit ? none<RecordHeader>() : asRecord(load<u32>(end - 4));
   let to = SCAN_BASE;
   for (let at = SCAN_BASE; at < end; at += 4) {
     const record = visibleAt(asRecord(load<u32>(at)), revision, time);
@@ -62,12 +62,12 @@ export function lastExamined(): RecordHeader {
   return orderWork.last;
 }
 
-function namesUp(key: u32, length: u32, start: u32, maximum: u32): u32 {
+function listNamesUp(key: u32, length: u32, start: u32, maxKeys: u32): u32 {
   findKey(key, length);
   let leaf = pathNode(0);
   let at = start == FROM && order.differs == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
-  while (n < maximum) {
+  while (n < maxKeys) {
     if (at == leaf.count) {
       leaf = nextLeaf();
       if (!leaf) break;
@@ -81,14 +81,14 @@ function namesUp(key: u32, length: u32, start: u32, maximum: u32): u32 {
   return n;
 }
 
-function namesDown(key: u32, length: u32, start: u32, maximum: u32): u32 {
+function listNamesDown(key: u32, length: u32, start: u32, maxKeys: u32): u32 {
   if (length == LAST_KEY) findLast(<u32>order.root.level, order.root);
   else findKey(key, length);
   let leaf = pathNode(0);
   // One more than the position of the next entry.
   let at = start == BEFORE && length != LAST_KEY && order.differs == EQUAL ? pathAt(0) : pathAt(0) + 1;
   let n: u32 = 0;
-  while (n < maximum) {
+  while (n < maxKeys) {
     if (at == 0) {
       leaf = previousLeaf();
       if (!leaf) break;

@@ -54,10 +54,10 @@ export function joinWords(b: u64, c: u64): u64 {
   const sharedBytes = offsetOf(c) - offsetOf(b);
   if (sharedBytes > 5) return b;
   // c shares its first `sharedBytes` bytes with b; the rest come from c.
-  const first = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
-  const own = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (first << 40) | (c & 0xffffffffff);
-  const low = ((<u64>1) << (48 - ((<u64>sharedBytes) << 3))) - 1;
-  return (b & ~low) | ((own >> ((<u64>sharedBytes) << 3)) & low);
+  const leadSymbol = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
+  const ownSymbols = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (leadSymbol << 40) | (c & 0xffffffffff);
+  const lowMask = ((<u64>1) << (48 - ((<u64>sharedBytes) << 3))) - 1;
+  return (b & ~lowMask) | ((ownSymbols >> ((<u64>sharedBytes) << 3)) & lowMask);
 }
 
 /**
@@ -67,13 +67,13 @@ export function joinWords(b: u64, c: u64): u64 {
 export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
   // b shares at least as many bytes with a as c does, because it lies between them.
   if (b >> 40 != c >> 40) return c;
-  const differs = firstSymbol(b, c);
-  if (differs != 0) return laterWord(c, differs);
-  const before = namedRecord(nameB);
-  const after = namedRecord(nameC);
-  const length = after.keyLength;
-  const at = firstDifference(before.key, before.keyLength, after.key, length, offsetOf(b));
-  return wordOf(after.key, length, at);
+  const symbolIndex = firstSymbol(b, c);
+  if (symbolIndex != 0) return laterWord(c, symbolIndex);
+  const recordB = namedRecord(nameB);
+  const recordC = namedRecord(nameC);
+  const length = recordC.keyLength;
+  const at = firstDifference(recordB.key, recordB.keyLength, recordC.key, length, offsetOf(b));
+  return wordOf(recordC.key, length, at);
 }
 
 /** The position (1 to 5) of the first symbol in which two words differ; 0 if unknown. */
@@ -88,11 +88,13 @@ function firstSymbol(a: u64, b: u64): u32 {
   return 0;
 }
 
-/** Recomputes the partial-key word `c` for a new predecessor that matches it up to, but excluding, symbol `differs`. */
-export function laterWord(c: u64, differs: u32): u64 {
-  const at = offsetOf(c) + differs;
+/**
+ * Recomputes the partial-key word `c` for a new predecessor that matches it up to, but excluding, symbol `symbolIndex`.
+ */
+export function laterWord(c: u64, symbolIndex: u32): u64 {
+  const at = offsetOf(c) + symbolIndex;
   if (at >= FAR_OFFSET) return FAR_WORD;
-  const shift = (<u64>differs) << 3;
+  const shift = (<u64>symbolIndex) << 3;
   const unknownMask = ((<u64>1) << shift) - 1;
   const bytes = ((c << shift) | unknownMask) & 0xffffffffffff;
   return ((<u64>at) << 48) | (bytes - ((<u64>1) << 40));

@@ -66,10 +66,10 @@ export function isInMemory(at: u32, bytes: u32): bool {
 export function find(reader: ReaderSlot, key: u32, keyWord: u32): RecordHeader {
   const hash = hashKey(key, keyWord & LENGTH_MASK);
   const record = probe(reader, reader.slots, reader.log, 0, hash, key, keyWord);
-  const old = reader.old;
-  if (record || old == 0) return version(reader, record);
+  const oldSlots = reader.old;
+  if (record || oldSlots == 0) return version(reader, record);
   const watermark = reader.watermark;
-  return version(reader, probe(reader, old, reader.oldLog, watermark, hash, key, keyWord));
+  return version(reader, probe(reader, oldSlots, reader.oldLog, watermark, hash, key, keyWord));
 }
 
 /** The newest record of a key in one table, in a slot from `first` on; 0: none. */
@@ -95,9 +95,9 @@ function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, 
 /** The newest record of the key with this name (its 32-bit id, see table/table.ts), or 0 if none. */
 export function findByName(reader: ReaderSlot, name: u32): RecordHeader {
   const record = probeName(reader, reader.slots, reader.log, 0, name);
-  const old = reader.old;
-  if (record || old == 0) return record;
-  return probeName(reader, old, reader.oldLog, reader.watermark, name);
+  const oldSlots = reader.old;
+  if (record || oldSlots == 0) return record;
+  return probeName(reader, oldSlots, reader.oldLog, reader.watermark, name);
 }
 
 function probeName(reader: ReaderSlot, slots: u32, log: u32, first: u32, name: u32): RecordHeader {

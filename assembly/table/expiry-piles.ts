@@ -59,10 +59,10 @@ function pilesBefore(record: RecordHeader): u32 {
 
 /** Puts a loaded record with a deadline on its pile. */
 export function addToPile(record: RecordHeader): void {
-  const place = pilesBefore(record);
-  const pile = pileAt(min(place, MAX_PILES - 1));
+  const pileIndex = pilesBefore(record);
+  const pile = pileAt(min(pileIndex, MAX_PILES - 1));
   if (piles.count < MAX_PILES) {
-    memory.copy(addressOf(pile) + PILE_BYTES, addressOf(pile), (piles.count - place) * PILE_BYTES);
+    memory.copy(addressOf(pile) + PILE_BYTES, addressOf(pile), (piles.count - pileIndex) * PILE_BYTES);
     piles.count++;
     pile.deadline = record.deadline;
     pile.revision = <u32>record.revision;
@@ -72,9 +72,9 @@ export function addToPile(record: RecordHeader): void {
   pile.top = record;
 }
 
-/** Moves up to `maximum` records from the piles to the index. True when some remain. */
-export function indexPiles(maximum: u32): bool {
-  for (let left = maximum; left > 0 && piles.count > 0; left--) {
+/** Moves up to `maxRecords` records from the piles to the index. True when some remain. */
+export function indexPiles(maxRecords: u32): bool {
+  for (let left = maxRecords; left > 0 && piles.count > 0; left--) {
     const pile = pileAt(piles.count - 1);
     const record = pile.top;
     pile.top = nodeOf(record).left;

@@ -52,9 +52,9 @@ export function renewHash(): void {
 // @ts-ignore: decorator
 @inline
 function lastBytes(ptr: u32, n: u32): u64 {
-  const rest = n & 7;
-  if (rest == 0) return 0;
-  if (n >= 8) return load<u64>(ptr + n - 8) >> (64 - ((<u64>rest) << 3));
+  const tailBytes = n & 7;
+  if (tailBytes == 0) return 0;
+  if (n >= 8) return load<u64>(ptr + n - 8) >> (64 - ((<u64>tailBytes) << 3));
   if (n >= 4) {
     const high: u64 = load<u32>(ptr + n - 4);
     return <u64>load<u32>(ptr) | (high << (((<u64>n) << 3) - 32));
@@ -86,9 +86,9 @@ function sipHash(seedState: HashState, ptr: u32, n: u32): u64 {
   const end = ptr + (n & ~7);
   let word: u64 = 0;
   let rounds: u32 = 0;
-  const last = ((<u64>n) << 56) | lastBytes(ptr, n);
+  const lastWord = ((<u64>n) << 56) | lastBytes(ptr, n);
   for (let p = ptr; p <= end; p += 8) {
-    word = p < end ? load<u64>(p) : last;
+    word = p < end ? load<u64>(p) : lastWord;
     v3 ^= word;
     v0 += v1;
     v2 += v3;

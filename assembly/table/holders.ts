@@ -73,8 +73,8 @@ function needsBuffers(): bool {
   return softLimit == 0 || softLimit > pageBudget.hardLimit / 2 || fronts.clientBytes > 2 * clientBudget();
 }
 
-function askToRelease(channel: Channel, what: u32): bool {
-  channel.releaseRequest = what;
+function askToRelease(channel: Channel, releaseKind: u32): bool {
+  channel.releaseRequest = releaseKind;
   fronts.isMemoryShort = 1;
   return true;
 }

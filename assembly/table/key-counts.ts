@@ -14,7 +14,7 @@ export const keyCounts = changetype<KeyCounts>(KEY_COUNTS_STATE);
 /** Adds to the lookup and hit counts. Call it only when the read is answered, because deferred reads are retried. */
 // @ts-ignore: decorator
 @inline
-export function countLookups(keys: u32, found: u32): void {
+export function countLookups(keys: u32, hitCount: u32): void {
   keyCounts.lookups += <u64>keys;
-  keyCounts.hits += <u64>found;
+  keyCounts.hits += <u64>hitCount;
 }

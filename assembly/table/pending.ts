@@ -26,12 +26,12 @@ export function isPending(record: RecordHeader): bool {
 /** Marks the pending records, and links each to the one before it by `next`. No record may be added afterwards. */
 export function markPending(): void {
   if (!pending.first || isPending(pending.first)) return;
-  let before = none<RecordHeader>();
+  let previousRecord = none<RecordHeader>();
   for (let record = pending.first; record; record = record.prev) {
     record.revision = 0;
-    record.next = before;
+    record.next = previousRecord;
     if (record.deadline != 0) markNode(record);
-    before = record;
+    previousRecord = record;
   }
 }
 

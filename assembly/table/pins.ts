@@ -107,9 +107,9 @@ export function pinBelow(revision: u64): Pin {
   if (i == 0) return none<Pin>();
   let pin = pinAt(i - 1);
   while (pin.count == 0) {
-    const lower = pin.lower;
-    if (lower == 0) return none<Pin>();
-    const next = pinAt(lower - 1);
+    const lowerLink = pin.lower;
+    if (lowerLink == 0) return none<Pin>();
+    const next = pinAt(lowerLink - 1);
     if (next.count == 0) pin.lower = next.lower;
     pin = next;
   }

@@ -84,20 +84,20 @@ export function returnReaders(): void {
 }
 
 /** Begins a new epoch, in which the writer may reuse what was unlinked before. */
-export function beginEpoch(published: u64): void {
+export function beginEpoch(publishedRevision: u64): void {
   const epoch = readers.epoch;
   if ((epoch & 1) != 0 && readers.mayReturn == 0) return;
-  readers.floor = published;
+  readers.floor = publishedRevision;
   readers.next = allocator().bytes + EPOCH_BYTES;
   setEpoch(followingEpoch(epoch));
 }
 
 /**
- * Delays freeing the versions retired up to `published` until the next epoch. They may have been unlinked in this epoch
- * even if it began at that revision, because some entries do not advance the revision.
+ * Delays freeing the versions retired up to `publishedRevision` until the next epoch. They may have been unlinked in
+ * this epoch even if it began at that revision, because some entries do not advance the revision.
  */
-export function outlastEpoch(published: u64): void {
-  if (readers.floor == published) readers.floor = published - 1;
+export function outlastEpoch(publishedRevision: u64): void {
+  if (readers.floor == publishedRevision) readers.floor = publishedRevision - 1;
 }
 
 /** Forces reads in progress on other threads to restart, so that already unlinked memory can be reused at once. */
@@ -118,13 +118,13 @@ function setEpoch(epoch: u32): void {
 }
 
 /** Whether a new reader epoch should begin. Checked at each publication. */
-export function epochIsOver(published: u64): bool {
-  const used = allocator().bytes + EPOCH_BYTES;
-  if (used < readers.next) readers.next = used;
+export function epochIsOver(publishedRevision: u64): bool {
+  const nextEpochBytes = allocator().bytes + EPOCH_BYTES;
+  if (nextEpochBytes < readers.next) readers.next = nextEpochBytes;
   return (
     (readers.epoch & 1) != 0 ||
     allocator().bytes >= readers.next ||
-    published - readers.floor >= EPOCH_REVISIONS
+    publishedRevision - readers.floor >= EPOCH_REVISIONS
   );
 }
 

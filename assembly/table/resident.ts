@@ -48,8 +48,8 @@ export function spillableOf(record: RecordHeader): u32 {
 /** The page space that a record would use beyond its resident size once spilled, including any expiry index node. */
 function wasteOf(record: RecordHeader): u32 {
   const bytes = REC_KEY + (spillableOf(record) != 0 ? stubBytes(record.keyLength) : storedBytes(record));
-  const block = roundUp(bytes + (record.deadline != 0 ? NODE_BYTES : 0));
-  return (block > LARGEST_BLOCK ? block : PAGE_BYTES / (PAGE_BYTES / block)) - roundUp(bytes);
+  const blockBytes = roundUp(bytes + (record.deadline != 0 ? NODE_BYTES : 0));
+  return (blockBytes > LARGEST_BLOCK ? blockBytes : PAGE_BYTES / (PAGE_BYTES / blockBytes)) - roundUp(bytes);
 }
 
 /** Updates the spill counters when a record is added (`sign` 1) or removed (-1). */

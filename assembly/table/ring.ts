@@ -232,9 +232,9 @@ function openSegment(bytes: u32, revision: u64): bool {
     return false;
   }
   const size = max(bytes, ring.segmentBytes);
-  const left = ring.base + ring.capacity - ring.at;
+  const bytesToEnd = ring.base + ring.capacity - ring.at;
   countAge(size - (ring.limit - ring.at));
-  if (size > left) {
+  if (size > bytesToEnd) {
     while (ring.lapSegments != 0) dropSegment();
     ring.lapSegments = ring.count;
     ring.lapEnd = ring.at;
@@ -252,9 +252,9 @@ function openSegment(bytes: u32, revision: u64): bool {
 
 /** Brings the new segment into the cache, so that its misses overlap instead of stalling each write (touch.ts). */
 function touchSegment(): void {
-  let sum: u32 = 0;
-  for (let at = ring.at, end = at + ring.segmentBytes; at < end; at += CACHE_LINE) sum += load<u32>(at);
-  store<u32>(ring.at, sum);
+  let prefetchSum: u32 = 0;
+  for (let at = ring.at, end = at + ring.segmentBytes; at < end; at += CACHE_LINE) prefetchSum += load<u32>(at);
+  store<u32>(ring.at, prefetchSum);
 }
 
 /** Drops the oldest segment, which is of the previous lap. */

@@ -21,8 +21,8 @@ export const SCAN_END: u64 = (<u64>1) << TAG_BITS;
 
 /** The number of hash tags that share one home slot in the smaller of the current and old tables. */
 export function granule(): u64 {
-  const log = table.log;
-  const smallerLog = table.old != 0 ? min(log, table.oldLog) : log;
+  const logSize = table.log;
+  const smallerLog = table.old != 0 ? min(logSize, table.oldLog) : logSize;
   return (<u64>1) << (TAG_BITS - <u64>smallerLog);
 }
 
@@ -32,29 +32,29 @@ export function granule(): u64 {
  */
 export function listRange(from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
   const n = listIn(table.slots, table.log, 0, from, end, to, count, limit);
-  const old = table.old;
-  if (old == 0) return n;
-  return listIn(old, table.oldLog, table.watermark, from, end, to, n, limit);
+  const oldSlots = table.old;
+  if (oldSlots == 0) return n;
+  return listIn(oldSlots, table.oldLog, table.watermark, from, end, to, n, limit);
 }
 
 /** Does the work of `listRange` for one hash table, ignoring the slots below `watermark`. */
-function listIn(slots: u32, log: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
-  const mask = ((<u32>1) << log) - 1;
-  const shift = TAG_BITS - <u64>log;
-  const lastHome = <u32>((end - 1) >> shift);
+function listIn(slots: u32, logSize: u32, watermark: u32, from: u64, end: u64, to: u32, count: u32, limit: u32): u32 {
+  const mask = ((<u32>1) << logSize) - 1;
+  const shift = TAG_BITS - <u64>logSize;
+  const lastHomeSlot = <u32>((end - 1) >> shift);
   let n = count;
   let i = <u32>(from >> shift);
-  let unwrapped = i;
+  let unwrappedIndex = i;
   let slot = load<u64>(slots + (i << 3));
   // Visit every slot up to the last home slot, then continue to the first empty one.
-  while (slot != 0 || unwrapped < lastHome) {
+  while (slot != 0 || unwrappedIndex < lastHomeSlot) {
     const tag = slot >> SLOT_ADDRESS_BITS;
     if ((slot & SLOT_ADDRESS_MASK) > SLOT_TOMBSTONE && i >= watermark && tag >= from && tag < end) {
       check(n < limit, FAIL_SCAN);
       store<u32>(to + (n << 2), <u32>(slot << 4));
       n++;
     }
-    unwrapped++;
+    unwrappedIndex++;
     i = (i + 1) & mask;
     slot = load<u64>(slots + (i << 3));
   }
@@ -84,13 +84,13 @@ const MAX_LOOKS: u32 = 4096;
  * though keys exist.
  */
 export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {
-  const step = GRANULES_PER_LOOK * granule();
-  let tag = ((<u64>random << 4) % SCAN_END) & ~(step - 1);
-  for (let looks: u32 = 0; looks < MAX_LOOKS; looks++) {
-    const listedCount = listRange(tag, tag + step, SCAN_BASE, 0, SCAN_SIZE / 4);
+  const tagsPerAttempt = GRANULES_PER_LOOK * granule();
+  let tag = ((<u64>random << 4) % SCAN_END) & ~(tagsPerAttempt - 1);
+  for (let attempts: u32 = 0; attempts < MAX_LOOKS; attempts++) {
+    const listedCount = listRange(tag, tag + tagsPerAttempt, SCAN_BASE, 0, SCAN_SIZE / 4);
     const n = keepVisible(SCAN_BASE, listedCount, revision, time, false);
     if (n != 0) return asRecord(load<u32>(SCAN_BASE + ((random % n) << 2)));
-    tag = (tag + step) % SCAN_END;
+    tag = (tag + tagsPerAttempt) % SCAN_END;
   }
   return none<RecordHeader>();
 }

@@ -47,11 +47,11 @@ export function tagOf(record: RecordHeader): u64 {
 /** Updates the snapshot's list of pending records after a record has moved. */
 export function snapshotMoved(from: RecordHeader, to: RecordHeader): void {
   if (!snapshotRunning()) return;
-  const old = i32x4.splat(addressOf(from));
+  const oldAddress = i32x4.splat(addressOf(from));
   const end = SNAPSHOT_BASE + (snapshot.end << 2);
   // The last four words may extend beyond the list, where contents do not matter.
   for (let at = SNAPSHOT_BASE + (snapshot.next << 2); at < end; at += 16) {
-    const hits = i32x4.bitmask(i32x4.eq(v128.load(at), old));
-    if (hits != 0) return store<u32>(at + (ctz(hits) << 2), addressOf(to));
+    const matchMask = i32x4.bitmask(i32x4.eq(v128.load(at), oldAddress));
+    if (matchMask != 0) return store<u32>(at + (ctz(matchMask) << 2), addressOf(to));
   }
 }

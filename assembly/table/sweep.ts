@@ -53,22 +53,22 @@ function sweepWiped(): bool {
   if (!sweeping() || wipes.restartedAt == published()) return false;
   // Flush the queued deletions first, so that none is freed while the scan list below refers to it.
   removeDeletions();
-  const last = sweepLimit();
-  const step = RANGE * granule();
+  const endTag = sweepLimit();
+  const tagsPerRange = RANGE * granule();
   let tag = wipes.cursor;
-  let end = (tag & ~(step - 1)) + step;
+  let end = (tag & ~(tagsPerRange - 1)) + tagsPerRange;
   let freedCount: u32 = 0;
-  for (let ranges: u32 = 0; end <= last && freedCount < RECORDS_PER_CALL && ranges < MAX_RANGES; ranges++) {
+  for (let ranges: u32 = 0; end <= endTag && freedCount < RECORDS_PER_CALL && ranges < MAX_RANGES; ranges++) {
     const n = listRange(tag, end, SCAN_BASE, 0, MAX_LISTED);
     for (let i: u32 = 0; i < n; i++) freedCount += sweepRecord(asRecord(load<u32>(SCAN_BASE + (i << 2))));
     tag = end;
-    end += step;
+    end += tagsPerRange;
   }
   removeDeletions();
   if (anyReaders() && freedCount != 0) nextEpoch();
   wipes.cursor = tag;
   if (tag == SCAN_END && wipes.skipped != 0) restartSweep();
-  return end <= last;
+  return end <= endTag;
 }
 
 /** Schedules another sweep for the skipped records, to start after the next publication. */

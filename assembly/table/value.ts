@@ -69,18 +69,18 @@ export function copyData(to: u32, record: RecordHeader, offset: u32, n: u32): vo
 }
 
 /**
- * The address of a record's full value. A spilled value is copied to scratch buffer `buffer` (0 to 2), and is valid
- * until that buffer is reused.
+ * The address of a record's full value. A spilled value is copied to scratch buffer `bufferIndex` (0 to 2), and is
+ * valid until that buffer is reused.
  */
 // @ts-ignore: decorator
 @inline
-export function wholeValue(record: RecordHeader, buffer: u32 = 0): u32 {
-  return record.isSpilled ? fetchValue(record, buffer) : record.value;
+export function wholeValue(record: RecordHeader, bufferIndex: u32 = 0): u32 {
+  return record.isSpilled ? fetchValue(record, bufferIndex) : record.value;
 }
 
-function fetchValue(stub: RecordHeader, buffer: u32): u32 {
-  copyValue(itemBuffer(buffer), stub, 0, stub.valueLength);
-  return itemBuffer(buffer);
+function fetchValue(stub: RecordHeader, bufferIndex: u32): u32 {
+  copyValue(itemBuffer(bufferIndex), stub, 0, stub.valueLength);
+  return itemBuffer(bufferIndex);
 }
 
 /** Whether a value begins with the `n` bytes at `p`. The value must be at least that long. */

@@ -18,18 +18,18 @@ const unsupportedIdentities: readonly (readonly [RegExp, string])[] = [
 /** The secret keys in a file. They may be indented or quoted, or the value of a variable. */
 export function readIdentities(path: string | undefined): string[] {
   if (path === undefined) return [];
-  const unusable = (why: string) => new CliError(`cannot read the file of --identity: ${why}`);
-  if (/AGE-SECRET-KEY-(PQ-)?1/.test(path)) throw unusable('this is the key itself; name the file that holds it');
+  const identityError = (why: string) => new CliError(`cannot read the file of --identity: ${why}`);
+  if (/AGE-SECRET-KEY-(PQ-)?1/.test(path)) throw identityError('this is the key itself; name the file that holds it');
   let text: string;
   try {
     text = decodeText(readFileSync(path));
   } catch (error) {
-    throw unusable(describeFileError(error as Error).replace(path, '…'));
+    throw identityError(describeFileError(error as Error).replace(path, '…'));
   }
   const identities = text.replace(/^\s*#.*/gm, '').match(/\bAGE-SECRET-KEY-(PQ-)?1[A-Z\d]+/gi);
   if (identities) return identities.map((identity) => identity.toUpperCase());
-  const form = unsupportedIdentities.find(([pattern]) => pattern.test(text))?.[1];
-  throw unusable(form ?? 'no line begins with AGE-SECRET-KEY-; name a file that age-keygen wrote');
+  const unsupportedReason = unsupportedIdentities.find(([pattern]) => pattern.test(text))?.[1];
+  throw identityError(unsupportedReason ?? 'no line begins with AGE-SECRET-KEY-; name a file that age-keygen wrote');
 }
 
 /** The keys in the values of `--recipient`. Each may be a whole recipients file, or what `age-keygen` prints. */

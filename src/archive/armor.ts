@@ -23,9 +23,9 @@ export async function* withoutArmor(body: AsyncIterable<Uint8Array>, name: strin
     }
     const end = text.includes('-') ? text.indexOf('-') : text.length;
     const digits = text.slice(0, end).replace(/\s/g, '');
-    const whole = digits.length - (digits.length % 4);
-    if (whole > 0) yield Buffer.from(digits.slice(0, whole), 'base64');
-    text = digits.slice(whole) + text.slice(end);
+    const decodableLength = digits.length - (digits.length % 4);
+    if (decodableLength > 0) yield Buffer.from(digits.slice(0, decodableLength), 'base64');
+    text = digits.slice(decodableLength) + text.slice(end);
     if (text.startsWith(endLine)) return;
     if (text.length > 2 * endLine.length) break;
   }

@@ -38,7 +38,7 @@ export class Bases {
   /** A base was stored since the last pruning. */
   #needsPruning = false;
   #currentTask: Promise<void> | undefined;
-  #notBefore = 0;
+  #retryAtMs = 0;
   #baseCheckedAt = performance.now();
   #isStopped = false;
   #cancel: (() => void) | undefined;
@@ -58,10 +58,10 @@ export class Bases {
 
   /** Starts the work that is due at cluster time `dateMs`, unless work is already in progress. */
   check(dateMs: number): void {
-    if (this.#currentTask || performance.now() < this.#notBefore) return;
+    if (this.#currentTask || performance.now() < this.#retryAtMs) return;
     this.#currentTask = this.#startDueTask(dateMs)
       ?.catch((error: Error) => {
-        this.#notBefore = performance.now() + retryMs;
+        this.#retryAtMs = performance.now() + retryMs;
         if (!this.#isStopped) this.#options.log('warn', error.message, { event: 'archive.base-failed' });
       })
       .finally(() => {

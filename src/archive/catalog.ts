@@ -93,14 +93,15 @@ export class History {
 
 /** Lists the histories of all clusters, or only of `cluster`, sorted by end date. */
 export async function listHistories(storage: Storage, cluster?: string): Promise<History[]> {
-  const found = new Map<string, { readonly bases: StoredObject[]; readonly table: SegmentTable }>();
+  const objectsByCluster = new Map<string, { readonly bases: StoredObject[]; readonly table: SegmentTable }>();
   for await (const object of objectsIn(storage, cluster ? `${cluster}/` : '')) {
-    if (!found.has(object.cluster)) found.set(object.cluster, { bases: [], table: new SegmentTable(object.cluster) });
-    const { bases, table } = found.get(object.cluster)!;
+    if (!objectsByCluster.has(object.cluster))
+      objectsByCluster.set(object.cluster, { bases: [], table: new SegmentTable(object.cluster) });
+    const { bases, table } = objectsByCluster.get(object.cluster)!;
     if (object.kind === 'base') bases.push(object);
     else table.add(object);
   }
-  const histories = [...found].map(([id, { bases, table }]) => new History(id, bases, table));
+  const histories = [...objectsByCluster].map(([id, { bases, table }]) => new History(id, bases, table));
   return histories.sort((a, b) => a.end.dateMs - b.end.dateMs);
 }
 

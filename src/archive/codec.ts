@@ -18,7 +18,7 @@ export interface Keys {
  * Bytes read ahead to detect the format; enough for an `age` header. A smaller object is unpacked in one call, which is
  * cheaper than a stream.
  */
-const startBytes = 16 * 1024;
+const peekBytes = 16 * 1024;
 const ageMagic = 'age-encryption.org/';
 const gzipMagic = '\x1f\x8b';
 /** Formats of other tools: the magic bytes, a description, and the command that unpacks the format. */
@@ -57,7 +57,7 @@ export async function* unseal(body: Body, name: string, { identities }: Keys): A
   rejectForeignFormat(content, name);
   try {
     if (!beginsWith(content, gzipMagic)) yield* content.whole;
-    else if (content.start.length < startBytes) yield gunzipSync(content.start);
+    else if (content.start.length < peekBytes) yield gunzipSync(content.start);
     else yield* pipeThrough(content.whole, createGunzip({ chunkSize }));
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
@@ -91,7 +91,7 @@ async function peek(body: Body): Promise<Peeked> {
     yield* body;
   })();
   let start = Buffer.alloc(0);
-  while (start.length < startBytes) {
+  while (start.length < peekBytes) {
     const next = await rest.next();
     if (next.done) break;
     start = Buffer.concat([start, next.value]);
@@ -104,5 +104,5 @@ async function peek(body: Body): Promise<Peeked> {
       await rest.return();
     }
   }
-  return { start: start.subarray(0, startBytes), whole: whole() };
+  return { start: start.subarray(0, peekBytes), whole: whole() };
 }

@@ -43,22 +43,22 @@ export class DirectoryStorage implements Storage {
   }
 
   async put(key: string, body: Body): Promise<void> {
-    const failed = (error: unknown): never => {
+    const throwWriteError = (error: unknown): never => {
       throw this.#failure('write', key, error);
     };
     const path = join(this.#root, key);
-    const temporary = join(dirname(path), temporaryName());
-    await this.#prepare(dirname(path)).catch(failed);
-    const file = await open(temporary, 'wx', 0o600).catch(failed);
+    const temporaryPath = join(dirname(path), temporaryName());
+    await this.#prepare(dirname(path)).catch(throwWriteError);
+    const file = await open(temporaryPath, 'wx', 0o600).catch(throwWriteError);
     try {
-      for await (const bytes of body) await file.appendFile(bytes).catch(failed);
-      await file.sync().catch(failed);
-      await file.close().catch(failed);
-      await rename(temporary, path).catch(failed);
-      await syncDirectory(dirname(path)).catch(failed);
+      for await (const bytes of body) await file.appendFile(bytes).catch(throwWriteError);
+      await file.sync().catch(throwWriteError);
+      await file.close().catch(throwWriteError);
+      await rename(temporaryPath, path).catch(throwWriteError);
+      await syncDirectory(dirname(path)).catch(throwWriteError);
     } catch (error) {
       await file.close().catch(() => {});
-      await rm(temporary, { force: true }).catch(() => {});
+      await rm(temporaryPath, { force: true }).catch(() => {});
       throw error;
     }
   }
@@ -69,19 +69,19 @@ export class DirectoryStorage implements Storage {
     });
   }
 
-  async *#walk(above: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
-    for await (const entries of entriesOf(join(this.#root, above))) {
+  async *#walk(parentPrefix: string, prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
+    for await (const entries of entriesOf(join(this.#root, parentPrefix))) {
       const keys = entries
         // Skip lost+found, which exists if the archive has its own volume, and which only root can read.
         .filter(({ name }) => !isTemporary(name) && name !== 'lost+found')
-        .map((entry) => above + entry.name + (entry.isDirectory() ? '/' : ''));
+        .map((entry) => parentPrefix + entry.name + (entry.isDirectory() ? '/' : ''));
       for (const key of keys) {
         if (key.endsWith('/')) {
           if (key.startsWith(prefix) || prefix.startsWith(key)) yield* this.#walk(key, prefix);
         } else if (key.startsWith(prefix)) {
           // Use `statSync`: an async stat costs several times as much, and the event loop still runs between batches.
-          const found = statSync(`${this.#root}/${key}`, { throwIfNoEntry: false });
-          if (found?.isFile()) yield { key, bytes: found.size };
+          const stats = statSync(`${this.#root}/${key}`, { throwIfNoEntry: false });
+          if (stats?.isFile()) yield { key, bytes: stats.size };
         }
       }
     }
@@ -89,16 +89,21 @@ export class DirectoryStorage implements Storage {
 
   /** Creates a directory durably, and once an hour removes what killed writers have left in it. */
   async #prepare(directory: string): Promise<void> {
-    const first = await mkdir(directory, { recursive: true, mode: 0o700 });
-    if (first !== undefined)
-      for (let made = directory; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
+    const firstCreatedPath = await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (firstCreatedPath !== undefined)
+      for (
+        let createdPath = directory;
+        createdPath.length >= firstCreatedPath.length;
+        createdPath = dirname(createdPath)
+      )
+        await syncDirectory(dirname(createdPath));
     if (this.#sweptDirectories.has(directory)) return;
     this.#sweptDirectories.add(directory);
     setTimeout(() => this.#sweptDirectories.delete(directory), abandonedMs).unref();
     for await (const entries of entriesOf(directory))
       for (const { name } of entries.filter((entry) => isTemporary(entry.name))) {
-        const found = await stat(join(directory, name)).catch(ignoreNotFound);
-        if (found && Date.now() - found.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
+        const stats = await stat(join(directory, name)).catch(ignoreNotFound);
+        if (stats && Date.now() - stats.mtimeMs > abandonedMs) await rm(join(directory, name), { force: true });
       }
   }
 

@@ -43,11 +43,11 @@ export class Follower {
   #bases: Bases | undefined;
   /** Feed parts that were received but not yet stored. */
   #parts: FeedPart[] = [];
-  #bytes = 0;
+  #pendingBytes = 0;
   /** When the last segment was stored, if any. */
   #storedAt: number | undefined;
   /** The date of the last stored feed mark, if it has not been reported to the node yet. */
-  #unreportedMs: number | undefined;
+  #unreportedDateMs: number | undefined;
   #warning = { text: '', at: 0 };
 
   constructor(options: FollowOptions) {
@@ -123,12 +123,12 @@ export class Follower {
 
   async #open(): Promise<LogFeed> {
     const { archive, log } = this.#options;
-    const resumed = this.#position && (await resumeFeed(this.#addresses, this.#position));
-    if (resumed) return resumed;
+    const resumedFeed = this.#position && (await resumeFeed(this.#addresses, this.#position));
+    if (resumedFeed) return resumedFeed;
     const feed = await openFeed(this.#addresses);
     const { cluster, after } = feed;
     await this.#bases?.stop();
-    this.#unreportedMs = undefined;
+    this.#unreportedDateMs = undefined;
     if (cluster === this.#position?.cluster) {
       const text = `no node has entry ${this.#position.after + 1} any more, so the archive has a gap until the next base`;
       log('warn', text, { event: 'archive.gap' });
@@ -142,33 +142,33 @@ export class Follower {
     // Resume from the last run that has segments. A later run may be just a base that the segments have yet to reach.
     const run = runs.findLast(({ segmentCount }) => segmentCount > 0);
     this.#position = { cluster, after: run?.end.last ?? after };
-    const continued = runs.filter((one) => one.after >= (run?.after ?? after));
-    this.#bases = new Bases(this.#options, cluster, continued);
+    const continuedRuns = runs.filter((one) => one.after >= (run?.after ?? after));
+    this.#bases = new Bases(this.#options, cluster, continuedRuns);
     return this.#open();
   }
 
   /** Warns if the cluster id has changed: all disks may have been lost, and an empty cluster started in its place. */
   async #warnOfOtherCluster(cluster: string, isNewToArchive: boolean): Promise<void> {
     const { archive, log } = this.#options;
-    const earlier = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
-    if (earlier === undefined || earlier === cluster) return;
-    const text = `the cluster id has changed to ${cluster}; the earlier history, of cluster ${earlier}, is kept`;
+    const earlierCluster = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
+    if (earlierCluster === undefined || earlierCluster === cluster) return;
+    const text = `the cluster id has changed to ${cluster}; the earlier history, of cluster ${earlierCluster}, is kept`;
     const advice = 'backup list shows all histories, and backup restore --cluster selects one';
     log('warn', `${text}; ${advice}`, { event: 'archive.cluster-changed' });
   }
 
   #add({ entries, mark }: FeedPart): void {
     // A mark without new entries supersedes the previous mark.
-    const before = entries.length === 0 ? this.#parts.pop() : undefined;
-    this.#parts.push({ entries: before?.entries ?? entries, mark });
-    for (const entry of entries) this.#bytes += entry.length;
+    const previousPart = entries.length === 0 ? this.#parts.pop() : undefined;
+    this.#parts.push({ entries: previousPart?.entries ?? entries, mark });
+    for (const entry of entries) this.#pendingBytes += entry.length;
   }
 
   get #isDue(): boolean {
-    if (this.#storedAt === undefined || this.#bytes >= maxSegmentBytes) return true;
+    if (this.#storedAt === undefined || this.#pendingBytes >= maxSegmentBytes) return true;
     // Add half a second, so that the interval is rounded to the nearest mark. Marks arrive once a second.
     const ageMs = performance.now() - this.#storedAt + 500;
-    return ageMs >= this.#options.intervalMs * (this.#bytes > 0 ? 1 : idleIntervals);
+    return ageMs >= this.#options.intervalMs * (this.#pendingBytes > 0 ? 1 : idleIntervals);
   }
 
   /** Stores the pending parts, with retries. Meanwhile the feed stays open, so its node retains the entries. */
@@ -176,15 +176,15 @@ export class Follower {
     const { archive, signal } = this.#options;
     while (this.#parts.length > 0) {
       const { cluster, after } = this.#position!;
-      const began = performance.now();
+      const startedAtMs = performance.now();
       try {
         const segment = await putSegment(archive, cluster, after, this.#parts);
         this.#position = { cluster, after: segment.last };
         this.#bases!.count(segment);
         this.#parts = [];
-        this.#bytes = 0;
-        this.#storedAt = began;
-        this.#unreportedMs = segment.dateMs;
+        this.#pendingBytes = 0;
+        this.#storedAt = startedAtMs;
+        this.#unreportedDateMs = segment.dateMs;
       } catch (error) {
         if (signal.aborted) throw error;
         await this.#logAndBackOff(error);
@@ -194,9 +194,9 @@ export class Follower {
 
   /** Reports progress to the node, but only once a base exists: segments alone must not clear a backup alert. */
   #report(feed: LogFeed): void {
-    if (this.#unreportedMs === undefined || !this.#bases!.newest) return;
-    feed.report(this.#unreportedMs);
-    this.#unreportedMs = undefined;
+    if (this.#unreportedDateMs === undefined || !this.#bases!.newest) return;
+    feed.report(this.#unreportedDateMs);
+    this.#unreportedDateMs = undefined;
   }
 
   async #logAndBackOff(error: unknown): Promise<void> {

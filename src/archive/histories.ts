@@ -31,15 +31,15 @@ export function describeHistory({ cluster, end, runs }: History): string {
 /** Throws if `chosen` looks like the replacement of a lost cluster. `histories` are in the order of their ends. */
 export async function checkChoice(archive: Archive, chosen: History, histories: readonly History[]): Promise<void> {
   const ancestors = ancestorsOf(chosen, histories);
-  const unrelated = histories.slice(0, histories.indexOf(chosen)).filter((history) => !ancestors.has(history));
-  const own = unrelated.length > 0 && (await sizeOf(archive, chosen));
-  if (!own) return;
-  for (const earlier of unrelated.toReversed()) {
+  const unrelatedHistories = histories.slice(0, histories.indexOf(chosen)).filter((history) => !ancestors.has(history));
+  const chosenSize = unrelatedHistories.length > 0 && (await sizeOf(archive, chosen));
+  if (!chosenSize) return;
+  for (const earlier of unrelatedHistories.toReversed()) {
     const other = await sizeOf(archive, earlier);
-    if (!other || !isFarSmaller(own, other)) continue;
+    if (!other || !isFarSmaller(chosenSize, other)) continue;
     const choices = [
       `--cluster ${earlier.cluster} for the earlier cluster (${sizeText(other)}, up to ${dateText(earlier.end.dateMs)})`,
-      `--cluster ${chosen.cluster} for the later one (${sizeText(own)}, up to ${dateText(chosen.end.dateMs)})`,
+      `--cluster ${chosen.cluster} for the later one (${sizeText(chosenSize)}, up to ${dateText(chosen.end.dateMs)})`,
     ];
     const fact = `${archive.storage.name} has a cluster that is far smaller than an earlier one`;
     throw new CliError(
@@ -82,9 +82,9 @@ async function sizeOf(archive: Archive, { runs }: History): Promise<Size | undef
   }
 }
 
-function isFarSmaller(own: Size, other: Size): boolean {
-  if (!own.state || !other.state) return 2 * own.storedBytes < other.storedBytes;
-  return 2 * own.state.keys < other.state.keys || 2 * own.state.logicalBytes < other.state.logicalBytes;
+function isFarSmaller(chosenSize: Size, other: Size): boolean {
+  if (!chosenSize.state || !other.state) return 2 * chosenSize.storedBytes < other.storedBytes;
+  return 2 * chosenSize.state.keys < other.state.keys || 2 * chosenSize.state.logicalBytes < other.state.logicalBytes;
 }
 
 const sizeText = ({ state, storedBytes }: Size): string =>

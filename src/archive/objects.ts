@@ -41,22 +41,22 @@ export interface FeedPart {
 
 export const objectName = ({ storage }: Archive, { key }: StoredObject): string => `${storage.name}/${key}`;
 
-async function put({ storage, keys }: Archive, described: ObjectInfo, body: Body): Promise<StoredObject> {
-  const key = keyOf(described, Boolean(keys.recipients?.length));
+async function put({ storage, keys }: Archive, info: ObjectInfo, body: Body): Promise<StoredObject> {
+  const key = keyOf(info, Boolean(keys.recipients?.length));
   let bytes = 0;
-  async function* counting(): AsyncGenerator<Uint8Array> {
+  async function* countBytes(): AsyncGenerator<Uint8Array> {
     for await (const piece of seal(body, keys)) {
       bytes += piece.length;
       yield piece;
     }
   }
-  await storage.put(key, counting());
-  return { ...described, key, bytes };
+  await storage.put(key, countBytes());
+  return { ...info, key, bytes };
 }
 
-function checkName(name: string, named: ObjectInfo, found: Omit<ObjectInfo, 'kind'>): void {
-  if (found.cluster !== named.cluster) throw new Damaged(`${name} belongs to another cluster, ${found.cluster}`);
-  if (found.after !== named.after || found.last !== named.last || found.dateMs !== named.dateMs)
+function checkName(name: string, expected: ObjectInfo, found: Omit<ObjectInfo, 'kind'>): void {
+  if (found.cluster !== expected.cluster) throw new Damaged(`${name} belongs to another cluster, ${found.cluster}`);
+  if (found.after !== expected.after || found.last !== expected.last || found.dateMs !== expected.dateMs)
     throw new Damaged(`${name} does not match its name; it was renamed or overwritten`);
 }
 
@@ -98,16 +98,16 @@ function* segmentFrames(header: object, parts: readonly FeedPart[]): Generator<U
 }
 
 function* joinSmallFrames(frames: Iterable<Uint8Array>): Generator<Uint8Array> {
-  const waiting: Uint8Array[] = [];
+  const pendingFrames: Uint8Array[] = [];
   let bytes = 0;
   for (const frame of frames) {
-    waiting.push(frame);
+    pendingFrames.push(frame);
     bytes += frame.length;
     if (bytes < pieceBytes) continue;
-    yield Buffer.concat(waiting.splice(0));
+    yield Buffer.concat(pendingFrames.splice(0));
     bytes = 0;
   }
-  if (bytes > 0) yield Buffer.concat(waiting);
+  if (bytes > 0) yield Buffer.concat(pendingFrames);
 }
 
 export const parseJson = <T>(body: Uint8Array): T => JSON.parse(Buffer.from(body).toString()) as T;

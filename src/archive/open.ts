@@ -27,8 +27,8 @@ export interface Opened extends OpenedBackup {
 export async function openBackup(location: string, options: OpenOptions): Promise<Opened> {
   const keys = { identities: readIdentities(options.identity) };
   if (location !== '-' && isArchive(location)) return await openArchive(location, keys, options);
-  const isThere = location === '-' || existsSync(location);
-  if (isThere && (options.until ?? options.beforeIndex ?? options.cluster) !== undefined)
+  const inputExists = location === '-' || existsSync(location);
+  if (inputExists && (options.until ?? options.beforeIndex ?? options.cluster) !== undefined)
     throw new CliError(`${nameOf(location)} is one backup; --until, --before-index and --cluster need an archive`, 2);
   return await openFile(location, keys);
 }
@@ -42,14 +42,14 @@ async function openArchive(location: string, keys: Keys, target: Target): Promis
 
 async function openFile(path: string, keys: Keys): Promise<OpenedBackup> {
   const name = nameOf(path);
-  let read = 0;
-  async function* counting(): AsyncGenerator<Uint8Array> {
+  let bytesRead = 0;
+  async function* countBytes(): AsyncGenerator<Uint8Array> {
     for await (const bytes of bytesOf(path)) {
-      read += bytes.length;
+      bytesRead += bytes.length;
       yield bytes;
     }
   }
-  const backup = await decodeBackup(unseal(counting(), name, keys), name);
+  const backup = await decodeBackup(unseal(countBytes(), name, keys), name);
   const size = path === '-' ? 0 : statSync(path, { throwIfNoEntry: false })?.size;
-  return { ...backup, name, share: size ? () => read / size : undefined };
+  return { ...backup, name, share: size ? () => bytesRead / size : undefined };
 }

@@ -43,10 +43,12 @@ export function planFor(storage: Storage, histories: readonly History[], target:
   const runs = isNewest ? histories.at(-1)!.runs.slice(-1) : histories.flatMap((history) => history.runs);
   const plans = runs.map((run) => ({ run, bases: basesIn(run, target).reverse() })).filter(({ bases }) => bases[0]);
   const clusters = [...new Set(plans.map(({ run }) => run.cluster))];
-  const wanted =
+  const targetText =
     until !== undefined ? dateText(until) : isNewest ? 'its newest moment' : `the state before entry ${beforeIndex}`;
   if (clusters.length > 1)
-    throw new CliError(`${storage.name} has ${wanted} of several clusters; pass --cluster ${clusters.join(' or ')}`);
+    throw new CliError(
+      `${storage.name} has ${targetText} of several clusters; pass --cluster ${clusters.join(' or ')}`,
+    );
   const plan = plans.at(-1);
   if (plan) {
     const isEarlier = (run: Run) => run.cluster === plan.run.cluster && run.after < plan.run.after;
@@ -58,7 +60,7 @@ export function planFor(storage: Storage, histories: readonly History[], target:
       `${histories.length > 1 ? `in cluster ${history.cluster}, ` : ''}${whyNotRestorable(history.runs, target)}`,
   );
   const advice = 'distributed backup list shows what --until can restore';
-  throw new CliError(`${storage.name} cannot restore ${wanted}: ${reasons.join('; ')}; ${advice}`);
+  throw new CliError(`${storage.name} cannot restore ${targetText}: ${reasons.join('; ')}; ${advice}`);
 }
 
 function basesIn(run: Run, { until, beforeIndex = run.end.last + 1 }: Target): StoredObject[] {
@@ -67,14 +69,16 @@ function basesIn(run: Run, { until, beforeIndex = run.end.last + 1 }: Target): S
 }
 
 function whyNotRestorable(runs: readonly Run[], { until, beforeIndex }: Target): string {
-  const reaches = ({ end }: Run): boolean =>
+  const reachesTarget = ({ end }: Run): boolean =>
     until !== undefined ? until <= end.dateMs : beforeIndex === undefined || beforeIndex <= end.last + 1;
-  const at = until === undefined && beforeIndex === undefined ? runs.length - 1 : runs.findIndex(reaches);
-  const place = ({ dateMs, last }: StoredObject): string => `${dateText(dateMs)}, after entry ${last}`;
+  const at = until === undefined && beforeIndex === undefined ? runs.length - 1 : runs.findIndex(reachesTarget);
+  const positionText = ({ dateMs, last }: StoredObject): string => `${dateText(dateMs)}, after entry ${last}`;
   if (at < 0)
-    return `it ends at ${place(runs.at(-1)!.end)}; if backup follow is running, try again after its next --interval`;
-  const [before, run] = [runs[at - 1], runs[at]!];
-  if (before) return `it has a gap from ${dateText(before.end.dateMs)} on: ${gapBetween(before, run)}`;
-  const first = runs.find(({ bases }) => bases.length > 0)?.bases[0];
-  return first ? `it begins at ${place(first)}` : `it has no base for the segments from ${run.start.key} on`;
+    return `it ends at ${positionText(runs.at(-1)!.end)}; if backup follow is running, try again after its next --interval`;
+  const [previousRun, run] = [runs[at - 1], runs[at]!];
+  if (previousRun) return `it has a gap from ${dateText(previousRun.end.dateMs)} on: ${gapBetween(previousRun, run)}`;
+  const firstBase = runs.find(({ bases }) => bases.length > 0)?.bases[0];
+  return firstBase
+    ? `it begins at ${positionText(firstBase)}`
+    : `it has no base for the segments from ${run.start.key} on`;
 }

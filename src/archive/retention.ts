@@ -27,7 +27,7 @@ export class Retention {
   readonly keepMs: number;
   readonly #storage: Storage;
   readonly #log: NodeLog;
-  #notBefore = 0;
+  #nextPruneAtMs = 0;
 
   /** Logs the retention period. One under an hour may be a mistake, so pruning is then delayed by one period. */
   constructor(storage: Storage, keepMs: number, log: NodeLog) {
@@ -38,7 +38,7 @@ export class Retention {
     const text = `keeping the last ${period}; older backups of this cluster will be deleted`;
     if (keepMs >= hourMs) log('info', text, { event: 'archive.retention' });
     else {
-      this.#notBefore = performance.now() + keepMs;
+      this.#nextPruneAtMs = performance.now() + keepMs;
       const advice = `To keep them, stop this command within ${period}. In --keep, m means minutes; 3 months are 90d`;
       log('warn', `${text}. ${advice}`, { event: 'archive.short-retention' });
     }
@@ -49,11 +49,11 @@ export class Retention {
    * every few seconds.
    */
   get mayPrune(): boolean {
-    return performance.now() >= this.#notBefore;
+    return performance.now() >= this.#nextPruneAtMs;
   }
 
   async prune({ cluster, dateMs }: StoredObject, isStopped: () => boolean): Promise<void> {
-    this.#notBefore = performance.now() + Math.min(hourMs, this.keepMs);
+    this.#nextPruneAtMs = performance.now() + Math.min(hourMs, this.keepMs);
     // Use the earlier of cluster time and local time, so that a fast clock cannot shorten the retention period.
     const sinceMs = Math.min(dateMs, Date.now()) - this.keepMs;
     let count = 0;

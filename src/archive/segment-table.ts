@@ -38,9 +38,10 @@ export class SegmentTable {
   }
 
   #sorted(): Uint32Array {
-    const by = (column: number, a: number, b: number): number => this.#cell(a, column) - this.#cell(b, column);
+    const compareColumn = (column: number, a: number, b: number): number =>
+      this.#cell(a, column) - this.#cell(b, column);
     const compare = (a: number, b: number) =>
-      by(Column.after, a, b) || by(Column.last, a, b) || by(Column.dateMs, a, b);
+      compareColumn(Column.after, a, b) || compareColumn(Column.last, a, b) || compareColumn(Column.dateMs, a, b);
     const rows = new Uint32Array(this.length).map((_, row) => row);
     // Most servers list in order already. Skipping the sort saves 16 bytes per row.
     return rows.every((row) => row === 0 || compare(row - 1, row) <= 0) ? rows : rows.sort(compare);

@@ -51,16 +51,16 @@ export async function stateAt(archive: Archive, plan: Plan, warn: Warn): Promise
   const { run, target } = plan;
   const store = emptyStore(realEnv(), { memoryBytes: memoryOfProcess() });
   const { base, dateMs, damaged } = await loadNewestIntact(archive, plan, store, warn);
-  const proof = proofOfEnd(run, base, target);
+  const endProof = proofOfEnd(run, base, target);
   const replay = new Replay(store, { dateMs, savedMs: base.dateMs }, target);
-  for (const segment of readAhead(archive.storage, segmentsAfter(base, run, proof))) {
+  for (const segment of readAhead(archive.storage, segmentsAfter(base, run, endProof))) {
     await replay.read(archive, segment);
     if (replay.hasReachedTarget) break;
   }
-  if (!replay.hasReachedTarget && proof.kind === 'base' && proof !== base)
-    for await (const _ of (await getBase(archive, proof)).chunks);
+  if (!replay.hasReachedTarget && endProof.kind === 'base' && endProof !== base)
+    for await (const _ of (await getBase(archive, endProof)).chunks);
   applyStaged(store);
-  const savedMs = target.until ?? (target.beforeIndex === undefined ? proof.dateMs : replay.savedMs);
+  const savedMs = target.until ?? (target.beforeIndex === undefined ? endProof.dateMs : replay.savedMs);
   const { cluster, end } = run;
   const dataVersion = versionIn(store);
   const header = { dataVersion, dateMs: replay.dateMs, savedMs, cluster, state: store.snapshotBegin() };
@@ -75,11 +75,12 @@ function proofOfEnd({ end, lastSegment }: Run, base: StoredObject, { until = 0 }
 }
 
 /** Yields the segments to replay after `base`, skipping the empty ones that an idle cluster produces. */
-function* segmentsAfter(base: StoredObject, run: Run, proof: StoredObject): Generator<StoredObject> {
-  let reached = base.last;
+function* segmentsAfter(base: StoredObject, run: Run, endProof: StoredObject): Generator<StoredObject> {
+  let reachedIndex = base.last;
   for (const segment of run.segments()) {
-    if (segment.last > reached || (segment.dateMs === proof.dateMs && segment.key === proof.key)) yield segment;
-    reached = Math.max(reached, segment.last);
+    if (segment.last > reachedIndex || (segment.dateMs === endProof.dateMs && segment.key === endProof.key))
+      yield segment;
+    reachedIndex = Math.max(reachedIndex, segment.last);
   }
 }
 
@@ -95,9 +96,9 @@ async function loadNewestIntact(archive: Archive, { bases, earlierMs }: Plan, st
       errors.push(error.message);
     }
   }
-  const older = bases.length > 1 ? '; the older bases for this moment cannot be read either' : '';
-  const earlier = earlierMs === undefined ? '' : `; an earlier state is at --until ${dateText(earlierMs)}`;
-  throw new CliError(`${errors[0]}${older}${earlier}`);
+  const olderBasesNote = bases.length > 1 ? '; the older bases for this moment cannot be read either' : '';
+  const earlierStateHint = earlierMs === undefined ? '' : `; an earlier state is at --until ${dateText(earlierMs)}`;
+  throw new CliError(`${errors[0]}${olderBasesNote}${earlierStateHint}`);
 }
 
 /** Loads a base into the store, and returns its date. After Damaged or NodeError, the store can load another base. */
@@ -106,12 +107,12 @@ async function load(archive: Archive, base: StoredObject, store: Store): Promise
   const { header, chunks } = await getBase(archive, base);
   const { state, dateMs } = header;
   const memoryBytes = memoryOfProcess();
-  const refusal = new CliError(tooLarge(name, state.logicalBytes, memoryBytes, 'read').message);
-  if (state.logicalBytes > (memoryBytes ?? state.logicalBytes)) throw refusal;
+  const tooLargeError = new CliError(tooLarge(name, state.logicalBytes, memoryBytes, 'read').message);
+  if (state.logicalBytes > (memoryBytes ?? state.logicalBytes)) throw tooLargeError;
   store.loadBegin(state);
   for await (const chunk of chunks) if (!store.loadChunk(chunk)) break;
   const outcome = store.loadEnd(state);
-  if (outcome === 'no-memory') throw refusal;
+  if (outcome === 'no-memory') throw tooLargeError;
   if (outcome !== 'ok') throw new CliError(`${name} is damaged: its records do not match its header (${outcome})`);
   return dateMs;
 }
@@ -145,12 +146,12 @@ class Replay {
 
   read(archive: Archive, segment: Fetched): Promise<void> {
     return readSegment(archive, segment, {
-      entry: (entry, header) => this.#entry(entry, header),
-      mark: (mark) => this.#check(mark, objectName(archive, segment.object)),
+      entry: (entry, header) => this.#replayEntry(entry, header),
+      mark: (mark) => this.#checkStateHash(mark, objectName(archive, segment.object)),
     });
   }
 
-  #entry(entry: Entry, header: Header): void {
+  #replayEntry(entry: Entry, header: Header): void {
     // Skip entries that are already staged: segments may overlap each other and the base.
     if (this.hasReachedTarget || entry.index <= this.staged) return;
     if (entry.index > this.#chainEnd) {
@@ -165,7 +166,7 @@ class Replay {
     this.savedMs = stampedMs(header);
   }
 
-  #check({ index, stateHash }: Mark, name: string): void {
+  #checkStateHash({ index, stateHash }: Mark, name: string): void {
     if (index !== this.staged) return;
     applyStaged(this.#store);
     if (this.#store.stats().stateHash !== stateHash)

@@ -33,19 +33,19 @@ export class BareMap implements Subject {
       const code = bytes[at]!;
       const keyLength = bytes.readUInt32LE(at + 4);
       const valueLength = bytes.readUInt32LE(at + 8);
-      const body = at + HEAD_BYTES;
+      const bodyAt = at + HEAD_BYTES;
       if (code === 5) {
-        this.#reply(this.#commit(bytes, keyLength, body, body + valueLength) ? 'OK\n' : 'ERR conflict\n');
-        at = body + valueLength;
+        this.#reply(this.#commit(bytes, keyLength, bodyAt, bodyAt + valueLength) ? 'OK\n' : 'ERR conflict\n');
+        at = bodyAt + valueLength;
         continue;
       }
-      const key = bytes.toString('latin1', body, body + keyLength);
+      const key = bytes.toString('latin1', bodyAt, bodyAt + keyLength);
       if (code === 16) this.#get(key);
       else if (code === 1) {
-        this.#map.set(key, Buffer.from(bytes.subarray(body + keyLength, body + keyLength + valueLength)));
+        this.#map.set(key, Buffer.from(bytes.subarray(bodyAt + keyLength, bodyAt + keyLength + valueLength)));
         this.#reply('OK\n');
       } else this.#reply(this.#map.delete(key) ? '(integer) 1\n' : '(integer) 0\n');
-      at = body + pad4(keyLength + valueLength);
+      at = bodyAt + pad4(keyLength + valueLength);
     }
     return this.#out.subarray(0, this.#length);
   }
@@ -62,24 +62,24 @@ export class BareMap implements Subject {
     return 0;
   }
 
-  #commit(bytes: Buffer, checks: number, from: number, end: number): boolean {
+  #commit(bytes: Buffer, checkCount: number, from: number, end: number): boolean {
     let at = from;
-    for (let i = 0; i < checks; i++) {
+    for (let i = 0; i < checkCount; i++) {
       const keyLength = bytes.readUInt32LE(at);
-      const absent = bytes.readUInt32LE(at + 4) === 0 && bytes.readUInt32LE(at + 8) === 0;
+      const expectsAbsent = bytes.readUInt32LE(at + 4) === 0 && bytes.readUInt32LE(at + 8) === 0;
       const key = bytes.toString('latin1', at + HEAD_BYTES, at + HEAD_BYTES + keyLength);
-      if (this.#map.has(key) === absent) return false;
+      if (this.#map.has(key) === expectsAbsent) return false;
       at += HEAD_BYTES + pad4(keyLength);
     }
     while (at < end) {
       const keyLength = bytes.readUInt32LE(at + 4);
       const valueLength = bytes.readUInt32LE(at + 8);
-      const body = at + HEAD_BYTES;
-      const key = bytes.toString('latin1', body, body + keyLength);
+      const bodyAt = at + HEAD_BYTES;
+      const key = bytes.toString('latin1', bodyAt, bodyAt + keyLength);
       if (bytes[at] === 1) {
-        this.#map.set(key, Buffer.from(bytes.subarray(body + keyLength, body + keyLength + valueLength)));
+        this.#map.set(key, Buffer.from(bytes.subarray(bodyAt + keyLength, bodyAt + keyLength + valueLength)));
       } else this.#map.delete(key);
-      at = body + pad4(keyLength + valueLength);
+      at = bodyAt + pad4(keyLength + valueLength);
     }
     return true;
   }
@@ -105,9 +105,9 @@ export class BareMap implements Subject {
 
   #ensureSpace(bytes: number): void {
     if (this.#length + bytes <= this.#out.length) return;
-    const larger = Buffer.allocUnsafe(2 * this.#out.length + bytes);
-    this.#out.copy(larger, 0, 0, this.#length);
-    this.#out = larger;
+    const largerBuffer = Buffer.allocUnsafe(2 * this.#out.length + bytes);
+    this.#out.copy(largerBuffer, 0, 0, this.#length);
+    this.#out = largerBuffer;
   }
 }
 
@@ -119,14 +119,14 @@ export function encodeLines(chunk: Uint8Array): Uint8Array {
   for (let at = 0; at < bytes.length; ) {
     const end = bytes.indexOf(NEWLINE, at);
     const keyAt = at + SET_NAME_BYTES;
-    const blank = bytes.indexOf(SPACE, keyAt);
-    const [keyLength, valueLength] = [blank - keyAt, end - blank - 1];
+    const spaceAt = bytes.indexOf(SPACE, keyAt);
+    const [keyLength, valueLength] = [spaceAt - keyAt, end - spaceAt - 1];
     out.writeUInt32LE(1, length);
     out.writeUInt32LE(keyLength, length + 4);
     out.writeUInt32LE(valueLength, length + 8);
     length += HEAD_BYTES;
-    length += bytes.copy(out, length, keyAt, blank);
-    length += bytes.copy(out, length, blank + 1, end);
+    length += bytes.copy(out, length, keyAt, spaceAt);
+    length += bytes.copy(out, length, spaceAt + 1, end);
     for (; length % 4 !== 0; length++) out[length] = 0;
     at = end + 1;
   }

@@ -77,11 +77,11 @@ const FIRST_WARMUP_SECONDS = 5;
 const SETTLE_MS = 10_000;
 
 /**
- * Measures and prints the report. Without any node in `given`, starts three local ones, and stops them at the end.
+ * Measures and prints the report. Without any node in `addresses`, starts three local ones, and stops them at the end.
  * Rejects if a node cannot be reached.
  */
 export async function benchCluster(
-  given: readonly Address[],
+  addresses: readonly Address[],
   options: BenchClusterOptions,
   ownKeys?: OwnKeys,
 ): Promise<void> {
@@ -90,23 +90,24 @@ export async function benchCluster(
   const load = { ...settings, seconds, warmupSeconds: WARMUP_SECONDS, ...(ownKeys && { prefix: ownKeys.prefix }) };
   const signal = ownKeys?.signal;
   let mayHaveWritten = false;
-  const local = given.length === 0 ? await startPlainCluster() : undefined;
+  const localCluster = addresses.length === 0 ? await startPlainCluster() : undefined;
   if (secure) progress('starting three local nodes with TLS');
-  const secured = secure ? await startCluster({ tls: true, user: true }) : undefined;
-  const bare = baseline ? await startBare(await freePorts(1)) : undefined;
+  const secureCluster = secure ? await startCluster({ tls: true, user: true }) : undefined;
+  const bareServer = baseline ? await startBare(await freePorts(1)) : undefined;
   try {
     const tls = defaultTls();
-    const targets = (local?.targets ?? given).map((target) => ({ ...target, tls, ...loginFor(target) }));
+    const targets = (localCluster?.targets ?? addresses).map((target) => ({ ...target, tls, ...loginFor(target) }));
     const checkCounters = await watchCounters(targets);
     const runs: ClusterRun[] = [];
     mayHaveWritten = true;
-    for (let round = 0; round < (bare || secured ? 2 : 1); round++) {
+    for (let round = 0; round < (bareServer || secureCluster ? 2 : 1); round++) {
       const isFirst = round === 0;
-      const warmupSeconds = secured && isFirst ? FIRST_WARMUP_SECONDS : WARMUP_SECONDS;
-      const own = { ...load, warmupSeconds, preload: readRatio > 0 && isFirst };
-      runs.push(await measure('cluster', { ...own, targets }, signal));
-      if (secured) runs.push(await measure('secure', { ...own, targets: secured.targets }));
-      if (bare) runs.push(await measure('bare', { ...load, targets: bare.targets, preload: false }, signal));
+      const warmupSeconds = secureCluster && isFirst ? FIRST_WARMUP_SECONDS : WARMUP_SECONDS;
+      const clusterLoad = { ...load, warmupSeconds, preload: readRatio > 0 && isFirst };
+      runs.push(await measure('cluster', { ...clusterLoad, targets }, signal));
+      if (secureCluster) runs.push(await measure('secure', { ...clusterLoad, targets: secureCluster.targets }));
+      if (bareServer)
+        runs.push(await measure('bare', { ...load, targets: bareServer.targets, preload: false }, signal));
     }
     const counters = await checkCounters(runs.filter((run) => run.target === 'cluster'));
     const [ratio, secureRatio] = [ratioOf(runs, 'cluster', 'bare'), ratioOf(runs, 'secure', 'cluster')];
@@ -116,9 +117,9 @@ export async function benchCluster(
     if (!signal?.aborted) throw error;
   } finally {
     if (mayHaveWritten) await ownKeys?.cleanUp();
-    await bare?.stop();
-    await secured?.stop();
-    await local?.stop();
+    await bareServer?.stop();
+    await secureCluster?.stop();
+    await localCluster?.stop();
   }
 }
 
@@ -176,8 +177,8 @@ async function settledStatuses(targets: readonly Address[]) {
   const deadline = performance.now() + SETTLE_MS;
   for (let asked = targets.length; ; asked += targets.length) {
     const statuses = await Promise.all(targets.map(statusOf));
-    const same = statuses.every((s) => s.applied === statuses[0]!.applied && s.applied === s.commit);
-    if (same || performance.now() > deadline) return { statuses, asked };
+    const areAllApplied = statuses.every((s) => s.applied === statuses[0]!.applied && s.applied === s.commit);
+    if (areAllApplied || performance.now() > deadline) return { statuses, asked };
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
@@ -213,9 +214,9 @@ function formatClusterReport(report: ClusterReport): string {
 }
 
 function countersLine({ commands, counters, appliedByNode, equal }: CountersCheck): string {
-  const served = `${commands.sets} writes, ${commands.gets} reads`;
-  if (equal) return `kernel counters: exactly the commands served (${served}; warm-up included)\n`;
+  const servedText = `${commands.sets} writes, ${commands.gets} reads`;
+  if (equal) return `kernel counters: exactly the commands served (${servedText}; warm-up included)\n`;
   const { parsed, encoded, reads } = counters;
-  const found = `parsed ${parsed}, encoded ${encoded}, read ${reads}, applied ${appliedByNode.join(' and ')}`;
-  return `kernel counters: ${found}, but the commands served were ${served} (other clients, or lost replies?)\n`;
+  const countersText = `parsed ${parsed}, encoded ${encoded}, read ${reads}, applied ${appliedByNode.join(' and ')}`;
+  return `kernel counters: ${countersText}, but the commands served were ${servedText} (other clients, or lost replies?)\n`;
 }

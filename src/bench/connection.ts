@@ -89,9 +89,9 @@ export class Connection implements Sender {
     this.#afterRound();
   }
 
-  sendDue(due: number): void {
+  sendDue(dueAtMs: number): void {
     if (this.#closed) this.#stats.error('the connection ended before the request');
-    else this.#send(due);
+    else this.#send(dueAtMs);
   }
 
   /** Start time of the unanswered requests; undefined if there are none. */
@@ -104,7 +104,7 @@ export class Connection implements Sender {
     this.#socket?.destroy();
   }
 
-  #send(since: number): void {
+  #send(startedAtMs: number): void {
     const round = this.#nextRound();
     this.#round = round;
     if (!round) {
@@ -112,16 +112,16 @@ export class Connection implements Sender {
       return;
     }
     this.#pendingReplies = round.count;
-    this.#sentAt = since;
+    this.#sentAt = startedAtMs;
     this.#codec!.send(round.bytes);
   }
 
   #receive(bytes: Buffer, length: number): void {
     const codec = this.#codec!;
-    const succeeded = codec.receive(bytes, length);
-    if (succeeded > 0) this.#stats.recordReplies(succeeded, this.#sentAt);
-    if (succeeded + codec.failed === 0) return;
-    this.#pendingReplies -= succeeded + codec.failed;
+    const successCount = codec.receive(bytes, length);
+    if (successCount > 0) this.#stats.recordReplies(successCount, this.#sentAt);
+    if (successCount + codec.failed === 0) return;
+    this.#pendingReplies -= successCount + codec.failed;
     if (this.#pendingReplies > 0) return;
     this.#stats.recordRound(this.#round!);
     this.#afterRound();

@@ -15,15 +15,15 @@ async function run(options: LoadOptions, ready: () => Promise<void>, signal: Abo
 }
 
 process.once('message', (options: LoadOptions) => {
-  const stopping = new AbortController();
+  const stopController = new AbortController();
   let begin = (): void => {};
-  process.on('message', (order: ChildCommand) => (order === 'stop' ? stopping.abort() : begin()));
+  process.on('message', (command: ChildCommand) => (command === 'stop' ? stopController.abort() : begin()));
   const ready = () =>
     new Promise<void>((resolve) => {
       begin = resolve;
       process.send?.({ ready: true });
     });
-  run(options, ready, stopping.signal).then(
+  run(options, ready, stopController.signal).then(
     (result) => process.send?.({ result }, () => process.exit(0)),
     (error: unknown) => {
       const message = error instanceof Error ? error.message : String(error);

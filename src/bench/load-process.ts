@@ -88,8 +88,8 @@ class LoadProcess {
   }
 
   /** Sends a command to the child. Send errors are ignored, because `result` reports the child's exit. */
-  #sendCommand(order: ChildCommand): void {
-    this.#child.send(order, () => {});
+  #sendCommand(command: ChildCommand): void {
+    this.#child.send(command, () => {});
   }
 
   end(): void {
@@ -104,7 +104,7 @@ export function sumOf(results: readonly LoadResult[]): LoadResult {
     const count = latencies.reduce((sum, [, n]) => sum + n, 0);
     histogram.merge(latencies, micros.mean * count, micros.max);
   }
-  const total = (of: (result: LoadResult) => number) => results.reduce((sum, result) => sum + of(result), 0);
+  const total = (valueOf: (result: LoadResult) => number) => results.reduce((sum, result) => sum + valueOf(result), 0);
   return {
     operations: total((r) => r.operations),
     seconds: total((r) => r.seconds) / results.length,

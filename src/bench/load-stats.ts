@@ -23,18 +23,18 @@ export class LoadStats {
   /** When the last measured reply arrived. */
   lastReplyAt = 0;
 
-  /** Records successful replies to requests that started at `since`, in ms. */
-  recordReplies(count: number, since: number): void {
-    if (!this.measuring || since < this.measureFrom) return;
+  /** Records successful replies to requests that started at `startedAtMs`, in ms. */
+  recordReplies(count: number, startedAtMs: number): void {
+    if (!this.measuring || startedAtMs < this.measureFrom) return;
     this.operations += count;
     this.lastReplyAt = performance.now();
-    this.histogram.add((this.lastReplyAt - since) * 1000, count);
+    this.histogram.add((this.lastReplyAt - startedAtMs) * 1000, count);
   }
 
   /** Records a request that got no reply. Its wait so far counts as its latency, which is a lower bound. */
-  recordTimeout(since: number): void {
+  recordTimeout(startedAtMs: number): void {
     this.error('no reply in time');
-    if (since >= this.measureFrom) this.histogram.add((performance.now() - since) * 1000);
+    if (startedAtMs >= this.measureFrom) this.histogram.add((performance.now() - startedAtMs) * 1000);
   }
 
   /** Counts a round after all its replies have arrived. */

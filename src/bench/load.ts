@@ -69,13 +69,13 @@ function makeRounds(options: LoadOptions): Round[] {
   const values = new Values(valueSize, 12);
   const requestBytes = requestFor(options, 0, values.next()).length;
   const count = Math.max(16, Math.min(MAX_ROUNDS, Math.floor(REQUEST_BYTES / (requestBytes * pipeline))));
-  const sequence = new Xorshift32(11);
+  const random = new Xorshift32(11);
   return Array.from({ length: count }, () => {
     let gets = 0;
     const requests: Buffer[] = [];
     for (let i = 0; i < pipeline; i++) {
-      const key = sequence.below(keys);
-      const isGet = sequence.below(1_000_000) < readRatio * 1_000_000;
+      const key = random.below(keys);
+      const isGet = random.below(1_000_000) < readRatio * 1_000_000;
       if (isGet) gets++;
       const value = isGet ? undefined : values.next();
       requests.push(script ? scriptRequest(script, keys, value) : requestFor(options, key, value));
@@ -133,12 +133,12 @@ export async function runLoad(
   }
   const rounds = makeRounds(options);
   await ready?.();
-  const sources = connections.map((_, i) => {
+  const roundSources = connections.map((_, i) => {
     let at = Math.floor((i * rounds.length) / connections.length);
     return () => rounds[at++ % rounds.length]!;
   });
   const load: typeof closedLoad = options.rate === undefined ? closedLoad : openLoad;
-  const usage = await load(options, stats, connections, sources, signal);
+  const usage = await load(options, stats, connections, roundSources, signal);
   for (const connection of connections) connection.close();
   return resultOf(stats, usage);
 }
@@ -152,17 +152,19 @@ async function closedLoad(
   { warmupSeconds, seconds }: LoadOptions,
   stats: LoadStats,
   connections: readonly Connection[],
-  sources: readonly (() => Round)[],
+  roundSources: readonly (() => Round)[],
   signal?: AbortSignal,
 ): Promise<Usage> {
   let stopping = false;
-  const running = connections.map((connection, i) => connection.run(() => (stopping ? undefined : sources[i]!())));
+  const clientLoops = connections.map((connection, i) =>
+    connection.run(() => (stopping ? undefined : roundSources[i]!())),
+  );
   await sleep(warmupSeconds, signal);
   stats.measuring = true;
   const usage = await usageFor(seconds, signal);
   stats.measuring = false;
   stopping = true;
-  await Promise.all(running);
+  await Promise.all(clientLoops);
   return usage;
 }
 
@@ -170,7 +172,7 @@ async function openLoad(
   { rate = 1, warmupSeconds, seconds }: LoadOptions,
   stats: LoadStats,
   connections: readonly Connection[],
-  sources: readonly (() => Round)[],
+  roundSources: readonly (() => Round)[],
 ): Promise<Usage> {
   const start = performance.now();
   const end = start + (warmupSeconds + seconds) * 1000;
@@ -178,7 +180,7 @@ async function openLoad(
   stats.measuring = true;
   stats.measureFrom = start + warmupSeconds * 1000;
   connections.forEach((connection, i) => {
-    connection.follow(loop, sources[i]!);
+    connection.follow(loop, roundSources[i]!);
   });
   const stop = pace(rate, start, () => loop.wake(performance.now()));
   await sleep(warmupSeconds);
@@ -194,11 +196,11 @@ async function openLoad(
 
 /** Starts measuring this process's CPU use. The returned function gives the use since the start. */
 export function startUsage(): () => Usage {
-  const [before, started] = [process.cpuUsage(), performance.now()];
+  const [cpuBefore, startedAtMs] = [process.cpuUsage(), performance.now()];
   return () => {
-    const seconds = (performance.now() - started) / 1000;
-    const used = process.cpuUsage(before);
-    return { seconds, cpu: (used.user + used.system) / 1e6 / seconds };
+    const seconds = (performance.now() - startedAtMs) / 1000;
+    const cpuUsed = process.cpuUsage(cpuBefore);
+    return { seconds, cpu: (cpuUsed.user + cpuUsed.system) / 1e6 / seconds };
   };
 }
 

@@ -80,8 +80,8 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Servic
       nodePorts.map((port, i) => {
         const nodeFlags = ['--id', `${i + 1}`, '--port', `${port}`, '--data-dir', join(directory, `node-${i + 1}`)];
         const files = tls ? tlsFlags(directory, `node-${i + 1}`) : [];
-        const relayed = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
-        const args = [main, ...nodeFlags, ...relayed, '--peers', peers, ...files];
+        const advertiseFlags = peerPorts ? ['--advertise', `127.0.0.1:${peerPorts[i]}`] : [];
+        const args = [main, ...nodeFlags, ...advertiseFlags, '--peers', peers, ...files];
         return start(process.execPath, args, directory, `node ${i + 1} ready`);
       }),
     );
@@ -117,9 +117,9 @@ function runCli(args: readonly string[], input = '', env: Readonly<Record<string
 
 /** Creates a CA and node certificates. Returns the TLS options that a client needs to trust them. */
 function makeCertificates(directory: string, nodes: number): Partial<Address> {
-  const dir = ['--dir', join(directory, 'certs')];
-  runCli(['cert', 'ca', ...dir]);
-  for (let id = 1; id <= nodes; id++) runCli(['cert', 'node', `${id}`, '127.0.0.1', ...dir]);
+  const dirFlags = ['--dir', join(directory, 'certs')];
+  runCli(['cert', 'ca', ...dirFlags]);
+  for (let id = 1; id <= nodes; id++) runCli(['cert', 'node', `${id}`, '127.0.0.1', ...dirFlags]);
   return { tls: { ca: readFileSync(join(directory, 'certs', 'ca.pem'), 'utf8') } };
 }
 

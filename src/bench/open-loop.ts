@@ -9,8 +9,8 @@ import { Worker } from 'node:worker_threads';
 
 /** A connection that can send one request. */
 export interface Sender {
-  /** Sends the next request. Its latency counts from `due`, in milliseconds. */
-  sendDue(due: number): void;
+  /** Sends the next request. Its latency counts from `dueAtMs`, in milliseconds. */
+  sendDue(dueAtMs: number): void;
 }
 
 export class OpenLoop {
@@ -18,7 +18,7 @@ export class OpenLoop {
   readonly #start: number;
   readonly #end: number;
   readonly #idleSenders = new Set<Sender>();
-  #sent = 0;
+  #sentCount = 0;
 
   /** Requests are due from `start` until before `end`, in milliseconds of the caller's clock. */
   constructor(ratePerSecond: number, start: number, end: number) {
@@ -29,8 +29,8 @@ export class OpenLoop {
 
   /** When the next request is due; Infinity after the last one. */
   get nextDue(): number {
-    const due = this.#start + this.#sent * this.#interval;
-    return due < this.#end ? due : Number.POSITIVE_INFINITY;
+    const dueAtMs = this.#start + this.#sentCount * this.#interval;
+    return dueAtMs < this.#end ? dueAtMs : Number.POSITIVE_INFINITY;
   }
 
   /** Marks a connection as idle, and sends any request that is due. */
@@ -42,20 +42,20 @@ export class OpenLoop {
   /** Sends due requests on idle connections, starting with the one that has been idle longest. */
   wake(now: number): void {
     for (const sender of this.#idleSenders) {
-      const due = this.nextDue;
-      if (due > now) return;
-      this.#sent++;
+      const dueAtMs = this.nextDue;
+      if (dueAtMs > now) return;
+      this.#sentCount++;
       this.#idleSenders.delete(sender);
-      sender.sendDue(due);
+      sender.sendDue(dueAtMs);
     }
   }
 
   /** Skips the next request if it is due, and returns its scheduled time. */
   skipNext(now: number): number | undefined {
-    const due = this.nextDue;
-    if (due > now) return undefined;
-    this.#sent++;
-    return due;
+    const dueAtMs = this.nextDue;
+    if (dueAtMs > now) return undefined;
+    this.#sentCount++;
+    return dueAtMs;
   }
 }
 
@@ -63,7 +63,7 @@ export class OpenLoop {
  * Source code of the pacing thread, which wakes within about 0.1 ms. Node.js timers can be 1 ms late, which is as long
  * as a request takes. Setting `cell` stops the thread.
  */
-const ticker = `
+const pacerSource = `
 const { parentPort, workerData: { cell, start, interval } } = require('node:worker_threads');
 const now = () => Number(process.hrtime.bigint()) / 1e6;
 for (let tick = 0; ; tick++) {
@@ -77,14 +77,14 @@ const SHORTEST_TICK_MS = 0.25;
 
 /** Calls `wake` at the request rate, from a pacing thread. Returns a function that stops the thread. */
 export function pace(ratePerSecond: number, start: number, wake: () => void): () => void {
-  const cell = new Int32Array(new SharedArrayBuffer(4));
+  const stopFlag = new Int32Array(new SharedArrayBuffer(4));
   // Each thread has its own origin for performance.now(), so pass the start as hrtime.
   const systemStart = start - performance.now() + Number(process.hrtime.bigint()) / 1e6;
   const interval = Math.max(SHORTEST_TICK_MS, 1000 / ratePerSecond);
-  const worker = new Worker(ticker, { eval: true, workerData: { cell, start: systemStart, interval } });
+  const worker = new Worker(pacerSource, { eval: true, workerData: { cell: stopFlag, start: systemStart, interval } });
   worker.on('message', wake);
   return () => {
-    Atomics.store(cell, 0, 1);
-    Atomics.notify(cell, 0);
+    Atomics.store(stopFlag, 0, 1);
+    Atomics.notify(stopFlag, 0);
   };
 }

@@ -16,11 +16,11 @@ export interface Service {
 }
 
 /** Child processes to kill and directories to remove on exit. */
-const running = new Set<ChildProcess>();
+const runningChildren = new Set<ChildProcess>();
 const directories = new Set<string>();
 const remove = (directory: string) => rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
 process.once('exit', () => {
-  for (const child of running) child.kill('SIGKILL');
+  for (const child of runningChildren) child.kill('SIGKILL');
   for (const directory of directories) remove(directory);
 });
 
@@ -47,14 +47,14 @@ export class Program {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#child.on('error', () => {});
-    running.add(this.#child);
+    runningChildren.add(this.#child);
   }
 
   /** Starts the program and waits until it prints that it is ready. */
-  static async start(command: string, args: readonly string[], directory: string, ready: string): Promise<Program> {
+  static async start(command: string, args: readonly string[], directory: string, readyText: string): Promise<Program> {
     const program = new Program(command, args, directory);
     try {
-      await program.#waitForOutput(ready);
+      await program.#waitForOutput(readyText);
     } catch (error) {
       await program.stop();
       throw error;
@@ -66,13 +66,13 @@ export class Program {
     return this.#child.pid!;
   }
 
-  async #waitForOutput(ready: string): Promise<void> {
+  async #waitForOutput(readyText: string): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const failure = await new Promise<string | undefined>((resolve) => {
       for (const stream of [this.#child.stdout!, this.#child.stderr!]) {
         stream.setEncoding('utf8').on('data', (text: string) => {
           this.#output = (this.#output + text).slice(-OUTPUT_TAIL_CHARS);
-          if (this.#output.includes(ready)) resolve(undefined);
+          if (this.#output.includes(readyText)) resolve(undefined);
         });
       }
       this.#child.once('error', ({ message }) => resolve(message));
@@ -85,7 +85,7 @@ export class Program {
 
   async stop(): Promise<void> {
     const child = this.#child;
-    running.delete(child);
+    runningChildren.delete(child);
     if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
     const ended = new Promise((resolve) => child.once('exit', resolve));
     child.kill('SIGTERM');

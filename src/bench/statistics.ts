@@ -30,11 +30,11 @@ export class Histogram {
    * above `max`.
    */
   quantile(quantile: number): number {
-    const wanted = Math.max(1, Math.ceil(quantile * this.count));
-    let seen = 0;
+    const targetRank = Math.max(1, Math.ceil(quantile * this.count));
+    let cumulativeCount = 0;
     for (let i = 0; i < this.#buckets.length; i++) {
-      seen += this.#buckets[i]!;
-      if (seen >= wanted && seen > 0) return Math.min(upperEdge(i), this.max);
+      cumulativeCount += this.#buckets[i]!;
+      if (cumulativeCount >= targetRank && cumulativeCount > 0) return Math.min(upperEdge(i), this.max);
     }
     return this.max;
   }
@@ -69,8 +69,8 @@ function bucketOf(value: number): number {
   if (value < SUB_BUCKETS) return Math.max(0, Math.floor(value));
   const exponent = Math.min(Math.floor(Math.log2(value)), SUB_BITS + DOUBLINGS - 1);
   const shift = exponent - SUB_BITS;
-  const sub = Math.min(Math.floor(value / 2 ** shift) - SUB_BUCKETS, SUB_BUCKETS - 1);
-  return SUB_BUCKETS * (shift + 1) + sub;
+  const subBucket = Math.min(Math.floor(value / 2 ** shift) - SUB_BUCKETS, SUB_BUCKETS - 1);
+  return SUB_BUCKETS * (shift + 1) + subBucket;
 }
 
 /** The largest integer in the bucket. */

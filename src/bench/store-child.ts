@@ -113,7 +113,7 @@ function seedBytes(): Uint8Array {
 class Row {
   readonly #subject: Subject;
   readonly #operation: BenchOperation;
-  readonly #batch: number;
+  readonly #batchSize: number;
   readonly #list: BatchList;
   #cursor = 0;
   #isInRound = false;
@@ -121,7 +121,7 @@ class Row {
   constructor(subject: Subject, operation: BenchOperation, batch: number, shape: DataShape) {
     this.#subject = subject;
     this.#operation = operation;
-    this.#batch = batch;
+    this.#batchSize = batch;
     this.#list = makeList(operation, shape, batch);
   }
 
@@ -129,7 +129,7 @@ class Row {
   check(): CheckResult {
     const hash = createHash('sha256');
     this.#prepare();
-    const count = Math.min(this.#list.batches.length, Math.ceil(CHECK_COMMANDS / this.#batch));
+    const count = Math.min(this.#list.batches.length, Math.ceil(CHECK_COMMANDS / this.#batchSize));
     for (const batch of this.#list.batches.slice(0, count)) {
       if (this.#operation === 'encode') {
         hash.update(this.#subject.encode(batch));
@@ -156,39 +156,46 @@ class Row {
     if (!this.#isInRound) this.#prepare();
     this.#isInRound = hasMoreTurns;
     const calls = new Histogram();
-    const group = Math.max(1, Math.floor(GROUP_COMMANDS / this.#batch));
-    const share = group === 1 ? 1 : GROUP_SHARE;
-    const grouped = this.#runPhase(seconds * 1000 * share, group, group === 1 ? calls : undefined);
-    let longest = grouped.longest;
-    if (group > 1) longest = Math.max(longest, this.#runPhase(seconds * 1000 * (1 - share), 1, calls).longest);
+    const batchesPerGroup = Math.max(1, Math.floor(GROUP_COMMANDS / this.#batchSize));
+    const throughputShare = batchesPerGroup === 1 ? 1 : GROUP_SHARE;
+    const groupedPhase = this.#runPhase(
+      seconds * 1000 * throughputShare,
+      batchesPerGroup,
+      batchesPerGroup === 1 ? calls : undefined,
+    );
+    let longest = groupedPhase.longest;
+    if (batchesPerGroup > 1)
+      longest = Math.max(longest, this.#runPhase(seconds * 1000 * (1 - throughputShare), 1, calls).longest);
     if (this.#list.restore && !hasMoreTurns) this.#restart();
     return {
-      opsPerSecond: (grouped.calls * this.#batch * 1000) / (grouped.cpu || grouped.elapsed),
+      opsPerSecond: (groupedPhase.calls * this.#batchSize * 1000) / (groupedPhase.cpu || groupedPhase.elapsed),
       p99Micros: calls.quantile(0.99) / 1000,
       maxPauseMs: longest,
     };
   }
 
-  /** Runs batches for `budget` ms of measured time, with `group` of them between two readings of the clock. */
-  #runPhase(budget: number, group: number, histogram: Histogram | undefined) {
+  /**
+   * Runs batches for `budgetMs` ms of measured time, with `batchesPerGroup` of them between two readings of the clock.
+   */
+  #runPhase(budgetMs: number, batchesPerGroup: number, histogram: Histogram | undefined) {
     const { batches } = this.#list;
     const subject = this.#subject;
     let [elapsed, cpu, longest, calls] = [0, 0, 0, 0];
-    while (elapsed < budget) {
+    while (elapsed < budgetMs) {
       if (this.#cursor === batches.length) this.#restart();
       const cpuBefore = cpuMs();
       let before = performance.now();
-      while (this.#cursor < batches.length && elapsed < budget) {
-        const end = Math.min(this.#cursor + group, batches.length);
+      while (this.#cursor < batches.length && elapsed < budgetMs) {
+        const end = Math.min(this.#cursor + batchesPerGroup, batches.length);
         calls += end - this.#cursor;
         for (let i = this.#cursor; i < end; i++) subject.run(batches[i]!);
         this.#cursor = end;
         const now = performance.now();
-        const took = now - before;
+        const durationMs = now - before;
         before = now;
-        elapsed += took;
-        if (took > longest) longest = took;
-        histogram?.add(took * 1e6);
+        elapsed += durationMs;
+        if (durationMs > longest) longest = durationMs;
+        histogram?.add(durationMs * 1e6);
       }
       cpu += cpuMs() - cpuBefore;
     }
@@ -199,23 +206,23 @@ class Row {
   #measureEncode(seconds: number): Measurement {
     const { batches } = this.#list;
     const histogram = new Histogram();
-    const [started, cpuBefore] = [performance.now(), cpuMs()];
-    const deadline = started + seconds * 4000;
+    const [startedAtMs, cpuBefore] = [performance.now(), cpuMs()];
+    const deadline = startedAtMs + seconds * 4000;
     let elapsed = 0;
     while (elapsed < seconds * 1000 && performance.now() < deadline) {
       const lines = batches[this.#cursor % batches.length]!;
       this.#cursor++;
       const before = performance.now();
       this.#subject.encode(lines);
-      const took = performance.now() - before;
+      const durationMs = performance.now() - before;
       this.#subject.discard();
-      elapsed += took;
-      histogram.add(took * 1e6);
+      elapsed += durationMs;
+      histogram.add(durationMs * 1e6);
     }
     // Estimate the calls' CPU time from their share of the elapsed time. Calling `cpuMs` for each is too slow.
-    const cpu = ((cpuMs() - cpuBefore) * elapsed) / (performance.now() - started);
+    const cpu = ((cpuMs() - cpuBefore) * elapsed) / (performance.now() - startedAtMs);
     return {
-      opsPerSecond: (histogram.count * this.#batch * 1000) / (cpu || elapsed),
+      opsPerSecond: (histogram.count * this.#batchSize * 1000) / (cpu || elapsed),
       p99Micros: histogram.quantile(0.99) / 1000,
       maxPauseMs: histogram.max / 1e6,
     };
@@ -288,11 +295,11 @@ function fill(): FillResult {
   const before = memoryInUse(subject);
   let [elapsed, longest] = [0, 0];
   for (const batch of fillBatches(shape)) {
-    const started = performance.now();
+    const startedAtMs = performance.now();
     subject.run(batch);
-    const took = performance.now() - started;
-    elapsed += took;
-    if (took > longest) longest = took;
+    const durationMs = performance.now() - startedAtMs;
+    elapsed += durationMs;
+    if (durationMs > longest) longest = durationMs;
   }
   return {
     opsPerSecond: (shape.keys * 1000) / elapsed,

@@ -114,8 +114,8 @@ export async function benchStore(options: BenchStoreOptions): Promise<void> {
     const results: StoreRow[] = [];
     for (const op of only) {
       for (const batch of batches) {
-        const measured = await measureRow(workers, op, batch, seconds);
-        results.push(...measured.map((runs, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, runs)));
+        const measurements = await measureRow(workers, op, batch, seconds);
+        results.push(...measurements.map((runs, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, runs)));
       }
     }
     const report = { machine: machine(), results, loads };
@@ -128,9 +128,9 @@ export async function benchStore(options: BenchStoreOptions): Promise<void> {
 async function load(workers: readonly Worker[], keys: number, valueSize: number) {
   const loads: ({ store: StoreKind } & FillResult)[] = [];
   for (const worker of workers) {
-    const loaded = await worker.ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
-    progress(`${worker.kind}: filled with ${keys} keys, ${formatCompact(loaded.opsPerSecond)}/s`);
-    loads.push({ store: worker.kind, ...loaded });
+    const fillResult = await worker.ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
+    progress(`${worker.kind}: filled with ${keys} keys, ${formatCompact(fillResult.opsPerSecond)}/s`);
+    loads.push({ store: worker.kind, ...fillResult });
   }
   return loads;
 }
@@ -142,11 +142,11 @@ async function check(workers: readonly Worker[], only: readonly BenchOperation[]
       const answers: CheckResult[] = [];
       for (const worker of workers) answers.push(await worker.ask<CheckResult>({ type: 'check', operation, batch }));
       const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult];
-      const what = `${operation} in batches of ${batch}`;
-      if (wasm.results !== js.results) throw new Error(`bench store: ${what}: the stores' results differ`);
-      if (wasm.state !== js.state) throw new Error(`bench store: ${what}: the stores' state hashes differ`);
+      const rowLabel = `${operation} in batches of ${batch}`;
+      if (wasm.results !== js.results) throw new Error(`bench store: ${rowLabel}: the stores' results differ`);
+      if (wasm.state !== js.state) throw new Error(`bench store: ${rowLabel}: the stores' state hashes differ`);
       if (operation !== 'encode' && wasm.results !== map.results) {
-        throw new Error(`bench store: ${what}: the bare map's results differ from the stores'`);
+        throw new Error(`bench store: ${rowLabel}: the bare map's results differ from the stores'`);
       }
     }
     progress(`${operation}: results are the same, byte for byte`);
@@ -163,9 +163,9 @@ async function measureRow(
   for (const worker of workers) await worker.ask<null>({ type: 'prepare', operation, batch });
   await measureRound(workers, seconds);
   for (let n = 1; n <= ROUNDS; n++) {
-    const measured = await measureRound(workers, seconds);
-    for (const [i, run] of measured.entries()) runs[i]!.push(run);
-    const figures = workers.map((worker, i) => `${worker.kind} ${formatCompact(measured[i]!.opsPerSecond)}/s`);
+    const measurements = await measureRound(workers, seconds);
+    for (const [i, run] of measurements.entries()) runs[i]!.push(run);
+    const figures = workers.map((worker, i) => `${worker.kind} ${formatCompact(measurements[i]!.opsPerSecond)}/s`);
     progress(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
   }
   return runs;
@@ -179,28 +179,28 @@ async function measureRound(workers: readonly Worker[], seconds: number): Promis
     const request: Request = { type: 'measure', seconds: seconds / count, hasMoreTurns: n < count };
     for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measurement>(request));
   }
-  return turns.map((own) => ({
+  return turns.map((workerTurns) => ({
     // The mean, because a median would leave out the turns with a garbage collection.
-    opsPerSecond: own.reduce((sum, turn) => sum + turn.opsPerSecond, 0) / count,
-    p99Micros: median(own.map((turn) => turn.p99Micros)),
-    maxPauseMs: Math.max(...own.map((turn) => turn.maxPauseMs)),
+    opsPerSecond: workerTurns.reduce((sum, turn) => sum + turn.opsPerSecond, 0) / count,
+    p99Micros: median(workerTurns.map((turn) => turn.p99Micros)),
+    maxPauseMs: Math.max(...workerTurns.map((turn) => turn.maxPauseMs)),
   }));
 }
 
 function summarise(
-  loaded: { store: StoreKind } & FillResult,
+  fillResult: { store: StoreKind } & FillResult,
   work: Pick<StoreRow, 'op' | 'batch' | 'keys' | 'valueSize'>,
   runs: readonly Measurement[],
 ): StoreRow {
   const rates = runs.map((run) => run.opsPerSecond);
   return {
-    store: loaded.store,
+    store: fillResult.store,
     ...work,
     opsPerSecond: Math.round(median(rates)),
     spread: round(spread(rates), 3),
     rounds: rates.map(Math.round),
     p99Micros: round(median(runs.map((run) => run.p99Micros)), 2),
-    bytesPerKey: Math.round(loaded.bytesPerKey),
+    bytesPerKey: Math.round(fillResult.bytesPerKey),
     maxPauseMs: round(Math.max(...runs.map((run) => run.maxPauseMs)), 2),
   };
 }

@@ -143,33 +143,33 @@ function deleteList(shape: DataShape, batch: number): BatchList {
  * time.
  */
 function transactionList(shape: DataShape, batch: number): BatchList {
-  const body = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
-  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * body)));
+  const bodyBytes = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
+  const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * bodyBytes)));
   const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
   const count = rounds * batch;
   const order = new Xorshift32(7).permutation(Math.max(shape.keys, 2 * count));
   const values = new Values(shape.valueSize, 8);
-  const writer = new Writer(count * (HEAD_BYTES + body));
+  const writer = new Writer(count * (HEAD_BYTES + bodyBytes));
   const touch = new Writer(count * 2 * setBytes(shape));
   const batches: Uint8Array[] = [];
-  const touches: Uint8Array[] = [];
+  const initialSetBatches: Uint8Array[] = [];
   const checkOffsets = new Float64Array(count);
   for (let i = 0; i < rounds; i++) {
     const [from, touchFrom] = [writer.length, touch.length];
     for (let j = 0; j < batch; j++) {
       const [a, b] = [order[2 * (i * batch + j)]!, order[2 * (i * batch + j) + 1]!];
-      checkOffsets[i * batch + j] = writer.commit(a, b, values, body);
+      checkOffsets[i * batch + j] = writer.commit(a, b, values, bodyBytes);
       touch.set(a, values);
       touch.set(b, values);
     }
     batches.push(writer.bytes(from));
-    touches.push(touch.bytes(touchFrom));
+    initialSetBatches.push(touch.bytes(touchFrom));
   }
   const expect = (i: number, first: number, second: number) => {
     writer.revision(checkOffsets[i]!, first);
     writer.revision(checkOffsets[i]! + HEAD_BYTES + KEY_BYTES, second);
   };
-  return { batches, transactions: { count, expect, touch: touches } };
+  return { batches, transactions: { count, expect, touch: initialSetBatches } };
 }
 
 function keyText(key: number): string {
@@ -180,18 +180,18 @@ function keyText(key: number): string {
 export class Values {
   readonly #size: number;
   readonly #text: string;
-  readonly #sequence: Xorshift32;
+  readonly #random: Xorshift32;
 
   constructor(size: number, seed: number) {
     const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
-    this.#sequence = new Xorshift32(seed);
+    this.#random = new Xorshift32(seed);
     this.#size = size;
-    const letter = () => alphabet[this.#sequence.below(alphabet.length)]!;
+    const letter = () => alphabet[this.#random.below(alphabet.length)]!;
     this.#text = Array.from({ length: size + 4096 }, letter).join('');
   }
 
   next(): string {
-    const start = this.#sequence.below(4096);
+    const start = this.#random.below(4096);
     return this.#text.slice(start, start + this.#size);
   }
 }
@@ -228,7 +228,7 @@ class Writer {
   /** Appends a COMMIT of two keys. Returns the first check's offset; the second is HEAD_BYTES + KEY_BYTES later. */
   commit(a: number, b: number, values: Values, bodyBytes: number): number {
     this.#header(Op.commit, 2, bodyBytes);
-    const place = this.length;
+    const firstCheckAt = this.length;
     for (const key of [a, b]) {
       this.#buffer.writeUInt32LE(KEY_BYTES, this.length);
       this.length += HEAD_BYTES;
@@ -236,12 +236,12 @@ class Writer {
     }
     this.set(a, values);
     this.set(b, values);
-    return place;
+    return firstCheckAt;
   }
 
-  revision(check: number, revision: number): void {
-    this.#buffer.writeUInt32LE(revision % 2 ** 32, check + 4);
-    this.#buffer.writeUInt32LE(Math.floor(revision / 2 ** 32), check + 8);
+  revision(checkAt: number, revision: number): void {
+    this.#buffer.writeUInt32LE(revision % 2 ** 32, checkAt + 4);
+    this.#buffer.writeUInt32LE(Math.floor(revision / 2 ** 32), checkAt + 8);
   }
 
   #operation(code: number, key: string, value: string): void {

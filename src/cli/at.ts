@@ -73,33 +73,35 @@ function explicitTarget(command: Command, role: Role): Target | undefined {
 }
 
 async function discoverTarget(role: Role): Promise<Target> {
-  const local = localNodes();
+  const localAddresses = localNodes();
   const peers = fromVariable('DISTRIBUTED_PEERS', values.peers)?.map(({ address }) => parseAddress(address));
   if (peers) {
     warnOfIgnoredAt(peers, 'DISTRIBUTED_PEERS is set');
-    return { nodes: role === 'client' ? peers : [...peers, ...local.filter((one) => !isIn(peers, one))] };
+    return {
+      nodes: role === 'client' ? peers : [...peers, ...localAddresses.filter((one) => !includesAddress(peers, one))],
+    };
   }
-  if (role === 'administrator' && local.length > 0) {
-    warnOfIgnoredAt(local, 'a data directory is here');
-    return { nodes: local };
+  if (role === 'administrator' && localAddresses.length > 0) {
+    warnOfIgnoredAt(localAddresses, 'a data directory is here');
+    return { nodes: localAddresses };
   }
-  if (local.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: defaultNodes };
+  if (localAddresses.length === 0 && !process.env.DISTRIBUTED_AT) return { nodes: defaultNodes };
   const defaultNode = await (await import('./probe.js')).probe(defaultNodes);
   if (!defaultNode) {
     const nodes = fromVariable('DISTRIBUTED_AT', values.addressList);
-    return nodes ? { nodes } : { nodes: local, usesDataDir: true };
+    return nodes ? { nodes } : { nodes: localAddresses, usesDataDir: true };
   }
   if (process.env.DISTRIBUTED_AT) warnOfIgnoredAt([defaultNode.address], 'a node listens on a default port');
-  else if (process.stderr.isTTY && !isIn(local, defaultNode.address))
+  else if (process.stderr.isTTY && !includesAddress(localAddresses, defaultNode.address))
     printNotice(`using the node at ${formatAddress(defaultNode.address)}; for another, pass --at or --data-dir`);
   return { nodes: defaultNodes, usesDataDir: defaultNode.refuses };
 }
 
-/** Warns that the nodes `used` override DISTRIBUTED_AT, even in a script, which could change the wrong cluster. */
-function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
+/** Warns that the nodes `usedNodes` override DISTRIBUTED_AT, even in a script, which could change the wrong cluster. */
+function warnOfIgnoredAt(usedNodes: readonly Address[], reason: string): void {
   const text = process.env.DISTRIBUTED_AT;
-  if (!text || namesOneOf(text, used)) return;
-  const cluster = used.map(formatAddress).join(',');
+  if (!text || namesOneOf(text, usedNodes)) return;
+  const cluster = usedNodes.map(formatAddress).join(',');
   printNotice(
     `using the cluster at ${cluster}, not DISTRIBUTED_AT, because ${reason}; to use that, pass --at "$DISTRIBUTED_AT"`,
   );
@@ -108,14 +110,14 @@ function warnOfIgnoredAt(used: readonly Address[], reason: string): void {
 /** Whether the address list includes any of `nodes`. False for an invalid list, which the command ignores anyway. */
 function namesOneOf(list: string, nodes: readonly Address[]): boolean {
   try {
-    const numeric = (one: Address): Address => (one.host === 'localhost' ? { ...one, host: '127.0.0.1' } : one);
-    return values.addressList(list).some((one) => isIn(nodes.map(numeric), numeric(one)));
+    const withNumericHost = (one: Address): Address => (one.host === 'localhost' ? { ...one, host: '127.0.0.1' } : one);
+    return values.addressList(list).some((one) => includesAddress(nodes.map(withNumericHost), withNumericHost(one)));
   } catch {
     return false;
   }
 }
 
-const isIn = (list: readonly Address[], { host, port }: Address): boolean =>
+const includesAddress = (list: readonly Address[], { host, port }: Address): boolean =>
   list.some((one) => one.host === host && one.port === port);
 
 function fromVariable<T>(name: string, parse: (text: string) => T): T | undefined {

@@ -12,17 +12,19 @@ import { withCluster } from './verbs/cluster.js';
 const interruptedCode = 130;
 
 /** Resolves with the exit code. */
-export async function runBenchCluster(given: readonly Address[], options: BenchClusterOptions): Promise<number> {
+export async function runBenchCluster(addresses: readonly Address[], options: BenchClusterOptions): Promise<number> {
   const exit = () => process.exit(interruptedCode);
-  if (given.length === 0) {
+  if (addresses.length === 0) {
     // The nodes and their data end with this process.
     onSignals(exit, exit);
-    await benchCluster(given, options);
+    await benchCluster(addresses, options);
     return 0;
   }
   // Under `bench:`, so that a user with permissions for only that prefix can run the benchmark.
   const prefix = `bench:${randomBytes(4).toString('hex')}:`;
-  const remedy = withInvocation(`to delete them: distributed del --prefix ${prefix} --at ${formatAddress(given[0]!)}`);
+  const remedy = withInvocation(
+    `to delete them: distributed del --prefix ${prefix} --at ${formatAddress(addresses[0]!)}`,
+  );
   const interruption = new AbortController();
   onSignals(
     () => {
@@ -35,10 +37,10 @@ export async function runBenchCluster(given: readonly Address[], options: BenchC
     },
   );
   const cleanUp = () =>
-    deleteKeys(given, prefix).catch((error: Error) =>
+    deleteKeys(addresses, prefix).catch((error: Error) =>
       printNotice(`keys of the benchmark may remain: ${error.message}; ${remedy}`),
     );
-  await benchCluster(given, options, { prefix, signal: interruption.signal, cleanUp });
+  await benchCluster(addresses, options, { prefix, signal: interruption.signal, cleanUp });
   return interruption.signal.aborted ? interruptedCode : 0;
 }
 

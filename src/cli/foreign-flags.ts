@@ -5,11 +5,11 @@ import { CliError } from '../terminal/report.js';
 
 const hostFlags = ['-h', '--host'];
 const portFlags = ['-p', '--port'];
-const logIn = 'log in with --user NAME, and type the password or set DISTRIBUTED_PASSWORD';
+const loginHint = 'log in with --user NAME, and type the password or set DISTRIBUTED_PASSWORD';
 const hints: Readonly<Record<string, string>> = {
-  '-a': logIn,
-  '--pass': logIn,
-  '--password': logIn,
+  '-a': loginHint,
+  '--pass': loginHint,
+  '--password': loginHint,
   '-n': 'choose the database with --db N',
   '-u': 'name a node with --at HOST:PORT',
   '--endpoints': 'name the nodes with --at HOST:PORT,…',
@@ -18,18 +18,18 @@ const hints: Readonly<Record<string, string>> = {
 /** Throws a CliError with a hint if a command that takes `--at` gets a redis-cli or etcdctl flag that it lacks. */
 export function refuseForeignFlags(program: Command, args: readonly string[]): void {
   const [command, words] = commandIn(program, args);
-  const own = command.options.flatMap(({ short, long }) => [short, long]);
-  if (!own.includes('--at')) return;
+  const ownFlags = command.options.flatMap(({ short, long }) => [short, long]);
+  if (!ownFlags.includes('--at')) return;
   const flags = flagsIn(command, words);
   // Without a value, -h asks for help.
   if (flags.get('-h') === undefined) flags.delete('-h');
   const flag = [...flags.keys()].find(
-    (name) => !own.includes(name) && [...hostFlags, ...portFlags, ...Object.keys(hints)].includes(name),
+    (name) => !ownFlags.includes(name) && [...hostFlags, ...portFlags, ...Object.keys(hints)].includes(name),
   );
   // The command that `lock` runs has flags of its own.
   if (flag === undefined || (command.name() === 'lock' && !words.includes('--'))) return;
-  const given = (names: readonly string[]) => names.map((name) => flags.get(name)).find((value) => value);
-  const address = withoutLogin(`${given(hostFlags) ?? '127.0.0.1'}:${given(portFlags) ?? 8080}`);
+  const valueOfAny = (names: readonly string[]) => names.map((name) => flags.get(name)).find((value) => value);
+  const address = withoutLogin(`${valueOfAny(hostFlags) ?? '127.0.0.1'}:${valueOfAny(portFlags) ?? 8080}`);
   throw new CliError(`unknown option '${flag}'; ${hints[flag] ?? `name the node with --at ${address}`}`, 2);
 }
 
@@ -42,10 +42,10 @@ function commandIn(parent: Command, args: readonly string[]): [Command, readonly
 function flagsIn(command: Command, words: readonly string[]): Map<string, string | undefined> {
   const flags = new Map<string, string | undefined>();
   for (let at = 0; at < words.length && words[at] !== '--'; at++) {
-    const [, name, attached] = /^(--[\w-]+|-\w)=?(.*)$/s.exec(words[at]!) ?? [];
+    const [, name, attachedValue] = /^(--[\w-]+|-\w)=?(.*)$/s.exec(words[at]!) ?? [];
     if (name === undefined) continue;
     const next = words[at + 1];
-    flags.set(name, attached || (next?.startsWith('-') ? undefined : next));
+    flags.set(name, attachedValue || (next?.startsWith('-') ? undefined : next));
     if (command.options.some(({ long, required }) => required && long === words[at])) at++;
   }
   return flags;

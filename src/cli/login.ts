@@ -49,14 +49,14 @@ function applyUrls(command: Command): Address | undefined {
 async function logInAs(
   user: string | undefined,
   isLocal: boolean,
-  given = trimPassword(process.env.DISTRIBUTED_PASSWORD),
+  givenPassword = trimPassword(process.env.DISTRIBUTED_PASSWORD),
 ): Promise<void> {
   const token = trimToken(process.env.DISTRIBUTED_TOKEN);
   if (user !== undefined) {
     // Piped input contains the commands, so the password cannot be read from it.
-    if (given === undefined && !process.stdin.isTTY)
+    if (givenPassword === undefined && !process.stdin.isTTY)
       throw new CliError(`--user ${user} needs a password; without a terminal, set DISTRIBUTED_PASSWORD`, 2);
-    const login = { user, password: given ?? (await askSecret(`password of ${user}: `)) };
+    const login = { user, password: givenPassword ?? (await askSecret(`password of ${user}: `)) };
     useLogin(() => login);
   } else if (token) useLogin(() => loginFromToken(token));
   else if (isLocal) useLogin(localLogin);
@@ -96,8 +96,8 @@ const askSecret = async (question: string): Promise<string> => (await askSecrets
 
 /** Asks one question after the other on the terminal. A user may type ahead. */
 export function askSecrets(questions: readonly string[]): Promise<readonly string[]> {
-  const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
+  const mutedOutput = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const lines = createInterface({ input: process.stdin, output: mutedOutput, terminal: true });
   // Terminal echo is off from here on.
   const say = (text: string) => process.stderr.write(text);
   const answers: string[] = [];
@@ -145,14 +145,14 @@ export function chooseDataDir(dataDir: string): void {
 /** Candidate data directories: the search locations and their `node-*` subdirectories. */
 function nodeDirs(): string[] {
   const defaultDirs = [process.env.DISTRIBUTED_DATA_DIR, upDataDir, defaultDataDir, join(defaultDataDir, 'up')];
-  return (chosenDataDir ? [chosenDataDir] : defaultDirs).flatMap((place) =>
-    place ? [place, ...nodesBelow(place)] : [],
+  return (chosenDataDir ? [chosenDataDir] : defaultDirs).flatMap((directory) =>
+    directory ? [directory, ...nodesBelow(directory)] : [],
   );
 }
 
-function nodesBelow(place: string): string[] {
+function nodesBelow(directory: string): string[] {
   try {
-    return readdirSync(place).flatMap((name) => (name.startsWith('node-') ? join(place, name) : []));
+    return readdirSync(directory).flatMap((name) => (name.startsWith('node-') ? join(directory, name) : []));
   } catch {
     return [];
   }

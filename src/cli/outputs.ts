@@ -27,8 +27,8 @@ export function isolateOutputs(mayBlock: boolean): void {
 /** Reopens a pipe on Linux to get an independent blocking mode. Fails for sockets and other users' pipes. */
 function reopenPipe(fd: number): Writable | undefined {
   try {
-    const own = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
-    return new Socket({ fd: own, readable: false });
+    const reopenedFd = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
+    return new Socket({ fd: reopenedFd, readable: false });
   } catch {
     return undefined;
   }

@@ -37,8 +37,8 @@ function useTlsOf({ tlsCa, tlsCert, tlsKey }: TlsFlags): void {
   if (!tlsCa && !tlsCert && !tlsKey) return;
   if (!tlsCa) throw new CliError('--tls-cert and --tls-key need --tls-ca, which makes the connection use TLS', 2);
   if (!tlsCert !== !tlsKey) throw new CliError(`${tlsCert ? '--tls-key' : '--tls-cert'} is missing`, 2);
-  const own = tlsCert && tlsKey ? { cert: tlsCert, key: tlsKey } : undefined;
-  useTls(withFiles(() => ({ ca: readCaCertificates(tlsCa), ...(own && readCertAndKey(own)) })));
+  const clientFiles = tlsCert && tlsKey ? { cert: tlsCert, key: tlsKey } : undefined;
+  useTls(withFiles(() => ({ ca: readCaCertificates(tlsCa), ...(clientFiles && readCertAndKey(clientFiles)) })));
 }
 
 /** Runs `read`, and reports an invalid credential file as a CliError. */
@@ -55,13 +55,13 @@ export function withFiles<T>(read: () => T): T {
 export function tlsOfNode(flags: TlsFlags, host: string, isInsecure: boolean): NodeTls | undefined {
   const { tlsCert: cert, tlsKey: key, tlsCa: ca, tlsMode: mode = 'require' } = flags;
   if (!cert && !key && !ca) {
-    const other = flags.tlsMode ? `--tls ${mode}` : flags.tlsPeerCa && '--tls-peer-ca';
-    if (other) throw new CliError(`${other} needs --tls-cert, --tls-key and --tls-ca`, 2);
+    const dependentFlag = flags.tlsMode ? `--tls ${mode}` : flags.tlsPeerCa && '--tls-peer-ca';
+    if (dependentFlag) throw new CliError(`${dependentFlag} needs --tls-cert, --tls-key and --tls-ca`, 2);
     return undefined;
   }
-  const missing = !cert ? '--tls-cert' : !key ? '--tls-key' : '--tls-ca';
+  const missingFlag = !cert ? '--tls-cert' : !key ? '--tls-key' : '--tls-ca';
   if (!cert || !key || !ca)
-    throw new CliError(`--tls-cert, --tls-key and --tls-ca belong together; pass ${missing}`, 2);
+    throw new CliError(`--tls-cert, --tls-key and --tls-ca belong together; pass ${missingFlag}`, 2);
   const policy = policyOf(mode, !isLoopback(host) && !isInsecure);
   return { files: { cert, key, ca, peerCa: flags.tlsPeerCa }, policy };
 }

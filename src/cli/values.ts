@@ -38,13 +38,13 @@ export function decimal(min: number, max: number): (text: string) => number {
   };
 }
 
-const milliseconds: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const msByUnit: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 
 /** Returns a parser that converts 500, 500ms, 5s or 2m to milliseconds, and checks the range. */
 export function duration(minMs: number, maxMs: number): (text: string) => number {
   return (text) => {
     const match = /^(\d{1,9}(?:\.\d{1,3})?)(ms|s|m|h|)$/.exec(text);
-    const value = match ? Number(match[1]) * milliseconds[match[2]!]! : Number.NaN;
+    const value = match ? Number(match[1]) * msByUnit[match[2]!]! : Number.NaN;
     if (!(value >= minMs && value <= maxMs))
       throw new InvalidArgumentError(`It should be a time from ${minMs}ms to ${maxMs}ms, such as 500ms or 5s.`);
     return Math.round(value);
@@ -94,10 +94,10 @@ export function durationRange(minMs: number, maxMs: number): (text: string) => r
 
 /** Parses an IP address or host name without a port. Brackets around an IPv6 address are removed. */
 export function host(text: string): string {
-  const bare = text.replace(/^\[(.*)\]$/, '$1');
-  if (!isIPv6(bare) && !/^[^\s:[\],=/]+$/.test(bare))
+  const unbracketedHost = text.replace(/^\[(.*)\]$/, '$1');
+  if (!isIPv6(unbracketedHost) && !/^[^\s:[\],=/]+$/.test(unbracketedHost))
     throw new InvalidArgumentError('It should be an address or a name alone; --port takes the port.');
-  return bare;
+  return unbracketedHost;
 }
 
 /** Adds a host to a list, for an argument that the user may repeat. */
@@ -117,7 +117,7 @@ export function masterName(text: string): string {
 }
 
 /** Parses one host:port. */
-export const address = (text: string): Address => parsed(text, parseAddress);
+export const address = (text: string): Address => parseAddressFlag(text, parseAddress);
 
 /** A node's address. If it came from a URL, login.ts applies that URL's user, TLS and database to all members. */
 export interface NodeAddress extends Address {
@@ -126,18 +126,18 @@ export interface NodeAddress extends Address {
 
 function node(text: string): NodeAddress {
   if (!isUrl(text)) return address(text);
-  const url = parsed(text, parseUrl);
+  const url = parseAddressFlag(text, parseUrl);
   return { host: url.host, port: url.port, url };
 }
 
 /** Appends a host:port or URL to a list, for a repeatable argument. */
 export const nodes = (text: string, previous: readonly Address[] = []): readonly Address[] => [...previous, node(text)];
 
-function parsed(text: string, parse: (text: string) => Address): Address {
+function parseAddressFlag(text: string, parse: (text: string) => Address): Address {
   try {
     return parse(text);
   } catch (error) {
-    if (error instanceof AddressError) throw new InvalidArgumentError(`${capital(error.message)}.`);
+    if (error instanceof AddressError) throw new InvalidArgumentError(`${capitalize(error.message)}.`);
     throw error;
   }
 }
@@ -175,8 +175,8 @@ export function joinList(text: string): readonly string[] {
 export function peers(text: string): readonly PeerAddress[] {
   const list = text.split(',').map(peer);
   for (const key of ['id', 'address'] as const) {
-    const twice = list.find((p, i) => list.findIndex((q) => q[key] === p[key]) < i);
-    if (twice) throw new InvalidArgumentError(`The ${key} ${twice[key]} is listed twice.`);
+    const duplicatePeer = list.find((p, i) => list.findIndex((q) => q[key] === p[key]) < i);
+    if (duplicatePeer) throw new InvalidArgumentError(`The ${key} ${duplicatePeer[key]} is listed twice.`);
   }
   return list;
 }
@@ -210,7 +210,7 @@ export function someOf<T extends string>(all: readonly T[]): (text: string) => r
     });
 }
 
-const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** Appends comma-separated cache prefixes to a list, for a repeatable flag. */
 export function cacheList(text: string, previous: unknown = []): readonly string[] {

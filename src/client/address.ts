@@ -37,35 +37,35 @@ export function parseAddress(text: string): Address {
 export const withoutLogin = (text: string): string => text.replace(/^([a-z]+:\/\/)?.*@/is, '$1***@');
 
 /** Formats an invalid address for an error message. Shows only host and port, as other fields may be secrets. */
-function describeAddress(given: unknown): string {
-  if (typeof given !== 'object' || given === null) return inspect(given);
-  if (Array.isArray(given)) return 'a list';
-  const { host, port } = given as Partial<Record<string, unknown>>;
+function describeAddress(input: unknown): string {
+  if (typeof input !== 'object' || input === null) return inspect(input);
+  if (Array.isArray(input)) return 'a list';
+  const { host, port } = input as Partial<Record<string, unknown>>;
   const field = (value: unknown) => inspect(typeof value === 'string' ? withoutLogin(value) : value, { depth: -1 });
   return `{ host: ${field(host)}, port: ${field(port)} }`;
 }
 
 /** Validates an address at run time, because JavaScript callers may pass `undefined`. Throws AddressError. */
-export function toAddress(given: string | Address): Address {
-  if (typeof given === 'string') return parseAddress(given);
-  const port = Number((given as Address | undefined)?.port);
-  if (port >= 1 && port <= 65_535) return given;
+export function toAddress(input: string | Address): Address {
+  if (typeof input === 'string') return parseAddress(input);
+  const port = Number((input as Address | undefined)?.port);
+  if (port >= 1 && port <= 65_535) return input;
   throw new AddressError(
-    `${describeAddress(given)} is not an address; it should be host:port, such as '127.0.0.1:8080'`,
+    `${describeAddress(input)} is not an address; it should be host:port, such as '127.0.0.1:8080'`,
   );
 }
 
 /** The address that the user probably meant: with the brackets of IPv6, with a port, without `http://`. */
 function suggestAddress(text: string): string {
-  const bare = text.replace(/^[a-z]+:\/\//i, '').replace(/\/.*$/, '');
+  const hostAndPort = text.replace(/^[a-z]+:\/\//i, '').replace(/\/.*$/, '');
   const { port } = defaultAddress;
-  const [, host = '', ownPort = port] = /^(.+):(\d{4,5})$/.exec(bare) ?? [];
+  const [, host = '', typedPort = port] = /^(.+):(\d{4,5})$/.exec(hostAndPort) ?? [];
   const suggestion = [
-    { host, port: Number(ownPort) },
-    { host: bare.replace(/^\[(.*)\]$/, '$1'), port },
-    { host: bare.replace(/:\d*$/, ''), port },
+    { host, port: Number(typedPort) },
+    { host: hostAndPort.replace(/^\[(.*)\]$/, '$1'), port },
+    { host: hostAndPort.replace(/:\d*$/, ''), port },
   ].find((address) => isIPv6(address.host) || isIPv4(address.host));
-  return formatAddress(suggestion ?? readAddress(bare) ?? defaultAddress);
+  return formatAddress(suggestion ?? readAddress(hostAndPort) ?? defaultAddress);
 }
 
 /** Whether the host stands for all addresses of this machine. Another machine cannot connect to such an address. */

@@ -28,14 +28,14 @@ export async function askCluster(
   timeoutMs: number,
 ): Promise<Fields> {
   const deadline = performance.now() + timeoutMs;
-  let isUnknown = false;
+  let isOutcomeUnknown = false;
   const onNoReply = () => {
-    isUnknown = request.request !== 'status';
+    isOutcomeUnknown = request.request !== 'status';
   };
   for (;;) {
     const { fields, error, final } = await askAll(addresses, request, onNoReply);
     if (fields) return fields;
-    if (final || performance.now() >= deadline) throw new Error(isUnknown ? unknownOutcome(error) : error);
+    if (final || performance.now() >= deadline) throw new Error(isOutcomeUnknown ? unknownOutcome(error) : error);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
@@ -57,26 +57,26 @@ async function askAll(
   onNoReply: () => void,
 ): Promise<AttemptResult> {
   const queue = [...addresses];
-  const asked = new Set<string>();
+  const askedAddresses = new Set<string>();
   const reasons: string[] = [];
-  let again = false;
+  let shouldRetry = false;
   for (let address = queue.shift(); address; address = queue.shift()) {
     const name = formatAddress(address);
-    if (asked.has(name)) continue;
-    asked.add(name);
+    if (askedAddresses.has(name)) continue;
+    askedAddresses.add(name);
     try {
       const reply = await askOne(address, request);
       if (!('error' in reply)) return { fields: reply, error: '', final: false };
       if (reply.leader === null && !reply.again) return { error: reply.error, final: true };
       if (reply.leader !== null) queue.unshift(parseAddress(reply.leader));
       reasons.push(reply.error);
-      again = true;
+      shouldRetry = true;
     } catch (error) {
       if (error instanceof NoReply) onNoReply();
       reasons.push((error as Error).message);
     }
   }
-  return { error: `${again ? '' : 'no node answers: '}${reasons.join('; ')}`, final: !again };
+  return { error: `${shouldRetry ? '' : 'no node answers: '}${reasons.join('; ')}`, final: !shouldRetry };
 }
 
 /** Sends the request to one node. Rejects with an Error that begins with the node's address if there is no answer. */

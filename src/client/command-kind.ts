@@ -111,8 +111,8 @@ export function isStale(line: Uint8Array): boolean {
 
 /** How long a healthy node may delay its reply to a line: a blocking command's timeout, or the WAIT of CHANGES. */
 export function waitMsOf(line: Uint8Array): number {
-  const wait = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstArgs(line, 7).join(' '));
-  return wait ? Number(wait[1]) : blockMsOf(line);
+  const waitMatch = /^CHANGES (?:NOVALUES )?AFTER \w+ (?:SKIP \d+ )?WAIT (\d+)/.exec(firstArgs(line, 7).join(' '));
+  return waitMatch ? Number(waitMatch[1]) : blockMsOf(line);
 }
 
 /** For each blocking command, the pattern that finds its timeout and the timeout's unit in ms. */
@@ -126,10 +126,10 @@ const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitM
 export function blockMsOf(line: Uint8Array): number {
   let name = nameOf(line) ?? '';
   if (name === 'SEQ') name = firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) ?? '';
-  const found = blockingTimeouts.find(([names]) => names.test(name));
-  if (!found) return 0;
-  const timeout = Number(found[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
-  return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * found[2] : 0;
+  const timeoutRule = blockingTimeouts.find(([names]) => names.test(name));
+  if (!timeoutRule) return 0;
+  const timeout = Number(timeoutRule[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
+  return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * timeoutRule[2] : 0;
 }
 
 /** Returns the database number of a SELECT line (NaN if invalid), or undefined for any other line. */

@@ -18,8 +18,8 @@ const maxReplyBytes = 64 * 1024 * 1024;
  * The first request of a tick is sent at once, in case a long computation follows. Later requests below this size are
  * buffered until the end of the tick and sent in one system call.
  */
-const largeBytes = 16_384;
-const maxBuffered = 256;
+const largeRequestBytes = 16_384;
+const maxBufferedRequests = 256;
 /** The longest delay of a Node.js timer. A timer with a longer delay would fire at once. */
 export const longestTimerMs = 2 ** 31 - 1;
 /** TCP keep-alive: after this idle time, the operating system probes whether the other machine still exists. */
@@ -58,10 +58,10 @@ export class Connection {
   readonly #socket: Duplex;
   #handlers: ConnectionHandlers | undefined;
   /** Requests buffered until the end of this tick. Undefined until the tick's first request is sent. */
-  #buffered: Uint8Array[] | undefined;
+  #bufferedRequests: Uint8Array[] | undefined;
   readonly #endBuffering = (): void => {
     this.#flushBuffered();
-    this.#buffered = undefined;
+    this.#bufferedRequests = undefined;
   };
   /** Time at which the last bytes arrived, by `performance.now()`. */
   heardMs = performance.now();
@@ -191,19 +191,19 @@ export class Connection {
 
   /** Sends complete lines, each with its newline. */
   send(lines: Uint8Array): void {
-    if (this.#buffered && lines.length < largeBytes) {
-      if (this.#buffered.push(lines) === maxBuffered) this.#flushBuffered();
+    if (this.#bufferedRequests && lines.length < largeRequestBytes) {
+      if (this.#bufferedRequests.push(lines) === maxBufferedRequests) this.#flushBuffered();
       return;
     }
     this.#flushBuffered();
     this.#socket.write(lines);
-    if (this.#buffered) return;
-    this.#buffered = [];
+    if (this.#bufferedRequests) return;
+    this.#bufferedRequests = [];
     process.nextTick(this.#endBuffering);
   }
 
   #flushBuffered(): void {
-    if (this.#buffered?.length) this.#socket.write(Buffer.concat(this.#buffered.splice(0)));
+    if (this.#bufferedRequests?.length) this.#socket.write(Buffer.concat(this.#bufferedRequests.splice(0)));
   }
 
   /** Pauses the delivery of replies until `resume`. */

@@ -46,9 +46,9 @@ const nodeErrorPrefixes = Object.values(messages)
  * mistaken for a sequence error.
  */
 export function parseScriptError(line: string): ErrorReply {
-  const isMistakable =
-    /^ERR (session|order|unsupported) /.test(line) && !nodeErrorPrefixes.some((own) => line.startsWith(own));
-  return parseError(isMistakable ? line.replace('ERR ', 'ERR failed ') : line);
+  const resemblesNodeError =
+    /^ERR (session|order|unsupported) /.test(line) && !nodeErrorPrefixes.some((prefix) => line.startsWith(prefix));
+  return parseError(resemblesNodeError ? line.replace('ERR ', 'ERR failed ') : line);
 }
 
 /** Rewrites the reply to the client's own SELECT, to explain what to do if the node lacks that database. */

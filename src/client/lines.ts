@@ -37,10 +37,10 @@ export class LineSplitter {
 
   /** Ends the stream. Returns the bytes after the last newline, or undefined if there are none. */
   end(): Buffer | undefined {
-    const dropped = this.#isDropping;
-    const rest = this.#bufferedBytes > 0 && !dropped ? Buffer.concat(this.#pieces, this.#bufferedBytes) : undefined;
+    const wasDropping = this.#isDropping;
+    const rest = this.#bufferedBytes > 0 && !wasDropping ? Buffer.concat(this.#pieces, this.#bufferedBytes) : undefined;
     this.#clear();
-    if (dropped) this.#handlers.tooLong();
+    if (wasDropping) this.#handlers.tooLong();
     return rest;
   }
 
@@ -51,12 +51,12 @@ export class LineSplitter {
     else this.#pieces.push(piece);
   }
 
-  #finish(last: Buffer): void {
-    if (this.#bufferedBytes === 0 && last.length <= this.#limit) {
-      this.#handlers.line(last);
+  #finish(lastPiece: Buffer): void {
+    if (this.#bufferedBytes === 0 && lastPiece.length <= this.#limit) {
+      this.#handlers.line(lastPiece);
       return;
     }
-    this.#hold(last);
+    this.#hold(lastPiece);
     const line = this.#isDropping ? undefined : Buffer.concat(this.#pieces, this.#bufferedBytes);
     this.#clear();
     if (line) this.#handlers.line(line);

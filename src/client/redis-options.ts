@@ -76,9 +76,9 @@ const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
 function rejectUnanswered(this: unknown, attempt = 0): number {
   const options = this as { maxRetriesPerRequest: unknown } | undefined;
   if (attempt === 1 && options && !('protocol' in options)) {
-    const configured = options.maxRetriesPerRequest;
+    const configuredRetries = options.maxRetriesPerRequest;
     options.maxRetriesPerRequest = 0;
-    void Promise.resolve().then(() => (options.maxRetriesPerRequest = configured));
+    void Promise.resolve().then(() => (options.maxRetriesPerRequest = configuredRetries));
   }
   return Math.min(25 * 2 ** attempt, 2_000);
 }

@@ -39,8 +39,15 @@ interface WatchedConnection {
 }
 
 /** Calls `giveUp` on a reply timeout. `configuredMs` is the application's setting. Runs until the timer is cleared. */
-export function watchReplyTimeout(watched: WatchedConnection, configuredMs?: number): NodeJS.Timeout {
-  const { connection, leastMs = defaultTimeoutMs, maxCheckMs = longestTimerMs, isWaiting, blockMs, giveUp } = watched;
+export function watchReplyTimeout(watchedConnection: WatchedConnection, configuredMs?: number): NodeJS.Timeout {
+  const {
+    connection,
+    leastMs = defaultTimeoutMs,
+    maxCheckMs = longestTimerMs,
+    isWaiting,
+    blockMs,
+    giveUp,
+  } = watchedConnection;
   let limitMs = configuredMs ?? leastMs;
   const checkMs = Math.min(limitMs / checksPerTimeout, maxCheckMs);
   let heardMs = 0;
@@ -56,8 +63,8 @@ export function watchReplyTimeout(watched: WatchedConnection, configuredMs?: num
     unansweredChecks = isUnresponsive ? unansweredChecks + 1 : 0;
     if (!isUnresponsive) return;
     const blockedMs = blockMs?.() ?? 0;
-    const askingCheck = Math.ceil((probeFraction * limitMs + blockedMs) / checkMs);
-    if (configuredMs === undefined && unansweredChecks === askingCheck) void askNode();
+    const probeAtCheck = Math.ceil((probeFraction * limitMs + blockedMs) / checkMs);
+    if (configuredMs === undefined && unansweredChecks === probeAtCheck) void askNode();
     // The first check may have come right after the request, so it does not count.
     if ((unansweredChecks - 1) * checkMs >= limitMs + blockedMs) giveUp(limitMs);
   };

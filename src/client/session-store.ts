@@ -129,8 +129,9 @@ class SessionStore extends EventEmitter {
   load<Session>(id: string, callback: Callback<Session>): void {
     checkCallback(callback);
     settle(callback, async () => {
-      const stored = await this.#read(id);
-      if (stored) return this.createSession<Session>({ sessionID: id, sessionStore: this, headers: {} }, stored);
+      const storedSession = await this.#read(id);
+      if (storedSession)
+        return this.createSession<Session>({ sessionID: id, sessionStore: this, headers: {} }, storedSession);
       return undefined;
     });
   }
@@ -138,9 +139,9 @@ class SessionStore extends EventEmitter {
   /** For express-session: gives a request the session that `get` has read. */
   createSession<Session>(request: object, data: object): Session {
     this.#classes ??= this.#findClasses(request as SessionRequest);
-    const stored = data as StoredSession;
-    stored.cookie = restoreCookie(this.#classes.cookiePrototype, stored.cookie);
-    const session = new this.#classes.Session(request, stored);
+    const storedSession = data as StoredSession;
+    storedSession.cookie = restoreCookie(this.#classes.cookiePrototype, storedSession.cookie);
+    const session = new this.#classes.Session(request, storedSession);
     (request as SessionRequest).session = session;
     return session as Session;
   }
@@ -181,8 +182,8 @@ class SessionStore extends EventEmitter {
 /** Rebuilds a cookie from its stored fields, as express-session's Cookie constructor would. */
 function restoreCookie(prototype: object, { expires = null, originalMaxAge = null, ...fields }: CookieData = {}) {
   // The setter of `expires` overwrites `originalMaxAge`, so the order matters.
-  const times = { expires: typeof expires === 'string' ? new Date(expires) : expires, originalMaxAge };
-  return Object.assign(Object.create(prototype) as CookieData, { path: '/', httpOnly: true }, fields, times);
+  const expiryFields = { expires: typeof expires === 'string' ? new Date(expires) : expires, originalMaxAge };
+  return Object.assign(Object.create(prototype) as CookieData, { path: '/', httpOnly: true }, fields, expiryFields);
 }
 
 function checkCallback(callback: unknown): void {

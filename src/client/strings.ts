@@ -16,15 +16,15 @@ const ZERO = 0x30;
 /** Encodes an argument for the server. It is quoted only where the server would misread it otherwise. */
 export function encodeBytes(bytes: Uint8Array): Buffer {
   const { length } = bytes;
-  let escapes = 0;
+  let escapeCount = 0;
   let isPlain = length > 0 && bytes[0] !== QUOTE;
   for (let i = 0; i < length; i++) {
     const byte = bytes[i]!;
-    if (mustEscape(byte)) escapes++;
+    if (mustEscape(byte)) escapeCount++;
     if (byte <= 0x20 || byte === 0x7f) isPlain = false;
   }
   if (isPlain) return Buffer.from(bytes.buffer, bytes.byteOffset, length);
-  const arg = Buffer.allocUnsafe(length + escapes + 2);
+  const arg = Buffer.allocUnsafe(length + escapeCount + 2);
   let end = 0;
   arg[end++] = QUOTE;
   for (let i = 0; i < length; i++) {
@@ -127,7 +127,7 @@ export class Reader {
   /** Buffer for strings with escapes. A decoded string is never longer than the line. */
   #decoded: Buffer | undefined;
   /** The number of bytes decoded so far for the current string. */
-  #end = 0;
+  #decodedLength = 0;
 
   constructor(line: Buffer) {
     this.#line = line;
@@ -155,22 +155,22 @@ export class Reader {
   integer(): number | bigint | undefined {
     const line = this.#line;
     const start = this.at;
-    const first = line[start] === MINUS ? start + 1 : start;
-    let end = first;
+    const firstDigitAt = line[start] === MINUS ? start + 1 : start;
+    let end = firstDigitAt;
     let value = 0;
     for (; end < start + 20 && line[end]! >= ZERO && line[end]! <= ZERO + 9; end++)
       value = 10 * value + (line[end]! - ZERO);
-    if (end === first) return undefined;
+    if (end === firstDigitAt) return undefined;
     this.at = end;
     if (!Number.isSafeInteger(value)) return BigInt(line.toString('latin1', start, end));
-    return first === start ? value : -value;
+    return firstDigitAt === start ? value : -value;
   }
 
   /** Reads a signed number with an optional fraction or exponent. */
   decimal(): number | bigint | undefined {
     const start = this.at;
-    const whole = this.integer();
-    if (whole === undefined || !(this.skip('.') || this.skip('e'))) return whole;
+    const integerPart = this.integer();
+    if (integerPart === undefined || !(this.skip('.') || this.skip('e'))) return integerPart;
     const [text] = /^-?\d+(\.\d+)?(e[+-]?\d+)?/.exec(this.#line.toString('latin1', start, start + 32))!;
     this.at = start + text.length;
     return Number(text);
@@ -181,16 +181,16 @@ export class Reader {
     const from = this.at + 1;
     const quote = this.#line[this.at] === QUOTE ? this.#line.indexOf(QUOTE, from) : -1;
     if (quote < 0) return undefined;
-    const plain = this.#line.subarray(from, quote);
-    if (plain.includes(BACKSLASH)) return this.#readEscaped(from);
+    const rawBytes = this.#line.subarray(from, quote);
+    if (rawBytes.includes(BACKSLASH)) return this.#readEscaped(from);
     this.at = quote + 1;
-    return Buffer.from(plain);
+    return Buffer.from(rawBytes);
   }
 
   /** Reads a string with escapes, whose first character is at `from`. */
   #readEscaped(from: number): Buffer | undefined {
     this.#decoded ??= Buffer.allocUnsafe(this.#line.length);
-    this.#end = 0;
+    this.#decodedLength = 0;
     this.at = from;
     for (;;) {
       this.#readText(this.#decoded);
@@ -200,14 +200,14 @@ export class Reader {
       if (this.at === start && !this.#readUnit(this.#decoded)) return undefined;
     }
     this.at++;
-    return Buffer.from(this.#decoded.subarray(0, this.#end));
+    return Buffer.from(this.#decoded.subarray(0, this.#decodedLength));
   }
 
   /** Decodes up to the closing quote, or up to a backslash that does not begin an escape of two characters. */
   #readText(decoded: Buffer): void {
     const line = this.#line;
     let { at } = this;
-    let end = this.#end;
+    let end = this.#decodedLength;
     while (at < line.length) {
       const byte = line[at]!;
       if (byte === QUOTE) break;
@@ -216,13 +216,13 @@ export class Reader {
         at++;
         continue;
       }
-      const escaped = shortEscapes[line[at + 1]!]!;
-      if (!(escaped >= 0)) break;
-      decoded[end++] = escaped;
+      const escapedByte = shortEscapes[line[at + 1]!]!;
+      if (!(escapedByte >= 0)) break;
+      decoded[end++] = escapedByte;
       at += 2;
     }
     this.at = at;
-    this.#end = end;
+    this.#decodedLength = end;
   }
 
   /**
@@ -233,21 +233,22 @@ export class Reader {
   #readBytes(decoded: Buffer): void {
     const line = this.#line;
     let { at } = this;
-    let end = this.#end;
+    let end = this.#decodedLength;
     const stop = Math.min(at + stretchBytes, line.length - 5);
     while (at < stop) {
       const byte = line[at]!;
       const isEscape = Number(byte === BACKSLASH);
       const mask = -isEscape;
-      const escaped = highDigit[line[at + 4]!]! | lowDigit[line[at + 5]!]!;
+      const escapedByte = highDigit[line[at + 4]!]! | lowDigit[line[at + 5]!]!;
       const prefix = prefixFirst[line[at + 2]!]!;
-      const wrong = letterU[line[at + 1]!]! | (prefix ^ prefixSecond[line[at + 3]!]!) | ((prefix ^ escaped) & ~0x7f);
-      if ((wrong & mask) !== 0 || byte === QUOTE) break;
-      decoded[end++] = byte ^ ((byte ^ escaped) & mask);
+      const invalidBits =
+        letterU[line[at + 1]!]! | (prefix ^ prefixSecond[line[at + 3]!]!) | ((prefix ^ escapedByte) & ~0x7f);
+      if ((invalidBits & mask) !== 0 || byte === QUOTE) break;
+      decoded[end++] = byte ^ ((byte ^ escapedByte) & mask);
       at += 1 + 5 * isEscape;
     }
     this.at = at;
-    this.#end = end;
+    this.#decodedLength = end;
   }
 
   /** Decodes any `\uXXXX`, or two that are a surrogate pair. Returns false if there is none. */
@@ -257,13 +258,16 @@ export class Reader {
     this.at += 6;
     // A lone surrogate from U+DC80 to U+DCFF encodes one raw byte in its low 8 bits.
     if (unit >= 0xdc80 && unit <= 0xdcff) {
-      decoded[this.#end++] = unit;
+      decoded[this.#decodedLength++] = unit;
       return true;
     }
-    const second = unit >= 0xd800 && unit <= 0xdbff ? unitAt(this.#line, this.at) : undefined;
-    const isPair = second !== undefined && second >= 0xdc00 && second <= 0xdfff;
+    const secondUnit = unit >= 0xd800 && unit <= 0xdbff ? unitAt(this.#line, this.at) : undefined;
+    const isPair = secondUnit !== undefined && secondUnit >= 0xdc00 && secondUnit <= 0xdfff;
     if (isPair) this.at += 6;
-    this.#end += decoded.write(isPair ? String.fromCharCode(unit, second) : String.fromCharCode(unit), this.#end);
+    this.#decodedLength += decoded.write(
+      isPair ? String.fromCharCode(unit, secondUnit) : String.fromCharCode(unit),
+      this.#decodedLength,
+    );
     return true;
   }
 }

@@ -100,8 +100,9 @@ export function contextOf(tls: TlsOptions): SecureContext {
   if (typeof tls !== 'object')
     throw new TypeError("tls is an object such as { ca }; {} trusts the system's authorities");
   const { ca, cert, key } = tls;
-  const before = contextCache.get(tls);
-  if (before && before.ca === ca && before.cert === cert && before.key === key) return before.context;
+  const cachedContext = contextCache.get(tls);
+  if (cachedContext && cachedContext.ca === ca && cachedContext.cert === cert && cachedContext.key === key)
+    return cachedContext.context;
   const context = createSecureContext(pemTexts(tls));
   contextCache.set(tls, { ca, cert, key, context });
   return context;
@@ -117,8 +118,8 @@ export function pemTexts(tls: TlsOptions): { ca?: string; cert?: string; key?: s
     const content = tls[part];
     if (content === undefined) continue;
     const text = pemText(typeof content === 'string' ? content : Buffer.from(content));
-    const form = !usableBlock.test(text) && describeNonPem(content);
-    if (form) throw new TypeError(`the TLS ${part} is no usable PEM: ${form}`);
+    const formatProblem = !usableBlock.test(text) && describeNonPem(content);
+    if (formatProblem) throw new TypeError(`the TLS ${part} is no usable PEM: ${formatProblem}`);
     texts[part] = text;
   }
   return texts;

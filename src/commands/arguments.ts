@@ -22,11 +22,11 @@ export const notInteger = new Failure('ERR value is not an integer or out of ran
 export const syntaxError = new Failure('ERR syntax error');
 
 /** Two integers of up to this many characters can be added exactly as JavaScript numbers. */
-const shortDigits = 15;
+const maxExactDigits = 15;
 
 /** Parses a canonical 64-bit integer, as a number if it is short. Returns undefined for any other text. */
 export function integerOf(text: string): number | bigint | undefined {
-  if (text.length <= shortDigits) {
+  if (text.length <= maxExactDigits) {
     const number = Number(text);
     return Number.isSafeInteger(number) && String(number) === text ? number : undefined;
   }
@@ -53,7 +53,7 @@ export const timeUnits = {
 export const maxInteger = 2n ** 63n - 1n;
 export const minInteger = -(2n ** 63n);
 /** Redis adds the current Unix time to a TTL, and rejects the TTL if the sum overflows. */
-const maxTtl = maxInteger - 1_700_000_000_000n;
+const maxTtlMs = maxInteger - 1_700_000_000_000n;
 
 /** Parses an expiry argument of command `name` into a deadline. `isPositive` rejects times of zero or less. */
 export function deadlineOf(
@@ -66,7 +66,7 @@ export function deadlineOf(
   const time = integerOf(text);
   if (time === undefined) return notInteger;
   const ms = typeof time === 'number' ? time * unit.ms : time * BigInt(unit.ms);
-  const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxTtl) || ms < minInteger);
+  const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxTtlMs) || ms < minInteger);
   if (overflows || (isPositive && time <= 0))
     return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
   const clampedMs = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);

@@ -28,9 +28,9 @@ function timeoutOf(text: string): number | Failure {
 const isNullReply = (reply: Reply): boolean => reply === null || reply === nullArray;
 
 export function blockingCommands(call: CommandCaller): Family {
-  /** Implements `command key… timeout`: replies with the first non-empty key and the result of `pop` on it. */
+  /** Implements `command key… timeout`: replies with the first non-empty key and the result of `popCommand` on it. */
   const popFirst =
-    (pop: string): Command =>
+    (popCommand: string): Command =>
     (keyspace, args) => {
       const timeoutMs = timeoutOf(args.at(-1)!);
       if (timeoutMs instanceof Failure) return timeoutMs;
@@ -40,16 +40,19 @@ export function blockingCommands(call: CommandCaller): Family {
         keyspace.block({ keys, timeoutMs });
         return nullArray;
       }
-      const popReply = call(keyspace, [pop, key]);
+      const popReply = call(keyspace, [popCommand, key]);
       return popReply instanceof Failure ? popReply : [key, ...(Array.isArray(popReply) ? popReply : [popReply])];
     };
 
-  /** Runs command `name` without the timeout argument at `at`. On a null reply, blocks on its first `sources` keys. */
+  /**
+   * Runs command `name` without the timeout argument at `at`. On a null reply, blocks on its first `sourceKeyCount`
+   * keys.
+   */
   const withTimeout =
-    (name: string, at: 1 | -1, sources?: number): Command =>
+    (name: string, timeoutIndex: 1 | -1, sourceKeyCount?: number): Command =>
     (keyspace, args) => {
-      const nonBlockingArgs = [name, ...(at === 1 ? args.slice(2) : args.slice(1, -1))];
-      const timeoutMs = timeoutOf(args.at(at)!);
+      const nonBlockingArgs = [name, ...(timeoutIndex === 1 ? args.slice(2) : args.slice(1, -1))];
+      const timeoutMs = timeoutOf(args.at(timeoutIndex)!);
       // Redis checks the other arguments first, and the keys last. Throwing rolls back the command's writes.
       if (timeoutMs instanceof Failure)
         return keyspace.atomically(() => {
@@ -57,7 +60,7 @@ export function blockingCommands(call: CommandCaller): Family {
           throw reply instanceof Failure && reply !== wrongType ? reply : timeoutMs;
         });
       const reply = call(keyspace, nonBlockingArgs);
-      if (isNullReply(reply)) keyspace.block({ keys: keysOf(nonBlockingArgs).slice(0, sources), timeoutMs });
+      if (isNullReply(reply)) keyspace.block({ keys: keysOf(nonBlockingArgs).slice(0, sourceKeyCount), timeoutMs });
       return reply;
     };
 

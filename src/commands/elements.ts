@@ -55,13 +55,13 @@ export function parseEnd(arg: string, first: string, last: string): End {
 
 /** LMPOP and ZMPOP, which pop from the first key that exists. `pop` returns undefined if there is no such key. */
 export function multiPop(
-  endIn: (arg: string) => End,
+  parseEndArg: (arg: string) => End,
   pop: (keyspace: Keyspace, key: string, end: End, count: number) => Reply | undefined,
 ): Command {
   return (keyspace, args) => {
     const endAt = 2 + integer(args[1]!, badKeyCount, 1);
     if (endAt >= args.length) return syntaxError;
-    const end = endIn(args[endAt]!);
+    const end = parseEndArg(args[endAt]!);
     const hasCount = args.length > endAt + 2 && args[endAt + 1]!.toUpperCase() === 'COUNT';
     const count = hasCount ? integer(args[endAt + 2]!, badCount, 1) : 1;
     if (args.length > endAt + (hasCount ? 3 : 1)) return syntaxError;
@@ -146,9 +146,9 @@ export function sample<T>(
   // A Fisher-Yates shuffle of the ranks that stores only those which have moved.
   const swappedRanks = new Map<number, number>();
   for (let i = 0; i < Math.abs(count); i++) {
-    const place = count < 0 ? randomBelow(keyspace, size) : i + randomBelow(keyspace, size - i);
-    results.push(show(tree.at(swappedRanks.get(place) ?? place), limit));
-    if (count > 0) swappedRanks.set(place, swappedRanks.get(i) ?? i);
+    const drawnRank = count < 0 ? randomBelow(keyspace, size) : i + randomBelow(keyspace, size - i);
+    results.push(show(tree.at(swappedRanks.get(drawnRank) ?? drawnRank), limit));
+    if (count > 0) swappedRanks.set(drawnRank, swappedRanks.get(i) ?? i);
     addCost(4);
   }
   return results;
@@ -160,7 +160,7 @@ const meter: Meter = { spend: (work) => addCost(work / 4) };
 /** A scan page ends once its entries exceed this size. */
 const maxPageBytes = 4 * 1024 ** 2;
 /** A cursor stores at most this many bytes of the collection's last key, as the scan's upper bound. */
-const boundBytes = 255;
+const maxBoundBytes = 255;
 
 /** Parses a cursor and options, rejecting TYPE, which only SCAN supports. */
 function parseScan(args: readonly string[]): Scan {
@@ -195,25 +195,25 @@ export function scanPage(keyspace: Keyspace, args: readonly string[], open: () =
   if (size === 0) return ['0', []];
   const { cursor, count, glob } = parseScan(args.slice(2));
   const scope = `elements ${scopeOf(keyspace.permissions).name}`;
-  const left = cursor && (keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]));
-  const isKnown = typeof left === 'string';
-  const startAt = isKnown ? 1 + left.charCodeAt(0) : 0;
-  const start = isKnown ? left.slice(startAt) : '';
-  const bound = isKnown ? left.slice(1, startAt) : endOf(tree.at(size - 1).key.slice(0, boundBytes));
+  const savedRange = cursor && (keyspace.cursors.get(scope, cursor) ?? keyspace.answer(['scan', scope, cursor]));
+  const isCursorKnown = typeof savedRange === 'string';
+  const startAt = isCursorKnown ? 1 + savedRange.charCodeAt(0) : 0;
+  const start = isCursorKnown ? savedRange.slice(startAt) : '';
+  const bound = isCursorKnown ? savedRange.slice(1, startAt) : endOf(tree.at(size - 1).key.slice(0, maxBoundBytes));
   const { prefix } = glob;
   const from = tree.rank(start > prefix ? start : prefix);
   const to = Math.min(...[bound, endOf(prefix)].map((end) => (end === '' ? size : tree.rank(end))));
   const page: TreeItem[] = [];
-  let [next, bytes, isWhole] = ['0', 0, size <= maxSinglePage];
+  let [nextCursor, bytes, fitsOnePage] = ['0', 0, size <= maxSinglePage];
   for (const entry of tree.entries(from, to)) {
-    isWhole &&= isCompact(entry);
-    if ((page.length >= count && !isWhole) || bytes > maxPageBytes) {
-      const rest = String.fromCharCode(bound.length) + bound + separator(page.at(-1)!.key, entry.key);
-      next = keyspace.cursors.add(scope, rest, keyspace.random);
+    fitsOnePage &&= isCompact(entry);
+    if ((page.length >= count && !fitsOnePage) || bytes > maxPageBytes) {
+      const remainingRange = String.fromCharCode(bound.length) + bound + separator(page.at(-1)!.key, entry.key);
+      nextCursor = keyspace.cursors.add(scope, remainingRange, keyspace.random);
       break;
     }
     page.push(entry);
     bytes += entry.key.length + entry.value.length;
   }
-  return [next, show(page.filter(({ key }) => glob.matches(key, meter)))];
+  return [nextCursor, show(page.filter(({ key }) => glob.matches(key, meter)))];
 }

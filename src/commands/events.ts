@@ -23,10 +23,10 @@ export interface EventList {
 }
 
 export const noEvents: EventList = { count: 0, encoded: '' };
-const tooMany: EventList = { count: maxEvents, encoded: lostEvents };
+const overflowedEvents: EventList = { count: maxEvents, encoded: lostEvents };
 
 export function withEvent({ count, encoded }: EventList, name: string, storedKey: string): EventList {
-  if (count === maxEvents || encoded.length + storedKey.length > maxBytes) return tooMany;
+  if (count === maxEvents || encoded.length + storedKey.length > maxBytes) return overflowedEvents;
   const writer = new Writer();
   writer.text(name);
   writer.text(storedKey);

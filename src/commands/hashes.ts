@@ -32,10 +32,10 @@ const lengthAt = (keyspace: Keyspace, args: readonly string[]): number | undefin
 function putAll({ main, keyspace }: Collection, args: readonly string[], from: number): number {
   const items: TreeItem[] = [];
   for (let i = from; i < args.length; i += 2) items.push({ key: args[i]!, value: args[i + 1]! });
-  const existing = main.addAll(items);
-  for (const { key, value } of existing) main.set(key, value);
-  if (existing.length < items.length) keyspace.noteFieldData();
-  return items.length - existing.length;
+  const existingItems = main.addAll(items);
+  for (const { key, value } of existingItems) main.set(key, value);
+  if (existingItems.length < items.length) keyspace.noteFieldData();
+  return items.length - existingItems.length;
 }
 
 function hset(keyspace: Keyspace, args: readonly string[]): number {
@@ -92,12 +92,15 @@ const numberText = ({ main }: Collection, field: string): string =>
   (main.lengthOf(field) ?? 0) > maxNumberLength ? '' : (main.get(field) ?? '0');
 
 function hincrby(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Reply {
-  const by = integerOf(arg!);
-  if (by === undefined) return notInteger;
+  const increment = integerOf(arg!);
+  if (increment === undefined) return notInteger;
   const hash = openFields(keyspace, key!, [field!]);
-  const old = integerOf(numberText(hash, field!));
-  if (old === undefined) return new Failure('ERR hash value is not an integer');
-  const sum = typeof old === 'number' && typeof by === 'number' ? old + by : BigInt(old) + BigInt(by);
+  const oldValue = integerOf(numberText(hash, field!));
+  if (oldValue === undefined) return new Failure('ERR hash value is not an integer');
+  const sum =
+    typeof oldValue === 'number' && typeof increment === 'number'
+      ? oldValue + increment
+      : BigInt(oldValue) + BigInt(increment);
   if (typeof sum === 'bigint' && BigInt.asIntN(64, sum) !== sum)
     return new Failure('ERR increment or decrement would overflow');
   put(hash, field!, String(sum));
@@ -107,13 +110,13 @@ function hincrby(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Re
 
 function hincrbyfloat(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Reply {
   addCost(400);
-  const by = parse(arg!);
-  if (!by) return new Failure('ERR value is not a valid float');
-  if (!isFiniteNumber(by)) return new Failure('ERR value is NaN or Infinity');
+  const increment = parse(arg!);
+  if (!increment) return new Failure('ERR value is not a valid float');
+  if (!isFiniteNumber(increment)) return new Failure('ERR value is NaN or Infinity');
   const hash = openFields(keyspace, key!, [field!]);
-  const old = parse(read(numberText(hash, field!)));
-  if (!old) return new Failure('ERR hash value is not a float');
-  const sum = isFiniteNumber(old) ? add(old, by) : old;
+  const oldValue = parse(read(numberText(hash, field!)));
+  if (!oldValue) return new Failure('ERR hash value is not a float');
+  const sum = isFiniteNumber(oldValue) ? add(oldValue, increment) : oldValue;
   if (!isFiniteNumber(sum)) return new Failure('ERR increment would produce NaN or Infinity');
   const text = format(sum);
   put(hash, field!, text);
@@ -129,10 +132,10 @@ const showPair = ({ key, value }: TreeItem, limit: ReplyLimit) => [limit.add(key
 
 function listAll<T>(keyspace: Keyspace, key: string, show: (entry: TreeItem, limit: ReplyLimit) => T): T[] {
   const { main, meta } = openWhole(keyspace, key);
-  const byRank = collect(main, [0, main.size], 'use HSCAN', show);
-  if (meta === '') return byRank;
-  const orderedItems = byRank.slice();
-  for (let rank = 0; rank < meta.length; rank++) orderedItems[meta.charCodeAt(rank)] = byRank[rank]!;
+  const itemsByRank = collect(main, [0, main.size], 'use HSCAN', show);
+  if (meta === '') return itemsByRank;
+  const orderedItems = itemsByRank.slice();
+  for (let rank = 0; rank < meta.length; rank++) orderedItems[meta.charCodeAt(rank)] = itemsByRank[rank]!;
   return orderedItems;
 }
 
@@ -158,13 +161,13 @@ function hscan(keyspace: Keyspace, args: readonly string[]): Reply {
         entry,
         place: meta ? meta.charCodeAt(main.rank(entry.key)) : 0,
       }));
-      const expired = expireAmong(
+      const expiredFieldCount = expireAmong(
         keyspace,
         hash,
         entries.map(({ key }) => key),
       );
       return placedEntries
-        .filter(({ entry }) => expired === 0 || main.lengthOf(entry.key) !== undefined)
+        .filter(({ entry }) => expiredFieldCount === 0 || main.lengthOf(entry.key) !== undefined)
         .sort((a, b) => a.place - b.place)
         .flatMap(({ entry }) => (hasValues ? [entry.key, entry.value] : entry.key));
     };

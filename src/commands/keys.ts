@@ -41,11 +41,11 @@ export function setDeadline(keyspace: Keyspace, key: string, deadline: number): 
 }
 
 /** EXPIRE's conditions, as predicates on the old and the new deadline. */
-export const expireConditions = new Map<string, (old: number, next: number) => boolean>([
-  ['NX', (old) => old === 0],
-  ['XX', (old) => old !== 0],
-  ['GT', (old, next) => old !== 0 && next > old],
-  ['LT', (old, next) => old === 0 || next < old],
+export const expireConditions = new Map<string, (oldDeadline: number, newDeadline: number) => boolean>([
+  ['NX', (oldDeadline) => oldDeadline === 0],
+  ['XX', (oldDeadline) => oldDeadline !== 0],
+  ['GT', (oldDeadline, newDeadline) => oldDeadline !== 0 && newDeadline > oldDeadline],
+  ['LT', (oldDeadline, newDeadline) => oldDeadline === 0 || newDeadline < oldDeadline],
 ]);
 
 function expire(unit: TimeUnit): Command {
@@ -73,10 +73,12 @@ function showDeadline(unit: TimeUnit): Command {
     const item = keyspace.get(key!);
     if (!item) return -2;
     if (item.deadline === 0) return -1;
-    const left = item.deadline - keyspace.logTime;
-    const more = (unit.isDate ? keyspace.wallTime : 0) + (unit.ms >> 1);
+    const remainingMs = item.deadline - keyspace.logTime;
+    const offsetMs = (unit.isDate ? keyspace.wallTime : 0) + (unit.ms >> 1);
     // Very distant deadlines exceed the safe integer range, so use BigInt for them.
-    return left < 2 ** 50 ? Math.floor((left + more) / unit.ms) : (BigInt(left) + BigInt(more)) / BigInt(unit.ms);
+    return remainingMs < 2 ** 50
+      ? Math.floor((remainingMs + offsetMs) / unit.ms)
+      : (BigInt(remainingMs) + BigInt(offsetMs)) / BigInt(unit.ms);
   };
 }
 
@@ -104,39 +106,39 @@ function rename(onlyIfAbsent: boolean): Command {
   };
 }
 
-const sameObject = new Failure('ERR source and destination objects are the same');
+const sameObjectError = new Failure('ERR source and destination objects are the same');
 
 function move(keyspace: Keyspace, [, key, index]: readonly string[]): Reply {
-  const target = parseDatabase(index!, keyspace.limits.databases);
-  if (target instanceof Failure) return target;
-  if (target === keyspace.database) return sameObject;
+  const targetDatabase = parseDatabase(index!, keyspace.limits.databases);
+  if (targetDatabase instanceof Failure) return targetDatabase;
+  if (targetDatabase === keyspace.database) return sameObjectError;
   const item = keyspace.get(key!);
-  if (!item || keyspace.within(target, () => keyspace.get(key!))) return 0;
-  keyspace.within(target, () => keyspace.put(key!, item.value, item.deadline, item.type));
+  if (!item || keyspace.within(targetDatabase, () => keyspace.get(key!))) return 0;
+  keyspace.within(targetDatabase, () => keyspace.put(key!, item.value, item.deadline, item.type));
   keyspace.delete(key!);
   keyspace.notify('g', 'move_from', key!);
-  keyspace.within(target, () => keyspace.notify('g', 'move_to', key!));
+  keyspace.within(targetDatabase, () => keyspace.notify('g', 'move_to', key!));
   return 1;
 }
 
 /** COPY source destination [DB n] [REPLACE]. */
 function copy(keyspace: Keyspace, [, from, to, ...options]: readonly string[]): Reply {
-  let [replaces, target] = [false, keyspace.database];
+  let [replaces, targetDatabase] = [false, keyspace.database];
   for (let i = 0; i < options.length; i++) {
     const option = options[i]!.toUpperCase();
     if (option === 'REPLACE') replaces = true;
     else if (option === 'DB' && i + 1 < options.length) {
       const database = parseDatabase(options[++i]!, keyspace.limits.databases);
       if (database instanceof Failure) return database;
-      target = database;
+      targetDatabase = database;
     } else return syntaxError;
   }
-  if (from === to && target === keyspace.database) return sameObject;
+  if (from === to && targetDatabase === keyspace.database) return sameObjectError;
   const item = keyspace.get(from!);
-  if (!item || (!replaces && keyspace.within(target, () => keyspace.get(to!)))) return 0;
+  if (!item || (!replaces && keyspace.within(targetDatabase, () => keyspace.get(to!)))) return 0;
   const value = item.type === ValueType.string ? item.value : copyOf(keyspace, item.value);
-  keyspace.within(target, () => keyspace.put(to!, value, item.deadline, item.type));
-  keyspace.within(target, () => keyspace.notify('g', 'copy_to', to!));
+  keyspace.within(targetDatabase, () => keyspace.put(to!, value, item.deadline, item.type));
+  keyspace.within(targetDatabase, () => keyspace.notify('g', 'copy_to', to!));
   return 1;
 }
 

@@ -118,7 +118,7 @@ export class Layer {
   }
 }
 
-const residentOf = (key: string, length: number | undefined): number =>
+const residentBytesOf = (key: string, length: number | undefined): number =>
   length === undefined ? 0 : residentSize(key.length, length);
 
 /** Accumulates how a request's effects change the size of the data. */
@@ -152,9 +152,9 @@ export class Totals {
 
   add(key: string, value: string | undefined, oldLength: number | undefined): void {
     this.bytes += bytesOf(key, value);
-    const resident = residentOf(key, value?.length) - residentOf(key, oldLength);
-    this.residentGrowth += resident;
-    this.grossResidentGrowth += Math.max(resident, 0);
+    const residentDelta = residentBytesOf(key, value?.length) - residentBytesOf(key, oldLength);
+    this.residentGrowth += residentDelta;
+    this.grossResidentGrowth += Math.max(residentDelta, 0);
     if (value !== undefined) this.#count(1, key, value.length);
     if (oldLength !== undefined) this.#count(-1, key, oldLength);
     else this.newBytes += value?.length ?? 0;

@@ -24,15 +24,15 @@ function directionsOf(a: string, b: string): Uint8Array {
   for (let i = 0, cell = 0; i < a.length; i++) {
     addCost(1 + (b.length >> 2));
     const byte = a.charCodeAt(i);
-    for (let j = 0, left = 0, diagonal = 0; j < b.length; j++, cell++) {
-      const above = lengths[j]!;
-      if (byte === b.charCodeAt(j)) left = diagonal + 1;
-      else if (above > left) {
-        left = above;
+    for (let j = 0, lengthLeft = 0, lengthDiagonal = 0; j < b.length; j++, cell++) {
+      const lengthAbove = lengths[j]!;
+      if (byte === b.charCodeAt(j)) lengthLeft = lengthDiagonal + 1;
+      else if (lengthAbove > lengthLeft) {
+        lengthLeft = lengthAbove;
         directions[cell >>> 3]! |= 1 << (cell & 7);
       }
-      lengths[j] = left;
-      diagonal = above;
+      lengths[j] = lengthLeft;
+      lengthDiagonal = lengthAbove;
     }
   }
   return directions;
@@ -45,8 +45,8 @@ function matchesOf(a: string, b: string): readonly Match[] {
   for (let [i, j] = [a.length - 1, b.length - 1]; i >= 0 && j >= 0; ) {
     const cell = i * b.length + j;
     if (a[i] === b[j]) {
-      const last = matches.at(-1);
-      const length = last?.a === i + 1 && last.b === j + 1 ? matches.pop()!.length + 1 : 1;
+      const lastMatch = matches.at(-1);
+      const length = lastMatch?.a === i + 1 && lastMatch.b === j + 1 ? matches.pop()!.length + 1 : 1;
       matches.push({ a: i--, b: j--, length });
     } else if (directions[cell >>> 3]! & (1 << (cell & 7))) i--;
     else j--;
@@ -82,8 +82,8 @@ function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
   const textAt = (key: string): string => (cells === 0 ? '' : read(stringAt(keyspace, key)!));
   const [first, second] = [textAt(args[1]!), textAt(args[2]!)];
   const matches = matchesOf(first, second);
-  const common = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');
-  if (!flags.has('IDX')) return flags.has('LEN') ? common.length : common;
+  const subsequence = matches.reduce((text, { a, length }) => first.slice(a, a + length) + text, '');
+  if (!flags.has('IDX')) return flags.has('LEN') ? subsequence.length : subsequence;
   const matchReplies = matches
     .filter(({ length }) => length >= minLength)
     .map(({ a, b, length }) => [
@@ -93,7 +93,7 @@ function lcs(keyspace: Keyspace, args: readonly string[]): Reply {
     ]);
   return new Fields([
     ['matches', matchReplies],
-    ['len', common.length],
+    ['len', subsequence.length],
   ]);
 }
 

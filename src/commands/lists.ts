@@ -159,7 +159,7 @@ function lrem(keyspace: Keyspace, [, key, arg, value]: readonly string[]): Reply
   return ranks.length;
 }
 
-const zeroRank = new Failure(
+const zeroRankError = new Failure(
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
 );
 
@@ -172,7 +172,7 @@ function lposOptions(args: readonly string[]) {
     else if (name === 'COUNT' || name === 'MAXLEN')
       options[name] = integer(arg, new Failure(`ERR ${name} can't be negative`), 0);
     else throw syntaxError;
-    if (options.RANK === 0) throw zeroRank;
+    if (options.RANK === 0) throw zeroRankError;
   }
   return options;
 }
@@ -181,15 +181,15 @@ function lpos(keyspace: Keyspace, args: readonly string[]): Reply {
   const { RANK: nth, COUNT: count, MAXLEN: maxLength } = lposOptions(args);
   const { main } = openList(keyspace, args[1]!);
   const limit = new ReplyLimit('use LPOS with a smaller COUNT');
-  const found: number[] = [];
-  let matches = 0;
+  const foundRanks: number[] = [];
+  let matchCount = 0;
   for (const rank of ranksOf(main, args[2]!, nth < 0 ? 'last' : 'first', maxLength || main.size)) {
-    if (++matches < Math.abs(nth)) continue;
+    if (++matchCount < Math.abs(nth)) continue;
     if (count < 0) return rank;
     limit.add('');
-    if (found.push(rank) === count) break;
+    if (foundRanks.push(rank) === count) break;
   }
-  return count < 0 ? null : found;
+  return count < 0 ? null : foundRanks;
 }
 
 export const listCommands: Family = {

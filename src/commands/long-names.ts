@@ -12,18 +12,20 @@ export const isLong = (name: string): boolean => name.length > maxHashedBytes;
 /** A Map or Set key for `text`, hashed if long. Use it where the number of long names is not limited. */
 export const nameOf = (text: string): string => (text.length < 1_024 ? text : sha1(text).padEnd(1_024));
 
-/** Returns an error if `names` and `held` together contain more than `max` long names. `what` labels the error. */
+/**
+ * Returns an error if `names` and `existingNames` together contain more than `max` long names. `what` labels the error.
+ */
 export function tooManyLong(
   what: string,
   max: number,
   names: readonly string[],
-  held: Iterable<string> = [],
+  existingNames: Iterable<string> = [],
 ): Failure | undefined {
-  const long = names.filter(isLong);
-  if (long.length === 0) return undefined;
-  const distinct = new Set([...held].filter(isLong));
-  for (const name of long)
-    if (distinct.add(name).size > max)
+  const longNames = names.filter(isLong);
+  if (longNames.length === 0) return undefined;
+  const distinctLongNames = new Set([...existingNames].filter(isLong));
+  for (const name of longNames)
+    if (distinctLongNames.add(name).size > max)
       return new Failure(`ERR at most ${max} ${what} may be longer than ${maxHashedBytes} bytes; use shorter names`);
   return undefined;
 }

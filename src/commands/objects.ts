@@ -34,7 +34,7 @@ function encoding(item: Item, keyspace: Keyspace): string {
   return integerOf(item.value) === undefined ? 'embstr' : 'int';
 }
 
-function describing(describe: (item: Item, keyspace: Keyspace) => Reply): Command {
+function describeKeyCommand(describe: (item: Item, keyspace: Keyspace) => Reply): Command {
   return (keyspace, [, , key]) => {
     const item = keyspace.get(key!);
     return item ? describe(item, keyspace) : null;
@@ -63,10 +63,10 @@ function withSubcommands(table: Family): Command {
 
 export const objectCommands: Family = {
   object: withSubcommands({
-    encoding: describing(encoding),
-    refcount: describing(() => 1),
-    idletime: describing(() => 0),
-    freq: describing(() => noLfuError),
+    encoding: describeKeyCommand(encoding),
+    refcount: describeKeyCommand(() => 1),
+    idletime: describeKeyCommand(() => 0),
+    freq: describeKeyCommand(() => noLfuError),
     help: () => helpOf('object'),
   }),
   memory: withSubcommands({ usage, stats: (keyspace, args) => keyspace.answer(args), help: () => helpOf('memory') }),

@@ -8,14 +8,14 @@ import { wrongArgCount } from './table/lookup.js';
 import { wait, waitForDisks } from './wait.js';
 
 /** A script may always publish a message of up to this size, even if the cluster's value limit is lower. */
-const minMessageBytes = 16 * 1024 ** 2;
+const minMessageLimitBytes = 16 * 1024 ** 2;
 
 function publish(kind: Message['kind']): Command {
   return (keyspace, [name, channel, text], isReplyUsed) => {
     const channelError = reservedChannelError(channel!);
     if (channelError) return new Failure(channelError);
     const { limits } = keyspace;
-    if (text!.length > Math.max(limits.valueBytes, minMessageBytes)) return valueTooLarge(text!.length, limits);
+    if (text!.length > Math.max(limits.valueBytes, minMessageLimitBytes)) return valueTooLarge(text!.length, limits);
     keyspace.publish({ kind, channel: channel!, text: text! });
     // Counting subscribers takes a request to every node and a rerun of the script, so skip it if the reply is unused.
     return isReplyUsed ? keyspace.answer([name!, channel!]) : 0;
@@ -27,7 +27,7 @@ const serverCall: Command = (keyspace, args) => keyspace.answer(args);
 export const serverCommands: Family = {
   publish: publish('channel'),
   spublish: publish('shard'),
-  ping: (_, [, text, more]) => (more === undefined ? (text ?? new Status('PONG')) : wrongArgCount('ping')),
+  ping: (_, [, text, extraArg]) => (extraArg === undefined ? (text ?? new Status('PONG')) : wrongArgCount('ping')),
   echo: (_, [, text]) => text!,
   time: ({ wallTime }) => [String(Math.floor(wallTime / 1_000)), String((wallTime % 1_000) * 1_000)],
   // These are not server calls, because the receiving node may run a release that cannot answer them.

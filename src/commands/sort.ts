@@ -19,17 +19,17 @@ type Lookup = (element: string) => string | null;
 
 /** `prefix*suffix` names a string, and `prefix*suffix->field` a field of a hash. `option` is BY or GET. */
 function lookupOf(keyspace: Keyspace, option: string, pattern: string): Lookup {
-  const star = read(pattern).indexOf('*');
-  if (star < 0) return (element) => (pattern === '#' ? element : null);
-  const prefix = pattern.slice(0, star);
+  const starAt = read(pattern).indexOf('*');
+  if (starAt < 0) return (element) => (pattern === '#' ? element : null);
+  const prefix = pattern.slice(0, starAt);
   // No key specification covers these keys, so require read permission for every key that the pattern could match.
   if (!scopeOf(keyspace.permissions).prefixes.some((one) => prefix.startsWith(one))) {
     keyspace.denial ??= listingDenial('sort', prefix);
     throw new Failure(`ERR ${option} option of SORT denied due to insufficient ACL permissions.`);
   }
-  const arrow = pattern.indexOf('->', star);
-  const field = arrow < 0 ? '' : pattern.slice(arrow + 2);
-  const suffix = pattern.slice(star + 1, field === '' ? undefined : arrow);
+  const arrowAt = pattern.indexOf('->', starAt);
+  const field = arrowAt < 0 ? '' : pattern.slice(arrowAt + 2);
+  const suffix = pattern.slice(starAt + 1, field === '' ? undefined : arrowAt);
   return (element) => {
     const key = prefix + element + suffix;
     addCost(key.length >> 4);
@@ -67,14 +67,14 @@ function optionsOf(keyspace: Keyspace, args: readonly string[], mayStore: boolea
     destination: undefined,
   };
   for (let i = 2; i < args.length; i++) {
-    const [name, left] = [args[i]!.toUpperCase(), args.length - i - 1];
+    const [name, remainingArgs] = [args[i]!.toUpperCase(), args.length - i - 1];
     if (name === 'ASC' || name === 'DESC') options.isDescending = name === 'DESC';
     else if (name === 'ALPHA') options.isAlpha = true;
-    else if (name === 'LIMIT' && left >= 2)
+    else if (name === 'LIMIT' && remainingArgs >= 2)
       [options.offset, options.count] = [integer(args[++i]!), integer(args[++i]!)];
-    else if (name === 'STORE' && left >= 1 && mayStore) options.destination = args[++i];
-    else if (name === 'GET' && left >= 1) options.gets.push(lookupOf(keyspace, name, args[++i]!));
-    else if (name === 'BY' && left >= 1) {
+    else if (name === 'STORE' && remainingArgs >= 1 && mayStore) options.destination = args[++i];
+    else if (name === 'GET' && remainingArgs >= 1) options.gets.push(lookupOf(keyspace, name, args[++i]!));
+    else if (name === 'BY' && remainingArgs >= 1) {
       options.by = lookupOf(keyspace, name, args[++i]!);
       options.sorts &&= args[i]!.includes('*');
     } else throw syntaxError;
@@ -130,10 +130,10 @@ function selectElements(keyspace: Keyspace, key: string, options: Options): Iter
 
 /** Yields the values of SORT's GET patterns for each selected element, or the element itself if there is no GET. */
 function* valuesOf(keyspace: Keyspace, key: string, options: Options): Generator<string | null> {
-  const gets = options.gets.length > 0 ? options.gets : [identityLookup];
+  const getLookups = options.gets.length > 0 ? options.gets : [identityLookup];
   for (const element of selectElements(keyspace, key, options)) {
-    addCost(2 * gets.length);
-    for (const get of gets) yield get(element);
+    addCost(2 * getLookups.length);
+    for (const get of getLookups) yield get(element);
   }
 }
 

@@ -97,42 +97,46 @@ function addOptionsOf(args: readonly string[], isIncrement: boolean) {
 /** Bulk-adds the new members among the pairs from `at` on. Returns the indexes of the existing ones. */
 function addNew({ main, side }: Collection, args: readonly string[], at: number, scores: readonly number[]): number[] {
   const items = scores.map((score, index) => ({ key: args[at + 2 * index + 1]!, value: scoreBytes(score), index }));
-  const existing = new Set(side.addAll(items).map(({ index }) => index));
+  const existingIndexes = new Set(side.addAll(items).map(({ index }) => index));
   main.addAll(
-    items.filter(({ index }) => !existing.has(index)).map((item) => ({ key: keyInOtherTree(item), value: '' })),
+    items.filter(({ index }) => !existingIndexes.has(index)).map((item) => ({ key: keyInOtherTree(item), value: '' })),
   );
-  return [...existing];
+  return [...existingIndexes];
 }
 
 type AddOptions = ReturnType<typeof addOptionsOf>;
 
 /** A member's score after ZADD, or undefined if the options skip the member. */
-function nextScore({ NX, XX, GT, LT, INCR }: AddOptions, old: number | undefined, given: number): number | undefined {
-  if (old === undefined) return XX ? undefined : given;
+function nextScore(
+  { NX, XX, GT, LT, INCR }: AddOptions,
+  oldScore: number | undefined,
+  givenScore: number,
+): number | undefined {
+  if (oldScore === undefined) return XX ? undefined : givenScore;
   if (NX) return undefined;
-  const next = INCR ? old + given : given;
+  const next = INCR ? oldScore + givenScore : givenScore;
   if (Number.isNaN(next)) throw new Failure('ERR resulting score is not a number (NaN)');
-  return (GT && next <= old) || (LT && next >= old) ? undefined : next;
+  return (GT && next <= oldScore) || (LT && next >= oldScore) ? undefined : next;
 }
 
 /** Returns the count for ZADD's reply, and the score of the last member that was not skipped. */
 function addPairs(set: Collection, args: readonly string[], scores: readonly number[], options: AddOptions) {
   const { XX, CH, at } = options;
-  const rest = XX || scores.length < minBulkItems ? scores.map((_, i) => i) : addNew(set, args, at, scores);
-  let count = scores.length - rest.length;
+  const remainingIndexes = XX || scores.length < minBulkItems ? scores.map((_, i) => i) : addNew(set, args, at, scores);
+  let count = scores.length - remainingIndexes.length;
   let last: number | undefined;
-  for (const i of rest) {
+  for (const i of remainingIndexes) {
     const member = args[at + 2 * i + 1]!;
     const oldBytes = set.side.get(member);
-    const old = oldBytes === undefined ? undefined : scoreIn(oldBytes);
-    const next = nextScore(options, old, scores[i]!);
+    const oldScore = oldBytes === undefined ? undefined : scoreIn(oldBytes);
+    const next = nextScore(options, oldScore, scores[i]!);
     last = next ?? last;
-    if (next === undefined || next === old) continue;
+    if (next === undefined || next === oldScore) continue;
     if (oldBytes !== undefined) set.main.delete(oldBytes + member);
     const bytes = scoreBytes(next);
     set.main.set(bytes + member, '');
     set.side.set(member, bytes);
-    if (CH || old === undefined) count++;
+    if (CH || oldScore === undefined) count++;
   }
   return { count, last };
 }
@@ -165,15 +169,15 @@ function zmscore(keyspace: Keyspace, args: readonly string[]): Reply {
 }
 
 function zrank(isReverse: boolean): Command {
-  return (keyspace, [name, key, member, option, excess]) => {
-    if (excess !== undefined) return wrongArgCount(name!);
+  return (keyspace, [name, key, member, option, extraArg]) => {
+    if (extraArg !== undefined) return wrongArgCount(name!);
     const hasScore = option !== undefined;
     if (hasScore && option.toUpperCase() !== 'WITHSCORE') return syntaxError;
     const { main, side } = openSorted(keyspace, key!);
     const bytes = side.get(member!);
     if (bytes === undefined) return hasScore ? nullArray : null;
-    const below = main.rank(bytes + member);
-    const rank = isReverse ? main.size - 1 - below : below;
+    const ascendingRank = main.rank(bytes + member);
+    const rank = isReverse ? main.size - 1 - ascendingRank : ascendingRank;
     return hasScore ? [rank, scoreReply(bytes)] : rank;
   };
 }
@@ -240,12 +244,12 @@ function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: 
 }
 
 /** Selects the entries for ZRANGE and its variants. The key is `args[at]`. */
-function select(keyspace: Keyspace, args: readonly string[], at: number, form: ImpliedOptions) {
-  const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(args, at + 3, form, at > 1);
-  const swaps = isReverse && by !== 'RANK';
-  const find = rangeOf(by, args[swaps ? at + 2 : at + 1]!, args[swaps ? at + 1 : at + 2]!);
+function select(keyspace: Keyspace, args: readonly string[], at: number, impliedOptions: ImpliedOptions) {
+  const { by, isReverse, hasScores, offset, count } = rangeOptionsOf(args, at + 3, impliedOptions, at > 1);
+  const swapsBounds = isReverse && by !== 'RANK';
+  const findSpan = rangeOf(by, args[swapsBounds ? at + 2 : at + 1]!, args[swapsBounds ? at + 1 : at + 2]!);
   const tree = treeOf(openSorted(keyspace, args[at]!), by);
-  let [from, to] = find(tree);
+  let [from, to] = findSpan(tree);
   if (by === 'RANK') {
     if (isReverse) [from, to] = [tree.size - to, tree.size - from];
   } else {
@@ -257,9 +261,9 @@ function select(keyspace: Keyspace, args: readonly string[], at: number, form: I
   return { tree, span: [from, to] as Span, isReverse, hasScores };
 }
 
-function zrange(form: ImpliedOptions): Command {
+function zrange(impliedOptions: ImpliedOptions): Command {
   return (keyspace, args) => {
-    const { tree, span, isReverse, hasScores } = select(keyspace, args, 1, form);
+    const { tree, span, isReverse, hasScores } = select(keyspace, args, 1, impliedOptions);
     const remedy = 'use a shorter range, LIMIT or ZSCAN';
     if (hasScores) return new Pairs(collect(tree, span, remedy, showPair, isReverse));
     return collect(tree, span, remedy, showMember, isReverse);
@@ -275,8 +279,8 @@ function zrangestore(keyspace: Keyspace, args: readonly string[]): Reply {
 
 function zcount(by: RangeKind): Command {
   return (keyspace, [, key, min, max]) => {
-    const find = rangeOf(by, min!, max!);
-    const [from, to] = find(treeOf(openSorted(keyspace, key!), by));
+    const findSpan = rangeOf(by, min!, max!);
+    const [from, to] = findSpan(treeOf(openSorted(keyspace, key!), by));
     return to - from;
   };
 }
@@ -287,12 +291,12 @@ const minSweptMembers = 100;
 
 /** Removes a span of one tree, and its members from the other tree. */
 function removeSpan(set: Collection, tree: Tree, [from, to]: Span, event: string): void {
-  const other = tree === set.main ? set.side : set.main;
+  const otherTree = tree === set.main ? set.side : set.main;
   if (to - from < Math.max(minSweptMembers, minSweptShare * tree.size))
-    other.deleteAll(Array.from(tree.entries(from, to), keyInOtherTree));
+    otherTree.deleteAll(Array.from(tree.entries(from, to), keyInOtherTree));
   else {
     const [first, last] = [tree.at(from).key, tree.at(to - 1).key];
-    other.deleteWhere((entry) => {
+    otherTree.deleteWhere((entry) => {
       const key = keyInOtherTree(entry);
       return first <= key && key <= last;
     });
@@ -303,10 +307,10 @@ function removeSpan(set: Collection, tree: Tree, [from, to]: Span, event: string
 
 function zremrange(by: RangeKind): Command {
   return (keyspace, [name, key, min, max]) => {
-    const find = rangeOf(by, min!, max!);
+    const findSpan = rangeOf(by, min!, max!);
     const set = openSorted(keyspace, key!);
     const tree = treeOf(set, by);
-    const span = find(tree);
+    const span = findSpan(tree);
     const count = span[1] - span[0];
     const event = name!.toLowerCase();
     if (count === tree.size) set.drop(event);
@@ -322,9 +326,9 @@ function popSorted(keyspace: Keyspace, key: string, end: End, count: number): Sc
   const set = openSorted(keyspace, key);
   if (!set.exists) return undefined;
   const span = spanAt(end, count, set.main.size);
-  const popped = collect(set.main, span, smallerCount, showPair, end === 'last');
+  const poppedMembers = collect(set.main, span, smallerCount, showPair, end === 'last');
   removeSpan(set, set.main, span, end === 'first' ? 'zpopmin' : 'zpopmax');
-  return popped;
+  return poppedMembers;
 }
 
 function zpop(end: End): Command {
@@ -396,10 +400,11 @@ interface Row {
   readonly score: number;
 }
 
-const byMember = (result: Result): Row[] => membersOf(result).map((member) => ({ member, score: result.get(member)! }));
+const sortedByMember = (result: Result): Row[] =>
+  membersOf(result).map((member) => ({ member, score: result.get(member)! }));
 
 /** Sorts rows by score. The sort is stable, so rows with equal scores stay in member order. */
-function byScore(rows: readonly Row[]): Row[] {
+function sortedByScore(rows: readonly Row[]): Row[] {
   addCost(8 * rows.length);
   return rows.toSorted((a, b) => (a.score < b.score ? -1 : a.score > b.score ? 1 : 0));
 }
@@ -407,8 +412,8 @@ function byScore(rows: readonly Row[]): Row[] {
 /** Stores `result` as a sorted set under `key`, replacing any old value. Returns the member count. */
 export function store(keyspace: Keyspace, key: string, result: Result, event: string): number {
   const set = replace(keyspace, key, ValueType.zset);
-  const rows = byMember(result);
-  const rowsByScore = byScore(rows);
+  const rows = sortedByMember(result);
+  const rowsByScore = sortedByScore(rows);
   set.main.appendAll(
     rows.length,
     (i) => scoreBytes(rowsByScore[i]!.score) + rowsByScore[i]!.member,
@@ -428,7 +433,7 @@ function combine(operation: Operation, ...options: readonly string[]): Command {
     const { operands, aggregate, hasScores } = operandsOf(keyspace, args, 1, [...options, 'WITHSCORES']);
     const result = operation(operands, aggregate);
     const limit = new ReplyLimit(`use ${args[0]!.toUpperCase()}STORE and ZSCAN`);
-    const rows = byScore(byMember(result));
+    const rows = sortedByScore(sortedByMember(result));
     if (!hasScores) return rows.map(({ member }) => limit.add(member));
     return new Pairs(rows.map(({ member, score }) => [limit.add(member), double(limit.add(showDouble(score)))]));
   };

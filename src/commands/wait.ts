@@ -15,10 +15,11 @@ export function wait(args: readonly string[], replicas: number): Reply {
 
 /** Implements WAITAOF. One member of the majority is reported as the local disk, and the rest as replicas. */
 export function waitForDisks(args: readonly string[], replicas: number): Reply {
-  const [, local, wantedReplicas = -1] = args.map(integerIn);
-  if (local === undefined) return new Failure('ERR value is not an integer or out of range');
-  if (local !== 0 && local !== 1) return new Failure('ERR value is out of range, value must between 0 and 1');
+  const [, wantedLocal, wantedReplicas = -1] = args.map(integerIn);
+  if (wantedLocal === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (wantedLocal !== 0 && wantedLocal !== 1)
+    return new Failure('ERR value is out of range, value must between 0 and 1');
   if (wantedReplicas < 0) return new Failure('ERR value is out of range, must be positive');
-  const others = wait(args.slice(1), replicas);
-  return others instanceof Failure ? others : [1, others];
+  const replicaCount = wait(args.slice(1), replicas);
+  return replicaCount instanceof Failure ? replicaCount : [1, replicaCount];
 }

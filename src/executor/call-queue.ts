@@ -96,9 +96,9 @@ export class CallQueue {
 
   /** Advances a queue of one call that cannot stream, until that call is decided or blocks. */
   async complete(): Promise<DecidedReplies> {
-    let decided = noneDecided;
-    while (this.#calls.length > 0 && this.#state.name !== 'blocked') decided = (await this.advance())!;
-    return decided;
+    let decidedReplies = noneDecided;
+    while (this.#calls.length > 0 && this.#state.name !== 'blocked') decidedReplies = (await this.advance())!;
+    return decidedReplies;
   }
 
   async #send(): Promise<DecidedReplies> {
@@ -198,12 +198,13 @@ export class CallQueue {
     const [executor, client] = [this.#executor, this.#client];
     const { waiters, dispatcher } = executor;
     const waiter = waiters.add(client, wait);
-    let last: Reply | undefined;
+    let finalReply: Reply | undefined;
     try {
       for (;;) {
-        last = await dispatcher.idleDuring(waiters.sleep(waiter));
-        if (last === undefined && executor.server.connections.hasStoppedReading(client)) last = pipelineTooLong;
-        if (last !== undefined) break;
+        finalReply = await dispatcher.idleDuring(waiters.sleep(waiter));
+        if (finalReply === undefined && executor.server.connections.hasStoppedReading(client))
+          finalReply = pipelineTooLong;
+        if (finalReply !== undefined) break;
         const retry = new CallQueue(executor, client, [{ program: waiter.args, database, sequenced, sent }], client);
         const { replies, isEncoded } = await retry.complete();
         if (replies.length > 0) return this.#decide(replies[0]!, isEncoded);
@@ -211,12 +212,15 @@ export class CallQueue {
     } finally {
       waiters.remove(waiter);
     }
-    if (last === clientLeft) {
-      dispatcher.closeAfter(client, client.protocol === 'line' ? encodeReply(client, last) : '');
+    if (finalReply === clientLeft) {
+      dispatcher.closeAfter(client, client.protocol === 'line' ? encodeReply(client, finalReply) : '');
       return undefined;
     }
     // Do not record a CLUSTERDOWN error in the session, so that the client can retry on another node.
-    const isRefusal = last instanceof Failure && last.code === 'CLUSTERDOWN';
-    return this.#decide(await replyWithoutEffects(executor, client, last, isRefusal ? undefined : sequenced), true);
+    const isRefusal = finalReply instanceof Failure && finalReply.code === 'CLUSTERDOWN';
+    return this.#decide(
+      await replyWithoutEffects(executor, client, finalReply, isRefusal ? undefined : sequenced),
+      true,
+    );
   }
 }

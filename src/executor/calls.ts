@@ -16,7 +16,7 @@ export type Args = readonly string[];
 export const noScript = new Failure('NOSCRIPT No matching script. Please use EVAL.');
 
 /** The main thread reads only this many bytes of each argument of a bulk request, enough for most keys. */
-const firstBytes = 1_024;
+const maxArgPrefixBytes = 1_024;
 
 /** Converts a command to its executable form, or a failure. `args` may be only a prefix of its `length` arguments. */
 export function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
@@ -27,12 +27,12 @@ export function partOf(args: Args, scripts: Scripts, length = args.length): Part
 }
 
 function scriptOf(name: string, args: Args, length: number, scripts: Scripts): Script | Failure {
-  const count = integerIn(args[2]!);
+  const keyCount = integerIn(args[2]!);
   const isFunction = name.startsWith('fcall');
-  if (count === undefined && isFunction) return new Failure('ERR Bad number of keys provided');
-  if (count === undefined) return new Failure('ERR value is not an integer or out of range');
-  if (count > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
-  if (count < 0) return new Failure("ERR Number of keys can't be negative");
+  if (keyCount === undefined && isFunction) return new Failure('ERR Bad number of keys provided');
+  if (keyCount === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (keyCount > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
+  if (keyCount < 0) return new Failure("ERR Number of keys can't be negative");
   if (!name.startsWith('evalsha')) {
     if (!isFunction) scripts.add(args[1]!);
     return scriptIn(name, args, args[1]!);
@@ -54,7 +54,7 @@ export function recordSource(sources: Map<string, string>, args: Args, part: Par
 /** Reads the leading arguments of a packed command that has `length` in all. A script's source is never truncated. */
 export function leadingArgsOf(name: string, stream: ArgStream, length: number): Args {
   const source = commandNamed(name)!.needs === 'script' ? stream.take(1) : [];
-  return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, firstBytes)];
+  return [name, ...source, ...stream.take(Math.min(length, firstArgs) - 1 - source.length, maxArgPrefixBytes)];
 }
 
 /** Builds the call for a request other than EXEC, or returns a Failure if it is invalid. */
@@ -65,11 +65,11 @@ export function callOf(sent: Submitted, scripts: Scripts, database: number): Cal
     return program instanceof Failure ? program : { program, database, sequenced, sent };
   }
   const stream = new PackedArgs(packed.blocks);
-  const first = leadingArgsOf(stream.take(1)[0]!, stream, packed.count);
-  const program = partOf(first, scripts, packed.count);
+  const leadingArgs = leadingArgsOf(stream.take(1)[0]!, stream, packed.count);
+  const program = partOf(leadingArgs, scripts, packed.count);
   if (program instanceof Failure) return program;
   const sources = new Map<string, string>();
-  recordSource(sources, first, program);
+  recordSource(sources, leadingArgs, program);
   return { program, database, sequenced, sent, bulk: { packed: packed.blocks, count: packed.count, sources } };
 }
 
@@ -81,8 +81,8 @@ export function onlyReads({ program, sequenced }: Call): boolean {
 function isReading(part: Part): boolean {
   if (!('source' in part)) return !commandNamed(part[0]!)!.flags.includes('write');
   if (part.isReadOnly || part.isFunction) return part.isReadOnly;
-  const head = parseShebang(part.source);
-  return head instanceof Failure || head.isReadOnly === true;
+  const shebang = parseShebang(part.source);
+  return shebang instanceof Failure || shebang.isReadOnly === true;
 }
 
 /** Whether a call needs a recent log time. An idle cluster must append an entry for that (see passing-time.ts). */

@@ -5,18 +5,18 @@ import { ValueType } from '../store/collections.js';
 import { type Effect, effectBytes } from '../store/rounds.js';
 
 export function effectsOf({ wipes, effects, pages, trash }: Changes): Effect[] {
-  const all: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
+  const roundEffects: Effect[] = wipes ? [{ kind: 'wipe' }] : [];
   const keepsAllPages = pages.length === 0 && trash.length === 0;
   for (const { key, value, type, deadline, old, oldDeadline, difference, keepsPages = false } of effects) {
-    if (value === null) all.push({ kind: 'delete', key, keepsPages });
+    if (value === null) roundEffects.push({ kind: 'delete', key, keepsPages });
     // Log a TTL-only change as a deadline effect, so that the change feed reports `touch` instead of `modify`.
     else if (type !== ValueType.string && keepsAllPages && deadline !== oldDeadline && value === old)
-      all.push({ kind: 'deadline', key, valueLength: value.length, deadline });
-    else all.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });
+      roundEffects.push({ kind: 'deadline', key, valueLength: value.length, deadline });
+    else roundEffects.push({ kind: 'put', key, value, deadline, type, keepsPages, old, difference });
   }
-  for (const value of trash) all.push({ kind: 'trash', value });
-  for (const { key, value, old } of pages) all.push({ kind: 'page', key, value, old });
-  return all;
+  for (const value of trash) roundEffects.push({ kind: 'trash', value });
+  for (const { key, value, old } of pages) roundEffects.push({ kind: 'page', key, value, old });
+  return roundEffects;
 }
 
 type PageWrite = Effect & { readonly kind: 'page' };
@@ -32,23 +32,23 @@ export class RoundPages {
 
   /** Buffers the page effects, and returns the other effects. */
   bufferPages(effects: readonly Effect[]): Effect[] {
-    const others: Effect[] = [];
+    const nonPageEffects: Effect[] = [];
     for (const effect of effects) {
       if (effect.kind === 'wipe') this.take();
       if (effect.kind === 'page') this.#add(effect);
-      else others.push(effect);
+      else nonPageEffects.push(effect);
     }
-    return others;
+    return nonPageEffects;
   }
 
   #add(write: PageWrite): void {
     const { key, value } = write;
-    const before = this.#writes.get(key);
-    const merged: PageWrite = before
-      ? { kind: 'page', key, value, old: value === null ? undefined : before.old }
+    const earlierWrite = this.#writes.get(key);
+    const mergedWrite: PageWrite = earlierWrite
+      ? { kind: 'page', key, value, old: value === null ? undefined : earlierWrite.old }
       : write;
-    this.bytes += effectBytes([merged]) - (before ? effectBytes([before]) : 0);
-    this.#writes.set(key, merged);
+    this.bytes += effectBytes([mergedWrite]) - (earlierWrite ? effectBytes([earlierWrite]) : 0);
+    this.#writes.set(key, mergedWrite);
   }
 
   /** Removes and returns the net effect on each page. An effect may delete a page that does not exist. */

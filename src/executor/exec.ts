@@ -96,10 +96,12 @@ class ExecPlan {
     };
   }
 
-  /** Adds a command. `selected` is its database, or a SELECT error. Returns the work done, counted in arguments. */
-  add(command: Args, length: number, selected: number | Failure, scripts: Scripts): number {
+  /**
+   * Adds a command. `selectedDatabase` is its database, or a SELECT error. Returns the work done, counted in arguments.
+   */
+  add(command: Args, length: number, selectedDatabase: number | Failure, scripts: Scripts): number {
     this.#hasNewLibraries ||= changesLibraries(command);
-    const refusal = this.#hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunction : selected;
+    const refusal = this.#hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunctionError : selectedDatabase;
     const { part, place } = refusal instanceof Failure ? { place: refusal } : placeOf(command, length, scripts);
     if (part) this.#addPart(command, part);
     this.places.push(place);
@@ -130,23 +132,23 @@ export async function execOf(
   const watched = await parseWatched(stream.take(2)[1]!, pause);
   const plan = new ExecPlan(packed);
   const { parts, places, bulk } = plan;
-  for (let inRow = 0; !stream.isDone; ) {
+  for (let argsSincePause = 0; !stream.isDone; ) {
     const length = queuedLength(stream);
     let command = stream.take(bulk ? 1 : length);
     if (bulk && commandNamed(command[0]!)!.runs === 'node') {
       command = command.concat(await takeInSlices(stream, pause, length - 1));
-      inRow += command.at(-1)!.length >> 10;
+      argsSincePause += command.at(-1)!.length >> 10;
     } else if (bulk) {
       command = leadingArgsOf(command[0]!, stream, length);
       stream.skip(length - command.length);
     }
-    const selected =
+    const selectedDatabase =
       commandNamed(command[0]!)!.name === 'select' ? await resolveSelect(command, client, executor) : database;
-    if (typeof selected === 'number') database = selected;
-    inRow += plan.add(command, length, selected, executor.scripts);
-    if (inRow < argsPerSlice) continue;
+    if (typeof selectedDatabase === 'number') database = selectedDatabase;
+    argsSincePause += plan.add(command, length, selectedDatabase, executor.scripts);
+    if (argsSincePause < argsPerSlice) continue;
     await pause();
-    inRow = 0;
+    argsSincePause = 0;
   }
   const call = { program: { parts }, database: client.database, watched, bulk };
   return { call: parts.length + watched.count > 0 ? call : undefined, places, database };
@@ -155,7 +157,7 @@ export async function execOf(
 /** Library changes run after the other commands of their EXEC, so a later FCALL would run the old code. */
 const changesLibraries = (command: Args): boolean =>
   /^function$/i.test(command[0]!) && subcommandNamed(command)?.needs === 'write';
-const staleFunction = new Failure(
+const staleFunctionError = new Failure(
   'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
 );
 

@@ -11,7 +11,7 @@ import type { ReplicaApi } from '../replica/api.js';
 import { Undecided } from './errors.js';
 
 /** The same error is logged at most this often, because clients may repeat a request thousands of times a second. */
-const repeatMs = 1_000;
+const minLogIntervalMs = 1_000;
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
@@ -31,7 +31,7 @@ export class InternalErrors {
   readonly report = (error: unknown): void => {
     const [message, now] = [messageOf(error), this.#replica.now()];
     this.#replica.meters.internalErrors++;
-    if (now - this.#windowStartedAt >= repeatMs) {
+    if (now - this.#windowStartedAt >= minLogIntervalMs) {
       this.#loggedMessages.clear();
       this.#windowStartedAt = now;
     }

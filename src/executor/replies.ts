@@ -27,9 +27,9 @@ interface Dependencies {
   readonly server: Server;
 }
 
-/** The node yields after this many bytes of an EXEC reply. Each command counts as `commandBytes` extra. */
+/** The node yields after this many bytes of an EXEC reply. Each command counts as `commandOverheadBytes` extra. */
 const bytesPerSlice = 256 * 1024;
-const commandBytes = 64;
+const commandOverheadBytes = 64;
 
 /** The bytes of a reply. */
 export type Bytes = string | LongReply;
@@ -89,16 +89,16 @@ async function mergeLocalReplies(
   const localReplies: Reply[] = [];
   for (let i = 0; i < places.length; i++) {
     const place = places[i];
-    const isOwn = isArgs(place);
+    const isNodeCommand = isArgs(place);
     // Run node commands even if the reply is already too long: the EXEC has taken effect, so its PUBLISH must too.
-    if (isOwn && localReplies.length === 0)
+    if (isNodeCommand && localReplies.length === 0)
       localReplies.push(...(await Promise.all(commandGroupAt(places, i).map(answer))));
-    const reply = isOwn ? localReplies.shift()! : (place ?? replies.each.next().value ?? null);
-    const ownBytes = isOwn ? sizeOf(reply) : 0;
-    bytes += ownBytes;
+    const reply = isNodeCommand ? localReplies.shift()! : (place ?? replies.each.next().value ?? null);
+    const localReplyBytes = isNodeCommand ? sizeOf(reply) : 0;
+    bytes += localReplyBytes;
     // A queued HELLO may have changed the RESP version.
     if (bytes <= replyBytes) writer.reply(reply, client.version === 3);
-    bytesSincePause += commandBytes + ownBytes;
+    bytesSincePause += commandOverheadBytes + localReplyBytes;
     if (bytesSincePause < bytesPerSlice) continue;
     await pause(executor.replica);
     bytesSincePause = 0;

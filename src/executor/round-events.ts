@@ -21,24 +21,24 @@ export interface RoundEvents {
 export const eventBytes = (events: string): number => (events === '' ? 0 : 12 + events.length);
 
 export class EventWriter {
-  readonly #first: number;
+  readonly #firstRevision: number;
   readonly #requests = new Writer();
 
   constructor(firstRevision: number) {
-    this.#first = firstRevision;
+    this.#firstRevision = firstRevision;
   }
 
   /** Adds a request's events. `revisions` counts the round's revisions so far, including this request's. */
   add(events: string, revisions: number): void {
     if (events === '') return;
-    this.#requests.number(this.#first + revisions - 1);
+    this.#requests.number(this.#firstRevision + revisions - 1);
     this.#requests.text(events);
   }
 
   finish(revisions: number): string {
     const head = new Writer();
-    head.number(this.#first);
-    head.number(this.#first + revisions - 1);
+    head.number(this.#firstRevision);
+    head.number(this.#firstRevision + revisions - 1);
     return head.content + this.#requests.content;
   }
 }

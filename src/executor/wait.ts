@@ -47,8 +47,8 @@ interface WideSources {
 export const maxWeight = 2_000;
 export const weightOf = (key: string): number => 1 + (key.length >> 7);
 
-/** Builds the wait for `sent`, a blocking command that has found nothing. */
-export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, database = 0): Wait {
+/** Builds the wait for `sentArgs`, a blocking command that has found nothing. */
+export function waitOf(sentArgs: Args, { timeoutMs, keys, args = sentArgs }: Blocked, database = 0): Wait {
   const name = args[0]!.toLowerCase();
   const storedKeys = keys.map((key) => storedKey(database, key));
   const sources = sourcesOf(storedKeys, name === 'xread' ? args.slice(-keys.length) : undefined);
@@ -61,20 +61,20 @@ export function waitOf(sent: Args, { timeoutMs, keys, args = sent }: Blocked, da
 }
 
 function sourcesOf(keys: Args, ids: Args | undefined): Wait['sources'] {
-  const afterOf = (at: number): Id => (ids ? idOf(ids[at]!) : '');
+  const startIdAt = (at: number): Id => (ids ? idOf(ids[at]!) : '');
   if (keys.reduce((sum, key) => sum + weightOf(key), 0) <= maxWeight)
-    return keys.map((key, order) => ({ key, after: afterOf(order), order }));
-  const pieces: Buffer[] = [];
+    return keys.map((key, order) => ({ key, after: startIdAt(order), order }));
+  const encodedChunks: Buffer[] = [];
   // Encode in chunks, because concatenating millions of small strings uses many times their length in memory.
   for (let at = 0; at < keys.length; ) {
     const writer = new Writer();
     for (const end = Math.min(at + maxWeight, keys.length); at < end; at++) {
       writer.text(keys[at]!);
-      writer.text(afterOf(at));
+      writer.text(startIdAt(at));
     }
-    pieces.push(Buffer.from(writer.content, 'latin1'));
+    encodedChunks.push(Buffer.from(writer.content, 'latin1'));
   }
-  return { encoded: Buffer.concat(pieces).toString('latin1'), count: keys.length };
+  return { encoded: Buffer.concat(encodedChunks).toString('latin1'), count: keys.length };
 }
 
 /** Rebuilds the command for the given subset of its sources. */

@@ -97,8 +97,9 @@ export function readBootstrap({ disk, directory, identity, crc32c }: DataDir): B
   if (getU32(bytes, BootstrapOffset.magic) !== BOOTSTRAP_MAGIC) throw corrupt(path, 0, 'it does not begin with DLF1');
   if (crc32c(bytes.subarray(8)) >>> 0 !== getU32(bytes, BootstrapOffset.crc)) throw corrupt(path, 4, 'wrong CRC');
   if (getU32(bytes, BootstrapOffset.format) !== BOOTSTRAP_FORMAT) throw corrupt(path, 8, 'unknown format');
-  const owner = bytes.subarray(BootstrapOffset.identity, BootstrapOffset.members);
-  if (!equalBytes(owner, identity)) throw corrupt(path, BootstrapOffset.identity, 'it was made for another directory');
+  const ownerIdentity = bytes.subarray(BootstrapOffset.identity, BootstrapOffset.members);
+  if (!equalBytes(ownerIdentity, identity))
+    throw corrupt(path, BootstrapOffset.identity, 'it was made for another directory');
   return {
     clusterId: bytes.slice(BootstrapOffset.clusterId, BootstrapOffset.identity),
     members: readMembers(path, bytes, getU32(bytes, BootstrapOffset.count)),

@@ -19,8 +19,8 @@ export function join(directory: string, name: string): string {
 }
 
 /** The error for a corrupt file. `offset` is the first corrupt byte. */
-export function corrupt(path: string, offset: number, what: string): LogError {
-  return new LogError('corrupt', `${path} is corrupt at offset ${offset}: ${what}`);
+export function corrupt(path: string, offset: number, problem: string): LogError {
+  return new LogError('corrupt', `${path} is corrupt at offset ${offset}: ${problem}`);
 }
 
 export const isCorrupt = (error: unknown): error is LogError => error instanceof LogError && error.code === 'corrupt';

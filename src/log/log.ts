@@ -106,10 +106,10 @@ function settings(options: LogOptions): Settings {
 }
 
 /** Throws if the disk has too little free space for a new data directory. Existing directories are not checked. */
-function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
-  const [free, needed] = [disk.free(directory), minFree(segmentBytes)];
-  if (free >= needed) return;
-  const freeText = `the disk of ${directory} has ${readableSize(free)} free`;
+function checkFreeSpace(disk: Disk, directory: string, segmentBytes: number): void {
+  const [freeBytes, needed] = [disk.free(directory), minFree(segmentBytes)];
+  if (freeBytes >= needed) return;
+  const freeText = `the disk of ${directory} has ${readableSize(freeBytes)} free`;
   throw new LogError(
     'full',
     `${freeText}, and a new node needs at least ${readableSize(needed)}${describeKeptFiles(disk, directory)}`,
@@ -117,7 +117,7 @@ function checkFree(disk: Disk, directory: string, segmentBytes: number): void {
 }
 
 /** Reads the identity of the directory. An empty directory gets one, durably, before any other file is created. */
-function identify(options: Settings): DataDirIdentity {
+function readOrCreateIdentity(options: Settings): DataDirIdentity {
   const { disk, directory, nodeId, crc32c, segmentBytes, onWarning } = options;
   finishReplacement(disk, directory);
   const quarantine = quarantineAbandoned(disk, directory);
@@ -133,9 +133,9 @@ function identify(options: Settings): DataDirIdentity {
         'corrupt',
         `the restore of ${directory} was interrupted; run "distributed backup restore" again`,
       );
-    const leftover = disk.list(directory).find((name) => !name.endsWith(TEMP_SUFFIX) && belongsToIdentity(name));
-    if (leftover) throw corrupt(join(directory, META_FILE), 0, `it is missing, but ${leftover} exists`);
-    checkFree(disk, directory, segmentBytes);
+    const leftoverFile = disk.list(directory).find((name) => !name.endsWith(TEMP_SUFFIX) && belongsToIdentity(name));
+    if (leftoverFile) throw corrupt(join(directory, META_FILE), 0, `it is missing, but ${leftoverFile} exists`);
+    checkFreeSpace(disk, directory, segmentBytes);
     return createMeta(options);
   }
   if (dataDir.nodeId !== nodeId) {
@@ -248,41 +248,41 @@ function warnAboutDamage({ onWarning }: Settings, recoveredState: RecoveredState
     );
 }
 
-function removeTemporary(disk: Disk, directory: string): void {
+function removeTemporaryFiles(disk: Disk, directory: string): void {
   for (const name of disk.list(directory)) {
     if (name.endsWith(TEMP_SUFFIX)) disk.unlink(join(directory, name));
   }
 }
 
-async function recover(settings: Settings, release: () => void): Promise<DiskLog> {
-  const options = { ...settings, ...identify(settings) };
+async function recover(settings: Settings, releaseLock: () => void): Promise<DiskLog> {
+  const options = { ...settings, ...readOrCreateIdentity(settings) };
   const { disk, directory } = options;
   const recoveredState = await readOrRepair(options);
   warnAboutDamage(options, recoveredState);
   const quarantine = new QuarantineDirectory(options);
   for (const { path } of recoveredState.snapshots.bad) quarantine.move(path.slice(directory.length + 1));
-  removeTemporary(disk, directory);
+  removeTemporaryFiles(disk, directory);
   for (const path of recoveredState.snapshots.older) disk.unlink(path);
   await persistScanResult(disk, directory, recoveredState.scan);
   const votes = VoteFiles.open(options, recoveredState.votes);
   try {
-    const end = recoveredState.scan.end ?? (await firstSegment(options));
+    const end = recoveredState.scan.end ?? (await createFirstSegment(options));
     disk.syncDir(directory);
-    return new DiskLog(options, recoveredState, end, votes, release);
+    return new DiskLog(options, recoveredState, end, votes, releaseLock);
   } catch (error) {
     votes.close();
     throw error;
   }
 }
 
-async function firstSegment(options: OpenSettings): Promise<LogEnd> {
+async function createFirstSegment(options: OpenSettings): Promise<LogEnd> {
   const { disk, directory, identity, segmentBytes } = options;
   const space = spaceOf({ free: disk.free(directory), held: 0, reserve: 0, segmentBytes });
   const size = Math.min(space.segmentBytes, FIRST_SEGMENT_BYTES);
-  const place = { identity, generation: FIRST_GENERATION, segment: 1 };
-  await makeSegment({ ...options, place, size, background: false });
-  const path = join(directory, segmentName(place.generation, place.segment));
-  return { place, path, size, offset: SEGMENT_HEADER_BYTES, lastBatch: undefined };
+  const segmentId = { identity, generation: FIRST_GENERATION, segment: 1 };
+  await makeSegment({ ...options, place: segmentId, size, background: false });
+  const path = join(directory, segmentName(segmentId.generation, segmentId.segment));
+  return { place: segmentId, path, size, offset: SEGMENT_HEADER_BYTES, lastBatch: undefined };
 }
 
 /**
@@ -332,9 +332,9 @@ export async function inspectLog(options: Pick<LogOptions, 'disk' | 'directory' 
     openSnapshot: () => newest && SnapshotFile.open(dataDir, newest.path),
     /** The entries that the log still holds, from `index` on. */
     *entriesFrom(index: number): Generator<Entry> {
-      for (let next = Math.max(index, table.base + 1); next <= table.last; ) {
-        const entries = reader.read(next, table.last);
-        next += entries.length;
+      for (let nextIndex = Math.max(index, table.base + 1); nextIndex <= table.last; ) {
+        const entries = reader.read(nextIndex, table.last);
+        nextIndex += entries.length;
         yield* entries;
       }
     },

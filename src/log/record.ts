@@ -123,22 +123,22 @@ export function isRecordOf(record: Uint8Array, index: number, term: number): boo
 export function verifyRecord(bytes: Uint8Array, offset: number, crc32c: Crc32c): Header | undefined {
   const header = verifyHeader(bytes, offset, crc32c);
   if (!header) return undefined;
-  const payload = offset + RECORD_HEADER_BYTES;
-  const end = payload + header.payloadLength;
-  if (crc32c(bytes, 0, payload, end) >>> 0 !== header.payloadCrc) return undefined;
+  const payloadOffset = offset + RECORD_HEADER_BYTES;
+  const end = payloadOffset + header.payloadLength;
+  if (crc32c(bytes, 0, payloadOffset, end) >>> 0 !== header.payloadCrc) return undefined;
   return header;
 }
 
 /** Like `verifyRecord`, but does not check the payload's CRC. */
 export function verifyHeader(bytes: Uint8Array, offset: number, crc32c: Crc32c): Header | undefined {
   if (offset < 0 || offset + RECORD_HEADER_BYTES > bytes.length) return undefined;
-  const payload = offset + RECORD_HEADER_BYTES;
+  const payloadOffset = offset + RECORD_HEADER_BYTES;
   if (getU32(bytes, offset + RecordOffset.magic) !== RECORD_MAGIC) return undefined;
   if (bytes[offset + RecordOffset.format] !== RECORD_FORMAT) return undefined;
-  const headerCrc = crc32c(bytes, 0, offset + RecordOffset.index, payload) >>> 0;
+  const headerCrc = crc32c(bytes, 0, offset + RecordOffset.index, payloadOffset) >>> 0;
   if (headerCrc !== getU32(bytes, offset + RecordOffset.headerCrc)) return undefined;
   const header = readHeader(bytes, offset);
-  return payload + header.payloadLength <= bytes.length && hasSafeNumbers(header) ? header : undefined;
+  return payloadOffset + header.payloadLength <= bytes.length && hasSafeNumbers(header) ? header : undefined;
 }
 
 function hasSafeNumbers({ index, term, logTime, wall }: Header): boolean {

@@ -166,15 +166,15 @@ export class VoteFiles {
   static open(options: VoteFilesOptions, found: FoundVote | undefined): VoteFiles {
     const { disk, directory, identity, crc32c } = options;
     const newest = found?.newest ?? { generation: 0, term: 0, vote: 0, starts: 0, bootstrapped: false, nonce: 0 };
-    const rewritten = { ...newest, generation: newest.generation + 1 };
-    const bytes = encodeVote(rewritten, identity, crc32c);
+    const rewrittenCopy = { ...newest, generation: newest.generation + 1 };
+    const bytes = encodeVote(rewrittenCopy, identity, crc32c);
     const files: DiskFile[] = [];
-    const order = found?.taken === 0 ? [1, 0] : [0, 1];
-    for (const i of order) {
+    const writeOrder = found?.taken === 0 ? [1, 0] : [0, 1];
+    for (const i of writeOrder) {
       files[i] = openCopy(disk, directory, VOTE_FILES[i]!, bytes);
       files[i].writeSync(bytes, 0);
     }
-    return new VoteFiles(options, files, rewritten);
+    return new VoteFiles(options, files, rewrittenCopy);
   }
 
   /** Throws LogError `locked` if another process uses the directory. Ignores files that it cannot read. */
@@ -207,8 +207,8 @@ export class VoteFiles {
     const { directory, identity, crc32c } = this.#options;
     const copy = decodeVote(bytes, identity, crc32c);
     const { starts, nonce } = this.#ownStart;
-    const isOther = copy && (copy.starts > starts || (copy.starts === starts && copy.nonce !== nonce));
-    return isOther ? takenOverError(directory, starts, copy.starts) : undefined;
+    const isOtherProcess = copy && (copy.starts > starts || (copy.starts === starts && copy.nonce !== nonce));
+    return isOtherProcess ? takenOverError(directory, starts, copy.starts) : undefined;
   }
 
   /** Reads a vote file, reopening it by name: a network file system shows other machines' writes only on open. */
@@ -226,13 +226,13 @@ export class VoteFiles {
     // Check before the write: it would overwrite the counter of the other process, and then both would continue.
     this.checkAlone();
     const { identity, crc32c, random } = this.#options;
-    const isStart = state.starts > this.#ownStart.starts;
-    const nonce = isStart ? getU32(random.bytes(4), 0) : this.#ownStart.nonce;
-    const next = { ...state, bootstrapped, nonce, generation: this.state.generation + 1 };
-    const bytes = encodeVote(next, identity, crc32c);
-    this.#ownStart = next;
+    const isNewStart = state.starts > this.#ownStart.starts;
+    const nonce = isNewStart ? getU32(random.bytes(4), 0) : this.#ownStart.nonce;
+    const nextCopy = { ...state, bootstrapped, nonce, generation: this.state.generation + 1 };
+    const bytes = encodeVote(nextCopy, identity, crc32c);
+    this.#ownStart = nextCopy;
     for (const file of this.#files) file.writeSync(bytes, 0);
-    this.state = next;
+    this.state = nextCopy;
   }
 
   close(): void {

@@ -31,7 +31,7 @@ import {
 } from './parts.js';
 import { isTrue, LuaError, type LuaFunction, toNumber, type Value } from './values.js';
 
-const binary: Readonly<Record<string, readonly [left: number, right: number]>> = {
+const binaryPriorities: Readonly<Record<string, readonly [left: number, right: number]>> = {
   or: [1, 1],
   and: [2, 2],
   '<': [3, 3],
@@ -50,7 +50,7 @@ const binary: Readonly<Record<string, readonly [left: number, right: number]>> =
 };
 const unaryPriority = 8;
 const blockEnds: ReadonlySet<string> = new Set(['end', 'else', 'elseif', 'until', 'eof']);
-const maxNested = 200;
+const maxNestingDepth = 200;
 
 /** Compiles a script to a function. Throws a LuaError for a syntax error. */
 export function compile(source: string, machine: Machine, chunk: string): LuaFunction {
@@ -60,7 +60,7 @@ export function compile(source: string, machine: Machine, chunk: string): LuaFun
 class Compiler {
   readonly #machine: Machine;
   readonly #tokens: readonly Token[];
-  readonly #firstPlace: number;
+  readonly #lineBase: number;
   #at = 0;
   #scope = new Scope(undefined, true);
   #nestingDepth = 0;
@@ -69,8 +69,8 @@ class Compiler {
 
   constructor(source: string, machine: Machine, chunk: string) {
     this.#machine = machine;
-    this.#firstPlace = machine.addChunk(chunk);
-    this.#tokens = tokensOf(source, chunk, this.#firstPlace, machine);
+    this.#lineBase = machine.addChunk(chunk);
+    this.#tokens = tokensOf(source, chunk, this.#lineBase, machine);
   }
 
   run(): LuaFunction {
@@ -104,11 +104,11 @@ class Compiler {
   #close(kind: string, opener: Token): void {
     if (this.#token.line === opener.line) this.#expect(kind);
     else if (!this.#accept(kind))
-      this.#fail(`'${kind}' expected (to close '${opener.kind}' at line ${opener.line - this.#firstPlace})`);
+      this.#fail(`'${kind}' expected (to close '${opener.kind}' at line ${opener.line - this.#lineBase})`);
   }
 
   /** The token that was taken last. */
-  get #last(): Token {
+  get #lastToken(): Token {
     return this.#tokens[this.#at - 1]!;
   }
 
@@ -130,7 +130,7 @@ class Compiler {
   }
 
   #statements(): Statement {
-    if (++this.#nestingDepth > maxNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nestingDepth > maxNestingDepth) this.#fail('chunk has too many syntax levels');
     const statements: Statement[] = [];
     while (!blockEnds.has(this.#token.kind)) {
       const isLast = this.#token.kind === 'return' || this.#token.kind === 'break';
@@ -154,7 +154,7 @@ class Compiler {
     const { kind } = this.#token;
     if (this.#accept('if')) return this.#if();
     if (this.#accept('while')) return this.#while();
-    if (this.#accept('do')) return this.#blockOf(this.#last);
+    if (this.#accept('do')) return this.#blockOf(this.#lastToken);
     if (this.#accept('for')) return this.#for();
     if (this.#accept('repeat')) return this.#repeat();
     if (this.#accept('function')) return this.#functionStatement();
@@ -179,7 +179,7 @@ class Compiler {
   }
 
   #if(): Statement {
-    const opener = this.#last;
+    const opener = this.#lastToken;
     const conditions: Expression['one'][] = [];
     const blocks: Statement[] = [];
     do {
@@ -187,16 +187,16 @@ class Compiler {
       this.#expect('then');
       blocks.push(this.#block());
     } while (this.#accept('elseif'));
-    const otherwise = this.#accept('else') ? this.#block() : undefined;
+    const elseBlock = this.#accept('else') ? this.#block() : undefined;
     this.#close('end', opener);
     return (frame) => {
       for (let i = 0; i < conditions.length; i++) if (isTrue(conditions[i]!(frame))) return blocks[i]!(frame);
-      return otherwise?.(frame);
+      return elseBlock?.(frame);
     };
   }
 
   #while(): Statement {
-    const opener = this.#last;
+    const opener = this.#lastToken;
     const condition = this.#expression();
     this.#expect('do');
     const block = this.#loopOf(opener);
@@ -214,7 +214,7 @@ class Compiler {
 
   /** Parses `repeat … until`. The condition can see the block's local variables. */
   #repeat(): Statement {
-    const opener = this.#last;
+    const opener = this.#lastToken;
     const outerLocalCount = this.#scope.locals.length;
     this.#scope.loops++;
     const block = this.#statements();
@@ -235,7 +235,7 @@ class Compiler {
   }
 
   #for(): Statement {
-    const opener = this.#last;
+    const opener = this.#lastToken;
     const names = [this.#name()];
     if (this.#accept('=')) return this.#numericFor(names[0]!, opener);
     if (this.#token.kind !== ',' && this.#token.kind !== 'in') this.#fail("'=' or 'in' expected");
@@ -350,9 +350,9 @@ class Compiler {
       this.#machine.step(2 * targets.length);
       // All expressions, those of the targets too, are evaluated before any assignment.
       const stores = targets.map(({ target, assign }) => target?.(frame) ?? ((value: Value) => assign!(frame, value)));
-      const all = values(frame);
+      const allValues = values(frame);
       // Lua assigns from right to left.
-      for (let i = stores.length - 1; i >= 0; i--) stores[i]!(all[i]);
+      for (let i = stores.length - 1; i >= 0; i--) stores[i]!(allValues[i]);
       return undefined;
     };
   }
@@ -371,21 +371,21 @@ class Compiler {
   }
 
   #expression(limit = 0): Expression {
-    if (++this.#nestingDepth > maxNested) this.#fail('chunk has too many syntax levels');
+    if (++this.#nestingDepth > maxNestingDepth) this.#fail('chunk has too many syntax levels');
     let left = this.#operand();
     for (;;) {
       const operator = this.#token.kind;
-      const priority = binary[operator];
+      const priority = binaryPriorities[operator];
       if (!priority || priority[0] <= limit) break;
       const { line } = this.#token;
       this.#at++;
-      left = this.#binary(operator, left, this.#expression(priority[1]), line);
+      left = this.#binaryPriorities(operator, left, this.#expression(priority[1]), line);
     }
     this.#nestingDepth--;
     return left;
   }
 
-  #binary(operator: string, left: Expression, right: Expression, line: number): Expression {
+  #binaryPriorities(operator: string, left: Expression, right: Expression, line: number): Expression {
     const machine = this.#machine;
     const [a, b] = [left.one, right.one];
     const names = [left.name ?? '', right.name ?? ''] as const;
@@ -396,11 +396,12 @@ class Compiler {
         return { one: (frame) => orValue(a, b, frame) };
       case '==':
       case '~=': {
-        const wanted = operator === '==';
-        const fixed = right.constant?.value;
+        const expectsEqual = operator === '==';
+        const constantValue = right.constant?.value;
         // Fast path: comparing with a short constant needs no metamethod and costs no step.
-        if (right.constant && String(fixed).length <= 64) return { one: (frame) => (a(frame) === fixed) === wanted };
-        return combining(left, right, (x, y) => machine.isEqual(x, y, line) === wanted);
+        if (right.constant && String(constantValue).length <= 64)
+          return { one: (frame) => (a(frame) === constantValue) === expectsEqual };
+        return combining(left, right, (x, y) => machine.isEqual(x, y, line) === expectsEqual);
       }
       case '<':
       case '<=':
@@ -450,7 +451,7 @@ class Compiler {
   #table(): Expression {
     this.#expect('{');
     const fields: Field[] = [];
-    const opener = this.#last;
+    const opener = this.#lastToken;
     while (this.#token.kind !== '}') {
       if (this.#accept('[')) {
         const key = this.#expression();
@@ -511,7 +512,7 @@ class Compiler {
     let left: Expression;
     if (this.#accept('(')) {
       // A parenthesized expression yields exactly one value, and cannot be assigned to.
-      const opener = this.#last;
+      const opener = this.#lastToken;
       const { one, name = '', isLocal = false } = this.#expression();
       left = { one, name, isLocal };
       this.#close(')', opener);
@@ -549,7 +550,7 @@ class Compiler {
       };
       return { one: (frame) => frame.upvalues[upvalue]!.value, assign, name: `upvalue '${name}'` };
     }
-    const { line } = this.#last;
+    const { line } = this.#lastToken;
     const machine = this.#machine;
     const entry = machine.globals.entryOf(name);
     return {
@@ -560,26 +561,26 @@ class Compiler {
   }
 
   /** Parses the field name that follows, and returns an access to that field. */
-  #namedField(of: Expression): Expression {
+  #namedField(receiver: Expression): Expression {
     const { line } = this.#token;
     const key = this.#name();
-    return { ...this.#field(of, constant(key), line), name: `field '${key}'` };
+    return { ...this.#field(receiver, constant(key), line), name: `field '${key}'` };
   }
 
-  #field(of: Expression, key: Expression, line: number): Expression {
+  #field(receiver: Expression, key: Expression, line: number): Expression {
     const machine = this.#machine;
-    const { one: table, name = '' } = of;
+    const { one: table, name = '' } = receiver;
     const { one: field } = key;
-    const fixed = key.constant?.value;
+    const constantValue = key.constant?.value;
     return {
       one: key.constant
-        ? (frame) => machine.index(table(frame), fixed, line, name)
-        : combining(of, key, (a, b) => machine.index(a, b, line, name)).one,
+        ? (frame) => machine.index(table(frame), constantValue, line, name)
+        : combining(receiver, key, (a, b) => machine.index(a, b, line, name)).one,
       assignAlone: (frame, one) => {
         const a = table(frame);
         const b = field(frame);
         const value = one(frame);
-        machine.setIndex(of.isLocal ? table(frame) : a, key.isLocal ? field(frame) : b, value, line, name);
+        machine.setIndex(receiver.isLocal ? table(frame) : a, key.isLocal ? field(frame) : b, value, line, name);
       },
       assign: (frame, value) => machine.setIndex(table(frame), field(frame), value, line, name),
       target: (frame) => {
@@ -594,7 +595,7 @@ class Compiler {
     if (this.#accept('string')) return () => [text];
     if (kind === '{') return valuesOf([this.#table()]);
     if (!this.#accept('(')) this.#fail('function arguments expected');
-    const opener = this.#last;
+    const opener = this.#lastToken;
     if (this.#accept(')')) return () => [];
     const list = this.#expressions();
     this.#close(')', opener);
@@ -608,14 +609,14 @@ class Compiler {
     return calling((frame, use) => machine.call(one(frame), list(frame), line, name, use));
   }
 
-  #method(of: Expression, method: string, line: number): Expression {
+  #method(receiver: Expression, method: string, line: number): Expression {
     const list = this.#arguments();
     const machine = this.#machine;
-    const { name = '' } = of;
-    const called = `method '${method}'`;
+    const { name = '' } = receiver;
+    const calleeName = `method '${method}'`;
     return calling((frame, use) => {
-      const self = of.one(frame);
-      return machine.call(machine.index(self, method, line, name), [self, ...list(frame)], line, called, use);
+      const self = receiver.one(frame);
+      return machine.call(machine.index(self, method, line, name), [self, ...list(frame)], line, calleeName, use);
     });
   }
 }

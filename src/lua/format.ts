@@ -7,8 +7,8 @@ import { BadArgument, digitsOf, LuaError, showNumber, toInteger, type Value } fr
 export function fixed(n: number, places: number): string {
   if (n >= 1e21) return BigInt(n) + (0).toFixed(places).slice(1);
   const isHalf = (n * 2 ** (places + 1)) % 2 === 1;
-  const down = isHalf ? n.toFixed(places + 1).replace(/\.?5$/, '') : '';
-  return /[02468]$/.test(down) ? down : n.toFixed(places);
+  const roundedDown = isHalf ? n.toFixed(places + 1).replace(/\.?5$/, '') : '';
+  return /[02468]$/.test(roundedDown) ? roundedDown : n.toFixed(places);
 }
 
 function exponential(n: number, places: number): string {
@@ -17,15 +17,15 @@ function exponential(n: number, places: number): string {
   return `${digits[0]}${places > 0 ? '.' : ''}${digits.slice(1)}e${exponent}`;
 }
 
-/** Formats `%e`, `%f` or `%g`. `isFull` is the `#` flag, which keeps the decimal point and trailing zeros. */
-function floatText(letter: string, n: number, places: number, isFull: boolean): string {
+/** Formats `%e`, `%f` or `%g`. `hasAlternateFlag` is the `#` flag, which keeps the decimal point and trailing zeros. */
+function floatText(letter: string, n: number, places: number, hasAlternateFlag: boolean): string {
   if (!Number.isFinite(n)) return Number.isNaN(n) ? 'nan' : 'inf';
   if (letter !== 'g') {
     const text = (letter === 'f' ? fixed : exponential)(n, places);
-    return isFull && places === 0 ? text.replace(/\d+/, '$&.') : text;
+    return hasAlternateFlag && places === 0 ? text.replace(/\d+/, '$&.') : text;
   }
   const count = places || 1;
-  if (!isFull) return showNumber(n, count);
+  if (!hasAlternateFlag) return showNumber(n, count);
   const [, power] = digitsOf(n, count);
   return power < -4 || power >= count ? floatText('e', n, count - 1, true) : floatText('f', n, count - 1 - power, true);
 }
@@ -55,8 +55,8 @@ function numberText(letter: string, n: number, flags: string, width: number, pre
         floatText(lowerLetter, Math.abs(n), precision ?? 6, flags.includes('#')),
       ]
     : integerParts(lowerLetter, n, flags, precision);
-  const isZeroed = /^[^-]*0[^-]*$/.test(flags) && (isFloat ? Number.isFinite(n) : precision === undefined);
-  const text = prefix + (isZeroed ? rest.padStart(width - prefix.length, '0') : rest);
+  const isZeroPadded = /^[^-]*0[^-]*$/.test(flags) && (isFloat ? Number.isFinite(n) : precision === undefined);
+  const text = prefix + (isZeroPadded ? rest.padStart(width - prefix.length, '0') : rest);
   return lowerLetter === letter ? text : text.toUpperCase();
 }
 

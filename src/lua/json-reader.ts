@@ -35,7 +35,7 @@ export class JsonReader {
   #at = 0;
   /** The last token's name (or error text), start offset and value. */
   #token = '';
-  #from = 0;
+  #tokenStart = 0;
   #value: Value;
 
   constructor(text: string, machine: Machine, maxDepth: number, isStrict: boolean) {
@@ -55,7 +55,7 @@ export class JsonReader {
   }
 
   #fail(expected: string): never {
-    throw new LuaError(`Expected ${expected} but found ${this.#token} at character ${this.#from + 1}`);
+    throw new LuaError(`Expected ${expected} but found ${this.#token} at character ${this.#tokenStart + 1}`);
   }
 
   /** The value that begins with the last token. */
@@ -93,11 +93,11 @@ export class JsonReader {
   #next(): string {
     this.#machine.step(2);
     if (this.#text.charCodeAt(this.#at) <= 32) this.#take(/[ \t\r\n]+/y);
-    this.#from = this.#at;
+    this.#tokenStart = this.#at;
     const first = this.#text[this.#at] ?? '\0';
-    const mark = punctuationTokens[first];
-    if (mark || first === '"') this.#at++;
-    this.#token = mark ?? (first === '"' ? this.#string() : this.#word(first));
+    const punctuation = punctuationTokens[first];
+    if (punctuation || first === '"') this.#at++;
+    this.#token = punctuation ?? (first === '"' ? this.#string() : this.#word(first));
     return this.#token;
   }
 
@@ -128,10 +128,10 @@ export class JsonReader {
   }
 
   #escaped(): string | undefined {
-    const plain = escapes[this.#text[this.#at + 1] ?? ''];
-    if (plain) {
+    const simpleEscape = escapes[this.#text[this.#at + 1] ?? ''];
+    if (simpleEscape) {
       this.#at += 2;
-      return plain;
+      return simpleEscape;
     }
     this.#machine.step(16);
     const code = this.#take(codePoint);
@@ -139,7 +139,7 @@ export class JsonReader {
   }
 
   #stringError(): string {
-    this.#from = this.#at;
+    this.#tokenStart = this.#at;
     if (this.#text[this.#at] !== '\\') return 'unexpected end of string';
     return this.#text[this.#at + 1] === 'u' ? 'invalid unicode escape code' : 'invalid escape code';
   }

@@ -27,27 +27,27 @@ const escapes: Readonly<Record<string, string>> = {
   '\r': '\\r',
   '\t': '\\t',
 };
-const special = /["\\/\x00-\x1f\x7f]/g;
+const needsEscape = /["\\/\x00-\x1f\x7f]/g;
 
 function quoted(text: string, machine: Machine): string {
-  let [inner, at] = ['', 0];
+  let [escapedText, at] = ['', 0];
   // Escape one at a time, because `replace` would find all matches before any step is charged.
-  special.lastIndex = 0;
-  while (special.test(text)) {
+  needsEscape.lastIndex = 0;
+  while (needsEscape.test(text)) {
     machine.step(8);
-    const char = text[special.lastIndex - 1]!;
-    inner = machine.joined(inner, text.slice(at, special.lastIndex - 1));
-    inner += escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
-    at = special.lastIndex;
+    const char = text[needsEscape.lastIndex - 1]!;
+    escapedText = machine.joined(escapedText, text.slice(at, needsEscape.lastIndex - 1));
+    escapedText += escapes[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+    at = needsEscape.lastIndex;
   }
-  return `"${machine.joined(inner, text.slice(at))}"`;
+  return `"${machine.joined(escapedText, text.slice(at))}"`;
 }
 
 function numberText(n: number, settings: Settings): string {
-  const [invalid] = settings.encode_invalid_numbers;
+  const [invalidNumberMode] = settings.encode_invalid_numbers;
   if (Number.isFinite(n)) return showNumber(n, settings.encode_number_precision[0]);
-  if (!invalid) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
-  return invalid === 'null' ? invalid : Number.isNaN(n) ? 'nan' : showNumber(n);
+  if (!invalidNumberMode) throw new LuaError('Cannot serialise number: must not be NaN or Inf');
+  return invalidNumberMode === 'null' ? invalidNumberMode : Number.isNaN(n) ? 'nan' : showNumber(n);
 }
 
 /** The array length of a table with these keys, or 0 if it encodes as an object. */
@@ -56,9 +56,9 @@ function arrayLength(keys: readonly Value[], settings: Settings): number {
   const length = keys.reduce((a, b) => Math.max(a, b), 0);
   // Redis counts the length in 32 bits. So a table with a larger key, such as a date in ms, is an object there.
   if (length >= 2 ** 31) return 0;
-  const [converts, ratio, safe] = settings.encode_sparse_array;
-  if (ratio === 0 || length <= safe || length <= ratio * keys.length) return length;
-  if (converts) return 0;
+  const [convertsSparse, ratio, safeLength] = settings.encode_sparse_array;
+  if (ratio === 0 || length <= safeLength || length <= ratio * keys.length) return length;
+  if (convertsSparse) return 0;
   throw new LuaError('Cannot serialise table: excessively sparse array');
 }
 
@@ -106,14 +106,14 @@ function setter(name: keyof Settings, settings: () => Settings): LuaFunction {
   return (args) => {
     const values: Value[] = settings()[name];
     if (args.length > values.length) throw new BadArgument(values.length + 1, 'found too many arguments');
-    for (const [i, old] of values.entries())
+    for (const [i, oldValue] of values.entries())
       if (args[i] !== undefined)
-        values[i] = (typeof old === 'number' ? numberSetting : switchSetting)(name, args, i + 1);
+        values[i] = (typeof oldValue === 'number' ? numberSetting : switchSetting)(name, args, i + 1);
     return [...values];
   };
 }
 
-function single(args: readonly Value[]): readonly Value[] {
+function expectOneArg(args: readonly Value[]): readonly Value[] {
   if (args.length !== 1) throw new BadArgument(1, 'expected 1 argument');
   return args;
 }
@@ -122,15 +122,15 @@ export function jsonLibrary(machine: Machine, settings = machine.perRun(newSetti
   const names = Object.keys(newSettings()) as (keyof Settings)[];
   return LuaTable.from({
     ...Object.fromEntries(names.map((name) => [name, setter(name, settings)])),
-    encode: (args) => [encode(single(args)[0], machine, settings(), 1)],
+    encode: (args) => [encode(expectOneArg(args)[0], machine, settings(), 1)],
     decode: (args) => {
       const { decode_max_depth: depth, decode_invalid_numbers: isLax } = settings();
-      return [new JsonReader(textAt(single(args), 1), machine, depth[0], !isLax[0]).read()];
+      return [new JsonReader(textAt(expectOneArg(args), 1), machine, depth[0], !isLax[0]).read()];
     },
     new: () => {
       machine.step(400);
-      const own = newSettings();
-      return [jsonLibrary(machine, () => own)];
+      const ownSettings = newSettings();
+      return [jsonLibrary(machine, () => ownSettings)];
     },
     null: null,
     _NAME: 'cjson',

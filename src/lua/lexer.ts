@@ -23,20 +23,20 @@ const keywords = new Set(
 const symbols = ['...', '..', '==', '~=', '<=', '>=', ...'+-*/%^#<>=(){}[];:,.'];
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };
 
-export function tokensOf(source: string, chunk: string, firstPlace: number, machine: Machine): readonly Token[] {
-  return new Lexer(source, chunk, firstPlace).run(machine);
+export function tokensOf(source: string, chunk: string, lineBase: number, machine: Machine): readonly Token[] {
+  return new Lexer(source, chunk, lineBase).run(machine);
 }
 
 class Lexer {
   readonly #source: string;
   readonly #chunk: string;
-  readonly #firstPlace: number;
+  readonly #lineBase: number;
   readonly #tokens: Token[] = [];
   #at = 0;
   #line = 1;
 
-  constructor(source: string, chunk: string, firstPlace: number) {
-    this.#firstPlace = firstPlace;
+  constructor(source: string, chunk: string, lineBase: number) {
+    this.#lineBase = lineBase;
     this.#source = source;
     this.#chunk = chunk;
   }
@@ -56,7 +56,7 @@ class Lexer {
   }
 
   #add(kind: string, text: string, value = 0, shown = text): void {
-    this.#tokens.push({ kind, text, value, line: this.#firstPlace + this.#line, shown });
+    this.#tokens.push({ kind, text, value, line: this.#lineBase + this.#line, shown });
   }
 
   /** Consumes a match of the expression at this position, and returns its first group. */
@@ -83,13 +83,13 @@ class Lexer {
   /** A string in long brackets, which may have any number of equals signs. */
   #longString(what = 'string'): string | undefined {
     const start = this.#at;
-    const open = this.#match(/\[(=*)\[/y);
-    if (open === undefined) return undefined;
-    const end = this.#source.indexOf(`]${open}]`, this.#at);
+    const equalsSigns = this.#match(/\[(=*)\[/y);
+    if (equalsSigns === undefined) return undefined;
+    const end = this.#source.indexOf(`]${equalsSigns}]`, this.#at);
     this.#line += this.#source.slice(start, end < 0 ? undefined : end).split('\n').length - 1;
     if (end < 0) this.#fail(`unfinished long ${what}`, '<eof>');
     const text = this.#source.slice(this.#at, end);
-    this.#at = end + open.length + 2;
+    this.#at = end + equalsSigns.length + 2;
     return text.replace(/\r\n?|\n\r/g, '\n').replace(/^\n/, '');
   }
 
@@ -100,9 +100,9 @@ class Lexer {
     else if (/^\.?\d/.test(this.#source.slice(this.#at, this.#at + 2))) this.#number();
     else if (quote === '"' || quote === "'") this.#string(quote);
     else {
-      const long = this.#longString();
-      if (long === undefined) this.#symbol(quote);
-      else this.#add('string', long, 0, `[[${long}]]`);
+      const longString = this.#longString();
+      if (longString === undefined) this.#symbol(quote);
+      else this.#add('string', longString, 0, `[[${longString}]]`);
     }
   }
 
@@ -132,10 +132,10 @@ class Lexer {
     this.#add('string', text, 0, quote + text + quote);
   }
 
-  #escape(before: string): string {
+  #escape(textSoFar: string): string {
     const digits = this.#match(/\d{1,3}/y);
     if (digits !== undefined) {
-      if (Number(digits) > 255) this.#fail('escape sequence too large', before);
+      if (Number(digits) > 255) this.#fail('escape sequence too large', textSoFar);
       return String.fromCharCode(Number(digits));
     }
     if (this.#match(/\r\n?|\n\r?/y) !== undefined) {

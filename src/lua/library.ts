@@ -31,7 +31,7 @@ function caughtValue({ value }: LuaError): Value {
 }
 
 function errorFunctions(machine: Machine): Functions {
-  const attempt = (callee: Value, args: Value[], handle: (error: LuaError) => Value): Value[] =>
+  const protectedCall = (callee: Value, args: Value[], handle: (error: LuaError) => Value): Value[] =>
     machine.protect(
       () => [true, ...machine.call(callee, args, 0)],
       (error) => [false, handle(error)],
@@ -45,10 +45,10 @@ function errorFunctions(machine: Machine): Functions {
       const [value, level] = [args[0], integerAt(args, 2, 1)];
       throw new LuaError(isText(value) && level > 0 ? machine.placeOfCaller(level) + toText(value) : value, true);
     },
-    pcall: (args) => attempt(args[0], args.slice(1), caughtValue),
+    pcall: (args) => protectedCall(args[0], args.slice(1), caughtValue),
     xpcall: (args) => {
       const handler = valueAt(args, 2);
-      return attempt(args[0], [], ({ value }) =>
+      return protectedCall(args[0], [], ({ value }) =>
         machine.protect(
           () => machine.call(handler, [value], 0)[0],
           () => 'error in error handling',
@@ -66,7 +66,7 @@ function chunkOf(name: string): string {
 }
 
 function loadFunctions(machine: Machine): Functions {
-  const compiled = (source: string, name: string): Value[] => {
+  const tryCompile = (source: string, name: string): Value[] => {
     machine.step(100);
     return machine.protect<Value[]>(
       () => [compile(source, machine, chunkOf(name))],
@@ -74,11 +74,11 @@ function loadFunctions(machine: Machine): Functions {
     );
   };
   return {
-    loadstring: (args) => compiled(textAt(args, 1), textAt(args, 2, textAt(args, 1))),
+    loadstring: (args) => tryCompile(textAt(args, 1), textAt(args, 2, textAt(args, 1))),
     load: (args) => {
       for (let source = ''; ; ) {
         const [part] = machine.call(functionAt(args, 1), [], 0);
-        if (part === undefined || part === '') return compiled(source, textAt(args, 2, '=(load)'));
+        if (part === undefined || part === '') return tryCompile(source, textAt(args, 2, '=(load)'));
         if (!isText(part)) return [undefined, `${machine.placeOfCaller(1)}reader function must return a string`];
         source += toText(part);
       }

@@ -40,22 +40,22 @@ class Sorter {
 
   /** Swaps two elements if they are out of order, and returns whether it did. */
   #order(a: number, b: number): boolean {
-    const isWrong = this.#isLess(this.#table.get(b), this.#table.get(a));
-    if (isWrong) this.#swap(a, b);
-    return isWrong;
+    const isOutOfOrder = this.#isLess(this.#table.get(b), this.#table.get(a));
+    if (isOutOfOrder) this.#swap(a, b);
+    return isOutOfOrder;
   }
 
   /** Partitions around the pivot, and returns its index. */
   #partition(first: number, middle: number, last: number): number {
     const pivot = this.#table.get(middle);
     this.#swap(middle, last - 1);
-    let [up, down] = [first, last - 1];
-    while (up <= down) {
-      while (this.#isLess(this.#table.get(++up), pivot)) if (up > last) throw invalidOrderError();
-      while (this.#isLess(pivot, this.#table.get(--down))) if (down < first) throw invalidOrderError();
-      this.#swap(up, up <= down ? down : last - 1);
+    let [leftAt, rightAt] = [first, last - 1];
+    while (leftAt <= rightAt) {
+      while (this.#isLess(this.#table.get(++leftAt), pivot)) if (leftAt > last) throw invalidOrderError();
+      while (this.#isLess(pivot, this.#table.get(--rightAt))) if (rightAt < first) throw invalidOrderError();
+      this.#swap(leftAt, leftAt <= rightAt ? rightAt : last - 1);
     }
-    return up;
+    return leftAt;
   }
 }
 
@@ -124,7 +124,7 @@ function* upTo(last: number): Generator<number> {
   for (let i = 1; i <= last; i++) yield i;
 }
 
-const larger = (max: number, key: Value): number => (typeof key === 'number' && key > max ? key : max);
+const maxNumericKey = (max: number, key: Value): number => (typeof key === 'number' && key > max ? key : max);
 
 export function tableFunctions(machine: Machine): Functions {
   return {
@@ -132,7 +132,7 @@ export function tableFunctions(machine: Machine): Functions {
     setn: () => {
       throw new LuaError("'setn' is obsolete");
     },
-    maxn: (args) => [tableAt(args, 1).keys().reduce(larger, 0)],
+    maxn: (args) => [tableAt(args, 1).keys().reduce(maxNumericKey, 0)],
     concat: (args) => [concat(machine, args)],
     insert: (args) => insert(machine, args),
     remove: (args) => remove(machine, args),

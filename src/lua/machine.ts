@@ -31,7 +31,7 @@ const maxHops = 100;
 const shortStringBytes = 16 * 1024 ** 2;
 
 /** The metamethods of the operators. */
-const events: Readonly<Record<string, string>> = {
+const metamethodsByOperator: Readonly<Record<string, string>> = {
   '+': '__add',
   '-': '__sub',
   '*': '__mul',
@@ -80,16 +80,16 @@ interface PendingCall {
 export class Machine {
   readonly globals = new LuaTable(0, 64);
   #budget: Budget;
-  #state: Map<() => object, object> | undefined;
+  #perRunState: Map<() => object, object> | undefined;
   /** The function whose result is discarded because it is called as a statement. Reset by the next call. */
   discardedCallee: Value;
   #chunks: string[] = [];
   /** The location of the last call or error. */
   #line = 0;
   /** The call stack, as call site locations. */
-  #calls: number[] = [];
+  #callStack: number[] = [];
   /** The pending tail call. It runs after its caller has returned, so a chain of tail calls uses no stack. */
-  #tail: PendingCall | undefined;
+  #pendingTailCall: PendingCall | undefined;
 
   constructor(budget: Budget) {
     this.#budget = budget;
@@ -99,9 +99,9 @@ export class Machine {
   /** Clears all state of the last script execution, however it ended. Compiled functions stay valid. */
   reset(budget: Budget): void {
     this.#budget = budget;
-    this.#state = this.#tail = this.discardedCallee = undefined;
+    this.#perRunState = this.#pendingTailCall = this.discardedCallee = undefined;
     this.#chunks = [];
-    this.#calls = [];
+    this.#callStack = [];
     this.#line = 0;
     forgetCost();
   }
@@ -109,9 +109,9 @@ export class Machine {
   /** Returns an accessor for state that is created lazily, once per script execution. */
   perRun<T extends object>(make: () => T): () => T {
     return () => {
-      this.#state ??= new Map();
-      if (!this.#state.has(make)) this.#state.set(make, make());
-      return this.#state.get(make) as T;
+      this.#perRunState ??= new Map();
+      if (!this.#perRunState.has(make)) this.#perRunState.set(make, make());
+      return this.#perRunState.get(make) as T;
     };
   }
 
@@ -132,7 +132,7 @@ export class Machine {
 
   /** The location prefix for a call stack level. Level 1 is the running function's call site. */
   placeOfCaller(level: number): string {
-    return this.placeOf(this.#calls.at(-level) ?? 0);
+    return this.placeOf(this.#callStack.at(-level) ?? 0);
   }
 
   global(name: string, line = 0): Value {
@@ -176,33 +176,33 @@ export class Machine {
 
   call(callee: Value, args: Value[], line: number, name: Name = '', use: Use = 'used'): Value[] {
     if (use === 'returned') {
-      this.#tail = { callee, args, line, name };
+      this.#pendingTailCall = { callee, args, line, name };
       return [];
     }
     this.discardedCallee = use === 'used' ? undefined : callee;
     for (;;) {
       const called = typeof callee === 'function' ? callee : this.#handlerOfCall(callee, args, line, name);
-      if (this.#calls.push(line) > safeDepth) this.#checkDepth(line);
+      if (this.#callStack.push(line) > safeDepth) this.#checkDepth(line);
       if (line > 0) this.#line = line;
       try {
         const result = called(args);
-        this.#calls.pop();
+        this.#callStack.pop();
         this.step(2 + args.length + result.length);
-        if (!this.#tail) return result;
+        if (!this.#pendingTailCall) return result;
       } catch (error) {
         this.#budget.steps += 200;
         if (error instanceof LuaError && !error.hasLocation) this.#addLocation(error, line, name);
         throw error;
       }
-      ({ callee, args, line, name } = this.#tail);
-      this.#tail = this.discardedCallee = undefined;
+      ({ callee, args, line, name } = this.#pendingTailCall);
+      this.#pendingTailCall = this.discardedCallee = undefined;
     }
   }
 
   #checkDepth(line: number): void {
     const { thread } = this.#budget;
     if (!thread) throw new Overrun();
-    if (this.#calls.length > thread.depth) this.fail(line, 'stack overflow');
+    if (this.#callStack.length > thread.depth) this.fail(line, 'stack overflow');
   }
 
   /** Prefixes a library's error with the location of the call. */
@@ -215,12 +215,12 @@ export class Machine {
 
   /** Runs `work`. On a LuaError, unwinds the call stack and returns the result of `caught`. */
   protect<T>(work: () => T, caught: (error: LuaError) => T): T {
-    const depth = this.#calls.length;
+    const depth = this.#callStack.length;
     try {
       return work();
     } catch (error) {
       if (!(error instanceof LuaError)) throw error;
-      this.#calls.length = depth;
+      this.#callStack.length = depth;
       this.step(200);
       return caught(error);
     }
@@ -233,29 +233,29 @@ export class Machine {
     return handler;
   }
 
-  index(of: Value, key: Value, line: number, name: Name = '', hops = 1): Value {
-    if (typeof of === 'string') return this.index(this.global('string'), key, line);
-    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, of)}`);
+  index(receiver: Value, key: Value, line: number, name: Name = '', hops = 1): Value {
+    if (typeof receiver === 'string') return this.index(this.global('string'), key, line);
+    if (!(receiver instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, receiver)}`);
     this.step();
-    const value = of.get(key);
-    if (value !== undefined || of.meta === undefined) return value;
-    const handler = of.meta.get('__index');
+    const value = receiver.get(key);
+    if (value !== undefined || receiver.meta === undefined) return value;
+    const handler = receiver.meta.get('__index');
     if (handler === undefined) return undefined;
     this.step();
     if (hops === maxHops) this.fail(line, 'loop in gettable');
     return typeof handler === 'function'
-      ? this.call(handler, [of, key], line)[0]
+      ? this.call(handler, [receiver, key], line)[0]
       : this.index(handler, key, line, '', hops + 1);
   }
 
-  setIndex(of: Value, key: Value, value: Value, line: number, name: Name = '', hops = 1): void {
-    if (!(of instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, of)}`);
-    if (of.isReadOnly) this.fail(line, 'Attempt to modify a readonly table');
+  setIndex(receiver: Value, key: Value, value: Value, line: number, name: Name = '', hops = 1): void {
+    if (!(receiver instanceof LuaTable)) this.fail(line, `attempt to index ${describeValue(name, receiver)}`);
+    if (receiver.isReadOnly) this.fail(line, 'Attempt to modify a readonly table');
     if (key === undefined) this.fail(line, 'table index is nil');
     if (Number.isNaN(key)) this.fail(line, 'table index is NaN');
-    const handler = of.meta && of.get(key) === undefined ? of.meta.get('__newindex') : undefined;
-    if (handler === undefined) of.set(key, value);
-    else if (typeof handler === 'function') this.call(handler, [of, key, value], line);
+    const handler = receiver.meta && receiver.get(key) === undefined ? receiver.meta.get('__newindex') : undefined;
+    if (handler === undefined) receiver.set(key, value);
+    else if (typeof handler === 'function') this.call(handler, [receiver, key, value], line);
     else if (hops === maxHops) this.fail(line, 'loop in settable');
     else this.setIndex(handler, key, value, line, '', hops + 1);
     this.step(1);
@@ -273,7 +273,7 @@ export class Machine {
     const x = toNumber(a);
     const y = toNumber(b);
     if (x === undefined || y === undefined) {
-      const metaResult = this.#byMetamethod(events[operator]!, a, b, line);
+      const metaResult = this.#byMetamethod(metamethodsByOperator[operator]!, a, b, line);
       if (metaResult) return metaResult[0];
       const [name, value] = x === undefined ? [names[0], a] : [names[1], b];
       this.fail(line, `attempt to perform arithmetic on ${describeValue(name, value)}`);

@@ -36,8 +36,8 @@ function packedTable(table: LuaTable, machine: Machine, depth: number): string {
   machine.chargeDeferredCost();
   const isArray = keys.every((_, i) => table.get(i + 1) !== undefined);
   const values = keys.flatMap((key, i) => (isArray ? [table.get(i + 1)] : [key, table.get(key)]));
-  const [short, long] = isArray ? [0x90, 0xdc] : [0x80, 0xde];
-  const head = keys.length < 16 ? byte(short + keys.length) : longHead(long, keys.length);
+  const [fixType, longType] = isArray ? [0x90, 0xdc] : [0x80, 0xde];
+  const head = keys.length < 16 ? byte(fixType + keys.length) : longHead(longType, keys.length);
   return values.reduce<string>((bytes, one) => machine.joined(bytes, packValue(one, machine, depth)), head);
 }
 
@@ -99,13 +99,13 @@ function unpackValues(bytes: string, limit: number, offset: number, machine: Mac
   if (offset < 0 || limit < 0)
     throw new LuaError(`Invalid request to unpack with offset of ${offset} and limit of ${bytes.length}.`);
   if (offset > bytes.length) throw new LuaError(`Start offset ${offset} greater than input length ${bytes.length}.`);
-  const isAll = limit === 0 && offset === 0;
+  const unpacksAll = limit === 0 && offset === 0;
   const unpacker = new Unpacker(bytes, offset, machine);
   const values: Value[] = [];
-  while (unpacker.at < bytes.length && (isAll || values.length < limit))
+  while (unpacker.at < bytes.length && (unpacksAll || values.length < limit))
     if (values.push(unpacker.value()) >= maxResults)
       throw new LuaError('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)');
-  return isAll ? values : [unpacker.at < bytes.length ? unpacker.at : -1, ...values];
+  return unpacksAll ? values : [unpacker.at < bytes.length ? unpacker.at : -1, ...values];
 }
 
 export function messagePackFunctions(machine: Machine): Functions {

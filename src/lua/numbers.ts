@@ -40,13 +40,13 @@ function randomFunctions(machine: Machine, unseeded: { float(): number }): Funct
 }
 
 /** Computes n * 2^power in two halves, because the power alone may be out of range. */
-const scaled = (n: number, power: number): number => n * 2 ** (power >> 1) * 2 ** (power - (power >> 1));
+const timesPowerOfTwo = (n: number, power: number): number => n * 2 ** (power >> 1) * 2 ** (power - (power >> 1));
 
 function fractionAndPower(n: number): Value[] {
   if (n === 0 || !Number.isFinite(n)) return [n, 0];
-  const near = Math.round(Math.log2(Math.abs(n)));
-  const power = Math.abs(scaled(n, -near)) >= 1 ? near + 1 : near;
-  return [scaled(n, -power), power];
+  const nearestPower = Math.round(Math.log2(Math.abs(n)));
+  const power = Math.abs(timesPowerOfTwo(n, -nearestPower)) >= 1 ? nearestPower + 1 : nearestPower;
+  return [timesPowerOfTwo(n, -power), power];
 }
 
 const unary =
@@ -74,7 +74,7 @@ const mathFunctions: Functions = {
   fmod: binary((a, b) => a % b),
   mod: binary((a, b) => a % b),
   pow: binary(raise),
-  ldexp: binary((n, power) => scaled(n, power | 0)),
+  ldexp: binary((n, power) => timesPowerOfTwo(n, power | 0)),
   max: variadic((a, b) => (b > a ? b : a)),
   min: variadic((a, b) => (b < a ? b : a)),
   frexp: (args) => fractionAndPower(numberAt(args, 1)),
@@ -116,9 +116,9 @@ export const bitFunctions: Functions = {
     return [[0, 8, 16, 24].reduce((swapped, by) => (swapped << 8) | ((n >>> by) & 0xff), 0)];
   },
   tohex: (args) => {
-    const all = (bitsAt(args, 1) >>> 0).toString(16).padStart(8, '0');
+    const allDigits = (bitsAt(args, 1) >>> 0).toString(16).padStart(8, '0');
     const digits = args.length > 1 ? bitsAt(args, 2) : 8;
-    const text = all.slice(Math.max(0, 8 - Math.abs(digits)));
+    const text = allDigits.slice(Math.max(0, 8 - Math.abs(digits)));
     return [digits < 0 ? text.toUpperCase() : text];
   },
 };

@@ -75,11 +75,11 @@ export class Scope {
 
   /** The index of the upvalue with this name, or -1. */
   upvalue(name: string): number {
-    const known = this.upvalues.findIndex((one) => one.name === name);
-    if (known >= 0 || !this.outer) return known;
-    const local = this.outer.locals.lastIndexOf(name);
-    const index = local >= 0 ? local : this.outer.upvalue(name);
-    return index < 0 ? -1 : this.upvalues.push({ name, isLocal: local >= 0, index }) - 1;
+    const existingIndex = this.upvalues.findIndex((one) => one.name === name);
+    if (existingIndex >= 0 || !this.outer) return existingIndex;
+    const localSlot = this.outer.locals.lastIndexOf(name);
+    const index = localSlot >= 0 ? localSlot : this.outer.upvalue(name);
+    return index < 0 ? -1 : this.upvalues.push({ name, isLocal: localSlot >= 0, index }) - 1;
   }
 }
 
@@ -104,8 +104,8 @@ export function declaration(slots: readonly number[], list: readonly Expression[
   const values = valuesOf(list);
   return (frame) => {
     machine.step(slots.length);
-    const all = values(frame);
-    for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = new Box(all[i]);
+    const allValues = values(frame);
+    for (let i = 0; i < slots.length; i++) frame.slots[slots[i]!] = new Box(allValues[i]);
     return undefined;
   };
 }
@@ -148,12 +148,12 @@ function roundedUp(size: number): number {
 export function tableOf(fields: readonly Field[], machine: Machine, line: number): Expression {
   const last = fields.at(-1);
   const rest = last?.key ? undefined : last?.value.many;
-  const single = rest ? fields.slice(0, -1) : fields;
-  const named = single.filter(({ key }) => key).length;
+  const singleValueFields = rest ? fields.slice(0, -1) : fields;
+  const keyedFieldCount = singleValueFields.filter(({ key }) => key).length;
   const one = (frame: Frame): Value => {
-    const table = new LuaTable(roundedUp(single.length - named), roundedUp(named));
+    const table = new LuaTable(roundedUp(singleValueFields.length - keyedFieldCount), roundedUp(keyedFieldCount));
     const elements: Value[] = [];
-    for (const { key, value } of single) {
+    for (const { key, value } of singleValueFields) {
       if (key) machine.setIndex(table, key.one(frame), value.one(frame), line);
       else elements.push(value.one(frame));
     }
@@ -176,16 +176,16 @@ export function constant(given: Value): Expression {
 export function valuesOf(list: readonly Expression[]): (frame: Frame) => Value[] {
   const last = list.at(-1)?.many;
   if (last && list.length === 1) return last;
-  const ones = (last ? list.slice(0, -1) : list).map(({ one }) => one);
+  const evaluators = (last ? list.slice(0, -1) : list).map(({ one }) => one);
   // V8 allocates array literals faster than `new Array`.
-  const [a, b, c, d] = ones;
-  if (!last && ones.length === 1) return (frame) => [a!(frame)];
-  if (!last && ones.length === 2) return (frame) => [a!(frame), b!(frame)];
-  if (!last && ones.length === 3) return (frame) => [a!(frame), b!(frame), c!(frame)];
-  if (!last && ones.length === 4) return (frame) => [a!(frame), b!(frame), c!(frame), d!(frame)];
+  const [a, b, c, d] = evaluators;
+  if (!last && evaluators.length === 1) return (frame) => [a!(frame)];
+  if (!last && evaluators.length === 2) return (frame) => [a!(frame), b!(frame)];
+  if (!last && evaluators.length === 3) return (frame) => [a!(frame), b!(frame), c!(frame)];
+  if (!last && evaluators.length === 4) return (frame) => [a!(frame), b!(frame), c!(frame), d!(frame)];
   return (frame) => {
-    const values: Value[] = new Array(ones.length);
-    for (let i = 0; i < ones.length; i++) values[i] = ones[i]!(frame);
+    const values: Value[] = new Array(evaluators.length);
+    for (let i = 0; i < evaluators.length; i++) values[i] = evaluators[i]!(frame);
     if (last) values.push(...last(frame));
     return values;
   };

@@ -20,9 +20,9 @@ const classes: Readonly<Record<string, RegExp>> = {
 
 /** Whether a character is in the class `%letter`. An upper-case letter negates the class. */
 function inClass(char: string, letter: string): boolean {
-  const known = classes[letter.toLowerCase()];
-  if (!known) return letter === char;
-  return known.test(char) === (letter === letter.toLowerCase());
+  const classPattern = classes[letter.toLowerCase()];
+  if (!classPattern) return letter === char;
+  return classPattern.test(char) === (letter === letter.toLowerCase());
 }
 
 /** A capture's start and length. The length is -1 while it is open, and -2 for a position capture. */
@@ -69,14 +69,14 @@ class Matcher {
 
   #matchItem(s: number, p: number): number {
     const end = this.#itemEnd(p);
-    const mark = this.#pattern[end];
-    if (mark === '?') {
-      const found = this.#matchesChar(s, p, end) ? this.match(s + 1, end + 1) : -1;
-      return found >= 0 ? found : this.match(s, end + 1);
+    const quantifier = this.#pattern[end];
+    if (quantifier === '?') {
+      const matchEnd = this.#matchesChar(s, p, end) ? this.match(s + 1, end + 1) : -1;
+      return matchEnd >= 0 ? matchEnd : this.match(s, end + 1);
     }
-    if (mark === '*') return this.#matchGreedy(s, p, end, 0);
-    if (mark === '+') return this.#matchGreedy(s, p, end, 1);
-    if (mark === '-') return this.#matchLazy(s, p, end);
+    if (quantifier === '*') return this.#matchGreedy(s, p, end, 0);
+    if (quantifier === '+') return this.#matchGreedy(s, p, end, 1);
+    if (quantifier === '-') return this.#matchLazy(s, p, end);
     return this.#matchesChar(s, p, end) ? this.match(s + 1, end) : -1;
   }
 
@@ -84,16 +84,16 @@ class Matcher {
     let count = 0;
     for (; this.#matchesChar(s + count, p, end); count++) this.#machine.step();
     for (; count >= minCount; count--) {
-      const found = this.match(s + count, end + 1);
-      if (found >= 0) return found;
+      const matchEnd = this.match(s + count, end + 1);
+      if (matchEnd >= 0) return matchEnd;
     }
     return -1;
   }
 
   #matchLazy(s: number, p: number, end: number): number {
     for (let at = s; ; at++) {
-      const found = this.match(at, end + 1);
-      if (found >= 0) return found;
+      const matchEnd = this.match(at, end + 1);
+      if (matchEnd >= 0) return matchEnd;
       if (!this.#matchesChar(at, p, end)) return -1;
     }
   }
@@ -143,18 +143,18 @@ class Matcher {
   #open(s: number, p: number, length: number): number {
     if (this.captures.length >= 32) throw new LuaError('too many captures');
     this.captures.push({ from: s, length });
-    const found = this.match(s, p);
-    if (found < 0) this.captures.pop();
-    return found;
+    const matchEnd = this.match(s, p);
+    if (matchEnd < 0) this.captures.pop();
+    return matchEnd;
   }
 
   #close(s: number, p: number): number {
     const capture = this.captures.findLast(({ length }) => length === -1);
     if (!capture) throw new LuaError('invalid pattern capture');
     capture.length = s - capture.from;
-    const found = this.match(s, p);
-    if (found < 0) capture.length = -1;
-    return found;
+    const matchEnd = this.match(s, p);
+    if (matchEnd < 0) capture.length = -1;
+    return matchEnd;
   }
 
   #balance(s: number, p: number): number {

@@ -36,11 +36,11 @@ function inOtherCase(text: string, first: number): string {
 }
 
 /** Maximum pattern length passed to `indexOf`, which can take quadratic time and cannot be interrupted. */
-const maxSearched = 200;
+const maxIndexOfLength = 200;
 
 function findPlain(text: string, pattern: string, from: number, machine: Machine): number {
-  if (pattern.length <= maxSearched) return text.indexOf(pattern, from);
-  const head = pattern.slice(0, maxSearched);
+  if (pattern.length <= maxIndexOfLength) return text.indexOf(pattern, from);
+  const head = pattern.slice(0, maxIndexOfLength);
   for (let at = text.indexOf(head, from); at >= 0; at = text.indexOf(head, at + 1)) {
     machine.step(20 + (pattern.length >> 8));
     if (text.slice(at, at + pattern.length) === pattern) return at;
@@ -49,14 +49,14 @@ function findPlain(text: string, pattern: string, from: number, machine: Machine
 }
 
 /** The replacement for a match in `gsub`. */
-function replacement(by: Value, { captures }: Match, whole: string, machine: Machine): string {
+function replacement(replacer: Value, { captures }: Match, whole: string, machine: Machine): string {
   let value: Value;
-  if (by instanceof LuaTable) value = machine.index(by, captures[0], 0);
-  else if (typeof by === 'function') value = machine.call(by, [...captures], 0)[0];
+  if (replacer instanceof LuaTable) value = machine.index(replacer, captures[0], 0);
+  else if (typeof replacer === 'function') value = machine.call(replacer, [...captures], 0)[0];
   else {
-    machine.step(8 + (toText(by).length >> 4));
-    let bytes = toText(by).length;
-    return toText(by).replace(/%(.?)/gs, (spec, char: string) => {
+    machine.step(8 + (toText(replacer).length >> 4));
+    let bytes = toText(replacer).length;
+    return toText(replacer).replace(/%(.?)/gs, (spec, char: string) => {
       machine.step(8 + (whole.length >> 4));
       const capture = char === '0' ? whole : /\d/.test(char) ? captures[Number(char) - 1] : char || '\0';
       if (capture === undefined) throw new LuaError('invalid capture index');
@@ -118,9 +118,9 @@ export function stringLibrary(machine: Machine): LuaTable {
     char: (args) => [args.map((_, i) => charAt(args, i + 1)).join('')],
     format: (args) => [format(args, machine)],
     find: (args) => {
-      const found = find(args, 'find');
-      if (!found) return [undefined];
-      return [found.from + 1, found.to, ...(found.hasCaptures ? found.captures : [])];
+      const match = find(args, 'find');
+      if (!match) return [undefined];
+      return [match.from + 1, match.to, ...(match.hasCaptures ? match.captures : [])];
     },
     match: (args) => [...(find(args, 'match')?.captures ?? [undefined])],
     gmatch: (args) => {
@@ -128,27 +128,27 @@ export function stringLibrary(machine: Machine): LuaTable {
       const [text, pattern] = [textAt(args, 1), textAt(args, 2).replace(/^\^/, '%^')];
       let at = 0;
       const next: LuaFunction = () => {
-        const found = at > text.length ? undefined : findMatch(text, pattern, at, machine);
-        if (!found) return [];
-        at = found.to === found.from ? found.to + 1 : found.to;
-        return [...found.captures];
+        const match = at > text.length ? undefined : findMatch(text, pattern, at, machine);
+        if (!match) return [];
+        at = match.to === match.from ? match.to + 1 : match.to;
+        return [...match.captures];
       };
       return [next];
     },
     gsub: (args) => {
-      const [text, pattern, by] = [textAt(args, 1), textAt(args, 2), args[2]];
+      const [text, pattern, replacer] = [textAt(args, 1), textAt(args, 2), args[2]];
       const maxCount = integerAt(args, 4, text.length + 1);
-      if (!isText(by) && typeof by !== 'function' && !(by instanceof LuaTable))
+      if (!isText(replacer) && typeof replacer !== 'function' && !(replacer instanceof LuaTable))
         throw new BadArgument(3, 'string/function/table expected');
       let [result, at, count] = ['', 0, 0];
       while (count < maxCount && at <= text.length) {
-        const found = findMatch(text, pattern, at, machine);
-        if (!found) break;
+        const match = findMatch(text, pattern, at, machine);
+        if (!match) break;
         count++;
-        result = machine.joined(result, text.slice(at, found.from));
-        result = machine.joined(result, replacement(by, found, text.slice(found.from, found.to), machine));
-        at = found.to;
-        if (found.to === found.from) result += text[at++] ?? '';
+        result = machine.joined(result, text.slice(at, match.from));
+        result = machine.joined(result, replacement(replacer, match, text.slice(match.from, match.to), machine));
+        at = match.to;
+        if (match.to === match.from) result += text[at++] ?? '';
         if (pattern.startsWith('^')) break;
       }
       result = machine.joined(result, text.slice(at));

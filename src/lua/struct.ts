@@ -67,15 +67,15 @@ function sizeOf(option: string): number {
 }
 
 function* fieldsOf(format: string, machine: Machine): Generator<Field> {
-  let [isLittle, widest] = [true, 1];
+  let [isLittle, maxAlignment] = [true, 1];
   machine.step(40 * format.length);
   for (const option of format.match(/[iIc!]\d+|[^ ]/g) ?? []) {
     const letter = option[0]!;
     if (letter === '<' || letter === '>') isLittle = letter === '<';
-    else if (letter === '!') widest = sizeOf(option);
+    else if (letter === '!') maxAlignment = sizeOf(option);
     else {
       const size = sizeOf(option);
-      yield { letter, size, isLittle, alignment: letter === 'c' ? 1 : Math.min(size || 1, widest) };
+      yield { letter, size, isLittle, alignment: letter === 'c' ? 1 : Math.min(size || 1, maxAlignment) };
     }
   }
 }
@@ -96,11 +96,12 @@ function packField(field: Field, args: readonly Value[], at: number): string {
 
 function pack(args: readonly Value[], machine: Machine): string {
   // Append a nil, because Redis' error message describes the first missing argument as nil.
-  const given = [...args, undefined];
+  const paddedArgs = [...args, undefined];
   let [bytes, at] = ['', 2];
   for (const field of fieldsOf(textAt(args, 1), machine)) {
     const part =
-      '\0'.repeat(paddingBefore(field, bytes.length)) + (field.letter === 'x' ? '\0' : packField(field, given, at++));
+      '\0'.repeat(paddingBefore(field, bytes.length)) +
+      (field.letter === 'x' ? '\0' : packField(field, paddedArgs, at++));
     bytes = machine.joined(bytes, part);
   }
   noteJoined(bytes.length);

@@ -21,13 +21,13 @@ interface Slot {
 }
 
 const double = new Float64Array(1);
-const halves = new Uint32Array(double.buffer);
+const doubleHalves = new Uint32Array(double.buffer);
 
 /** Hashes a key as Redis' Lua does. It hashes tables and functions by address, so any value will do for them. */
 function hashOf(key: Value): number {
   if (typeof key === 'number' && key !== 0) {
     double[0] = key;
-    return (halves[0]! + halves[1]!) >>> 0;
+    return (doubleHalves[0]! + doubleHalves[1]!) >>> 0;
   }
   if (typeof key !== 'string') return key === true ? 1 : 0;
   addCost(key.length >> 3);
@@ -64,9 +64,9 @@ export class LuaTable {
   isReadOnly = false;
 
   /** Preallocates the array part and the hash part. */
-  constructor(elements = 0, others = 0) {
+  constructor(elements = 0, hashEntries = 0) {
     this.#array = new Array(elements);
-    this.#lastFree = spaceFor(others);
+    this.#lastFree = spaceFor(hashEntries);
     this.#slots = new Array(this.#lastFree);
     addCost(16 + elements);
   }
@@ -114,8 +114,8 @@ export class LuaTable {
       this.#array[key - 1] = value;
       return;
     }
-    const known = this.#byKey?.get(key);
-    if (known) known.value = value;
+    const existingSlot = this.#byKey?.get(key);
+    if (existingSlot) existingSlot.value = value;
     else this.#add({ key, hash: hashOf(key), value, at: 0 });
   }
 
@@ -157,18 +157,18 @@ export class LuaTable {
   /** Inserts as Lua does. On a collision, the newcomer or a displaced occupant takes a free slot. False if full. */
   #place(slot: Slot): boolean {
     if (this.#slots.length === 0) return false;
-    const home = this.#mainPositionOf(slot);
-    const other = this.#slots[home];
-    if (other?.value === undefined) {
-      if (other) this.#byKey!.delete(other.key);
-      this.#put(slot, home);
+    const mainPosition = this.#mainPositionOf(slot);
+    const occupant = this.#slots[mainPosition];
+    if (occupant?.value === undefined) {
+      if (occupant) this.#byKey!.delete(occupant.key);
+      this.#put(slot, mainPosition);
       return true;
     }
     while (this.#lastFree > 0 && this.#slots[this.#lastFree - 1]) this.#lastFree--;
     if (this.#lastFree === 0) return false;
-    const stays = this.#mainPositionOf(other) === home;
-    this.#put(stays ? slot : other, --this.#lastFree);
-    if (!stays) this.#put(slot, home);
+    const occupantStays = this.#mainPositionOf(occupant) === mainPosition;
+    this.#put(occupantStays ? slot : occupant, --this.#lastFree);
+    if (!occupantStays) this.#put(slot, mainPosition);
     return true;
   }
 
@@ -177,15 +177,16 @@ export class LuaTable {
     this.#slots[at] = slot;
   }
 
-  #resize(elements: number, others: number): void {
-    const old = this.#slots;
-    const cut = elements < this.#array.length ? this.#array.splice(elements) : [];
-    addCost(8 + 2 * old.length + (elements >> 1));
+  #resize(elements: number, hashEntries: number): void {
+    const oldSlots = this.#slots;
+    const removedElements = elements < this.#array.length ? this.#array.splice(elements) : [];
+    addCost(8 + 2 * oldSlots.length + (elements >> 1));
     while (this.#array.length < elements) this.#array.push(undefined);
-    this.#lastFree = spaceFor(others);
+    this.#lastFree = spaceFor(hashEntries);
     this.#slots = new Array(this.#lastFree);
-    for (let i = 0; i < cut.length; i++) if (cut[i] !== undefined) this.set(elements + i + 1, cut[i]);
-    for (let i = old.length - 1; i >= 0; i--) if (old[i]) this.#move(old[i]!);
+    for (let i = 0; i < removedElements.length; i++)
+      if (removedElements[i] !== undefined) this.set(elements + i + 1, removedElements[i]);
+    for (let i = oldSlots.length - 1; i >= 0; i--) if (oldSlots[i]) this.#move(oldSlots[i]!);
   }
 
   #move(slot: Slot): void {

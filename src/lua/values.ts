@@ -69,14 +69,14 @@ export function showNumber(n: number, count = 14): string {
   if (!Number.isFinite(n)) return n > 0 ? 'inf' : '-inf';
   const sign = n < 0 ? '-' : '';
   const [digits, power] = digitsOf(Math.abs(n), count);
-  const trimmed = (text: string) => text.replace(/\.?0*$/, '');
+  const trimZeros = (text: string) => text.replace(/\.?0*$/, '');
   if (power >= -4 && power < count) {
-    const all = power < 0 ? '0'.repeat(-power) + digits : digits;
+    const paddedDigits = power < 0 ? '0'.repeat(-power) + digits : digits;
     const point = Math.max(power, 0) + 1;
-    return sign + trimmed(`${all.slice(0, point)}.${all.slice(point)}`);
+    return sign + trimZeros(`${paddedDigits.slice(0, point)}.${paddedDigits.slice(point)}`);
   }
   const shown = String(Math.abs(power)).padStart(2, '0');
-  return `${sign}${trimmed(`${digits[0]}.${digits.slice(1)}`)}e${power < 0 ? '-' : '+'}${shown}`;
+  return `${sign}${trimZeros(`${digits[0]}.${digits.slice(1)}`)}e${power < 0 ? '-' : '+'}${shown}`;
 }
 
 /** Casts to a 64-bit integer as C does: a number that overflows becomes INT64_MIN. */
@@ -101,8 +101,8 @@ export function toNumber(value: Value): number | undefined {
   const text = value.replace(/^[ \t-\r]+|(?<![ \t-\r])[ \t-\r]+$/g, '');
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);
   // The C library of Redis parses `inf` and `nan` too.
-  const special = /^([+-]?)(?:(inf(?:inity)?)|nan)$/i.exec(text);
-  if (special) return special[2] ? Number(`${special[1]}Infinity`) : Number.NaN;
+  const nonFiniteMatch = /^([+-]?)(?:(inf(?:inity)?)|nan)$/i.exec(text);
+  if (nonFiniteMatch) return nonFiniteMatch[2] ? Number(`${nonFiniteMatch[1]}Infinity`) : Number.NaN;
   const hex = /^([+-]?)(0x[\da-f]+)$/i.exec(text);
   return hex ? Number(hex[2]) * (hex[1] === '-' ? -1 : 1) : undefined;
 }

@@ -10,8 +10,8 @@ export class Conditions {
   }
 
   /** Resolves when the condition holds, or after `maxMs`. */
-  async until(holds: () => boolean, maxMs: number): Promise<void> {
-    if (holds()) return;
+  async until(condition: () => boolean, maxMs: number): Promise<void> {
+    if (condition()) return;
     await new Promise<void>((resolve) => {
       const end = (): void => {
         timer.cancel();
@@ -19,11 +19,11 @@ export class Conditions {
         resolve();
       };
       const timer = this.#timers.after(maxMs, end);
-      this.#waiters.set(end, holds);
+      this.#waiters.set(end, condition);
     });
   }
 
   check(): void {
-    if (this.#waiters.size > 0) for (const [end, holds] of this.#waiters) if (holds()) end();
+    if (this.#waiters.size > 0) for (const [end, condition] of this.#waiters) if (condition()) end();
   }
 }

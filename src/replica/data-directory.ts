@@ -31,7 +31,7 @@ import type { Roster } from './membership/roster.js';
 const lockTimeoutMs = 2 * shutdownGraceMs;
 const retryMs = 50;
 /** After a snapshot, this share of `snapshotLogBytes` stays in the log for followers that are slightly behind. */
-const tailShare = 1 / 4;
+const retainedLogShare = 1 / 4;
 /** The target number of log segments, and the minimum and maximum segment size in bytes. */
 const segmentsKept = 4;
 const segmentSizes = [65_536, 16 * 1024 ** 2] as const;
@@ -59,7 +59,7 @@ export async function openDataDir(
       nodeId: id,
       configType: EntryType.config,
       cacheBytes: logCacheBytes(options),
-      tailBytes: Math.floor(options.snapshotLogBytes * tailShare),
+      tailBytes: Math.floor(options.snapshotLogBytes * retainedLogShare),
       segmentBytes: options.segmentBytes ?? segmentBytes(options.snapshotLogBytes),
     });
     try {
@@ -99,12 +99,12 @@ export async function acquireWithRetry<T>(
   acquire: () => Promise<T>,
   isHeld: (error: unknown) => boolean,
 ): Promise<T> {
-  const since = env.clock.monotonic();
+  const startedAt = env.clock.monotonic();
   for (;;) {
     try {
       return await acquire();
     } catch (error) {
-      if (!isHeld(error) || env.clock.monotonic() - since > maxMs) throw error;
+      if (!isHeld(error) || env.clock.monotonic() - startedAt > maxMs) throw error;
       await new Promise<void>((resolve) => void env.timers.after(retryMs, resolve));
     }
   }
@@ -147,9 +147,11 @@ function checkFirstStart(options: NodeOptions): void {
     throw new NodeError(
       `--moved needs the data directory of a member, and ${dataDir} belongs to no cluster; pass the right --data-dir, or start a new node without --moved`,
     );
-  const own = advertise ?? formatAddress({ host: publicHost ?? host, port });
-  if (join?.every((address) => address === own))
-    throw new NodeError(`--join ${own} names only this node itself; pass the addresses of members of the cluster`);
+  const ownAddressText = advertise ?? formatAddress({ host: publicHost ?? host, port });
+  if (join?.every((address) => address === ownAddressText))
+    throw new NodeError(
+      `--join ${ownAddressText} names only this node itself; pass the addresses of members of the cluster`,
+    );
   if (peers || id === 1 || addressesToAsk(options)) return;
   throw new NodeError(
     `node ${id} has no data directory yet (${dataDir}), and only node 1 starts a single-node cluster; pass --join with the address of a member, or --peers with all members`,
@@ -162,8 +164,8 @@ function checkFirstStart(options: NodeOptions): void {
  */
 export function ownAddress(env: Env, options: NodeOptions, log: Log, roster: Roster, port: number): string {
   const { id, peers, host, publicHost, advertise, moved } = options;
-  const alone = roster.members.filter(takesPart).length === 1 && roster.own !== undefined;
-  const recordedAddress = alone || moved ? undefined : knownAddress(env, options, log, roster);
+  const isOnlyMember = roster.members.filter(takesPart).length === 1 && roster.own !== undefined;
+  const recordedAddress = isOnlyMember || moved ? undefined : knownAddress(env, options, log, roster);
   const listedPeer = peers?.find((peer) => peer.id === id);
   // A restored node is alone only until the others in --peers have joined.
   const isRestored = [pendingAddress, listedPeer?.address].includes(roster.own?.address);
@@ -187,8 +189,8 @@ export function checkFlags(env: Env, options: NodeOptions, log: Log, roster: Ros
   }
   const { peers, join, advertise } = options;
   const activeMembers = roster.members.filter(takesPart);
-  const [stray] = readNote(env.disk, options.dataDir, 'stray');
-  if (stray !== undefined) throw new NodeError(stray);
+  const [strayClusterMessage] = readNote(env.disk, options.dataDir, 'stray');
+  if (strayClusterMessage !== undefined) throw new NodeError(strayClusterMessage);
   // Skip the checks for a freshly restored node, which needs its flags to find the other nodes.
   if (activeMembers.length === 1 && hasNote(env.disk, options.dataDir, 'restored')) return;
   if (options.moved) {
@@ -233,14 +235,14 @@ function checkListenAddress(options: NodeOptions, recordedAddress: string, port:
     });
   }
   const flags = flagsToMatchAddress(recordedAddress, isIntentional ? knownEndpoint.host : host, port, requiresTls);
-  const fact = `the cluster knows node ${id} at ${recordedAddress}, not at ${formatAddress({ host, port })}`;
+  const mismatchText = `the cluster knows node ${id} at ${recordedAddress}, not at ${formatAddress({ host, port })}`;
   if (flags === undefined) {
     // Only warn, because the recorded address may still reach this node through NAT.
     const configuredAddress = peers?.find((peer) => peer.id === id)?.address;
-    const isElsewhere = configuredAddress
+    const isAtOtherAddress = configuredAddress
       ? configuredAddress !== recordedAddress
       : !isWildcard(host) && !isLoopback(host) && host !== knownEndpoint.host;
-    if (isElsewhere)
+    if (isAtOtherAddress)
       log(
         'warn',
         `the cluster knows node ${id} at ${recordedAddress}, and connects to it only there; start it ${movedHint}`,
@@ -252,6 +254,6 @@ function checkListenAddress(options: NodeOptions, recordedAddress: string, port:
     return;
   }
   const advice = `start it with ${flags}, or ${movedHint}`;
-  if (flags === `--port ${knownEndpoint.port}`) throw new WrongPortError(fact, advice);
-  throw new NodeError(`${fact}; ${advice}`);
+  if (flags === `--port ${knownEndpoint.port}`) throw new WrongPortError(mismatchText, advice);
+  throw new NodeError(`${mismatchText}; ${advice}`);
 }

@@ -75,13 +75,13 @@ export async function startRuntime(env: Env, options: NodeOptions): Promise<Node
   try {
     const data = await openData(env, options);
     log = data.log;
-    const run = new NodeRuntime({ env, options: withJoin(options, log), listener, ...data, ...scanMembers(log) });
-    accept = (socket) => run.accept(socket);
+    const runtime = new NodeRuntime({ env, options: withJoin(options, log), listener, ...data, ...scanMembers(log) });
+    accept = (socket) => runtime.accept(socket);
     for (const { socket } of waitingSockets) {
-      run.accept(socket);
+      runtime.accept(socket);
       socket.resume();
     }
-    return run;
+    return runtime;
   } catch (error) {
     listener.close();
     for (const { socket } of waitingSockets) socket.destroy();
@@ -151,16 +151,16 @@ function checkPeers(options: NodeOptions): void {
 const portWaitMs = 6_000;
 
 async function listen(env: Env, options: NodeOptions, accept: (socket: Socket) => void): Promise<Listener> {
-  const isTaken = (error: unknown) => error instanceof ListenError && error.code === 'taken';
+  const isPortTaken = (error: unknown) => error instanceof ListenError && error.code === 'taken';
   const open = () => env.network.listen(options.host, options.port, accept);
   try {
     return await open().catch(async (error: unknown) => {
-      if (!isTaken(error)) throw error;
+      if (!isPortTaken(error)) throw error;
       // If the directory is not locked, try the port once more, because the previous process may have just exited.
-      return (await isInUse(env, options.dataDir)) ? acquireWithRetry(env, portWaitMs, open, isTaken) : open();
+      return (await isInUse(env, options.dataDir)) ? acquireWithRetry(env, portWaitMs, open, isPortTaken) : open();
     });
   } catch (error) {
-    if (isTaken(error))
+    if (isPortTaken(error))
       throw new NodeError(
         `port ${options.port} on ${options.host} is in use by another process; choose another with --port`,
       );
@@ -216,7 +216,7 @@ export class NodeRuntime implements ReplicaHost {
     });
     checkFlags(env, options, log, this.roster, listener.port);
     const { tls } = env.network;
-    tls?.checkOwn?.((seen) => validateCertificate(tls, seen, options.id, this.address)?.reason);
+    tls?.checkOwn?.((ownEncryption) => validateCertificate(tls, ownEncryption, options.id, this.address)?.reason);
     this.choice = new ClusterChoice(this);
     this.moves = new Moves(this);
     this.links = new Links(this);

@@ -9,23 +9,23 @@ import type { Replica } from '../replica/replica.js';
 import type { Node } from './node.js';
 
 /** How long a stopping leader waits for another node to lead. */
-const handOverMs = 1_000;
+const handOverTimeoutMs = 1_000;
 /** How long a stopping node waits for the executor to send the errors for abandoned requests. */
-const lastRepliesMs = 50;
-const recordTimeMs = 250;
+const lastRepliesTimeoutMs = 50;
+const logTimeCommitTimeoutMs = 250;
 
 export async function stopGracefully({ replica, executor, connections }: Node): Promise<void> {
   if (replica.isStopped) return;
   const { raft } = replica;
   const { dispatcher } = executor;
   replica.readiness.end('this node is stopping');
-  if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(replica, 0, handOverMs);
+  if (raft?.role === 'leader' && raft.chooseSuccessor() !== 0) await handOver(replica, 0, handOverTimeoutMs);
   if (replica.isStopped) return;
   executor.interrupt();
   connections.stop();
   const deadline = replica.now() + shutdownGraceMs;
   replica.wake();
-  await recordTime(replica);
+  await commitLogTime(replica);
   await until(
     replica,
     () => replica.isStopped || (replica.isIdle && replica.store.deferredConnections === 0),
@@ -34,7 +34,7 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
   replica.guard(() => {
     for (const part of [replica.outbox, replica.reads, executor.forwarder, executor.reading]) part.stop();
   });
-  if (!dispatcher.isIdle) await until(replica, () => dispatcher.isIdle, replica.now() + lastRepliesMs);
+  if (!dispatcher.isIdle) await until(replica, () => dispatcher.isIdle, replica.now() + lastRepliesTimeoutMs);
   replica.guard(() => {
     connections.flush();
     connections.end();
@@ -45,12 +45,12 @@ export async function stopGracefully({ replica, executor, connections }: Node): 
 }
 
 /** If this node still leads, commits the current log time, so that a restart does not extend TTLs. */
-async function recordTime(replica: Replica): Promise<void> {
+async function commitLogTime(replica: Replica): Promise<void> {
   let index = 0;
   replica.guard(() => {
     index = replica.passingTime.record() ?? 0;
   });
-  if (index > 0) await until(replica, () => replica.raft!.commit >= index, replica.now() + recordTimeMs);
+  if (index > 0) await until(replica, () => replica.raft!.commit >= index, replica.now() + logTimeCommitTimeoutMs);
 }
 
 /** Resolves when the condition holds, or at the deadline. The first check follows the scheduled loop iteration. */

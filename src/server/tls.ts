@@ -13,9 +13,12 @@ export interface NodeTls {
   readonly policy: TlsPolicy;
 }
 
-/** Builds the TLS policy. `isOpen` means that other machines can reach the node, so it must authenticate clients. */
-export function policyOf(mode: TlsMode, isOpen: boolean): TlsPolicy {
-  return { dials: mode !== 'accept', isRequired: mode === 'require', asksClients: isOpen };
+/**
+ * Builds the TLS policy. `isReachableRemotely` means that other machines can reach the node, so it must authenticate
+ * clients.
+ */
+export function policyOf(mode: TlsMode, isReachableRemotely: boolean): TlsPolicy {
+  return { dials: mode !== 'accept', isRequired: mode === 'require', asksClients: isReachableRemotely };
 }
 
 /** Loads the node's TLS credentials. Throws a NodeError if the files are invalid. */

@@ -25,9 +25,9 @@ export class SimClient {
   readonly #env: Env;
   readonly #play: Play;
   readonly #socket: Socket;
-  readonly #waiting = new Fifo<{ readonly answered: ReplyCallback; readonly deadline: number }>();
+  readonly #pendingCommands = new Fifo<{ readonly answered: ReplyCallback; readonly deadline: number }>();
   readonly #protocol: Protocol;
-  #unparsed = '';
+  #unparsedText = '';
   #hasTimer = false;
   closed = false;
   /** Reply timeout. It exceeds a node's request timeout, so only dead connections and blocking commands hit it. */
@@ -52,26 +52,26 @@ export class SimClient {
 
   /** The number of commands without a reply. */
   get waiting(): number {
-    return this.#waiting.length;
+    return this.#pendingCommands.length;
   }
 
   #onData(text: string): void {
     if (this.#protocol === 'resp') {
-      this.#unparsed += text;
-      for (let found = respValue(this.#unparsed); found; found = respValue(this.#unparsed)) {
-        this.#unparsed = this.#unparsed.slice(found.end);
-        this.#waiting.shift()?.answered(asLine(found.value));
+      this.#unparsedText += text;
+      for (let found = respValue(this.#unparsedText); found; found = respValue(this.#unparsedText)) {
+        this.#unparsedText = this.#unparsedText.slice(found.end);
+        this.#pendingCommands.shift()?.answered(asLine(found.value));
       }
       return;
     }
-    const lines = (this.#unparsed + text).split('\n');
-    this.#unparsed = lines.pop()!;
-    for (const line of lines) this.#waiting.shift()?.answered(line);
+    const lines = (this.#unparsedText + text).split('\n');
+    this.#unparsedText = lines.pop()!;
+    for (const line of lines) this.#pendingCommands.shift()?.answered(line);
   }
 
   #onClose(): void {
     this.closed = true;
-    for (const { answered } of this.#waiting.takeAll()) answered(undefined);
+    for (const { answered } of this.#pendingCommands.takeAll()) answered(undefined);
   }
 
   /**
@@ -80,13 +80,13 @@ export class SimClient {
    */
   #startReplyTimer(): void {
     if (this.#hasTimer || this.closed) return;
-    const first = this.#waiting.first;
+    const first = this.#pendingCommands.first;
     if (first === undefined) return;
     this.#hasTimer = true;
     const { clock, timers } = this.#env;
     timers.after(Math.max(0, first.deadline - clock.monotonic()), () => {
       this.#hasTimer = false;
-      const oldest = this.#waiting.first;
+      const oldest = this.#pendingCommands.first;
       if (oldest !== undefined && oldest.deadline <= clock.monotonic()) this.close();
       else this.#startReplyTimer();
     });
@@ -98,7 +98,7 @@ export class SimClient {
       answered(undefined);
       return;
     }
-    this.#waiting.push({ answered, deadline: this.#env.clock.monotonic() + this.patienceMs });
+    this.#pendingCommands.push({ answered, deadline: this.#env.clock.monotonic() + this.patienceMs });
     this.#startReplyTimer();
     this.#socket.write(Buffer.from(this.#protocol === 'line' ? `${line}\n` : respRequest(line.split(' '))));
   }

@@ -59,9 +59,9 @@ export class SimNode {
   }
 
   get #writeMs(): readonly [number, number] {
-    let newest = this.diskDelayMs;
-    for (const slowdown of this.#slowdowns) newest = slowdown;
-    return newest;
+    let delayRange = this.diskDelayMs;
+    for (const slowdown of this.#slowdowns) delayRange = slowdown;
+    return delayRange;
   }
 
   /** Options for a disk in this machine, which connect it to the clock and the random numbers of the world. */
@@ -170,8 +170,8 @@ export class SimCluster {
     const { life } = node.host;
     node.failure = undefined;
     node.running = undefined;
-    const failed = async (error: unknown): Promise<void> => {
-      started();
+    const onNodeError = async (error: unknown): Promise<void> => {
+      markStarted();
       if (node.host.life !== life) return;
       // Restart a node that has left a cluster that it bootstrapped by mistake, as src/cli/serve/node.ts does.
       if (error instanceof StrayClusterError) {
@@ -184,15 +184,15 @@ export class SimCluster {
       this.onFailure(node);
     };
     const observer = this.observe?.(node);
-    let starting = true;
-    const started = (): void => {
-      if (starting) this.world.unsettled--;
-      starting = false;
+    let isStarting = true;
+    const markStarted = (): void => {
+      if (isStarting) this.world.unsettled--;
+      isStarting = false;
     };
     this.world.unsettled++;
-    this.#endStart.set(node, started);
+    this.#endStart.set(node, markStarted);
     const env = withOptionalTls(node.host.env(node.disk), node.tls ?? this.tlsOf(node));
-    const all: NodeOptions = {
+    const nodeOptions: NodeOptions = {
       ...defaultNodeOptions,
       id: node.id,
       host: node.host.name,
@@ -207,12 +207,15 @@ export class SimCluster {
       ...options,
     };
     // Pass the store in. Otherwise the node would `import()` it, which takes real time under a loader like Yarn's.
-    const Store = all.store === 'js' ? JsStore : WasmStore;
-    startNode(env, { ...all, makeStore: all.makeStore ?? ((settings) => new Store(settings)) }).then((running) => {
-      started();
-      if (node.host.life === life) node.running = running;
-      return running.failed.then(failed);
-    }, failed);
+    const Store = nodeOptions.store === 'js' ? JsStore : WasmStore;
+    startNode(env, { ...nodeOptions, makeStore: nodeOptions.makeStore ?? ((settings) => new Store(settings)) }).then(
+      (running) => {
+        markStarted();
+        if (node.host.life === life) node.running = running;
+        return running.failed.then(onNodeError);
+      },
+      onNodeError,
+    );
   }
 
   #logLine(node: SimNode, life: number, level: string, text: string): void {

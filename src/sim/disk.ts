@@ -109,24 +109,24 @@ function trimTrailingSlash(path: string): string {
  * the caller must not change `bytes` afterwards.
  */
 function overwrite(content: Content, bytes: Uint8Array, position: number): number[] {
-  const touched: number[] = [];
+  const touchedSectors: number[] = [];
   const end = position + bytes.length;
   while (content.sectors.length * SIM_SECTOR < end) content.sectors.push(ZEROS);
-  for (let number = Math.floor(position / SIM_SECTOR); number * SIM_SECTOR < end; number++) {
-    const start = number * SIM_SECTOR;
+  for (let sectorIndex = Math.floor(position / SIM_SECTOR); sectorIndex * SIM_SECTOR < end; sectorIndex++) {
+    const start = sectorIndex * SIM_SECTOR;
     const from = Math.max(position, start);
     const to = Math.min(end, start + SIM_SECTOR);
     let sector = bytes.subarray(from - position, to - position);
     if (sector.length < SIM_SECTOR) {
       const part = sector;
-      sector = content.sectors[number]!.slice();
+      sector = content.sectors[sectorIndex]!.slice();
       sector.set(part, from - start);
     }
-    content.sectors[number] = sector;
-    touched.push(number);
+    content.sectors[sectorIndex] = sector;
+    touchedSectors.push(sectorIndex);
   }
   content.size = Math.max(content.size, end);
-  return touched;
+  return touchedSectors;
 }
 
 function isLost(change: NameChange): boolean {
@@ -138,11 +138,11 @@ function copyOf(content: Content): Content {
 }
 
 /** Copies one sector from the page cache to the medium. */
-function persistSector(inode: Inode, number: number): void {
+function persistSector(inode: Inode, sectorIndex: number): void {
   const { durable, seen } = inode;
-  while (durable.sectors.length <= number) durable.sectors.push(ZEROS);
-  durable.sectors[number] = seen.sectors[number]!;
-  durable.size = Math.max(durable.size, Math.min(seen.size, (number + 1) * SIM_SECTOR));
+  while (durable.sectors.length <= sectorIndex) durable.sectors.push(ZEROS);
+  durable.sectors[sectorIndex] = seen.sectors[sectorIndex]!;
+  durable.size = Math.max(durable.size, Math.min(seen.size, (sectorIndex + 1) * SIM_SECTOR));
 }
 
 /** Reads from `position` on into `bytes`. Returns the number of bytes that were there. */
@@ -159,7 +159,7 @@ function readInto(content: Content, bytes: Uint8Array, position: number): number
 
 function bytesOf({ sectors, size }: Content): Uint8Array {
   const bytes = new Uint8Array(sectors.length * SIM_SECTOR);
-  for (const [number, sector] of sectors.entries()) bytes.set(sector, number * SIM_SECTOR);
+  for (const [sectorIndex, sector] of sectors.entries()) bytes.set(sector, sectorIndex * SIM_SECTOR);
   return bytes.subarray(0, size);
 }
 
@@ -193,7 +193,7 @@ export class SimDisk implements Disk {
   #seenNames = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
   /** Directory changes that are not durable yet, in order. */
-  #changes: NameChange[] = [];
+  #pendingNameChanges: NameChange[] = [];
   #unfinishedWrites = new Set<UnfinishedWrite>();
   #faults: Fault[] = [];
   #locks = new Set<string>();
@@ -212,17 +212,17 @@ export class SimDisk implements Disk {
   }
 
   mkdir(path: string): void {
-    const whole = trimTrailingSlash(path);
-    if (this.#seenNames.has(whole)) throw new DiskError('io', `${whole} is not a directory`);
-    for (let directory = whole; !this.#directories.has(directory); directory = directoryOf(directory))
+    const fullPath = trimTrailingSlash(path);
+    if (this.#seenNames.has(fullPath)) throw new DiskError('io', `${fullPath} is not a directory`);
+    for (let directory = fullPath; !this.#directories.has(directory); directory = directoryOf(directory))
       this.#directories.add(directory);
   }
 
   list(path: string): string[] {
     const directory = trimTrailingSlash(path);
     this.#checkDirectory(directory);
-    const all = [...this.#seenNames.keys(), ...this.#directories];
-    const inside = all.filter((name) => name !== directory && directoryOf(name) === directory);
+    const allPaths = [...this.#seenNames.keys(), ...this.#directories];
+    const inside = allPaths.filter((name) => name !== directory && directoryOf(name) === directory);
     return inside.map((name) => name.slice(name.lastIndexOf('/') + 1)).sort();
   }
 
@@ -239,7 +239,7 @@ export class SimDisk implements Disk {
       this.#step('create', path);
       inode = { seen: { sectors: [], size: 0 }, durable: { sectors: [], size: 0 }, dirty: new Set() };
       this.#seenNames.set(path, inode);
-      this.#changes.push({ kind: 'create', path, inode });
+      this.#pendingNameChanges.push({ kind: 'create', path, inode });
     }
     return this.#file(path, inode, options.dsync === true);
   }
@@ -251,14 +251,14 @@ export class SimDisk implements Disk {
     this.#step('rename', from);
     this.#seenNames.delete(from);
     this.#seenNames.set(to, inode);
-    this.#changes.push({ kind: 'rename', path: from, to, lost: this.#shouldLoseRename(from) });
+    this.#pendingNameChanges.push({ kind: 'rename', path: from, to, lost: this.#shouldLoseRename(from) });
   }
 
   unlink(path: string): void {
     if (!this.#seenNames.has(path)) throw new DiskError('missing', `cannot remove ${path}: no such file`);
     this.#step('unlink', path);
     this.#seenNames.delete(path);
-    this.#changes.push({ kind: 'unlink', path });
+    this.#pendingNameChanges.push({ kind: 'unlink', path });
   }
 
   remove(path: string, done: (error?: DiskError) => void): void {
@@ -302,13 +302,13 @@ export class SimDisk implements Disk {
     const directory = trimTrailingSlash(path);
     this.#checkDirectory(directory);
     this.#step('syncDir', directory);
-    const rest: NameChange[] = [];
-    for (const change of this.#changes) {
+    const pendingChanges: NameChange[] = [];
+    for (const change of this.#pendingNameChanges) {
       const durable = directoryOf(change.path) === directory && !this.#fakesSync(directory) && !isLost(change);
       if (durable) this.#changeDurable(change);
-      else rest.push(change);
+      else pendingChanges.push(change);
     }
-    this.#changes = rest;
+    this.#pendingNameChanges = pendingChanges;
   }
 
   lock(path: string): Promise<DataDirLock | undefined> {
@@ -326,8 +326,8 @@ export class SimDisk implements Disk {
   crash(mode: CrashMode): void {
     if (mode === 'kill') {
       for (const { inode, bytes, position } of this.#unfinishedWrites) {
-        const arrived = Math.floor(this.#random() * (Math.ceil(bytes.length / SIM_SECTOR) + 1)) * SIM_SECTOR;
-        this.#writeToCache(inode, bytes.subarray(0, arrived), position);
+        const writtenBytes = Math.floor(this.#random() * (Math.ceil(bytes.length / SIM_SECTOR) + 1)) * SIM_SECTOR;
+        this.#writeToCache(inode, bytes.subarray(0, writtenBytes), position);
       }
     } else {
       this.#powerOff(mode === 'tear' ? () => this.#random() < 0.5 : () => false);
@@ -350,21 +350,21 @@ export class SimDisk implements Disk {
     copy.copies = this.copies;
     const copies = new Map<Inode, Inode>();
     const inodeCopy = (inode: Inode): Inode => {
-      let made = copies.get(inode);
-      if (!made) {
-        made = { seen: copyOf(inode.seen), durable: copyOf(inode.durable), dirty: new Set(inode.dirty) };
-        copies.set(inode, made);
+      let copiedInode = copies.get(inode);
+      if (!copiedInode) {
+        copiedInode = { seen: copyOf(inode.seen), durable: copyOf(inode.durable), dirty: new Set(inode.dirty) };
+        copies.set(inode, copiedInode);
       }
-      return made;
+      return copiedInode;
     };
     for (const directory of this.#directories) copy.#directories.add(directory);
     for (const [path, inode] of this.#seenNames) copy.#seenNames.set(path, inodeCopy(inode));
     for (const [path, inode] of this.#durableNames) copy.#durableNames.set(path, inodeCopy(inode));
-    copy.#changes = this.#changes.map((change) =>
+    copy.#pendingNameChanges = this.#pendingNameChanges.map((change) =>
       change.kind === 'create' ? { ...change, inode: inodeCopy(change.inode) } : change,
     );
-    for (const pending of this.#unfinishedWrites)
-      copy.#unfinishedWrites.add({ ...pending, inode: inodeCopy(pending.inode) });
+    for (const unfinishedWrite of this.#unfinishedWrites)
+      copy.#unfinishedWrites.add({ ...unfinishedWrite, inode: inodeCopy(unfinishedWrite.inode) });
     return copy;
   }
 
@@ -396,16 +396,17 @@ export class SimDisk implements Disk {
 
   /** Completes the delayed writes in order, and ends `hold`. */
   letGo(): void {
-    const held = this.#heldCompletions ?? [];
+    const heldCompletions = this.#heldCompletions ?? [];
     this.#heldCompletions = undefined;
-    for (const complete of held) this.#schedule(complete);
+    for (const complete of heldCompletions) this.#schedule(complete);
   }
 
   /** Drops the clean part of the page cache, so that programs see the medium again, except for dirty sectors. */
   evict(): void {
     for (const inode of this.#inodes()) {
-      for (let number = 0; number < inode.seen.sectors.length; number++) {
-        if (!inode.dirty.has(number)) inode.seen.sectors[number] = inode.durable.sectors[number] ?? ZEROS;
+      for (let sectorIndex = 0; sectorIndex < inode.seen.sectors.length; sectorIndex++) {
+        if (!inode.dirty.has(sectorIndex))
+          inode.seen.sectors[sectorIndex] = inode.durable.sectors[sectorIndex] ?? ZEROS;
       }
     }
   }
@@ -466,51 +467,51 @@ export class SimDisk implements Disk {
   }
 
   #usedBytes(): number {
-    let used = 0;
-    for (const inode of new Set([...this.#seenNames.values(), ...this.#openFiles.keys()])) used += inode.seen.size;
-    return used;
+    let usedBytes = 0;
+    for (const inode of new Set([...this.#seenNames.values(), ...this.#openFiles.keys()])) usedBytes += inode.seen.size;
+    return usedBytes;
   }
 
   #lacksSpace(inode: Inode, position: number, end: number): boolean {
     if (this.capacity === Number.POSITIVE_INFINITY) return false;
-    const more = end - (this.copies ? position : inode.seen.size);
-    return more > 0 && this.#usedBytes() + more > this.capacity;
+    const extraBytes = end - (this.copies ? position : inode.seen.size);
+    return extraBytes > 0 && this.#usedBytes() + extraBytes > this.capacity;
   }
 
   #shouldLoseRename(path: string): boolean {
-    const order = this.#renamesToLose.find((each) => each.path(path) && --each.remaining === 0);
-    if (order) {
-      this.#renamesToLose = this.#renamesToLose.filter((each) => each !== order);
+    const renameFault = this.#renamesToLose.find((each) => each.path(path) && --each.remaining === 0);
+    if (renameFault) {
+      this.#renamesToLose = this.#renamesToLose.filter((each) => each !== renameFault);
       this.#onFault('lost rename');
     }
-    return order !== undefined;
+    return renameFault !== undefined;
   }
 
   /** Whether the disk only pretends to make this path durable. */
   #fakesSync(path: string): boolean {
-    const lies = this.lying(path);
-    if (lies) this.#onFault('lie');
-    return lies;
+    const isLying = this.lying(path);
+    if (isLying) this.#onFault('lie');
+    return isLying;
   }
 
   #writeToCache(inode: Inode, bytes: Uint8Array, position: number): number[] {
-    const touched = bytes.length === 0 ? [] : overwrite(inode.seen, bytes, position);
-    for (const number of touched) inode.dirty.add(number);
-    return touched;
+    const touchedSectors = bytes.length === 0 ? [] : overwrite(inode.seen, bytes, position);
+    for (const sectorIndex of touchedSectors) inode.dirty.add(sectorIndex);
+    return touchedSectors;
   }
 
   /** Executes a write. A failed write is visible and clean in the page cache, but only partly on the medium. */
   #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
-    const isNew = position + bytes.length > inode.seen.size;
-    if (error && error.code !== 'io' && (error.code !== 'full' || isNew)) return;
-    for (const number of this.#writeToCache(inode, bytes, position)) {
-      if (error ? this.#random() < 0.5 : dsync) persistSector(inode, number);
-      if (error || dsync) inode.dirty.delete(number);
+    const extendsFile = position + bytes.length > inode.seen.size;
+    if (error && error.code !== 'io' && (error.code !== 'full' || extendsFile)) return;
+    for (const sectorIndex of this.#writeToCache(inode, bytes, position)) {
+      if (error ? this.#random() < 0.5 : dsync) persistSector(inode, sectorIndex);
+      if (error || dsync) inode.dirty.delete(sectorIndex);
     }
   }
 
   #sync(inode: Inode, error: DiskError | undefined): void {
-    for (const number of inode.dirty) if (!error || this.#random() < 0.5) persistSector(inode, number);
+    for (const sectorIndex of inode.dirty) if (!error || this.#random() < 0.5) persistSector(inode, sectorIndex);
     inode.dirty.clear();
     if (!error) inode.durable.size = inode.seen.size;
   }
@@ -528,12 +529,15 @@ export class SimDisk implements Disk {
 
   #powerOff(survives: () => boolean): void {
     for (const { inode, bytes, position } of this.#unfinishedWrites) this.#writeToCache(inode, bytes, position);
-    for (const inode of new Set([...this.#inodes(), ...[...this.#unfinishedWrites].map((pending) => pending.inode)])) {
-      for (const number of inode.dirty) if (survives()) persistSector(inode, number);
+    for (const inode of new Set([
+      ...this.#inodes(),
+      ...[...this.#unfinishedWrites].map((unfinishedWrite) => unfinishedWrite.inode),
+    ])) {
+      for (const sectorIndex of inode.dirty) if (survives()) persistSector(inode, sectorIndex);
       inode.dirty.clear();
     }
-    for (const change of this.#changes) if (survives() && !isLost(change)) this.#changeDurable(change);
-    this.#changes = [];
+    for (const change of this.#pendingNameChanges) if (survives() && !isLost(change)) this.#changeDurable(change);
+    this.#pendingNameChanges = [];
     this.#seenNames = new Map(this.#durableNames);
     for (const inode of this.#inodes()) inode.seen = copyOf(inode.durable);
   }
@@ -541,21 +545,21 @@ export class SimDisk implements Disk {
   #file(path: string, inode: Inode, dsync: boolean): DiskFile {
     const life = this.#life;
     let closed = false;
-    let writing = false;
+    let isWriting = false;
     this.#openFiles.set(inode, (this.#openFiles.get(inode) ?? 0) + 1);
     const alive = (): boolean => life === this.#life && !closed;
     const check = (): void => {
       if (life !== this.#life) throw new DiskError('io', `${path}: the machine that had it open has crashed`);
       if (closed) throw new DiskError('io', `${path} is closed`);
-      if (writing) throw new Error(`two writes at once to ${path}`);
+      if (isWriting) throw new Error(`two writes at once to ${path}`);
     };
     return {
       path,
       write: (bytes, position, done) => {
         check();
-        writing = true;
+        isWriting = true;
         this.#submit(path, { inode, bytes: bytes.slice(), position }, bytes, dsync, (error) => {
-          writing = false;
+          isWriting = false;
           if (alive()) done(error);
         });
       },
@@ -588,8 +592,8 @@ export class SimDisk implements Disk {
   }
 
   #closeInode(inode: Inode): void {
-    const left = this.#openFiles.get(inode)! - 1;
-    if (left > 0) this.#openFiles.set(inode, left);
+    const openHandles = this.#openFiles.get(inode)! - 1;
+    if (openHandles > 0) this.#openFiles.set(inode, openHandles);
     else this.#openFiles.delete(inode);
   }
 
@@ -608,20 +612,20 @@ export class SimDisk implements Disk {
 
   #submit(
     path: string,
-    pending: UnfinishedWrite,
-    given: Uint8Array,
+    unfinishedWrite: UnfinishedWrite,
+    callerBytes: Uint8Array,
     dsync: boolean,
     done: (error?: DiskError) => void,
   ): void {
-    const { inode, bytes, position } = pending;
+    const { inode, bytes, position } = unfinishedWrite;
     const error = this.#beginWrite(path, inode, position, position + bytes.length);
     const life = this.#life;
-    this.#unfinishedWrites.add(pending);
+    this.#unfinishedWrites.add(unfinishedWrite);
     const complete = (): void => {
       if (life !== this.#life) return;
-      if (Buffer.compare(bytes, given) !== 0) throw new Error(`bytes of a write to ${path} changed under way`);
+      if (Buffer.compare(bytes, callerBytes) !== 0) throw new Error(`bytes of a write to ${path} changed under way`);
       const failure = this.#takeFault('complete', path) ?? error;
-      this.#unfinishedWrites.delete(pending);
+      this.#unfinishedWrites.delete(unfinishedWrite);
       const durable = dsync && !this.#fakesSync(path);
       this.#execute(inode, bytes, position, durable, failure);
       if (!failure && durable) this.#recordLastWrite(path, position, bytes.length);

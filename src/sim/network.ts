@@ -80,9 +80,9 @@ export class Pipe {
 
   /** Tries again to deliver the packets that wait. */
   retry(): void {
-    const waiting = this.#blockedPackets;
+    const blockedCount = this.#blockedPackets;
     this.#blockedPackets = 0;
-    for (let i = 0; i < waiting; i++) this.#schedule();
+    for (let i = 0; i < blockedCount; i++) this.#schedule();
   }
 
   #schedule(bytes = 0): void {
@@ -193,17 +193,17 @@ export class SimNetwork {
   time(from: SimHost, to: SimHost, bytes: number): { delay: number; transfer: number } {
     const { delayMs, lossChance, bytesPerMs } = this.conditionsOf(from, to);
     const { random } = this.world;
-    const lost = lossChance > 0 && random.chance(lossChance);
-    if (lost) this.world.strike('loss');
-    const retransmitMs = lost ? random.between(...RETRANSMIT_MS) : 0;
+    const isLost = lossChance > 0 && random.chance(lossChance);
+    if (isLost) this.world.strike('loss');
+    const retransmitMs = isLost ? random.between(...RETRANSMIT_MS) : 0;
     return { delay: random.between(...delayMs) + retransmitMs, transfer: bytes / bytesPerMs };
   }
 
   /** Tries again to deliver all packets that wait. */
   retry(): void {
-    const held = [...this.held];
+    const heldPipes = [...this.held];
     this.held.clear();
-    for (const pipe of held) pipe.retry();
+    for (const pipe of heldPipes) pipe.retry();
   }
 
   /** To be called when a process has closed a socket. */
@@ -233,35 +233,35 @@ export class SimNetwork {
     return {
       listen: (_address, port, accept) =>
         alive() ? this.#listen(host, port, accept) : new Promise<never>(() => undefined),
-      dial: (address, port, connected) => this.#dial(host, address, port, connected, alive()),
+      dial: (address, port, onConnected) => this.#dial(host, address, port, onConnected, alive()),
       isOwnAddress: (address) => address === host.name,
     };
   }
 
-  #listen(host: SimHost, wanted: number, accept: (socket: Socket) => void): Promise<Listener> {
-    const bound = this.#listeners.get(host) ?? new Map<number, BoundListener>();
-    this.#listeners.set(host, bound);
-    const port = wanted === 0 ? this.#nextPort++ : wanted;
-    if (bound.has(port)) {
+  #listen(host: SimHost, requestedPort: number, accept: (socket: Socket) => void): Promise<Listener> {
+    const listenersByPort = this.#listeners.get(host) ?? new Map<number, BoundListener>();
+    this.#listeners.set(host, listenersByPort);
+    const port = requestedPort === 0 ? this.#nextPort++ : requestedPort;
+    if (listenersByPort.has(port)) {
       return Promise.reject(new ListenError('taken', `${host.name}:${port} is in use already; choose another port`));
     }
     const listener: BoundListener = {
       port,
       accept,
       close: () => {
-        if (bound.get(port) === listener) bound.delete(port);
+        if (listenersByPort.get(port) === listener) listenersByPort.delete(port);
       },
     };
-    bound.set(port, listener);
+    listenersByPort.set(port, listener);
     return Promise.resolve(listener);
   }
 
-  #dial(host: SimHost, address: string, port: number, connected: () => void, alive: boolean): Socket {
-    const local = address === 'localhost' || address.startsWith('127.');
-    const target = local ? host : (this.aliases.get(address) ?? this.world.host(address));
-    const there = new Pipe(this, host, target ?? host);
-    const back = new Pipe(this, target ?? host, host);
-    const socket = new SimSocket(this, there, `${address}:${port}`, connected);
+  #dial(host: SimHost, address: string, port: number, onConnected: () => void, alive: boolean): Socket {
+    const isLocal = address === 'localhost' || address.startsWith('127.');
+    const target = isLocal ? host : (this.aliases.get(address) ?? this.world.host(address));
+    const forwardPipe = new Pipe(this, host, target ?? host);
+    const returnPipe = new Pipe(this, target ?? host, host);
+    const socket = new SimSocket(this, forwardPipe, `${address}:${port}`, onConnected);
     if (!alive) return socket;
     this.#sockets.add(socket);
     if (target === undefined) {
@@ -269,25 +269,25 @@ export class SimNetwork {
       return socket;
     }
     const ownPort = this.#nextPort++;
-    there.send(() => this.#onSyn(socket, back, `${host.name}:${ownPort}`, port));
+    forwardPipe.send(() => this.#onSyn(socket, returnPipe, `${host.name}:${ownPort}`, port));
     this.world.schedule(CONNECT_TIMEOUT_MS, undefined, 'connect timeout', () => socket.giveUpConnecting());
     return socket;
   }
 
   /** Handles a SYN at the dialled machine. Its operating system accepts or refuses, even if the process is paused. */
-  #onSyn(client: SimSocket, back: Pipe, remote: string, port: number): void {
-    const host = back.from;
+  #onSyn(client: SimSocket, returnPipe: Pipe, remote: string, port: number): void {
+    const host = returnPipe.from;
     const listener = host.up ? this.#listeners.get(host)?.get(port) : undefined;
     if (listener === undefined) {
       const { remote: address } = client;
-      back.send(() => client.fail(new NetworkError('ECONNREFUSED', `no process listens on ${address}`)));
+      returnPipe.send(() => client.fail(new NetworkError('ECONNREFUSED', `no process listens on ${address}`)));
       return;
     }
-    const server = new SimSocket(this, back, remote, undefined);
+    const server = new SimSocket(this, returnPipe, remote, undefined);
     this.#sockets.add(server);
     server.join(client);
     this.world.schedule(0, host, 'accept', () => listener.accept(server));
-    back.send(() => client.join(server));
+    returnPipe.send(() => client.join(server));
   }
 }
 

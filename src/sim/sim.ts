@@ -84,19 +84,19 @@ export async function simulate(
   const cluster = new SimCluster(seed, stores, { segmentBytes: 65_536, ...options.options });
   if (log) cluster.onLine = (node, level, text) => log(cluster.now, node.id, level, text);
   cluster.startAll();
-  let end: { readonly error?: unknown } | undefined;
-  const playing = cluster.world.play(() => end !== undefined, limitMs);
+  let outcome: { readonly error?: unknown } | undefined;
+  const endedInTime = cluster.world.play(() => outcome !== undefined, limitMs);
   program(cluster).then(
     () => {
-      end = {};
+      outcome = {};
     },
     (error) => {
-      end = { error };
+      outcome = { error };
     },
   );
-  if (!(await playing))
+  if (!(await endedInTime))
     throw new Error(`seed ${seed}: the program had not ended after ${limitMs} simulated milliseconds`);
-  if (end && 'error' in end) throw end.error;
+  if (outcome && 'error' in outcome) throw outcome.error;
   cluster.assertHealthy();
   return { simulatedMs: cluster.now, traceHash: cluster.world.traceHash };
 }

@@ -47,7 +47,7 @@ export class SimSocket implements Socket {
   /** The number of sent bytes that the other process has not read, as far as this end knows. */
   #unreadBytes = 0;
   /** Whether the send window is full and this end has sent a window probe. */
-  #probing = false;
+  #hasSentWindowProbe = false;
   #ended = false;
   #finSent = false;
 
@@ -66,13 +66,13 @@ export class SimSocket implements Socket {
   /** Whether the machine has forgotten the connection. */
   #vanished = false;
 
-  constructor(network: SimNetwork, outgoing: Pipe, remote: string, connected: (() => void) | undefined) {
+  constructor(network: SimNetwork, outgoing: Pipe, remote: string, onConnected: (() => void) | undefined) {
     this.#network = network;
     this.outgoing = outgoing;
     this.host = outgoing.from;
     this.#life = this.host.life;
     this.remote = remote;
-    this.#onConnected = connected;
+    this.#onConnected = onConnected;
   }
 
   get peerHost(): SimHost {
@@ -134,8 +134,8 @@ export class SimSocket implements Socket {
       this.#sendReset();
       return;
     }
-    const connected = this.#onConnected;
-    if (connected !== undefined) this.#scheduleEvent(0, 'connected', () => this.#closed || connected());
+    const onConnected = this.#onConnected;
+    if (onConnected !== undefined) this.#scheduleEvent(0, 'connected', () => this.#closed || onConnected());
     this.#transmit();
     this.#drainIfNeeded();
   }
@@ -235,9 +235,9 @@ export class SimSocket implements Socket {
         this.#network.world.schedule(0, undefined, 'break', () => this.break());
       }
     }
-    if (this.queued > 0 && !this.#probing) {
+    if (this.queued > 0 && !this.#hasSentWindowProbe) {
       // The window is closed, so this end asks the other one to acknowledge what it has read.
-      this.#probing = true;
+      this.#hasSentWindowProbe = true;
       this.#send((peer) => peer.#onWindowProbe());
     }
     if (this.#ended && this.queued === 0) {
@@ -273,7 +273,7 @@ export class SimSocket implements Socket {
 
   #onAcknowledgement(bytes: number): void {
     this.#unreadBytes -= bytes;
-    this.#probing = false;
+    this.#hasSentWindowProbe = false;
     if (this.#closed) return;
     this.#transmit();
     this.#drainIfNeeded();
@@ -293,13 +293,13 @@ export class SimSocket implements Socket {
     if (this.#isReadScheduled || this.#paused || this.#closed || this.#handlers === undefined) return;
     if (this.#inbox.length === 0 && (!this.#finArrived || this.#finSeen)) return;
     const { random } = this.#network.world;
-    const late = random.chance(this.#network.conditionsOf(this.peerHost, this.host).joinChance);
-    if (byPacket && !late && this.host.state === 'running' && this.host.life === this.#life) {
+    const isReadDelayed = random.chance(this.#network.conditionsOf(this.peerHost, this.host).joinChance);
+    if (byPacket && !isReadDelayed && this.host.state === 'running' && this.host.life === this.#life) {
       this.#deliver();
       return;
     }
     this.#isReadScheduled = true;
-    this.#scheduleEvent(late ? random.between(0, MAX_LATE_MS) : 0, 'read', () => {
+    this.#scheduleEvent(isReadDelayed ? random.between(0, MAX_LATE_MS) : 0, 'read', () => {
       this.#isReadScheduled = false;
       this.#deliver();
     });
@@ -330,10 +330,10 @@ export class SimSocket implements Socket {
   }
 
   #sendAcknowledgement(): void {
-    const opened = this.#unacknowledgedBytes;
+    const acknowledgedBytes = this.#unacknowledgedBytes;
     this.#unacknowledgedBytes = 0;
     this.#isProbed = false;
-    this.#send((peer) => peer.#onAcknowledgement(opened));
+    this.#send((peer) => peer.#onAcknowledgement(acknowledgedBytes));
   }
 
   #onWindowProbe(): void {
@@ -344,8 +344,8 @@ export class SimSocket implements Socket {
 
   #takeChunk(): Uint8Array {
     const { random } = this.#network.world;
-    const available = this.#inbox.reduce((sum, bytes) => sum + bytes.length, 0);
-    let length = Math.min(available, MAX_CHUNK_BYTES);
+    const availableBytes = this.#inbox.reduce((sum, bytes) => sum + bytes.length, 0);
+    let length = Math.min(availableBytes, MAX_CHUNK_BYTES);
     const { splitChance } = this.#network.conditionsOf(this.peerHost, this.host);
     if (length > 1 && random.chance(splitChance)) length = random.integer(1, length - 1);
     return takeFrom(this.#inbox, length);
@@ -378,19 +378,19 @@ function handOver(bytes: Uint8Array, handlers: SocketHandlers): void {
 
 /** Removes the first `length` bytes from `pieces` and returns a copy: sender and receiver must not share memory. */
 function takeFrom(pieces: Uint8Array[], length: number): Uint8Array {
-  const taken = Buffer.allocUnsafe(length);
+  const takenBytes = Buffer.allocUnsafe(length);
   if (pieces[0]!.length === length) {
-    taken.set(pieces.shift()!);
-    return taken;
+    takenBytes.set(pieces.shift()!);
+    return takenBytes;
   }
   let at = 0;
   while (at < length) {
     const piece = pieces[0]!;
     const part = piece.subarray(0, length - at);
-    taken.set(part, at);
+    takenBytes.set(part, at);
     at += part.length;
     if (part.length === piece.length) pieces.shift();
     else pieces[0] = piece.subarray(part.length);
   }
-  return taken;
+  return takenBytes;
 }

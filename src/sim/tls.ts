@@ -31,35 +31,35 @@ function helloOf(certificate: SimCertificate | undefined): Uint8Array {
   return Buffer.concat([Buffer.from([0x16, 0x03, text.length >> 8, text.length & 0xff]), text]);
 }
 
-function encryptionOf(presented: SimCertificate | null): Encryption {
-  if (!presented || presented.fault) return { certificate: undefined, fault: presented?.fault };
-  const { holder, uris, hosts, expires = Date.UTC(2100, 0) } = presented;
+function encryptionOf(peerCertificate: SimCertificate | null): Encryption {
+  if (!peerCertificate || peerCertificate.fault) return { certificate: undefined, fault: peerCertificate?.fault };
+  const { holder, uris, hosts, expires = Date.UTC(2100, 0) } = peerCertificate;
   const isFor = (host: string): boolean => hosts.includes(host);
   return { certificate: { holder, uris, begins: 0, expires, isOfNodes: true, isFor }, fault: undefined };
 }
 
 /** Reads the other end's hello, and then calls `done`. */
 function helloReader(socket: SimSocket, done: () => void): (bytes: Uint8Array) => void {
-  let read = Buffer.alloc(0);
+  let receivedBytes = Buffer.alloc(0);
   return (bytes) => {
-    read = Buffer.concat([read, bytes]);
-    if (read[0] !== 0x16) {
+    receivedBytes = Buffer.concat([receivedBytes, bytes]);
+    if (receivedBytes[0] !== 0x16) {
       socket.break('the other side does not speak TLS');
       return;
     }
-    if (read.length < HEAD) return;
-    const end = HEAD + read.readUInt16BE(2);
-    if (read.length < end) return;
-    const presented = JSON.parse(read.subarray(HEAD, end).toString()) as SimCertificate | null;
-    socket.secure(encryptionOf(presented), read.subarray(end));
+    if (receivedBytes.length < HEAD) return;
+    const end = HEAD + receivedBytes.readUInt16BE(2);
+    if (receivedBytes.length < end) return;
+    const peerCertificate = JSON.parse(receivedBytes.subarray(HEAD, end).toString()) as SimCertificate | null;
+    socket.secure(encryptionOf(peerCertificate), receivedBytes.subarray(end));
     done();
   };
 }
 
 /** Adds TLS to a simulated network. */
 export function withTls(network: Network, { certificate, ...policy }: SimTls): Network {
-  const accept: Tls['accept'] = (accepted, first, ready, failed) => {
-    const socket = accepted as SimSocket;
+  const accept: Tls['accept'] = (acceptedSocket, firstBytes, ready, failed) => {
+    const socket = acceptedSocket as SimSocket;
     const receive = helloReader(socket, () => {
       socket.on(undefined);
       socket.write(helloOf(certificate));
@@ -68,7 +68,7 @@ export function withTls(network: Network, { certificate, ...policy }: SimTls): N
     });
     const onClose = (): void => failed('the client closed the connection');
     socket.on({ data: receive, end: () => socket.destroy(), drain: () => {}, close: onClose });
-    receive(first);
+    receive(firstBytes);
   };
   const dial: Network['dial'] = (host, port, connected) => {
     if (!policy.dials) return network.dial(host, port, connected);

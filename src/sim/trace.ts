@@ -1,7 +1,7 @@
 /** A running hash of all events in a world. Two runs with the same seed must end with the same hash. */
 const PRIME = 0x01000193;
 /** Cached hashes of event names. */
-const names = new Map<string, number>();
+const nameHashes = new Map<string, number>();
 const scratch = new Float64Array(1);
 const scratchWords = new Uint32Array(scratch.buffer);
 
@@ -31,12 +31,12 @@ export class Trace {
 
   /** Adds a text from a bounded set, such as the kinds of events. The hash of each text is computed only once. */
   name(name: string): void {
-    let hash = names.get(name);
+    let hash = nameHashes.get(name);
     if (hash === undefined) {
-      const own = new Trace();
-      own.text(name);
-      hash = own.#low;
-      names.set(name, hash);
+      const nameTrace = new Trace();
+      nameTrace.text(name);
+      hash = nameTrace.#low;
+      nameHashes.set(name, hash);
     }
     this.word(hash);
   }

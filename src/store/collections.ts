@@ -28,8 +28,8 @@ export const PAGE_KEY_BYTES = ID_BYTES + 4;
 export const noPages = '\0'.repeat(ID_BYTES);
 
 /** Builds a page's key: the collection id, then the page number as a little-endian u32. */
-export const pageKey = (id: string, number: number): string =>
-  id + String.fromCharCode(number & 255, (number >>> 8) & 255, (number >>> 16) & 255, number >>> 24);
+export const pageKey = (id: string, pageNumber: number): string =>
+  id + String.fromCharCode(pageNumber & 255, (pageNumber >>> 8) & 255, (pageNumber >>> 16) & 255, pageNumber >>> 24);
 
 /** The reserved collection id of the trash queue. Its page n holds the head of the nth deleted collection. */
 export const trashId = '\xff'.repeat(ID_BYTES);

@@ -21,7 +21,7 @@ export interface CommandStats {
 }
 
 /** Maps RESP error codes to error kinds. Scripts can invent codes, so unlisted codes count as `other`. */
-const respKinds = new Map([
+const kindsByRespCode = new Map([
   ['UNKNOWN', 'unknown-outcome'],
   ['CLUSTERDOWN', 'no-leader'],
   ['TRYAGAIN', 'timeout'],
@@ -35,11 +35,11 @@ const respKinds = new Map([
 
 /** The error kind of a RESP or line-protocol reply; undefined if the reply is not an error. */
 export function errorKind(reply: string): string | undefined {
-  if (reply.startsWith('-')) return respKinds.get(/\w*/.exec(reply.slice(1, 16))![0]) ?? 'other';
+  if (reply.startsWith('-')) return kindsByRespCode.get(/\w*/.exec(reply.slice(1, 16))![0]) ?? 'other';
   return reply.startsWith('UNKNOWN ') ? 'unknown-outcome' : /^ERR (\S+)/.exec(reply)?.[1];
 }
 
-const codesByKind = new Map([...respKinds].map(([code, kind]) => [kind, code]))
+const codesByKind = new Map([...kindsByRespCode].map(([code, kind]) => [kind, code]))
   .set('denied', 'NOPERM')
   .set('wrong-type', 'WRONGTYPE');
 
@@ -56,7 +56,7 @@ type Names = readonly (readonly [at: number, name: string | undefined])[];
 const commandNames: Names = [
   [0, 'invalid'],
   ...commands.map(({ code, name }) => [code, name.toLowerCase()] as const),
-  ...redisCommands.map(({ name }, place) => [RESP_BASE + place, name] as const),
+  ...redisCommands.map(({ name }, commandIndex) => [RESP_BASE + commandIndex, name] as const),
 ];
 /** The names of the commands of both protocols, by their numbers in the kernel. */
 export const commandsByNumber = new Map(commandNames.slice(1));
@@ -71,7 +71,7 @@ if (FIRST_RESP_MESSAGE + respMessageNames.length > 256) throw new Error('the ker
 /** Errors that reject a command before it runs. The only arity errors that the node reports are for subcommands. */
 const rejectionPattern =
   /^-(NOAUTH|NOPERM|OOM|MISCONF|CLUSTERDOWN|TRYAGAIN|ERR Can't execute|ERR wrong number.*\|\S+) /;
-const isRejection = texts.map((text) => text === respMessages.wrongArity || rejectionPattern.test(text));
+const isRejectionByMessage = texts.map((text) => text === respMessages.wrongArity || rejectionPattern.test(text));
 
 /** Counts the RESP calls whose whole reply was an error, by command name. */
 export class FailedCalls {
@@ -79,7 +79,7 @@ export class FailedCalls {
   readonly failed: Record<string, number> = {};
 
   addMessage(command: number, message: number): void {
-    if (command >= RESP_BASE) this.#add(redisCommands[command - RESP_BASE]!.name, isRejection[message]!);
+    if (command >= RESP_BASE) this.#add(redisCommands[command - RESP_BASE]!.name, isRejectionByMessage[message]!);
   }
 
   /** Counts the reply if it is an error. `name` must be a known command, in upper or lower case. */
@@ -106,13 +106,13 @@ export function readCommandStats(
 ): CommandStats {
   const usedCommands = Object.entries(sumByName(commandNames, commandCounts)).filter(([, count]) => count > 0);
   // The layout is defined in assembly/table/key-counts.ts.
-  const u64 = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;
+  const readCounter = (at: number): number => keyCounts[2 * at]! + keyCounts[2 * at + 1]! * 2 ** 32;
   return {
     commands: Object.fromEntries(usedCommands),
     errors: { ...sumByName(errorNames, errorCounts), other: 0 },
     errorCodes: sumByName(errorCodes, errorCounts),
-    hits: u64(1),
-    misses: u64(0) - u64(1),
-    expired: u64(2),
+    hits: readCounter(1),
+    misses: readCounter(0) - readCounter(1),
+    expired: readCounter(2),
   };
 }

@@ -21,8 +21,8 @@ function makeTables(): Int32Array {
     table[byte] = crc;
   }
   for (let at = 256; at < table.length; at++) {
-    const before = table[at - 256]!;
-    table[at] = (before >>> 8) ^ table[before & 0xff]!;
+    const previousCrc = table[at - 256]!;
+    table[at] = (previousCrc >>> 8) ^ table[previousCrc & 0xff]!;
   }
   return table;
 }

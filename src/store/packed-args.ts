@@ -41,7 +41,7 @@ export class PackedArgs implements ArgStream {
   #bytes = noBytes;
   #at = 0;
   /** Offset of the bytes of the argument read last. */
-  #start = 0;
+  #lastArgOffset = 0;
 
   constructor(blocks: readonly Uint8Array[]) {
     this.#blocks = blocks;
@@ -55,7 +55,7 @@ export class PackedArgs implements ArgStream {
     const args: string[] = [];
     while (args.length < count && !this.isDone) {
       const length = Math.min(this.#advance(), maxBytes);
-      args.push(this.#bytes.toString('latin1', this.#start, this.#start + length));
+      args.push(this.#bytes.toString('latin1', this.#lastArgOffset, this.#lastArgOffset + length));
     }
     return args;
   }
@@ -68,7 +68,7 @@ export class PackedArgs implements ArgStream {
 
   /** The untruncated length of the argument read last. */
   get lastLength(): number {
-    return this.#bytes.readUInt32LE(this.#start - 4);
+    return this.#bytes.readUInt32LE(this.#lastArgOffset - 4);
   }
 
   /** Advances over the next argument, and returns its length. */
@@ -79,8 +79,8 @@ export class PackedArgs implements ArgStream {
       this.#at = 0;
     }
     const length = this.#bytes.readUInt32LE(this.#at);
-    this.#start = this.#at + 4;
-    this.#at = this.#start + pad4(length);
+    this.#lastArgOffset = this.#at + 4;
+    this.#at = this.#lastArgOffset + pad4(length);
     return length;
   }
 }
@@ -118,7 +118,7 @@ export class ArgBlocks {
   }
 
   get packed(): Packed {
-    this.#close();
+    this.#closeBlock();
     return { blocks: this.#blocks, count: this.count };
   }
 
@@ -152,7 +152,7 @@ export class ArgBlocks {
 
   /** Adds the arguments of `other` without a copy. */
   adopt(other: ArgBlocks): void {
-    this.#close();
+    this.#closeBlock();
     for (const block of other.packed.blocks) this.#blocks.push(block);
     this.count += other.count;
     this.bytes += other.bytes;
@@ -160,7 +160,7 @@ export class ArgBlocks {
 
   #reserve(bytes: number, count: number): void {
     if (this.#end + bytes > this.#block.length) {
-      this.#close();
+      this.#closeBlock();
       const size = Math.max(bytes, firstBlockBytes, Math.min(this.bytes, fullBlockBytes));
       this.#block = this.bytes + size <= this.#privateBytes ? largeBuffer(size, Buffer.alloc) : sharedBlock(size);
     }
@@ -170,7 +170,7 @@ export class ArgBlocks {
     this.count += count;
   }
 
-  #close(): void {
+  #closeBlock(): void {
     if (this.#end > 0) this.#blocks.push(this.#block.subarray(0, this.#end));
     this.#block = noBytes;
     this.#end = 0;

@@ -58,7 +58,7 @@ export class PinnedReader {
   readonly #view: DataView;
   readonly #offsets: Readonly<Record<'keys' | 'results' | 'found' | 'entries' | 'more', number>>;
   /** A cell for sleeping with `Atomics.wait`. It is never notified. */
-  readonly #sleep = new Int32Array(new SharedArrayBuffer(4));
+  readonly #sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
   /** `slot`: a reader slot that no other thread uses meanwhile. */
   constructor(state: PinnedState, slot: number) {
@@ -79,7 +79,7 @@ export class PinnedReader {
   }
 
   read(key: string): PinnedRecord | undefined {
-    const value = key.length > MAX_STORED_KEY_BYTES ? undefined : this.#value(key, 0);
+    const value = key.length > MAX_STORED_KEY_BYTES ? undefined : this.#readValue(key, 0);
     if (value === undefined) return undefined;
     const view = this.#view;
     const { found } = this.#offsets;
@@ -89,36 +89,36 @@ export class PinnedReader {
 
   /** The value of a page (collections.ts). */
   page(key: string): string | undefined {
-    return this.#value(key, pageFlag);
+    return this.#readValue(key, pageFlag);
   }
 
-  #value(key: string, flags: number): string | undefined {
+  #readValue(key: string, flags: number): string | undefined {
     const { keys, results } = this.#offsets;
     this.#writeKey(key, keys);
     this.#view.setUint32(keys, key.length | flags, true);
-    this.#run(this.#exports.read!, 1);
-    return this.#view.getUint32(results, true) === noValue ? undefined : this.#text(results);
+    this.#readWithRetries(this.#exports.read!, 1);
+    return this.#view.getUint32(results, true) === noValue ? undefined : this.#readText(results);
   }
 
   /** Returns the first `limit` keys in [from, to), in order. An empty `to` means no upper bound. */
   keys(from: string, to: string, limit: number): string[] {
     const found: string[] = [];
     const { keys, results, entries, more } = this.#offsets;
-    for (let next = from; found.length < limit; ) {
+    for (let nextKey = from; found.length < limit; ) {
       // Truncating a bound to one byte more than the longest key does not change how it compares.
       this.#writeKey(
         to.slice(0, MAX_STORED_KEY_BYTES + 1),
-        this.#writeKey(next.slice(0, MAX_STORED_KEY_BYTES + 1), keys),
+        this.#writeKey(nextKey.slice(0, MAX_STORED_KEY_BYTES + 1), keys),
       );
-      this.#run(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
+      this.#readWithRetries(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
       let at = results;
       for (let left = this.#view.getUint32(entries, true); left > 0; left--) {
-        const key = this.#text(at);
+        const key = this.#readText(at);
         found.push(key);
         at += 8 + key.length;
       }
       if (this.#view.getUint32(more, true) === 0) break;
-      next = `${this.#text(at)}\0`;
+      nextKey = `${this.#readText(at)}\0`;
     }
     return found;
   }
@@ -129,14 +129,14 @@ export class PinnedReader {
     return at + 4 + this.#bytes.latin1Write(key, at + 4, key.length);
   }
 
-  #text(at: number): string {
+  #readText(at: number): string {
     return this.#bytes.latin1Slice(at + 4, at + 4 + this.#view.getUint32(at, true));
   }
 
-  #run(read: KernelExports[string], count: number): void {
+  #readWithRetries(read: KernelExports[string], count: number): void {
     for (let tries = 1; read(this.#slot, count) !== successCode; tries++) {
       if (tries === maxTries) throw new Error('the state that the script reads is gone');
-      Atomics.wait(this.#sleep, 0, 0, 1);
+      Atomics.wait(this.#sleepCell, 0, 0, 1);
     }
   }
 }

@@ -23,27 +23,31 @@ export class RingReader {
   }
 
   /**
-   * Visits the newly published changes whose type has its bit in `types`. Returns a bit mask of the databases for which
-   * the ring has omitted deletions; or `overrun` if it has lost any other change.
+   * Visits the newly published changes whose type has its bit in `typeMask`. Returns a bit mask of the databases for
+   * which the ring has omitted deletions; or `overrun` if it has lost any other change.
    */
-  read(types: number, visit: (type: number, storedKey: string, revision: number) => void): number | 'overrun' {
+  read(typeMask: number, visit: (type: number, storedKey: string, revision: number) => void): number | 'overrun' {
     const { exports, u8, u32 } = this.#kernel;
-    const after = this.#revision;
+    const lastReadRevision = this.#revision;
     this.#revision = exports.publishedRevision!();
-    if (after === this.#revision) return 0;
-    if (after < exports.ringFloor!()) return 'overrun';
+    if (lastReadRevision === this.#revision) return 0;
+    if (lastReadRevision < exports.ringFloor!()) return 'overrun';
     const bytes = latin1View(u8);
-    for (let at = exports.publishedChange!(0, after) >>> 0; at !== 0; at = exports.publishedChange!(at, 0) >>> 0) {
-      const word = u32[at / 4 + 2]!;
-      const [code, length] = [word >>> TYPE_SHIFT, word & ((1 << TYPE_SHIFT) - 1)];
+    for (
+      let at = exports.publishedChange!(0, lastReadRevision) >>> 0;
+      at !== 0;
+      at = exports.publishedChange!(at, 0) >>> 0
+    ) {
+      const typeAndLength = u32[at / 4 + 2]!;
+      const [code, length] = [typeAndLength >>> TYPE_SHIFT, typeAndLength & ((1 << TYPE_SHIFT) - 1)];
       const type = code & ~AFTER_EXPIRY;
-      const hasExpiry = code !== type && (types & (1 << ChangeType.expire)) !== 0;
-      if (!hasExpiry && (types & (1 << type)) === 0) continue;
+      const hasExpiry = code !== type && (typeMask & (1 << ChangeType.expire)) !== 0;
+      if (!hasExpiry && (typeMask & (1 << type)) === 0) continue;
       const key = bytes.latin1Slice(at + HEAD_BYTES, at + HEAD_BYTES + length);
       const revision = u32[at / 4]! + u32[at / 4 + 1]! * 2 ** 32;
       if (hasExpiry) visit(ChangeType.expire, key, revision);
-      if (types & (1 << type)) visit(type, key, revision);
+      if (typeMask & (1 << type)) visit(type, key, revision);
     }
-    return exports.omittedDatabases!(after);
+    return exports.omittedDatabases!(lastReadRevision);
   }
 }

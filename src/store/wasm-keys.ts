@@ -66,7 +66,7 @@ export class WasmKeys {
   /** See `Store.keys`. */
   keys(from: string, to: string, limit: number, timeMs: number, onSkip?: OnSkip): string[] {
     const { u32 } = this;
-    const args = this.argsAt / 4;
+    const argsWordIndex = this.argsAt / 4;
     const keys: string[] = [];
     let isAfter = from.length > MAX_STORED_KEY_BYTES;
     let skippedCount = 0;
@@ -74,12 +74,12 @@ export class WasmKeys {
       const batchSize = Math.min(Math.max(limit - keys.length, minBatchSize), MAX_EXAMINED);
       const foundCount = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, batchSize, timeMs);
       for (let i = 1; i <= foundCount && keys.length < limit; i++) {
-        const key = this.text(u32[args + 2 * i]!, u32[args + 2 * i + 1]!);
+        const key = this.text(u32[argsWordIndex + 2 * i]!, u32[argsWordIndex + 2 * i + 1]!);
         if (to !== '' && key >= to) return keys;
         keys.push(key);
       }
-      if (u32[args] === 0) break;
-      start = this.text(u32[args]!, u32[args + 1]!);
+      if (u32[argsWordIndex] === 0) break;
+      start = this.text(u32[argsWordIndex]!, u32[argsWordIndex + 1]!);
       if (to !== '' && start >= to) break;
       skippedCount += batchSize - foundCount;
       if (skippedCount < SKIPPED_KEYS || keys.length === limit) continue;
@@ -105,21 +105,21 @@ export class WasmKeys {
     if (step < 4 * Number.EPSILON) return sample;
     let offset = random() * step;
     /** Samples up to `length` adjacent keys at `position`. Returns how many lie before the end of the range. */
-    const addRun = (from: string, to: string, position: number, length: number): number => {
-      let beforeEnd = 0;
+    const addSampleGroup = (from: string, to: string, position: number, length: number): number => {
+      let keysBeforeEnd = 0;
       const foundCount = kernel.exports.sampleKeys!(position, length, timeMs);
-      for (let at = argsAt; at < argsAt + 16 * foundCount; at += 16, beforeEnd++) {
+      for (let at = argsAt; at < argsAt + 16 * foundCount; at += 16, keysBeforeEnd++) {
         const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
         if (to !== '' && key >= to) break;
         if (key >= from) sample.push({ key, revision: f64[at / 8 + 1]! });
       }
-      return beforeEnd;
+      return keysBeforeEnd;
     };
     for (const { from, to, start, end } of spans) {
       for (; offset < end - start; offset += step) {
         // Wrap around to the start of the range, or its first keys would be sampled less often.
-        const rest = SAMPLED_RUN - addRun(from, to, start + offset, SAMPLED_RUN);
-        if (rest > 0) addRun(from, to, start + NUDGE, rest);
+        const missingCount = SAMPLED_RUN - addSampleGroup(from, to, start + offset, SAMPLED_RUN);
+        if (missingCount > 0) addSampleGroup(from, to, start + NUDGE, missingCount);
       }
       offset -= end - start;
     }

@@ -62,8 +62,10 @@ export class ClusterReader {
         reasons.set(formatAddress(address), { text: error.message.replace(/^cannot read /, '') });
       }
       this.close();
-      const isLate = this.#wasReached ? performance.now() > deadline : this.#failures + 1 >= this.#addresses.length;
-      if (isLate) throw new CliError(noNodeMessage([...reasons.values()]));
+      const shouldGiveUp = this.#wasReached
+        ? performance.now() > deadline
+        : this.#failures + 1 >= this.#addresses.length;
+      if (shouldGiveUp) throw new CliError(noNodeMessage([...reasons.values()]));
       if (this.#wasReached) await sleep(pauseMs);
     }
   }

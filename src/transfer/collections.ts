@@ -20,7 +20,7 @@ type Rows = readonly [section: Section, rows: readonly Row[]];
 export const partRows = 1_000;
 export const partBytes = 256 * 1024;
 /** The first request for a collection's elements asks for only this many, because they may be large. */
-const firstCount = 32;
+const firstPageSize = 32;
 
 export const bytesIn = (row: Row): number => row.reduce((sum, arg) => sum + arg.length, 0);
 
@@ -59,25 +59,25 @@ export function skipReasonFor(reply: unknown): string | undefined {
  */
 export async function* partsOf(
   ask: Ask,
-  about: Pick<Part, 'key' | 'type' | 'expiresMs'>,
+  keyInfo: Pick<Part, 'key' | 'type' | 'expiresMs'>,
   fieldTtls?: FieldTtls,
 ): AsyncGenerator<Part | Skip, void> {
-  const reader = new CollectionReader(ask, about.key, fieldTtls);
+  const reader = new CollectionReader(ask, keyInfo.key, fieldTtls);
   let pendingPart: Omit<Part, 'isLast'> | undefined;
-  let skipped: string | undefined;
+  let skipReason: string | undefined;
   try {
-    for await (const [section, page] of reader.read(about.type))
+    for await (const [section, page] of reader.read(keyInfo.type))
       for (const rows of split(page)) {
         if (pendingPart) yield { ...pendingPart, isLast: false };
-        pendingPart = { ...about, section, rows, isFirst: !pendingPart };
+        pendingPart = { ...keyInfo, section, rows, isFirst: !pendingPart };
       }
   } catch (error) {
-    skipped = skipReasonFor(error);
-    if (skipped === undefined) throw error;
-    if (skipped === reasons.gone && (await ask(['TYPE', about.key])) !== 'none') skipped = reasons.replaced;
+    skipReason = skipReasonFor(error);
+    if (skipReason === undefined) throw error;
+    if (skipReason === reasons.gone && (await ask(['TYPE', keyInfo.key])) !== 'none') skipReason = reasons.replaced;
   }
-  if (pendingPart && skipped === undefined) yield { ...pendingPart, isLast: true, hasChanged: reader.hasChanged };
-  else yield { key: about.key, skipped: skipped ?? reasons.gone };
+  if (pendingPart && skipReason === undefined) yield { ...pendingPart, isLast: true, hasChanged: reader.hasChanged };
+  else yield { key: keyInfo.key, skipped: skipReason ?? reasons.gone };
 }
 
 const sizeOf = (value: RespValue): number =>
@@ -88,9 +88,9 @@ const rowsOf = (args: Args, width: number): Row[] =>
 
 /** Looks up `names` in a flat name/value list, omitting those that an older Redis lacks. */
 function valuesOf(list: readonly RespValue[], ...names: Args): Row {
-  const places = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
+  const indexes = names.map((name) => list.findIndex((one, i) => i % 2 === 0 && one === name));
   // Map nil to -1: XINFO reports an unknown `entries-read` as nil, but XGROUP expects -1.
-  return places.filter((place) => place >= 0).map((place) => String(list[place + 1] ?? -1));
+  return indexes.filter((index) => index >= 0).map((index) => String(list[index + 1] ?? -1));
 }
 
 export function numberOf(id: string): bigint {
@@ -110,8 +110,8 @@ class CollectionReader {
   readonly #key: string;
   readonly #fieldTtls: FieldTtls | undefined;
   /** The page size for the next request, and the size used for the last one. */
-  #count = firstCount;
-  #lastCount = 0;
+  #pageSize = firstPageSize;
+  #lastPageSize = 0;
   #hasFieldTtls = false;
 
   constructor(ask: Ask, key: string, fieldTtls: FieldTtls | undefined) {
@@ -125,21 +125,21 @@ class CollectionReader {
    * exists, because a deleted key looks like the end of the collection.
    */
   async *read(type: Part['type']): AsyncGenerator<Rows> {
-    const length = [lengthCommands[type], this.#key];
+    const lengthCommand = [lengthCommands[type], this.#key];
     // Not awaited, so it shares a round trip with the first page. Any connection error surfaces through that page.
-    const before = this.#ask(length).catch(() => undefined);
+    const lengthBefore = this.#ask(lengthCommand).catch(() => undefined);
     let pages = 0;
     for await (const page of this.#pages(type)) {
       pages++;
       yield page;
     }
     // Skip the check for a single page, or if the user may not run the length command.
-    if (pages === 1 || (await before) instanceof Failure) return;
-    const after = await this.#call<number>(...length);
+    if (pages === 1 || (await lengthBefore) instanceof Failure) return;
+    const lengthAfter = await this.#call<number>(...lengthCommand);
     // Length 0 means that the key is gone, except that a stream can be empty.
-    if (after === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
+    if (lengthAfter === 0 && (type !== 'stream' || (await this.#call('TYPE', this.#key)) !== type)) throw noSuchKey;
     // With field TTLs, only growth counts as a change: expiry shrinks a hash without making HSCAN miss other fields.
-    const growth = after - Number(await before);
+    const growth = lengthAfter - Number(await lengthBefore);
     this.hasChanged = this.#hasFieldTtls ? growth > 0 : growth !== 0;
   }
 
@@ -158,14 +158,18 @@ class CollectionReader {
 
   /** Fetches a page, sized from the last one to fill a part. Retries with fewer elements if the reply is too long. */
   async #page<T extends readonly RespValue[]>(argsFor: (count: number) => Args): Promise<T> {
-    for (; ; this.#count = Math.ceil(this.#count / 4)) {
-      this.#lastCount = this.#count;
+    for (; ; this.#pageSize = Math.ceil(this.#pageSize / 4)) {
+      this.#lastPageSize = this.#pageSize;
       try {
-        const reply = await this.#call<T>(...argsFor(this.#count));
-        this.#count = Math.min(Math.ceil((this.#count * partBytes) / sizeOf(reply)), 4 * this.#count, partRows);
+        const reply = await this.#call<T>(...argsFor(this.#pageSize));
+        this.#pageSize = Math.min(
+          Math.ceil((this.#pageSize * partBytes) / sizeOf(reply)),
+          4 * this.#pageSize,
+          partRows,
+        );
         return reply;
       } catch (error) {
-        if (!(error instanceof Failure && /reply of more than/.test(error.text) && this.#count > 1)) throw error;
+        if (!(error instanceof Failure && /reply of more than/.test(error.text) && this.#pageSize > 1)) throw error;
       }
     }
   }
@@ -185,16 +189,16 @@ class CollectionReader {
       const fields = rows.map(([field]) => field!);
       const dates = (fields.length > 0 && (await this.#fieldTtls?.(this.#key, fields))) || [];
       this.#hasFieldTtls ||= dates.some((date) => date !== -1);
-      const dated = rows.map((row, i) => ((dates[i] ?? -1) < 0 ? row : [...row, `${dates[i]}`]));
-      yield [section, dated.filter((_, i) => dates[i] !== -2)];
+      const rowsWithExpiry = rows.map((row, i) => ((dates[i] ?? -1) < 0 ? row : [...row, `${dates[i]}`]));
+      yield [section, rowsWithExpiry.filter((_, i) => dates[i] !== -2)];
     }
   }
 
   async *#list(): AsyncGenerator<Rows> {
-    for (let from = 0; ; from += this.#lastCount) {
+    for (let from = 0; ; from += this.#lastPageSize) {
       const args = await this.#page<Args>((n) => ['LRANGE', this.#key, `${from}`, `${from + n - 1}`]);
       yield ['value', rowsOf(args, 1)];
-      if (args.length < this.#lastCount) return;
+      if (args.length < this.#lastPageSize) return;
     }
   }
 
@@ -206,7 +210,7 @@ class CollectionReader {
       const start: string = from;
       const page = await this.#page<readonly T[]>((n) => argsFor(start, n));
       yield page;
-      from = page.length < this.#lastCount ? undefined : idAfter(page.at(-1)![0]);
+      from = page.length < this.#lastPageSize ? undefined : idAfter(page.at(-1)![0]);
     }
   }
 
@@ -228,7 +232,10 @@ class CollectionReader {
     const infos = await this.#call<RespValue[][]>('XINFO', 'GROUPS', key);
     const groups = infos.map((group) => valuesOf(group, 'name', 'last-delivered-id', 'entries-read'));
     const extent = { count: BigInt(entries), firstId, lastId: numberOf(ids[0]!) };
-    yield ['groups', groups.map(([name, id, read]) => [name!, id!, read ?? `${entriesUpTo(numberOf(id!), extent)}`])];
+    yield [
+      'groups',
+      groups.map(([name, id, entriesRead]) => [name!, id!, entriesRead ?? `${entriesUpTo(numberOf(id!), extent)}`]),
+    ];
     for (const [name] of groups) yield* this.#group(name!);
   }
 
@@ -288,7 +295,7 @@ function settableIds(row: Row): Row[] {
 
 function streamCommand(key: string, section: Section, row: Row): Args {
   /** Returns the option `name` with the value `row[place]`, or nothing if the row is too short. */
-  const option = (name: string, place: number): Args => (place < row.length ? [name, row[place]!] : []);
+  const option = (name: string, index: number): Args => (index < row.length ? [name, row[index]!] : []);
   switch (section) {
     case 'value':
       return ['XADD', key, ...row];

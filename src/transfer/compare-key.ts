@@ -48,14 +48,14 @@ export interface Pair {
 const chunkBytes = 256 * 1024;
 /** Score tolerance: 1 mm if the unit is km. A relative one would equate adjacent geohashes or timestamps. */
 const maxRounding = 1e-6;
-const never = Number.POSITIVE_INFINITY;
+const neverExpires = Number.POSITIVE_INFINITY;
 /** TTLs above this count as equal, because imports cap very long TTLs. */
-const longestMs = 0.95 * MAX_TTL_MS;
+const maxComparedTtlMs = 0.95 * MAX_TTL_MS;
 /** The key was deleted or replaced between two commands. */
 const keyChanged = new Failure('ERR no such key');
 
 const differs = (what: string, ...seen: Mismatch['seen']): Mismatch => ({ kind: 'different', what, seen });
-const dateOf = (ttlMs: number): number => (ttlMs < 0 ? never : Date.now() + ttlMs);
+const dateOf = (ttlMs: number): number => (ttlMs < 0 ? neverExpires : Date.now() + ttlMs);
 const scoreOf = (text: string): number => Number(text.replace('inf', 'Infinity'));
 
 async function call<T extends RespValue>(ask: Ask, ...args: Args): Promise<T> {
@@ -99,18 +99,18 @@ async function compareValues(pair: Pair, key: string, type: string): Promise<Mis
   return differs(`the length: ${lengths[0]} in Redis, ${lengths[1]} here`, `${lengths[0]}`, `${lengths[1]}`);
 }
 
-const realDate = ({ isShifted }: Pair, stored: number): number =>
-  isShifted && stored > shiftedAfter() ? stored - SHIFT_MS : stored;
+const realDate = ({ isShifted }: Pair, storedDateMs: number): number =>
+  isShifted && storedDateMs > shiftedAfter() ? storedDateMs - SHIFT_MS : storedDateMs;
 
-function compareDates(pair: Pair, what: string, date: number, stored: number): Mismatch | undefined {
-  if (date === stored) return undefined;
+function compareDates(pair: Pair, what: string, date: number, storedDateMs: number): Mismatch | undefined {
+  if (date === storedDateMs) return undefined;
   const now = Date.now();
-  const copy = realDate(pair, stored);
-  if (pair.allows?.laterShiftedDates && copy !== stored && copy > date) return undefined;
-  const areDistant = [date, copy].every((one) => one !== never && one > now + longestMs);
-  if (areDistant || Math.abs(date - copy) <= pair.toleranceMs) return undefined;
-  const left = (one: number): string => (one === never ? 'none' : `${Math.round((one - now) / 1_000)} s`);
-  return differs(`${what}: ${left(date)} in Redis, ${left(copy)} here`, date, copy);
+  const copy = realDate(pair, storedDateMs);
+  if (pair.allows?.laterShiftedDates && copy !== storedDateMs && copy > date) return undefined;
+  const areBothFarFuture = [date, copy].every((one) => one !== neverExpires && one > now + maxComparedTtlMs);
+  if (areBothFarFuture || Math.abs(date - copy) <= pair.toleranceMs) return undefined;
+  const ttlText = (one: number): string => (one === neverExpires ? 'none' : `${Math.round((one - now) / 1_000)} s`);
+  return differs(`${what}: ${ttlText(date)} in Redis, ${ttlText(copy)} here`, date, copy);
 }
 
 async function compareStrings(pair: Pair, key: string): Promise<Mismatch | undefined> {
@@ -148,12 +148,12 @@ async function lookUpMembers({ copy }: Pair, key: string, rows: readonly Row[]):
 }
 
 async function lookUpScores({ copy, allows }: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
-  for (const [i, found] of (await call<(string | null)[]>(copy, 'ZMSCORE', key, ...namesOf(rows))).entries()) {
+  for (const [i, copyValue] of (await call<(string | null)[]>(copy, 'ZMSCORE', key, ...namesOf(rows))).entries()) {
     const [member, score] = rows[i] as [string, string];
-    if (found === null) return missingElement('member', member);
-    const [one, other] = [scoreOf(score), scoreOf(found)];
+    if (copyValue === null) return missingElement('member', member);
+    const [one, other] = [scoreOf(score), scoreOf(copyValue)];
     if (one !== other && !(allows?.roundedDistances && Math.abs(one - other) <= maxRounding))
-      return differs(`the score of ${displayKey(member)}: ${score} in Redis, ${found} here`, score, found);
+      return differs(`the score of ${displayKey(member)}: ${score} in Redis, ${copyValue} here`, score, copyValue);
   }
   return undefined;
 }
@@ -165,11 +165,11 @@ async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Prom
   ]);
   // Treat ERR as "no TTLs": a cluster with an older member does not support field TTLs.
   if (ttls instanceof Failure && ttls.code !== 'ERR') throw ttls;
-  for (const [i, found] of values.entries()) {
+  for (const [i, copyValue] of values.entries()) {
     const [field, value, date] = rows[i] as [string, string, string?];
-    if (found === null) return missingElement('field', field);
-    if (found !== value) return differs(`the value of the field ${displayKey(field)}`, value, found);
-    const [one, copy] = [Number(date ?? never), dateOf(Array.isArray(ttls) ? ttls[i] : -1)];
+    if (copyValue === null) return missingElement('field', field);
+    if (copyValue !== value) return differs(`the value of the field ${displayKey(field)}`, value, copyValue);
+    const [one, copy] = [Number(date ?? neverExpires), dateOf(Array.isArray(ttls) ? ttls[i] : -1)];
     const mismatch = one !== copy && compareDates(pair, `the TTL of the field ${displayKey(field)}`, one, copy);
     if (mismatch) return mismatch;
   }
@@ -203,15 +203,15 @@ async function* rowsIn(ask: Ask, key: string, type: 'list' | 'stream', allows: A
 }
 
 async function compareInOrder(pair: Pair, key: string, type: 'list' | 'stream'): Promise<Mismatch | undefined> {
-  const [rows, copies] = [rowsIn(pair.source, key, type, pair.allows), rowsIn(pair.copy, key, type, pair.allows)];
+  const [rows, copyRows] = [rowsIn(pair.source, key, type, pair.allows), rowsIn(pair.copy, key, type, pair.allows)];
   for (;;) {
-    const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copies.next()]);
+    const [{ value: one }, { value: copy }] = await Promise.all([rows.next(), copyRows.next()]);
     if (!one && !copy) return undefined;
     // Redis before 7.0 reports only the first value of the `ids` row.
     const args = one?.section === 'ids' ? copy?.words.slice(0, one.words.length) : copy?.words;
-    const isSame = one && one.section === copy?.section && one.words.length === args?.length;
-    if (isSame && one.words.every((arg, i) => arg === args[i])) continue;
-    const places = `${one?.name ?? 'the end'} in Redis, ${copy?.name ?? 'the end'} here`;
-    return differs(one && one.name === copy?.name ? one.name : places, `${one?.words}`, `${args}`);
+    const hasSameShape = one && one.section === copy?.section && one.words.length === args?.length;
+    if (hasSameShape && one.words.every((arg, i) => arg === args[i])) continue;
+    const mismatchText = `${one?.name ?? 'the end'} in Redis, ${copy?.name ?? 'the end'} here`;
+    return differs(one && one.name === copy?.name ? one.name : mismatchText, `${one?.words}`, `${args}`);
   }
 }

@@ -51,10 +51,10 @@ function isBuiltIn(module: string, info: string): boolean {
 }
 
 export function serverFindings(info: string): Args {
-  const used = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
+  const usedCommands = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
     .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
     .filter(({ name }) => !internalCommands.test(name));
-  const lacking = used
+  const missingCommands = usedCommands
     .filter(({ name }) => !redisRows.has(name))
     .sort((a, b) => b.calls - a.calls)
     .map(({ name, calls }) => `${name.toUpperCase().replace('|', ' ')} (${pluralize(calls, 'call')})`);
@@ -64,9 +64,11 @@ export function serverFindings(info: string): Args {
   const policy = /^maxmemory:[1-9]/m.test(info) ? /^maxmemory_policy:(?!noeviction)(\S+)/m.exec(info)?.[1] : undefined;
   const remedy = withInvocation('declare them with distributed cache add PREFIX, or a full cluster refuses writes');
   return [
-    used.length === 0 ? 'cannot check commands: Redis has no statistics of them' : '',
-    used.length > 0 && lacking.length === 0 ? 'Distributed has every command in the statistics of Redis' : '',
-    lacking.length > 0 ? `Redis has run commands that Distributed lacks: ${lacking.join(', ')}` : '',
+    usedCommands.length === 0 ? 'cannot check commands: Redis has no statistics of them' : '',
+    usedCommands.length > 0 && missingCommands.length === 0
+      ? 'Distributed has every command in the statistics of Redis'
+      : '',
+    missingCommands.length > 0 ? `Redis has run commands that Distributed lacks: ${missingCommands.join(', ')}` : '',
     modules.length > 0 ? `Redis has modules, whose commands and types Distributed lacks: ${modules.join(', ')}` : '',
     policy ? `Redis evicts keys (${policy}), and a cluster evicts only those of caches; ${remedy}` : '',
   ].filter((line) => line !== '');
@@ -75,11 +77,13 @@ export function serverFindings(info: string): Args {
 /** Reports the unsupported rules in one ACL LIST line. Password hashes are never printed. */
 function userFindings(line: string): Args {
   const [, name = '', ...rules] = line.match(/\([^)]*\)|\S+/g) ?? [];
-  const refused = rules.filter(
+  const refusedRules = rules.filter(
     (rule) =>
       !rule.startsWith('#') && !ignoredRules.test(rule) && typeof applyRules(newUser(name), [rule]) === 'string',
   );
-  if (refused.length === 0) return [];
+  if (refusedRules.length === 0) return [];
   const reason = 'it accepts only its own commands, key prefixes and exact keys';
-  return [`the user ${displayKey(name)} has rules that Distributed refuses, because ${reason}: ${refused.join(' ')}`];
+  return [
+    `the user ${displayKey(name)} has rules that Distributed refuses, because ${reason}: ${refusedRules.join(' ')}`,
+  ];
 }

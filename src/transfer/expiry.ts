@@ -16,7 +16,7 @@ export const asTtl: Expiry = (dateMs) => ['PX', `${Math.max(0, dateMs - Date.now
 
 /** Measures the offset of the leader's clock. Without permission to run the script, falls back to relative TTLs. */
 export async function expiryAtLeader(engine: Pick<Engine, 'write'>): Promise<Expiry> {
-  const askedMs = Date.now();
+  const requestedAtMs = Date.now();
   // A script runs on the leader, whereas a plain TIME shows the clock of the connected node.
   const time = await engine.write(['EVAL', "return redis.call('TIME')", '0']).catch((error: DistributedError) => {
     if (!replyOf(error)) throw new CliError(error.message);
@@ -24,6 +24,6 @@ export async function expiryAtLeader(engine: Pick<Engine, 'write'>): Promise<Exp
   if (!Array.isArray(time)) return asTtl;
   const leaderMs = Number(time[0]) * 1_000 + Math.floor(Number(time[1]) / 1_000);
   // Use the smallest offset consistent with the round trip, so that it is 0 if the clocks are synchronized.
-  const offsetMs = leaderMs - Math.min(Math.max(leaderMs, askedMs), Date.now());
+  const offsetMs = leaderMs - Math.min(Math.max(leaderMs, requestedAtMs), Date.now());
   return (dateMs) => ['PXAT', `${Math.max(1, dateMs + offsetMs)}`];
 }

@@ -41,7 +41,7 @@ export interface ExportFilter {
   readonly database?: number | undefined;
 }
 
-const auxiliary = (name: string, value: string): string =>
+const auxiliaryField = (name: string, value: string): string =>
   value === '' ? '' : String.fromCharCode(Opcode.auxiliary) + rdbString(name) + rdbString(value);
 
 export class RdbFormat implements ExportFormat {
@@ -55,8 +55,8 @@ export class RdbFormat implements ExportFormat {
     this.#dialect = dialect;
     this.start =
       `${dialect === 'valkey-9' ? 'VALKEY0' : 'REDIS00'}${writtenVersions[dialect]}` +
-      auxiliary(scopeFields.prefix, prefix.toString('latin1')) +
-      auxiliary(scopeFields.database, `${database ?? ''}`);
+      auxiliaryField(scopeFields.prefix, prefix.toString('latin1')) +
+      auxiliaryField(scopeFields.database, `${database ?? ''}`);
   }
 
   string(keyInfo: ExportedKey, value: Buffer): string {
@@ -87,23 +87,23 @@ export class RdbFormat implements ExportFormat {
 
 export const jsonFormat: ExportFormat = {
   start: '',
-  string: (keyInfo, value) => `{${keyFields(keyInfo)},${field('value', value)}${expires(keyInfo.expiresMs)}}\n`,
+  string: (keyInfo, value) => `{${keyFields(keyInfo)},${field('value', value)}${expiresField(keyInfo.expiresMs)}}\n`,
   async *collection(keyInfo, open) {
     const key = keyInfo.key.toString('latin1');
     const type = typeNames[open().get(key)!.type] as Part['type'];
     const ask: Ask = async (args) => respValue(encode(callCommand(open(), args, true), false))!.value;
-    const unreadable = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
-    const dates: FieldTtls = async (_, fields) =>
+    const exportError = (why: string) => new CliError(`cannot export ${arg(key)}: ${why}`);
+    const fieldTtls: FieldTtls = async (_, fields) =>
       hasDeadlines(openHash(open(), key))
         ? ((await ask(['HPEXPIRETIME', key, 'FIELDS', `${fields.length}`, ...fields])) as number[])
         : undefined;
     try {
-      for await (const part of partsOf(ask, { key, type, expiresMs: keyInfo.expiresMs }, dates)) {
-        if ('skipped' in part) throw unreadable('it has no elements');
+      for await (const part of partsOf(ask, { key, type, expiresMs: keyInfo.expiresMs }, fieldTtls)) {
+        if ('skipped' in part) throw exportError('it has no elements');
         yield lineOf(keyFields(keyInfo), part);
       }
     } catch (error) {
-      throw error instanceof Failure ? unreadable(printable(error.text)) : error;
+      throw error instanceof Failure ? exportError(printable(error.text)) : error;
     }
   },
   output: (text) => text,
@@ -122,10 +122,11 @@ const isText = (bytes: Buffer): boolean =>
   isUtf8(bytes) && (bytes.length <= defaultLimits.maxValue || !/[\0-\x08\x0e-\x1f\x7f]/.test(bytes.toString('latin1')));
 
 function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part): string {
-  const isBare = type === 'list' || type === 'set';
-  const dated = (row: Row) => (type === 'hash' && isExpiring(row) ? row.with(2, dateText(Number(row[2]))) : row);
-  const list = rows.map((row) => (isBare ? arg(row[0]!) : `[${dated(row).map(arg)}]`));
-  return `{${start},"type":"${type}","${section}":[${list}]${expires(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
+  const hasSingleValueRows = type === 'list' || type === 'set';
+  const withExpiryText = (row: Row) =>
+    type === 'hash' && isExpiring(row) ? row.with(2, dateText(Number(row[2]))) : row;
+  const list = rows.map((row) => (hasSingleValueRows ? arg(row[0]!) : `[${withExpiryText(row).map(arg)}]`));
+  return `{${start},"type":"${type}","${section}":[${list}]${expiresField(expiresMs)}${isLast ? '' : ',"more":true'}}\n`;
 }
 
 function arg(text: string): string {
@@ -133,7 +134,7 @@ function arg(text: string): string {
   return isText(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
 }
 
-const expires = (dateMs: number | undefined): string =>
+const expiresField = (dateMs: number | undefined): string =>
   dateMs === undefined ? '' : `,"expires":"${dateText(dateMs)}"`;
 
 const field = (name: string, bytes: Buffer): string =>

@@ -33,7 +33,7 @@ import { withImportWarning } from './unfinished.js';
 
 /** The last date that JavaScript can write. */
 const maxDateMs = 8.64e15;
-const printedBytes = 64 * 1024;
+const printBatchBytes = 64 * 1024;
 
 /** The download from a node, or a stored backup. */
 export interface ExportSource extends Backup {
@@ -49,14 +49,14 @@ export async function exportKeys(
 ): Promise<void> {
   if (rdb && process.stdout.isTTY) throw new CliError('an RDB file is binary; add > dump.rdb to the command', 2);
   const backup = withImportWarning(await open());
-  const wanted = { prefix: Buffer.from(prefix), database };
-  const format = rdb ? new RdbFormat(rdb, wanted) : jsonFormat;
-  const exporter = new Exporter(backup, format, wanted);
+  const filter = { prefix: Buffer.from(prefix), database };
+  const format = rdb ? new RdbFormat(rdb, filter) : jsonFormat;
+  const exporter = new Exporter(backup, format, filter);
   const work = async (): Promise<void> => {
     let text = format.start;
     for await (const piece of exporter.texts()) {
       text += piece;
-      if (text.length < printedBytes) continue;
+      if (text.length < printBatchBytes) continue;
       await print(format.output(text, false));
       text = '';
       // Yield to the event loop so that signals are handled: writes to a file are synchronous.
@@ -81,16 +81,16 @@ export class Exporter {
   expiringFields = 0;
   readonly #backup: ExportSource;
   readonly #format: ExportFormat;
-  readonly #wanted: ExportFilter;
-  readonly #spooled = new SpooledRecords();
+  readonly #filter: ExportFilter;
+  readonly #spooledRecords = new SpooledRecords();
   readonly #nodeRecords = new Map<string, Buffer>();
   /** Undefined until it is known whether databases are enabled. */
   #hasDatabases: boolean | undefined;
 
-  constructor(backup: ExportSource, format: ExportFormat, wanted: ExportFilter) {
+  constructor(backup: ExportSource, format: ExportFormat, filter: ExportFilter) {
     this.#backup = backup;
     this.#format = format;
-    this.#wanted = wanted;
+    this.#filter = filter;
     this.#hasDatabases = backup.promisesDatabases || undefined;
   }
 
@@ -99,12 +99,12 @@ export class Exporter {
     for await (const bytes of this.#backup.chunks)
       yield this.#stringsIn(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
     yield* this.#spooledTexts();
-    if (this.#format.libraries && this.#wanted.prefix.length === 0)
+    if (this.#format.libraries && this.#filter.prefix.length === 0)
       yield this.#format.libraries(libraryStateIn((key) => this.#nodeRecords.get(key)).libraries);
   }
 
   #stringsIn(chunk: Buffer): string {
-    const { heads, pages, spool } = this.#spooled;
+    const { heads, pages, spool } = this.#spooledRecords;
     let text = '';
     for (const record of recordsIn(chunk)) {
       const { at, keyLength, valueLength, deadline, kind } = record;
@@ -118,7 +118,7 @@ export class Exporter {
       if (!isLiveKey(record, this.#backup.header.state)) continue;
       const type = (kind / 2) as ValueType;
       const isAmbiguous = this.#hasDatabases === undefined && hasDatabaseMark(startOf(key));
-      const keyInfo = this.#ifWanted(key, deadline);
+      const keyInfo = this.#matchFilter(key, deadline);
       if (isAmbiguous || (keyInfo && type !== ValueType.string))
         heads.set(key.toString('latin1'), { type, deadline, position: spool.add(value, keyLength) });
       else if (keyInfo) {
@@ -129,11 +129,11 @@ export class Exporter {
     return text;
   }
 
-  #ifWanted(stored: Buffer, deadline: number): ExportedKey | undefined {
-    const start = this.#hasDatabases ? startOf(stored) : '';
-    const [database, key] = [databaseOf(start), hasDatabaseMark(start) ? stored.subarray(start.length) : stored];
-    const { prefix } = this.#wanted;
-    if (key.length < prefix.length || database !== (this.#wanted.database ?? database)) return undefined;
+  #matchFilter(storedKey: Buffer, deadline: number): ExportedKey | undefined {
+    const start = this.#hasDatabases ? startOf(storedKey) : '';
+    const [database, key] = [databaseOf(start), hasDatabaseMark(start) ? storedKey.subarray(start.length) : storedKey];
+    const { prefix } = this.#filter;
+    if (key.length < prefix.length || database !== (this.#filter.database ?? database)) return undefined;
     if (prefix.length > 0 && prefix.compare(key, 0, prefix.length) !== 0) return undefined;
     return { database, key, expiresMs: dateOf(deadline, this.#backup.header) };
   }
@@ -145,11 +145,11 @@ export class Exporter {
     const context = { ...times, random: { float: Math.random }, cursors: new Cursors(), limits };
     // Allow long replies, because a single element may exceed the limit for short replies.
     limitReply(maxLimits, true);
-    for (const [stored, { type, deadline }] of this.#spooled.heads) {
-      const keyInfo = this.#ifWanted(Buffer.from(stored, 'latin1'), deadline);
+    for (const [storedKey, { type, deadline }] of this.#spooledRecords.heads) {
+      const keyInfo = this.#matchFilter(Buffer.from(storedKey, 'latin1'), deadline);
       if (!keyInfo) continue;
       const open = (): Keyspace => {
-        const keyspace = new Keyspace(this.#spooled, context);
+        const keyspace = new Keyspace(this.#spooledRecords, context);
         keyspace.select(keyInfo.database);
         return keyspace;
       };
@@ -166,8 +166,8 @@ export class Exporter {
 }
 
 /** Returns the start of a stored key if it could be a database prefix, otherwise ''. */
-const startOf = (stored: Buffer): string =>
-  stored[0] === 0xff ? stored.toString('latin1', 0, DATABASE_PREFIX_BYTES) : '';
+const startOf = (storedKey: Buffer): string =>
+  storedKey[0] === 0xff ? storedKey.toString('latin1', 0, DATABASE_PREFIX_BYTES) : '';
 
 const dateOf = (deadline: number, { state, dateMs }: BackupHeader): number | undefined =>
   deadline === 0 ? undefined : Math.min(dateMs + deadline - state.logTimeMs, maxDateMs);

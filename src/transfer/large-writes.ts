@@ -50,7 +50,7 @@ async function askAny(addresses: readonly Address[], args: Args): Promise<RespVa
 async function ask(address: Address, args: Args): Promise<RespValue> {
   const { socket, opens } = dial(address);
   const pieces: AsyncIterator<Buffer, undefined> = socket[Symbol.asyncIterator]();
-  const watch = watchReplyTimeout({
+  const replyTimer = watchReplyTimeout({
     connection: { address, heardMs: 0 },
     isWaiting: () => true,
     giveUp: (limitMs) => socket.destroy(new Error(`no answer for ${limitMs / 1_000} s`)),
@@ -72,14 +72,14 @@ async function ask(address: Address, args: Args): Promise<RespValue> {
     const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
     const refusal = login && (await exchange(['AUTH', asBytes(login.user), asBytes(login.password)]));
     if (refusal instanceof Failure && !login?.isOptional) return refusal;
-    const selected = address.database && (await exchange(['SELECT', String(address.database)]));
-    if (selected instanceof Failure) return selected;
+    const selectReply = address.database && (await exchange(['SELECT', String(address.database)]));
+    if (selectReply instanceof Failure) return selectReply;
     code = 'UNKNOWN';
     return await exchange(args);
   } catch (error) {
     return new Failure(`${code} ${formatAddress(address)}: ${whyClosed(error as Error)}`);
   } finally {
-    clearInterval(watch);
+    clearInterval(replyTimer);
     socket.destroy();
   }
 }

@@ -22,8 +22,10 @@ export function storedBytes(item: Item | Part): number {
     const bytes = item.key.length + item.value.length;
     return bytes > maxRoundedBytes ? bytes : logicalSize(item.key.length, item.value.length);
   }
-  const head = item.isFirst ? item.key.length + logicalSize(0, 0) : 0;
-  return item.section === 'value' ? item.rows.reduce((sum, row) => sum + rowBytes(item.type, row), head) : head;
+  const headBytes = item.isFirst ? item.key.length + logicalSize(0, 0) : 0;
+  return item.section === 'value'
+    ? item.rows.reduce((sum, row) => sum + rowBytes(item.type, row), headBytes)
+    : headBytes;
 }
 
 /** The memory fields of the STATUS reply. Only a cluster with caches has `evictions`. */
@@ -35,8 +37,8 @@ export interface MemoryStatus {
 /** Why `bytes` cannot fit, or undefined if they may. Existing data counts unless it can be overwritten or evicted. */
 export function whyNoFit(bytes: number, { memory, evictions }: MemoryStatus, overwrites: boolean): string | undefined {
   if (!memory?.limit) return undefined;
-  const free = Math.max(0, memory.limit - (overwrites || evictions !== undefined ? 0 : memory.logical));
-  if (bytes <= free) return undefined;
-  const sizes = `they need ${formatBytes(bytes)} or more, and the memory limit leaves ${formatBytes(free)}`;
+  const freeBytes = Math.max(0, memory.limit - (overwrites || evictions !== undefined ? 0 : memory.logical));
+  if (bytes <= freeBytes) return undefined;
+  const sizes = `they need ${formatBytes(bytes)} or more, and the memory limit leaves ${formatBytes(freeBytes)}`;
   return `${sizes}; raise it with: distributed cluster memory-limit SIZE`;
 }

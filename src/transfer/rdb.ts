@@ -53,11 +53,11 @@ export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, optio
   let piece: SourceItem[] = [];
   let [rows, size] = [0, 0];
   try {
-    for (const found of file.read()) {
-      if (found) {
-        piece.push(found);
-        rows += 'rows' in found ? found.rows.length : 1;
-        size += sizeOf(found);
+    for (const item of file.read()) {
+      if (item) {
+        piece.push(item);
+        rows += 'rows' in item ? item.rows.length : 1;
+        size += sizeOf(item);
         if (rows < pieceRows && size < pieceBytes) continue;
         yield piece;
         [piece, rows, size] = [[], 0, 0];
@@ -70,15 +70,15 @@ export async function* rdbKeys(name: string, bytes: AsyncIterator<Buffer>, optio
   } catch (error) {
     if (!(error instanceof BadRdb || error instanceof BadGzip)) throw error;
     yield piece;
-    const place = `offset ${input.offset}${file.key === undefined ? '' : `, key ${displayKey(file.key)}`}`;
-    throw new CliError(`${name}, ${place}: ${error instanceof BadGzip ? error.reason : error.message}`);
+    const location = `offset ${input.offset}${file.key === undefined ? '' : `, key ${displayKey(file.key)}`}`;
+    throw new CliError(`${name}, ${location}: ${error instanceof BadGzip ? error.reason : error.message}`);
   }
   yield piece;
 }
 
-function sizeOf(found: SourceItem): number {
-  if ('rows' in found) return found.rows.reduce((sum, row) => sum + bytesIn(row), found.key.length);
-  return found.key.length + ('value' in found ? found.value.length : 0);
+function sizeOf(item: SourceItem): number {
+  if ('rows' in item) return item.rows.reduce((sum, row) => sum + bytesIn(row), item.key.length);
+  return item.key.length + ('value' in item ? item.value.length : 0);
 }
 
 /** Record types that cannot be skipped because their length is unknown, so nothing after them can be read. */
@@ -111,9 +111,9 @@ class RdbFile {
     yield* this.#header();
     for (let code = yield* input.byte(); code !== Opcode.end; code = yield* input.byte())
       yield* code >= Opcode.ramIdleTime ? this.#operation(code) : this.#record(code);
-    const expected = input.checksum();
-    const checksum = this.#version < 5 ? expected : yield* input.bytes(8);
-    if (checksum.some(Boolean) && !checksum.equals(expected)) throw corruptionError('its checksum is wrong');
+    const expectedChecksum = input.checksum();
+    const checksum = this.#version < 5 ? expectedChecksum : yield* input.bytes(8);
+    if (checksum.some(Boolean) && !checksum.equals(expectedChecksum)) throw corruptionError('its checksum is wrong');
     yield* this.#trailer();
   }
 
@@ -133,8 +133,8 @@ class RdbFile {
     if (digits === undefined) throw corruptionError('it has no version');
     this.#version = Number(digits);
     if (isKnownVersion(this.#version)) return;
-    const known = `this program reads up to ${MAX_REDIS_VERSION}, and Valkey's ${VALKEY_VERSION}`;
-    throw new BadRdb(`RDB version ${this.#version} is too new: ${known}; ${useServerAdvice}`);
+    const supportedVersions = `this program reads up to ${MAX_REDIS_VERSION}, and Valkey's ${VALKEY_VERSION}`;
+    throw new BadRdb(`RDB version ${this.#version} is too new: ${supportedVersions}; ${useServerAdvice}`);
   }
 
   *#operation(code: number): Parser<void> {
@@ -209,10 +209,10 @@ const unknownRecord = (code: number): BadRdb =>
 function* partsIn(
   input: Input,
   [type, read]: CollectionFormat,
-  about: Required<Omit<Item, 'value'>>,
+  keyInfo: Required<Omit<Item, 'value'>>,
   { keepsExpired }: RdbOptions,
 ): Parser<void, SourceItem> {
-  const { database, key, expiresMs } = about;
+  const { database, key, expiresMs } = keyInfo;
   const nowMs = Date.now();
   let section: Section = 'value';
   let rows: Row[] = [];

@@ -34,7 +34,7 @@ import {
 const pageKeys = 2_000;
 const groupBytes = 1024 ** 2;
 const groupCollections = 64;
-const statusMs = 5_000;
+const statusTimeoutMs = 5_000;
 const { valueBytes } = maxLimits;
 
 /** Parses the source's URL. `tls` is used only for `rediss://`. Throws CliError. */
@@ -64,7 +64,7 @@ const dialSource = (url: Address) => (url.tls ? dial(url) : { socket: connect(ur
  */
 export async function clusterIdOf(url: Address): Promise<string | undefined> {
   const { socket, opens } = dialSource(url);
-  const read = readerOf(socket, statusMs);
+  const read = readerOf(socket, statusTimeoutMs);
   const lines = [...loginsOf(url).map((login) => ['AUTH', ...login]), ['STATUS']];
   let text = '';
   try {
@@ -94,12 +94,12 @@ const remedies: readonly (readonly [RegExp, string])[] = [
 
 /** Pipelines the commands of one event loop turn as a batch, sent after the previous batch's replies. */
 export function autoPipeline(send: (commands: readonly Args[]) => Promise<RespValue[]>): Ask {
-  const gathered: Args[] = [];
+  const queuedCommands: Args[] = [];
   let replies = Promise.resolve<RespValue[]>([]);
   return async (args) => {
-    const place = gathered.push(args) - 1;
-    if (place === 0) replies = replies.then(() => nextTurn()).then(() => send(gathered.splice(0)));
-    return (await replies)[place]!;
+    const index = queuedCommands.push(args) - 1;
+    if (index === 0) replies = replies.then(() => nextTurn()).then(() => send(queuedCommands.splice(0)));
+    return (await replies)[index]!;
   };
 }
 
@@ -153,8 +153,8 @@ export class Redis {
     });
     const login = loginFor(address);
     const [answer] = await node.ask(login ? [['AUTH', asBytes(login.user), asBytes(login.password)]] : []);
-    const [selected] = await node.ask(address.database ? [['SELECT', `${address.database}`]] : []);
-    const refusal = [login?.isOptional ? undefined : answer, selected].find((one) => one instanceof Failure);
+    const [selectReply] = await node.ask(address.database ? [['SELECT', `${address.database}`]] : []);
+    const refusal = [login?.isOptional ? undefined : answer, selectReply].find((one) => one instanceof Failure);
     if (!refusal) return node;
     node.close();
     throw node.#readError(refusal.text);
@@ -177,9 +177,9 @@ export class Redis {
   /** Implements `FieldTtls` with HPTTL. Returns undefined if the server lacks or refuses that command. */
   async fieldTtls(key: string, fields: Args): Promise<readonly number[] | undefined> {
     if (!this.#supportsFieldTtls) return undefined;
-    const askedMs = Date.now();
+    const requestedAtMs = Date.now();
     const reply = await this.askOne(['HPTTL', key, 'FIELDS', `${fields.length}`, ...fields]);
-    if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : askedMs + ms));
+    if (!(reply instanceof Failure)) return (reply as number[] | null)?.map((ms) => (ms < 0 ? ms : requestedAtMs + ms));
     if (skipReasonFor(reply)) throw reply;
     if (this.#supportsFieldTtls && !/^ERR unknown command/i.test(reply.text))
       printNotice(`cannot copy hash field TTLs, which needs HPTTL: ${reply.text}`);
@@ -243,8 +243,8 @@ export async function redisKeys(
     throw new CliError(`--all-databases copies every database; leave out the /${url.database}`, 2);
   const redis = await Redis.open(url);
   // Either command may fail: the user may lack permission, and Redis before 7.0 has no functions.
-  const [reply, listed] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
-  if (Array.isArray(listed)) for (const library of listed as Args[]) libraries?.add(library.at(-1)!);
+  const [reply, functionList] = await redis.ask([['INFO'], ['FUNCTION', 'LIST', 'WITHCODE']]);
+  if (Array.isArray(functionList)) for (const library of functionList as Args[]) libraries?.add(library.at(-1)!);
   const info = String(reply);
   if (!/^run_id:/m.test(info)) origin.cluster = await clusterIdOf(url);
   if (!allDatabases) origin.database = url.database ?? 0;
@@ -253,26 +253,31 @@ export async function redisKeys(
   if (isCluster) refusePartial?.('this is one node of a Redis Cluster');
   if (refusePartial && !(await readsAllKeys(redis.askOne))) refusePartial('the Redis user may read only some');
   if (isCluster) printNotice('this is one node of a Redis Cluster; import each of its masters');
-  const used = databasesIn(info);
+  const usedDatabases = databasesIn(info);
   if (allDatabases) {
     if (reply instanceof Failure)
       throw new CliError(`--all-databases needs INFO (+info), which Redis refuses: ${reply.text}`);
-    const beyond = used.find((number) => !isDatabase(number));
-    if (beyond === undefined) return scanAll(redis, isCluster, used);
-    throw new CliError(`Redis has keys in database ${beyond}, and a cluster has 0 to 15; import each one with --db`);
+    const unsupportedDatabase = usedDatabases.find((number) => !isDatabase(number));
+    if (unsupportedDatabase === undefined) return scanAll(redis, isCluster, usedDatabases);
+    throw new CliError(
+      `Redis has keys in database ${unsupportedDatabase}, and a cluster has 0 to 15; import each one with --db`,
+    );
   }
   const { database = 0 } = url;
-  const others = used.filter((number) => number !== database);
+  const others = usedDatabases.filter((number) => number !== database);
   if (others.length > 0) printNotice(`this copies database ${database}; Redis also has keys in ${others.join(', ')}`);
   return scan(redis, isCluster);
 }
 
-/** Scans all databases, not only those in `used`, because a Distributed node's INFO may have outdated key counts. */
-async function* scanAll(redis: Redis, isCluster: boolean, used: readonly number[]): Source {
+/**
+ * Scans all databases, not only those in `usedDatabases`, because a Distributed node's INFO may have outdated key
+ * counts.
+ */
+async function* scanAll(redis: Redis, isCluster: boolean, usedDatabases: readonly number[]): Source {
   yield* scan(redis, isCluster);
   for (let database = 1; database < DATABASE_COUNT; database++) {
     const [reply] = await redis.ask([['SELECT', String(database)]]);
-    if (reply instanceof Failure && !used.includes(database)) continue;
+    if (reply instanceof Failure && !usedDatabases.includes(database)) continue;
     redis.expect(reply);
     for await (const piece of scan(redis, isCluster)) yield piece.map((item) => ({ ...item, database }));
   }
@@ -319,9 +324,10 @@ async function classifyKeys(redis: Redis, keys: Args): Promise<ClassifiedKeys> {
   let bytes = groupBytes;
   for (const [i, key] of keys.entries()) {
     if (isWrongType(lengths[i])) continue;
-    const denied = skipReasonFor(lengths[i]);
-    const length = denied ? 0 : Number(redis.expect(lengths[i]));
-    if (denied || length > valueBytes) skips.push({ key, skipped: denied ?? reasons.longValue(valueBytes) });
+    const deniedReason = skipReasonFor(lengths[i]);
+    const length = deniedReason ? 0 : Number(redis.expect(lengths[i]));
+    if (deniedReason || length > valueBytes)
+      skips.push({ key, skipped: deniedReason ?? reasons.longValue(valueBytes) });
     else if (bytes + length < groupBytes) {
       groups.at(-1)!.push(key);
       bytes += length;
@@ -335,20 +341,20 @@ async function classifyKeys(redis: Redis, keys: Args): Promise<ClassifiedKeys> {
 
 /** Reads the first parts of all collections in one pipeline, and then the rest of each. */
 async function* fetchCollections(redis: Redis, collections: readonly TypedKey[]): Source {
-  const askedMs = Date.now();
+  const requestedAtMs = Date.now();
   const ttls = await redis.ask(collections.map(({ key }) => ['PTTL', key]));
   const readers = collections.map(async function* ({ key, type }, i): AsyncGenerator<Part | Skip, void> {
     const skipped = skipReasonFor(ttls[i]);
     if (skipped) return yield { key, skipped };
     const ttlMs = Number(redis.expect(ttls[i]));
-    const about = { key, type, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
-    yield* partsOf(redis.askOne, about, redis.fieldTtls.bind(redis));
+    const keyInfo = { key, type, expiresMs: ttlMs === -1 ? undefined : requestedAtMs + ttlMs };
+    yield* partsOf(redis.askOne, keyInfo, redis.fieldTtls.bind(redis));
   });
   try {
-    const firsts = await Promise.all(readers.map((reader) => reader.next()));
+    const firstParts = await Promise.all(readers.map((reader) => reader.next()));
     let piece: (Part | Skip)[] = [];
     for (const [i, reader] of readers.entries()) {
-      piece.push(firsts[i]!.value!);
+      piece.push(firstParts[i]!.value!);
       for await (const part of reader) {
         yield piece;
         piece = [part];
@@ -368,7 +374,7 @@ async function* fetchCollections(redis: Redis, collections: readonly TypedKey[])
 async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(Item | Skip)[]> {
   const reads = singly ? keys.map((key) => ['MGET', key]) : [['MGET', ...keys]];
   // Take the time before sending, so that network delay never lengthens a TTL.
-  const askedMs = Date.now();
+  const requestedAtMs = Date.now();
   const replies = await redis.ask([...reads, ...keys.map((key) => ['PTTL', key])]);
   if (!singly && replies[0] instanceof Failure) return fetchGroup(redis, keys, true);
   const values = replies.slice(0, reads.length).flat();
@@ -379,6 +385,6 @@ async function fetchGroup(redis: Redis, keys: Args, singly: boolean): Promise<(I
     if (ttlMs === -2) return { key, skipped: reasons.gone };
     // MGET also answers nil for a key of another type.
     if (typeof value !== 'string') return { key, skipped: reasons.replaced };
-    return { key, value, expiresMs: ttlMs === -1 ? undefined : askedMs + ttlMs };
+    return { key, value, expiresMs: ttlMs === -1 ? undefined : requestedAtMs + ttlMs };
   });
 }

@@ -5,17 +5,17 @@ export class ReplyDecoder {
   /** The input that is not decoded yet. It begins at the start of a RESP element. */
   #text = '';
   /** The length at which `#text` holds its whole first bulk string. Parsing sooner would flatten it for every piece. */
-  #needed = 0;
+  #neededLength = 0;
   /** The arrays that still lack elements, the innermost last. */
-  readonly #open: { readonly count: number; readonly elements: RespValue[] }[] = [];
+  readonly #partialArrays: { readonly count: number; readonly elements: RespValue[] }[] = [];
 
   /** Returns the replies that this piece completes, or undefined if the input is not RESP2. */
   push(piece: string): RespValue[] | undefined {
     const replies: RespValue[] = [];
     this.#text += piece;
     const text = this.#text;
-    if (text.length < this.#needed) return replies;
-    this.#needed = 0;
+    if (text.length < this.#neededLength) return replies;
+    this.#neededLength = 0;
     let at = 0;
     while (at < text.length) {
       const mark = text[at]!;
@@ -30,10 +30,10 @@ export class ReplyDecoder {
       if (cr < 0) break;
       const count = Number(text.slice(at + 1, cr));
       if (mark === '$') {
-        this.#needed = cr + 2 + count + 2 - at;
+        this.#neededLength = cr + 2 + count + 2 - at;
         break;
       }
-      if (count > 0) this.#open.push({ count, elements: [] });
+      if (count > 0) this.#partialArrays.push({ count, elements: [] });
       else this.#add(count < 0 ? null : [], replies);
       at = cr + 2;
     }
@@ -42,8 +42,8 @@ export class ReplyDecoder {
   }
 
   #add(value: RespValue, replies: RespValue[]): void {
-    const array = this.#open.at(-1);
+    const array = this.#partialArrays.at(-1);
     if (!array) replies.push(value);
-    else if (array.elements.push(value) === array.count) this.#add(this.#open.pop()!.elements, replies);
+    else if (array.elements.push(value) === array.count) this.#add(this.#partialArrays.pop()!.elements, replies);
   }
 }

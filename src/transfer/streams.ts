@@ -52,11 +52,11 @@ async function peek(rest: AsyncGenerator<Buffer>): Promise<Content> {
     if (next.done) break;
     first = Buffer.concat([first, next.value]);
   }
-  async function* all(): AsyncGenerator<Buffer> {
+  async function* allBytes(): AsyncGenerator<Buffer> {
     yield first;
     yield* rest;
   }
-  return { start: first.toString('latin1', 0, 6), bytes: all() };
+  return { start: first.toString('latin1', 0, 6), bytes: allBytes() };
 }
 
 export class BadGzip extends CliError {
@@ -116,7 +116,7 @@ export async function interruptible(
   message: () => string,
   settle = async (): Promise<void> => {},
 ): Promise<void> {
-  let ending: Promise<never> | undefined;
+  let pendingExit: Promise<never> | undefined;
   const end = (signal: NodeJS.Signals): never => {
     stopListening();
     if (process.stderr.isTTY) show('');
@@ -127,12 +127,12 @@ export async function interruptible(
   };
   const stopListening = onSignals((signal) => {
     setTimeout(end, graceMs, signal);
-    ending = Promise.allSettled([settle()]).then(() => end(signal));
+    pendingExit = Promise.allSettled([settle()]).then(() => end(signal));
   }, end);
   try {
     await work();
   } finally {
-    await ending;
+    await pendingExit;
     stopListening();
   }
 }

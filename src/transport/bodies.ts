@@ -18,7 +18,7 @@ const SMALL_BYTES = 2048;
 const SLAB_BYTES = 16_384;
 const NO_ENTRIES: Entry[] = [];
 let slab = new Uint8Array(0);
-let slabUsed = 0;
+let slabUsedBytes = 0;
 
 /**
  * Returns zeroed memory, aligned to 8 bytes. A slab holds only records. Records that arrive together are usually kept
@@ -26,12 +26,12 @@ let slabUsed = 0;
  */
 function allocate(bytes: number): Uint8Array {
   if (bytes > SMALL_BYTES) return new Uint8Array(bytes);
-  if (slabUsed + bytes > slab.length) {
+  if (slabUsedBytes + bytes > slab.length) {
     slab = new Uint8Array(SLAB_BYTES);
-    slabUsed = 0;
+    slabUsedBytes = 0;
   }
-  const from = slabUsed;
-  slabUsed = (from + bytes + 7) & ~7;
+  const from = slabUsedBytes;
+  slabUsedBytes = (from + bytes + 7) & ~7;
   return slab.subarray(from, from + bytes);
 }
 
@@ -46,29 +46,29 @@ type Unfinished<T> = { -readonly [field in keyof T]: T[field] };
 export class RecordsBody implements Body {
   readonly #crc32c: Crc32c;
   readonly #append: Unfinished<AppendRequest>;
-  readonly #count: number;
+  readonly #entryCount: number;
   readonly #deliver: (append: AppendRequest) => void;
   readonly #bytes: Uint8Array;
   #entries: Entry[] = NO_ENTRIES;
   #filledBytes = 0;
   /** All bytes before this position have been verified. */
   #verifiedBytes = 0;
-  #term: number;
+  #lastTerm: number;
 
   /** `append` starts without entries. It is passed to `deliver` once all `count` entries have arrived. */
   constructor(
     crc32c: Crc32c,
     append: Unfinished<AppendRequest>,
     count: number,
-    total: number,
+    totalBytes: number,
     deliver: (append: AppendRequest) => void,
   ) {
     this.#crc32c = crc32c;
     this.#append = append;
-    this.#count = count;
+    this.#entryCount = count;
     this.#deliver = deliver;
-    this.#bytes = allocate(total);
-    this.#term = append.prevTerm;
+    this.#bytes = allocate(totalBytes);
+    this.#lastTerm = append.prevTerm;
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {
@@ -86,8 +86,8 @@ export class RecordsBody implements Body {
   }
 
   finish(): void {
-    if (this.#verifiedBytes !== this.#bytes.length || this.#entries.length !== this.#count) {
-      throw new FrameError('malformed', `an append does not hold the ${this.#count} records it announced`);
+    if (this.#verifiedBytes !== this.#bytes.length || this.#entries.length !== this.#entryCount) {
+      throw new FrameError('malformed', `an append does not hold the ${this.#entryCount} records it announced`);
     }
     this.#append.entries = this.#entries;
     this.#deliver(this.#append);
@@ -100,13 +100,13 @@ export class RecordsBody implements Body {
     if (header.index !== index) {
       throw new FrameError('malformed', `a record of index ${header.index} stands where ${index} belongs`);
     }
-    if (header.term < this.#term || header.term > this.#append.term) {
+    if (header.term < this.#lastTerm || header.term > this.#append.term) {
       throw new FrameError(
         'malformed',
-        `the record of index ${index} has term ${header.term}; it must be from ${this.#term} to ${this.#append.term}`,
+        `the record of index ${index} has term ${header.term}; it must be from ${this.#lastTerm} to ${this.#append.term}`,
       );
     }
-    this.#term = header.term;
+    this.#lastTerm = header.term;
     const isOnlyRecord = this.#verifiedBytes === 0 && end === this.#bytes.length;
     const bytes = isOnlyRecord ? this.#bytes : this.#bytes.subarray(this.#verifiedBytes, end);
     const entry = { index, term: header.term, bytes };
@@ -127,11 +127,11 @@ export class PayloadBody implements Body {
   #crc = 0;
 
   /** `forward` starts without a record. It is passed to `deliver` once the record has arrived. */
-  constructor(crc32c: Crc32c, forward: Unfinished<Forward>, total: number, deliver: (forward: Forward) => void) {
+  constructor(crc32c: Crc32c, forward: Unfinished<Forward>, totalBytes: number, deliver: (forward: Forward) => void) {
     this.#crc32c = crc32c;
     this.#forward = forward;
     this.#deliver = deliver;
-    this.#record = allocate(RECORD_HEADER_BYTES + total);
+    this.#record = allocate(RECORD_HEADER_BYTES + totalBytes);
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {
@@ -158,12 +158,12 @@ export class BytesBody implements Body {
   #filledBytes = 0;
   #crc = 0;
 
-  constructor(crc32c: Crc32c, expectedCrc: number, total: number, deliver: (bytes: Uint8Array) => void) {
-    if (total === 0) throw new FrameError('malformed', 'a message whose raw part is without bytes');
+  constructor(crc32c: Crc32c, expectedCrc: number, totalBytes: number, deliver: (bytes: Uint8Array) => void) {
+    if (totalBytes === 0) throw new FrameError('malformed', 'a message whose raw part is without bytes');
     this.#crc32c = crc32c;
     this.#expectedCrc = expectedCrc;
     this.#deliver = deliver;
-    this.#bytes = new Uint8Array(total);
+    this.#bytes = new Uint8Array(totalBytes);
   }
 
   push(bytes: Uint8Array, from: number, to: number): void {

@@ -37,10 +37,10 @@ const packr = new Packr({
 });
 
 /** A reusable decode buffer, so that msgpackr need not create a DataView for each message. */
-const scratch = Buffer.alloc(MAX_CONTROL_BYTES);
+const decodeBuffer = Buffer.alloc(MAX_CONTROL_BYTES);
 
 /** The reusable encode buffer. If a control part does not fit, msgpackr allocates a larger buffer itself. */
-const target = Buffer.alloc(TARGET_BYTES);
+const encodeBuffer = Buffer.alloc(TARGET_BYTES);
 
 /** An encoded control part: the bytes from `start` to `end`. */
 export interface Packed extends Uint8Array {
@@ -50,7 +50,7 @@ export interface Packed extends Uint8Array {
 
 /** Encodes fields. The result is valid only until the next call. */
 export function packControl(fields: readonly Field[]): Packed {
-  packr.useBuffer(target);
+  packr.useBuffer(encodeBuffer);
   const packed = packr.pack(fields, REUSE_BUFFER_MODE) as Buffer & Packed;
   if (packed.end - packed.start > MAX_CONTROL_BYTES) {
     throw new ControlError(
@@ -69,8 +69,8 @@ export function encodeControl(fields: readonly Field[]): Uint8Array {
 /** Decodes the control part from `from` to `to`. Throws ControlError unless it is exactly one well-formed array. */
 export function decodeControl(bytes: Uint8Array, from = 0, to = bytes.length): Fields {
   if (to - from > MAX_CONTROL_BYTES || !wellFormed(bytes, from, to)) throw new ControlError('malformed control part');
-  for (let at = from; at < to; at++) scratch[at - from] = bytes[at]!;
-  const value: unknown = packr.unpack(scratch, to - from);
+  for (let at = from; at < to; at++) decodeBuffer[at - from] = bytes[at]!;
+  const value: unknown = packr.unpack(decodeBuffer, to - from);
   if (!Array.isArray(value)) throw new ControlError('control part is not an array');
   return new Fields(value);
 }
@@ -80,7 +80,7 @@ export function decodeControl(bytes: Uint8Array, from = 0, to = bytes.length): F
  */
 export class Fields {
   readonly #values: readonly unknown[];
-  #next = 0;
+  #nextIndex = 0;
 
   constructor(values: readonly unknown[]) {
     this.#values = values;
@@ -92,25 +92,25 @@ export class Fields {
 
   /** Whether elements are left. */
   get more(): boolean {
-    return this.#next < this.#values.length;
+    return this.#nextIndex < this.#values.length;
   }
 
   /** A safe integer from `min` to `max`. */
   integer(min = 0, max = Number.MAX_SAFE_INTEGER): number {
-    const value = this.#values[this.#next++];
+    const value = this.#values[this.#nextIndex++];
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
     throw this.#typeError(`an integer from ${min} to ${max}`);
   }
 
   boolean(): boolean {
-    const value = this.#values[this.#next++];
+    const value = this.#values[this.#nextIndex++];
     if (typeof value === 'boolean') return value;
     throw this.#typeError('a boolean');
   }
 
   /** Text of 1 to `max` characters. Control characters are refused, because the text may be logged. */
   text(max: number): string {
-    const value = this.#values[this.#next++];
+    const value = this.#values[this.#nextIndex++];
     if (typeof value === 'string' && value.length > 0 && value.length <= max && !/[\x00-\x1f\x7f]/.test(value)) {
       return value;
     }
@@ -125,21 +125,21 @@ export class Fields {
   }
 
   bytes(length: number): Uint8Array {
-    const value = this.#values[this.#next++];
+    const value = this.#values[this.#nextIndex++];
     if (value instanceof Uint8Array && value.length === length) return Uint8Array.from(value);
     throw this.#typeError(`${length} bytes`);
   }
 
   array(): Fields {
-    const value = this.#values[this.#next++];
+    const value = this.#values[this.#nextIndex++];
     if (Array.isArray(value)) return new Fields(value);
     throw this.#typeError('an array');
   }
 
   /** Reads a nested array, or returns undefined if the field is nil. */
   optionalArray(): Fields | undefined {
-    if (this.#values[this.#next] !== null) return this.array();
-    this.#next++;
+    if (this.#values[this.#nextIndex] !== null) return this.array();
+    this.#nextIndex++;
     return undefined;
   }
 
@@ -150,14 +150,14 @@ export class Fields {
   }
 
   #typeError(expected: string): ControlError {
-    return new ControlError(`field ${this.#next} is not ${expected}`);
+    return new ControlError(`field ${this.#nextIndex} is not ${expected}`);
   }
 }
 
 /**
  * Number of bytes after the first byte of a fixed-size token, indexed by that first byte − 0xc0; -1 for other tokens.
  */
-const fixedSize: readonly number[] = [
+const fixedSizeByToken: readonly number[] = [
   // nil, (unused), false, true, bin 8, bin 16, bin 32, ext 8, ext 16, ext 32, float 32, float 64
   0, -1, 0, 0, -1, -1, -1, -1, -1, -1, -1, 8,
   // unsigned 8 to 64, signed 8 to 64
@@ -214,5 +214,5 @@ function scalarSize(bytes: Uint8Array, token: number, at: number): number {
   if ((token & 0xe0) === 0xa0) return token & 0x1f;
   if (token === STRING_8 || token === BIN_8) return 1 + (bytes[at] ?? 0);
   if (token === STRING_16) return 2 + (((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0));
-  return token >= 0xc0 ? (fixedSize[token - 0xc0] ?? -1) : -1;
+  return token >= 0xc0 ? (fixedSizeByToken[token - 0xc0] ?? -1) : -1;
 }

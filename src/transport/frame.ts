@@ -124,7 +124,7 @@ export class FrameWriter {
   frame(
     kind: FrameKind,
     flags: number,
-    total: number,
+    totalRawBytes: number,
     rawBytes: number,
     control: Uint8Array,
     from = 0,
@@ -136,7 +136,7 @@ export class FrameWriter {
     const slab = this.#slab;
     const at = this.#pendingBytes;
     putU32(slab, at + FrameOffset.body, controlBytes + rawBytes);
-    putU32(slab, at + FrameOffset.total, total);
+    putU32(slab, at + FrameOffset.total, totalRawBytes);
     slab[at + FrameOffset.control] = controlBytes & 0xff;
     slab[at + FrameOffset.control + 1] = controlBytes >>> 8;
     slab[at + FrameOffset.kind] = kind;
@@ -184,7 +184,7 @@ interface FrameReceiver {
    * `total` is its raw byte count, already checked against the size limit. Returns the `Body` for the raw bytes, or
    * undefined if the message has none and is fully handled.
    */
-  begin(kind: FrameKind, bytes: Uint8Array, from: number, to: number, total: number): Body | undefined;
+  begin(kind: FrameKind, bytes: Uint8Array, from: number, to: number, totalRawBytes: number): Body | undefined;
 }
 
 /** A message that is arriving. */
@@ -210,9 +210,9 @@ export class FrameReader {
   #headBytes = 0;
   /** The multi-frame message in progress, if any, and the message that the current frame belongs to. */
   #splitMessage: IncomingMessage | undefined;
-  #current: IncomingMessage | undefined;
+  #currentMessage: IncomingMessage | undefined;
   #isLastFrame = false;
-  #rawLeft = 0;
+  #rawBytesLeft = 0;
 
   constructor(crc32c: Crc32c, receiver: FrameReceiver, maxMessageBytes: number) {
     this.#crc32c = crc32c;
@@ -227,7 +227,7 @@ export class FrameReader {
   push(chunk: Uint8Array): void {
     let at = this.#greetingBytesRead < GREETING_BYTES ? this.#readGreeting(chunk) : 0;
     while (at < chunk.length) {
-      if (this.#current !== undefined) at = this.#takeRaw(this.#current, chunk, at);
+      if (this.#currentMessage !== undefined) at = this.#takeRaw(this.#currentMessage, chunk, at);
       else if (this.#headBytes > 0 || !hasWholeHead(chunk, at)) at = this.#takeHead(chunk, at);
       else {
         const end = headEnd(chunk, at);
@@ -241,9 +241,9 @@ export class FrameReader {
     let at = 0;
     while (at < chunk.length && this.#greetingBytesRead < GREETING_BYTES) {
       const byte = chunk[at++]!;
-      const place = this.#greetingBytesRead++;
-      if (place < PEER_MAGIC.length) {
-        if (byte !== PEER_MAGIC[place])
+      const greetingOffset = this.#greetingBytesRead++;
+      if (greetingOffset < PEER_MAGIC.length) {
+        if (byte !== PEER_MAGIC[greetingOffset])
           throw new FrameError('stranger', 'the other end does not speak the peer protocol');
       } else if (byte !== PROTOCOL_VERSION) {
         throw new FrameError(
@@ -287,24 +287,31 @@ export class FrameReader {
     if (bodyBytes < controlBytes || bodyBytes > MAX_BODY_BYTES) throw malformed(`frame of ${bodyBytes} bytes`);
     if (!this.#receiver.accepts(kind)) throw malformed(`frame of kind ${kind}`);
     if (flags > 3) throw malformed(`flags ${flags}`);
-    this.#rawLeft = bodyBytes - controlBytes;
+    this.#rawBytesLeft = bodyBytes - controlBytes;
     this.#isLastFrame = (flags & FrameFlag.last) !== 0;
-    const total = getU32(bytes, from + FrameOffset.total);
+    const totalRawBytes = getU32(bytes, from + FrameOffset.total);
     const message =
       (flags & FrameFlag.first) !== 0
-        ? this.#beginMessage(kind, bytes, from + FRAME_HEADER_BYTES, to, total)
-        : this.#continueMessage(kind, controlBytes, total);
-    this.#current = message;
-    if (message !== undefined && this.#rawLeft === 0) this.#frameDone(message);
+        ? this.#beginMessage(kind, bytes, from + FRAME_HEADER_BYTES, to, totalRawBytes)
+        : this.#continueMessage(kind, controlBytes, totalRawBytes);
+    this.#currentMessage = message;
+    if (message !== undefined && this.#rawBytesLeft === 0) this.#frameDone(message);
   }
 
-  #beginMessage(kind: number, bytes: Uint8Array, from: number, to: number, total: number): IncomingMessage | undefined {
-    if (total > this.#maxMessageBytes) throw malformed(`message of ${total} bytes, more than ${this.#maxMessageBytes}`);
+  #beginMessage(
+    kind: number,
+    bytes: Uint8Array,
+    from: number,
+    to: number,
+    totalRawBytes: number,
+  ): IncomingMessage | undefined {
+    if (totalRawBytes > this.#maxMessageBytes)
+      throw malformed(`message of ${totalRawBytes} bytes, more than ${this.#maxMessageBytes}`);
     if (!this.#isLastFrame && this.#splitMessage !== undefined) throw malformed('two messages in pieces');
-    this.#checkLength(this.#rawLeft, total);
-    const body = this.#receiver.begin(kind as FrameKind, bytes, from, to, total);
+    this.#checkLength(this.#rawBytesLeft, totalRawBytes);
+    const body = this.#receiver.begin(kind as FrameKind, bytes, from, to, totalRawBytes);
     if (body === undefined) return undefined;
-    const message = { kind, body, total, received: 0 };
+    const message = { kind, body, total: totalRawBytes, received: 0 };
     if (!this.#isLastFrame) this.#splitMessage = message;
     return message;
   }
@@ -313,40 +320,45 @@ export class FrameReader {
    * Checks a frame against the message's announced length. `receivedBytes` counts the raw bytes up to the end of this
    * frame.
    */
-  #checkLength(receivedBytes: number, total: number): void {
-    if (receivedBytes > total || this.#isLastFrame !== (receivedBytes === total))
+  #checkLength(receivedBytes: number, totalRawBytes: number): void {
+    if (receivedBytes > totalRawBytes || this.#isLastFrame !== (receivedBytes === totalRawBytes))
       throw malformed('a message does not have the announced length');
   }
 
-  #continueMessage(kind: number, controlBytes: number, total: number): IncomingMessage {
+  #continueMessage(kind: number, controlBytes: number, totalRawBytes: number): IncomingMessage {
     const splitMessage = this.#splitMessage;
-    if (splitMessage === undefined || splitMessage.kind !== kind || splitMessage.total !== total || controlBytes > 0) {
+    if (
+      splitMessage === undefined ||
+      splitMessage.kind !== kind ||
+      splitMessage.total !== totalRawBytes ||
+      controlBytes > 0
+    ) {
       throw malformed('a piece that belongs to no message');
     }
-    if (this.#rawLeft === 0) throw malformed('an empty piece');
-    this.#checkLength(splitMessage.received + this.#rawLeft, total);
+    if (this.#rawBytesLeft === 0) throw malformed('an empty piece');
+    this.#checkLength(splitMessage.received + this.#rawBytesLeft, totalRawBytes);
     return splitMessage;
   }
 
   #takeRaw(message: IncomingMessage, chunk: Uint8Array, at: number): number {
-    const end = Math.min(at + this.#rawLeft, chunk.length);
+    const end = Math.min(at + this.#rawBytesLeft, chunk.length);
     message.body.push(chunk, at, end);
     message.received += end - at;
-    this.#rawLeft -= end - at;
-    if (this.#rawLeft === 0) this.#frameDone(message);
+    this.#rawBytesLeft -= end - at;
+    if (this.#rawBytesLeft === 0) this.#frameDone(message);
     return end;
   }
 
   #frameDone(message: IncomingMessage): void {
-    this.#current = undefined;
+    this.#currentMessage = undefined;
     if (!this.#isLastFrame) return;
     if (message === this.#splitMessage) this.#splitMessage = undefined;
     message.body.finish();
   }
 }
 
-function malformed(what: string): FrameError {
-  return new FrameError('malformed', what);
+function malformed(problem: string): FrameError {
+  return new FrameError('malformed', problem);
 }
 
 function headEnd(bytes: Uint8Array, at: number): number {

@@ -30,7 +30,7 @@ export class Inbound {
   readonly #context: LinkContext;
   readonly #events: InboundEvents;
   readonly #wire: Wire;
-  readonly #timer: Timer;
+  readonly #helloTimer: Timer;
   #address = '';
   /** The peer's hello, once this node has accepted it. */
   #hello: Hello | undefined;
@@ -49,7 +49,7 @@ export class Inbound {
       fault: (error) => this.#onFault(error),
       gone: (why) => this.#onClosed(why),
     });
-    this.#timer = context.env.timers.after(GREETING_TIMEOUT_MS, () => this.drop('no hello in time'));
+    this.#helloTimer = context.env.timers.after(GREETING_TIMEOUT_MS, () => this.drop('no hello in time'));
   }
 
   receive(bytes: Uint8Array): void {
@@ -69,7 +69,7 @@ export class Inbound {
   /** Closes the link without calling a handler again. */
   close(): void {
     this.#isClosed = true;
-    this.#timer.cancel();
+    this.#helloTimer.cancel();
     this.#wire.destroy();
   }
 
@@ -93,17 +93,17 @@ export class Inbound {
 
   #onHello(hello: Hello): void {
     const { handlers, complaints } = this.#context;
-    const name = `node ${hello.id} at ${hello.address}`;
+    const peerLabel = `node ${hello.id} at ${hello.address}`;
     const refusal = this.#validateHello(hello);
     // `validateHello` can bootstrap the cluster, which may close this transport.
     if (this.#isClosed) return;
-    this.#timer.cancel();
+    this.#helloTimer.cancel();
     if (refusal !== undefined) {
-      complaints.about(name, `refused ${name}: ${refusal.reason}`, refusal.isTemporary);
+      complaints.about(peerLabel, `refused ${peerLabel}: ${refusal.reason}`, refusal.isTemporary);
       this.#wire.refuse(refusal, true);
       return;
     }
-    complaints.resolved(name);
+    complaints.resolved(peerLabel);
     this.#address = hello.address;
     this.#hello = hello;
     this.peer = hello.id;
@@ -125,23 +125,23 @@ export class Inbound {
   }
 
   #onFault(error: Error): void {
-    const name = this.peer === 0 ? host(this.#wire.remote) : `node ${this.peer} at ${this.#address}`;
-    this.#context.complaints.about(name, `closed the link from ${name}: ${describe(error)}`);
+    const peerLabel = this.peer === 0 ? host(this.#wire.remote) : `node ${this.peer} at ${this.#address}`;
+    this.#context.complaints.about(peerLabel, `closed the link from ${peerLabel}: ${describe(error)}`);
     const refusal = refusalFor(error);
     if (refusal === undefined) {
       this.drop('fault');
       return;
     }
-    this.#timer.cancel();
+    this.#helloTimer.cancel();
     this.#wire.refuse(refusal, true);
   }
 
   #onClosed(why: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#timer.cancel();
-    const name = this.peer === 0 ? this.#wire.remote : `node ${this.peer}`;
-    this.#context.handlers.log('debug', `link from ${name} is down: ${why}`, { event: 'transport.inbound-down' });
+    this.#helloTimer.cancel();
+    const peerLabel = this.peer === 0 ? this.#wire.remote : `node ${this.peer}`;
+    this.#context.handlers.log('debug', `link from ${peerLabel} is down: ${why}`, { event: 'transport.inbound-down' });
     this.#events.down(this);
   }
 }

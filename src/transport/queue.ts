@@ -61,18 +61,18 @@ export class SendQueue {
   readonly #socket: Socket;
   readonly #urgent = new MessageClass();
   readonly #bulk = new MessageClass();
-  /** Progress of the first bulk message. The next byte to send is at `#offset` in its piece `#piece`. */
+  /** Progress of the first bulk message. The next byte to send is at `#pieceOffset` in its piece `#pieceIndex`. */
   #bulkStarted = false;
   #totalBytes = 0;
   #sentBytes = 0;
-  #piece = 0;
-  #offset = 0;
+  #pieceIndex = 0;
+  #pieceOffset = 0;
   /** Number of bytes given to the socket so far. */
-  #bytesGiven = 0;
+  #bytesWrittenToSocket = 0;
   readonly #defer: (pump: () => void) => void;
-  #scheduled = false;
+  #isPumpScheduled = false;
   readonly #pumpAgain = (): void => {
-    this.#scheduled = false;
+    this.#isPumpScheduled = false;
     this.pump();
   };
 
@@ -91,7 +91,7 @@ export class SendQueue {
   }
 
   get drained(): number {
-    return this.#bytesGiven - this.#socket.queued;
+    return this.#bytesWrittenToSocket - this.#socket.queued;
   }
 
   /** Queues a message. Drops it and returns false if its queue (urgent or bulk) is full. */
@@ -117,21 +117,21 @@ export class SendQueue {
   /** Gives the socket as much as the window allows, in one write. */
   pump(): void {
     const writer = this.#writer;
-    const available = WINDOW_BYTES - this.#socket.queued;
-    while (writer.pending < available && this.#step());
+    const availableBytes = WINDOW_BYTES - this.#socket.queued;
+    while (writer.pending < availableBytes && this.#writeNextFrame());
     if (writer.pending === 0) return;
-    this.#bytesGiven += writer.pending;
+    this.#bytesWrittenToSocket += writer.pending;
     writer.sendTo(this.#socket);
     const hasMore = this.#urgent.head !== undefined || this.#bulk.head !== undefined;
-    if (!hasMore || this.#scheduled || this.#socket.queued > 0) return;
-    this.#scheduled = true;
+    if (!hasMore || this.#isPumpScheduled || this.#socket.queued > 0) return;
+    this.#isPumpScheduled = true;
     this.#defer(this.#pumpAgain);
   }
 
   /** Writes the next frame. Returns false if no message waits. */
-  #step(): boolean {
+  #writeNextFrame(): boolean {
     const message = this.#urgent.head;
-    if (message === undefined) return this.#stepBulk();
+    if (message === undefined) return this.#writeNextBulkFrame();
     assert(rawBytes(message) === 0, 'send queue: an urgent message would lose its raw bytes');
     const control = packMessage(message);
     this.#writer.frame(FrameKind[message.type], SINGLE_FRAME, 0, 0, control, control.start, control.end);
@@ -139,19 +139,19 @@ export class SendQueue {
     return true;
   }
 
-  #stepBulk(): boolean {
+  #writeNextBulkFrame(): boolean {
     const message = this.#bulk.head;
     if (message === undefined) return false;
-    const first = !this.#bulkStarted;
-    if (first) this.#beginBulk(message);
+    const isFirstFrame = !this.#bulkStarted;
+    if (isFirstFrame) this.#beginBulk(message);
     const kind = FrameKind[message.type];
-    const control = first ? packMessage(message) : NO_CONTROL;
+    const control = isFirstFrame ? packMessage(message) : NO_CONTROL;
     const length = Math.min(this.#totalBytes - this.#sentBytes, MAX_BODY_BYTES - (control.end - control.start));
-    const last = this.#sentBytes + length === this.#totalBytes;
-    const flags = (first ? FrameFlag.first : 0) | (last ? FrameFlag.last : 0);
+    const isLastFrame = this.#sentBytes + length === this.#totalBytes;
+    const flags = (isFirstFrame ? FrameFlag.first : 0) | (isLastFrame ? FrameFlag.last : 0);
     this.#writer.frame(kind, flags, this.#totalBytes, length, control, control.start, control.end);
     this.#writePieces(message, length);
-    if (last) {
+    if (isLastFrame) {
       this.#bulkStarted = false;
       this.#bulk.shift();
     }
@@ -162,22 +162,22 @@ export class SendQueue {
     this.#bulkStarted = true;
     this.#totalBytes = rawBytes(message);
     this.#sentBytes = 0;
-    this.#piece = 0;
-    this.#offset = firstOffset(message);
+    this.#pieceIndex = 0;
+    this.#pieceOffset = firstOffset(message);
   }
 
   /** Writes the message's next `length` raw bytes, which may span several of its buffers. */
   #writePieces(message: PeerMessage, length: number): void {
-    let left = length;
-    while (left > 0) {
-      const piece = pieceOf(message, this.#piece);
-      const to = Math.min(piece.length, this.#offset + left);
-      this.#writer.raw(piece, this.#offset, to);
-      left -= to - this.#offset;
-      this.#offset = to;
+    let bytesLeft = length;
+    while (bytesLeft > 0) {
+      const piece = pieceOf(message, this.#pieceIndex);
+      const to = Math.min(piece.length, this.#pieceOffset + bytesLeft);
+      this.#writer.raw(piece, this.#pieceOffset, to);
+      bytesLeft -= to - this.#pieceOffset;
+      this.#pieceOffset = to;
       if (to === piece.length) {
-        this.#piece++;
-        this.#offset = 0;
+        this.#pieceIndex++;
+        this.#pieceOffset = 0;
       }
     }
     this.#sentBytes += length;

@@ -4,7 +4,7 @@ import { Link } from './link.js';
 import type { Monitor } from './monitor.js';
 import { Subjects } from './scripts.js';
 
-const maxSlow = 100;
+const maxSlowEntries = 100;
 /** Command rates are averaged over at most this period. */
 const windowMs = 5_000;
 const minSpanMs = 500;
@@ -38,7 +38,7 @@ export class ActivityReader {
     const slow = nodes.flatMap((one) => one.slow).sort((a, b) => b.time - a.time);
     return {
       rates: nodes.some(({ rates }) => rates) ? [...sums].sort((a, b) => b[1] - a[1]) : null,
-      slow: slow.slice(0, maxSlow),
+      slow: slow.slice(0, maxSlowEntries),
       missing: this.#monitor.cluster.members.map(({ id }) => id).filter((id) => !nodes.some(({ node }) => node === id)),
     };
   }
@@ -62,27 +62,30 @@ export class ActivityReader {
   }
 
   async #readNode(node: number, link: Link) {
-    const entries = await link.read<SlowEntry[]>('SLOWLOG', 'GET', maxSlow);
+    const entries = await link.read<SlowEntry[]>('SLOWLOG', 'GET', maxSlowEntries);
     const slow = entries.map(([id, seconds, micros, args, address, name]): SlowRequest => {
       this.#subjects.learn(this.#getLongTimeoutLink(), args);
       const [subject, client] = [this.#subjects.of(args), `${address} ${name}`.trim()];
       return { subject, node, id, time: 1_000 * seconds, ms: micros / 1_000, args, client };
     });
     const lines = (await link.read<string>('INFO', 'commandstats')).matchAll(/^cmdstat_(.+?):calls=(\d+)/gm);
-    const now = { atMs: performance.now(), calls: new Map(Array.from(lines, ([, name, n]) => [name!, Number(n)])) };
-    const readings = [...(this.#readings.get(link) ?? []).filter(({ atMs }) => now.atMs - atMs < windowMs), now];
+    const reading = { atMs: performance.now(), calls: new Map(Array.from(lines, ([, name, n]) => [name!, Number(n)])) };
+    const readings = [
+      ...(this.#readings.get(link) ?? []).filter(({ atMs }) => reading.atMs - atMs < windowMs),
+      reading,
+    ];
     this.#readings.set(link, readings);
-    return { node, slow, rates: ratesOf(readings[0]!, now) };
+    return { node, slow, rates: ratesOf(readings[0]!, reading) };
   }
 }
 
-function ratesOf(before: Reading, now: Reading): Activity['rates'] {
-  const spanMs = now.atMs - before.atMs;
+function ratesOf(before: Reading, reading: Reading): Activity['rates'] {
+  const spanMs = reading.atMs - before.atMs;
   if (spanMs < minSpanMs) return null;
-  return [...now.calls].flatMap(([name, calls]) => {
-    const old = before.calls.get(name) ?? 0;
+  return [...reading.calls].flatMap(([name, calls]) => {
+    const oldCalls = before.calls.get(name) ?? 0;
     // A lower count means that a restart or CONFIG RESETSTAT has reset the counter.
-    const added = calls < old ? calls : calls - old;
-    return added === 0 || ownCommands.has(name) ? [] : [[name, (1_000 * added) / spanMs] as const];
+    const newCalls = calls < oldCalls ? calls : calls - oldCalls;
+    return newCalls === 0 || ownCommands.has(name) ? [] : [[name, (1_000 * newCalls) / spanMs] as const];
   });
 }

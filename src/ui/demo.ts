@@ -34,9 +34,9 @@ export class DemoLoad {
   /** A random id in this run's keys, because keys of an earlier run may still exist. */
   readonly #runId = randomBytes(2).toString('hex');
   /** Acknowledged writes that have not been read back yet, oldest first. */
-  #unverified: Write[] = [];
+  #unverifiedWrites: Write[] = [];
   #count = 0;
-  #acknowledgedMs: number | undefined;
+  #lastAckAtMs: number | undefined;
   #isLooping = false;
 
   constructor(chooseLink: () => Link) {
@@ -45,19 +45,19 @@ export class DemoLoad {
 
   /** Starts or stops the writes. After a stop, the remaining writes are still verified. */
   setRunning(isRunning: boolean): void {
-    if (isRunning !== this.state.isRunning) this.#acknowledgedMs = undefined;
+    if (isRunning !== this.state.isRunning) this.#lastAckAtMs = undefined;
     this.state.isRunning = isRunning;
     if (!this.#isLooping) void this.#loop();
   }
 
   close(): void {
     this.state.isRunning = false;
-    this.#unverified = [];
+    this.#unverifiedWrites = [];
   }
 
   async #loop(): Promise<void> {
     this.#isLooping = true;
-    while (this.state.isRunning || this.#unverified.length > 0) {
+    while (this.state.isRunning || this.#unverifiedWrites.length > 0) {
       try {
         const link = this.#chooseLink();
         const writes = Array.from({ length: this.state.isRunning ? writesPerStep : 0 }, () => this.#write(link));
@@ -83,23 +83,20 @@ export class DemoLoad {
     }
     const nowMs = performance.now();
     this.state.acknowledged++;
-    this.state.longestPauseMs = Math.max(
-      this.state.longestPauseMs,
-      Math.round(nowMs - (this.#acknowledgedMs ?? nowMs)),
-    );
-    this.#acknowledgedMs = nowMs;
-    this.#unverified.push(write);
+    this.state.longestPauseMs = Math.max(this.state.longestPauseMs, Math.round(nowMs - (this.#lastAckAtMs ?? nowMs)));
+    this.#lastAckAtMs = nowMs;
+    this.#unverifiedWrites.push(write);
   }
 
   async #verify(link: Link): Promise<void> {
-    const readyWrites = this.#unverified.filter(({ sentMs }) => performance.now() - sentMs > readBackMs);
+    const readyWrites = this.#unverifiedWrites.filter(({ sentMs }) => performance.now() - sentMs > readBackMs);
     if (readyWrites.length === 0) return;
     const values = await link.read<(string | null)[]>('MGET', ...readyWrites.map(({ key }) => key));
     for (const [i, { key, value, sentMs }] of readyWrites.entries()) {
       // Confirm a mismatch with CAS, which goes through the log, because a read may be old with --read stale.
       if (values[i] === value || (await link.write('CAS', key, value, value)) !== null) this.state.verified++;
       else if (performance.now() - sentMs < ttlMs) this.state.lost++;
-      this.#unverified.shift();
+      this.#unverifiedWrites.shift();
     }
   }
 }

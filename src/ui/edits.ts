@@ -71,10 +71,10 @@ async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands
     const login = loginFor(link.address);
     const logIn = login ? [['AUTH', login.user, login.password]] : [];
     const select = link.address.database ? [['SELECT', link.address.database]] : [];
-    const watched = await resp.ask([...logIn, ...select, ['WATCH', key]]).catch((error: unknown) => {
+    const watchReplies = await resp.ask([...logIn, ...select, ['WATCH', key]]).catch((error: unknown) => {
       throw new UiError('unreachable', `The node does not answer (${messageOf(error)}). Nothing was written.`);
     });
-    expectSuccess(login?.isOptional ? watched.slice(1) : watched);
+    expectSuccess(login?.isOptional ? watchReplies.slice(1) : watchReplies);
     await expectUnchanged(link, key, revision);
     const replies = await resp.ask([['MULTI'], ...commands, ['EXEC']]).catch((error: unknown) => {
       throw unknownOutcomeError(messageOf(error));
@@ -86,10 +86,10 @@ async function runIfUnchanged(link: Link, key: Bytes, revision: number, commands
   }
 }
 
-async function expectUnchanged(link: Link, key: Bytes, since: number): Promise<void> {
-  const { revision: now } = await link.read<ChangePage>('CHANGES', 'AFTER', 'NOW', 'WAIT', 0, key);
-  if (since > now) throw conflict();
-  for (let page: ChangePage = { revision: since, changes: [] }; page.revision < now; ) {
+async function expectUnchanged(link: Link, key: Bytes, sinceRevision: number): Promise<void> {
+  const { revision: currentRevision } = await link.read<ChangePage>('CHANGES', 'AFTER', 'NOW', 'WAIT', 0, key);
+  if (sinceRevision > currentRevision) throw conflict();
+  for (let page: ChangePage = { revision: sinceRevision, changes: [] }; page.revision < currentRevision; ) {
     const skip = page.skip === undefined ? [] : ['SKIP', page.skip];
     page = await link.read<ChangePage>('CHANGES', 'AFTER', page.revision, ...skip, 'WAIT', 0, key).catch((error) => {
       if (!hasReplyCode(error, 'compacted')) throw error;
@@ -98,7 +98,7 @@ async function expectUnchanged(link: Link, key: Bytes, since: number): Promise<v
         'The key was read too long ago to tell whether it has changed. Nothing was written.',
       );
     });
-    if (page.changes.some(([type, changed]) => type === 'flush' || toBuffer(changed).equals(toBuffer(key))))
+    if (page.changes.some(([type, changedKey]) => type === 'flush' || toBuffer(changedKey).equals(toBuffer(key))))
       throw conflict();
   }
 }

@@ -52,15 +52,17 @@ export class Feed {
 
   async #step(): Promise<void> {
     const page = this.#revision === undefined ? undefined : await this.#readChanges(this.#revision, waitMs);
-    const all = page?.changes ?? [];
-    const length = all.reduce((sum, [, key, value]) => sum + key.length + (value?.length ?? 0), 0);
-    const hasGap = !page || page.skip !== undefined || all.length > maxChanges || length > largeLength;
+    const allChanges = page?.changes ?? [];
+    const length = allChanges.reduce((sum, [, key, value]) => sum + key.length + (value?.length ?? 0), 0);
+    const hasGap = !page || page.skip !== undefined || allChanges.length > maxChanges || length > largeLength;
     if (hasGap) await this.#skipToPresent();
     else this.#revision = page.revision;
     // Hide lock keys, whose frequent renewals would crowd out the data changes.
-    const shown = all.filter(([, key]) => !isLockKey(key));
-    const changes = shown.slice(-maxChanges).map(([type, key, , revision]) => ({ type, key, revision }) as Change);
-    if (hasGap || all.length > 0) this.#send(changes, hasGap || shown.length < all.length);
+    const visibleChanges = allChanges.filter(([, key]) => !isLockKey(key));
+    const changes = visibleChanges
+      .slice(-maxChanges)
+      .map(([type, key, , revision]) => ({ type, key, revision }) as Change);
+    if (hasGap || allChanges.length > 0) this.#send(changes, hasGap || visibleChanges.length < allChanges.length);
   }
 
   async #skipToPresent(): Promise<void> {
@@ -95,8 +97,8 @@ export class Feed {
   #fail(error: unknown): void {
     this.#revision = undefined;
     // Do not report compacted history or a change of node: the next step recovers from both.
-    const hasMoved = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
-    if (!hasReplyCode(error, 'compacted') && !hasMoved) this.#send([], false, messageOf(error));
+    const hasSwitchedNode = this.#link && this.#chosenAddress() && this.#chosenAddress() !== this.#link.address;
+    if (!hasReplyCode(error, 'compacted') && !hasSwitchedNode) this.#send([], false, messageOf(error));
   }
 
   #send(changes: readonly Change[], hasGap: boolean, problem?: string): void {

@@ -66,8 +66,8 @@ export async function listen(port: number, routes: Routes): Promise<HttpServer> 
   const token = randomBytes(24).toString('base64url');
   const server = createServer((request, response) => {
     for (const [name, value] of headers) response.setHeader(name, value);
-    const [, given = '', ...rest] = request.url!.split('?')[0]!.split('/');
-    const refusal = refusalOf(request, given, token);
+    const [, givenToken = '', ...rest] = request.url!.split('?')[0]!.split('/');
+    const refusal = refusalOf(request, givenToken, token);
     const path = rest.join('/');
     const file = files.get(path);
     if (refusal) send(response.setHeader('connection', 'close'), 403, 'text/plain', `${refusal}\n`);
@@ -95,7 +95,7 @@ function readPage(): Map<string, { type: string; bytes: Buffer }> {
   }
 }
 
-function refusalOf({ headers, socket }: IncomingMessage, given: string, token: string): string | undefined {
+function refusalOf({ headers, socket }: IncomingMessage, givenToken: string, token: string): string | undefined {
   // A browser leaves out the default port.
   const port = socket.localPort === 80 ? '' : `:${socket.localPort}`;
   if (headers.host !== host + port && headers.host !== `localhost${port}`)
@@ -103,7 +103,7 @@ function refusalOf({ headers, socket }: IncomingMessage, given: string, token: s
   if (headers.origin !== undefined && headers.origin !== `http://${headers.host}`)
     return 'This server answers only its own page.';
   // Digests have the same length, so the comparison takes the same time for every guess.
-  if (!timingSafeEqual(digest(given), digest(token)))
+  if (!timingSafeEqual(digest(givenToken), digest(token)))
     return 'This address lacks the token. Open the address that the command has printed; each start has a new one.';
   return undefined;
 }

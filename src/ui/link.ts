@@ -17,7 +17,7 @@ const replyTimeoutMs = 12_000;
 export class Link {
   readonly address: Address;
   readonly #databaseLinks = new Map<number, Link>();
-  #current: { readonly client: Promise<Client>; isGivenUp: boolean } | undefined;
+  #connection: { readonly client: Promise<Client>; isGivenUp: boolean } | undefined;
 
   constructor(address: Address) {
     this.address = address;
@@ -43,26 +43,28 @@ export class Link {
   /** Closes the connection and fails pending commands. The next command reconnects. */
   close(): void {
     for (const other of this.#databaseLinks.values()) other.close();
-    if (!this.#current) return;
-    this.#current.isGivenUp = true;
-    this.#current.client.then(
+    if (!this.#connection) return;
+    this.#connection.isGivenUp = true;
+    this.#connection.client.then(
       (client) => client.close(),
       () => {},
     );
-    this.#current = undefined;
+    this.#connection = undefined;
   }
 
   async #send<T>(args: Args, lostError: (reason: string) => UiError): Promise<T> {
-    this.#current ??= { client: Client.connect(this.address, connectMs, replyTimeoutMs), isGivenUp: false };
-    const current = this.#current;
+    this.#connection ??= { client: Client.connect(this.address, connectMs, replyTimeoutMs), isGivenUp: false };
+    const connection = this.#connection;
     const fail = (error: UiError): never => {
-      if (this.#current === current) this.#current = undefined;
+      if (this.#connection === connection) this.#connection = undefined;
       throw error;
     };
-    const client = await current.client.catch((error: unknown) => fail(this.#connectError(error)));
+    const client = await connection.client.catch((error: unknown) => fail(this.#connectError(error)));
     const reply = await client
       .line(args.map((arg) => JSON.stringify(arg)).join(' '))
-      .catch((error: unknown) => fail(lostError(current.isGivenUp ? 'the connection was given up' : messageOf(error))));
+      .catch((error: unknown) =>
+        fail(lostError(connection.isGivenUp ? 'the connection was given up' : messageOf(error))),
+      );
     if (isErrorReply(reply)) throw errorOf(parseError(reply));
     if (reply === 'OK') return reply as T;
     try {

@@ -109,14 +109,14 @@ export class Monitor {
   }
 
   #learnMembers(): void {
-    const [newest] = this.#responsiveProbes().sort((a, b) => b.status.applied - a.status.applied);
-    if (!newest) return;
-    this.#members = newest.status.members;
-    const wanted = new Set([...this.#seeds, ...this.#members.map(({ address }) => address)]);
-    for (const address of wanted)
+    const [mostAdvancedProbe] = this.#responsiveProbes().sort((a, b) => b.status.applied - a.status.applied);
+    if (!mostAdvancedProbe) return;
+    this.#members = mostAdvancedProbe.status.members;
+    const wantedAddresses = new Set([...this.#seeds, ...this.#members.map(({ address }) => address)]);
+    for (const address of wantedAddresses)
       if (!this.#probes.has(address)) this.#probes.set(address, new Probe(parseAddress(address)));
     for (const [address, probe] of this.#probes) {
-      if (wanted.has(address)) continue;
+      if (wantedAddresses.has(address)) continue;
       probe.close();
       this.#probes.delete(address);
     }
@@ -124,19 +124,23 @@ export class Monitor {
 
   #clusterState(): Cluster {
     const answering = this.#responsiveProbes();
-    const highest = Math.max(...answering.map(({ status }) => status.applied));
+    const highestApplied = Math.max(...answering.map(({ status }) => status.applied));
     const members = this.#members.map(({ id, address, voter }): Member => {
       const member = { id, address, voter, process: this.#processOf(id) };
-      const found = answering.find(({ status }) => status.id === id);
+      const memberProbe = answering.find(({ status }) => status.id === id);
       const probe = this.#probes.get(address)!;
-      if (!found) return { ...member, problem: probe.status ? 'Another node has this address.' : probe.error.message };
-      const { role, term, leader, applied, keys, stateHash } = found.status;
-      const release = releaseOf(found.status);
-      return { ...member, status: { role, term, leader, applied, lag: highest - applied, keys, stateHash, release } };
+      if (!memberProbe)
+        return { ...member, problem: probe.status ? 'Another node has this address.' : probe.error.message };
+      const { role, term, leader, applied, keys, stateHash } = memberProbe.status;
+      const release = releaseOf(memberProbe.status);
+      return {
+        ...member,
+        status: { role, term, leader, applied, lag: highestApplied - applied, keys, stateHash, release },
+      };
     });
     const leader = leaderOf(answering)?.status.id ?? null;
     if (answering.length === 0) return { members, leader, problem: this.#noNodeError().message };
-    const memoryLimit = answering.find(({ status }) => status.applied === highest)!.status.memory.limit;
+    const memoryLimit = answering.find(({ status }) => status.applied === highestApplied)!.status.memory.limit;
     // Take the maximum, because each node counts evictions only since it started.
     const evictions = Math.max(...answering.map(({ status }) => status.evictions ?? 0)) || undefined;
     const shortages = shortagesOf(
@@ -166,9 +170,9 @@ export class Monitor {
     // Fail the commands that wait for an unresponsive node, since another node can serve them.
     for (const probe of this.#probes.values()) if (!probe.status) probe.data.close();
     const { id, term } = leader.status;
-    const last = this.elections.at(-1);
-    if (last && term <= last.term) return;
-    const election = { time: Date.now(), term, leader: id, previous: last?.leader ?? null };
+    const lastElection = this.elections.at(-1);
+    if (lastElection && term <= lastElection.term) return;
+    const election = { time: Date.now(), term, leader: id, previous: lastElection?.leader ?? null };
     if (this.elections.push(election) > maxElections) this.elections.shift();
     this.#emit({ type: 'election', election });
   }
@@ -177,8 +181,8 @@ export class Monitor {
     const answering = this.#responsiveProbes();
     const nodes: Record<number, NodeSample> = {};
     for (const probe of answering) {
-      const taken = probe.takeSample();
-      if (taken) nodes[probe.status.id] = taken;
+      const nodeSample = probe.takeSample();
+      if (nodeSample) nodes[probe.status.id] = nodeSample;
     }
     const sample = { time: Date.now(), nodes };
     if (this.samples.push(sample) > maxSamples) this.samples.shift();

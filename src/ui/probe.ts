@@ -38,7 +38,7 @@ export class Probe {
   #missedPolls: number | undefined;
   #notBeforeMs = 0;
   #isMeasuring = false;
-  #last: { readonly metrics: Metrics; readonly atMs: number } | undefined;
+  #lastReading: { readonly metrics: Metrics; readonly atMs: number } | undefined;
   #sample: NodeSample | undefined;
 
   constructor(address: Address) {
@@ -78,8 +78,9 @@ export class Probe {
     this.#isMeasuring = true;
     try {
       const now = { metrics: await this.#link.read<Metrics>('METRICS'), atMs: performance.now() };
-      if (this.#last) this.#sample = sampleOf(this.#last.metrics, now.metrics, now.atMs - this.#last.atMs);
-      this.#last = now;
+      if (this.#lastReading)
+        this.#sample = sampleOf(this.#lastReading.metrics, now.metrics, now.atMs - this.#lastReading.atMs);
+      this.#lastReading = now;
       this.metricsProblem = undefined;
     } catch (error) {
       this.metricsProblem = messageOf(error);
@@ -103,7 +104,7 @@ export class Probe {
     this.status = undefined;
     this.error = error;
     // Forget the last metrics, because the node may restart, which resets its counters.
-    this.#last = undefined;
+    this.#lastReading = undefined;
   }
 }
 
@@ -120,9 +121,13 @@ const meanMs = (before: Histogram, now: Histogram): number | null =>
 
 function cachesOf(metrics: Metrics): CacheSample[] {
   return Object.entries(metrics.distributed_cache_keys ?? {}).map(([label, keys]) => {
-    const of = (name: string): number => metrics[`distributed_cache_${name}`]![label]!;
-    const [hits, misses, evictions] = [of('hits_total'), of('misses_total'), of('evictions_total')];
-    return { label, keys, bytes: of('bytes'), hits, misses, evictions };
+    const cacheMetric = (name: string): number => metrics[`distributed_cache_${name}`]![label]!;
+    const [hits, misses, evictions] = [
+      cacheMetric('hits_total'),
+      cacheMetric('misses_total'),
+      cacheMetric('evictions_total'),
+    ];
+    return { label, keys, bytes: cacheMetric('bytes'), hits, misses, evictions };
   });
 }
 

@@ -31,7 +31,7 @@ export class QueueSearch {
   #from: Bytes;
   #work = 0;
   #notBeforeMs = 0;
-  #advancing: Promise<void> | undefined;
+  #pendingWalk: Promise<void> | undefined;
 
   constructor(prefix: Bytes) {
     this.#prefix = prefix;
@@ -41,8 +41,8 @@ export class QueueSearch {
   async advance(link: Link): Promise<void> {
     if (performance.now() < this.#notBeforeMs) return;
     try {
-      this.#advancing ??= this.#walk(link);
-      await this.#advancing;
+      this.#pendingWalk ??= this.#walk(link);
+      await this.#pendingWalk;
       this.denial = undefined;
     } catch (error) {
       if (!hasReplyCode(error, 'denied')) throw error;
@@ -50,7 +50,7 @@ export class QueueSearch {
       this.bases.clear();
       this.#endPass(deniedPauseMs);
     } finally {
-      this.#advancing = undefined;
+      this.#pendingWalk = undefined;
     }
   }
 
@@ -60,12 +60,13 @@ export class QueueSearch {
       const { keys, next } = await link.read<KeyPage>('RANGE', this.#from, end, 'LIMIT', limit);
       const parts = next?.split(':').slice(0, -1).slice(0, maxBaseParts) ?? [];
       const enclosingBases = parts.map((_, i) => `${parts.slice(0, i + 1).join(':')}:`).slice(1);
-      const listed = keys.filter((key) => key.endsWith(':meta')).map((key) => key.slice(0, -'meta'.length));
-      const candidates = [...listed, ...enclosingBases].filter(
+      const listedBases = keys.filter((key) => key.endsWith(':meta')).map((key) => key.slice(0, -'meta'.length));
+      const candidates = [...listedBases, ...enclosingBases].filter(
         (base) => base.startsWith(this.#prefix) && !this.bases.has(base),
       );
-      const marks = await Promise.all(candidates.map((base) => isQueue(link, base)));
-      for (const [i, base] of candidates.entries()) if (marks[i] && this.bases.size < maxQueues) this.bases.add(base);
+      const areQueues = await Promise.all(candidates.map((base) => isQueue(link, base)));
+      for (const [i, base] of candidates.entries())
+        if (areQueues[i] && this.bases.size < maxQueues) this.bases.add(base);
       this.#work += keys.length + workPerCommand * (1 + candidates.length);
       const queue = enclosingBases.find((base) => this.bases.has(base));
       if (next === null || queue === this.#prefix || this.bases.size === maxQueues)

@@ -11,8 +11,15 @@ const maxTextLength = 500;
 const maxPriorities = 16;
 /** The score of a prioritized job is its priority times this, plus a counter. */
 const priorityStep = 2 ** 32;
-const lists: readonly JobState[] = ['wait', 'paused', 'active'];
-const states: readonly JobState[] = [...lists, 'prioritized', 'delayed', 'waiting-children', 'completed', 'failed'];
+const listStates: readonly JobState[] = ['wait', 'paused', 'active'];
+const states: readonly JobState[] = [
+  ...listStates,
+  'prioritized',
+  'delayed',
+  'waiting-children',
+  'completed',
+  'failed',
+];
 
 export class Queues {
   /** The searches in progress, by database and prefix. */
@@ -20,14 +27,17 @@ export class Queues {
 
   async list(link: Link, prefix: Bytes): Promise<Requests['queues']['reply']> {
     // Search `defaultPrefix` separately, so its queues appear at once, even if the user may read nothing else.
-    const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((one) => this.#search(link, one));
+    const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((firstInRange) =>
+      this.#search(link, firstInRange),
+    );
     await Promise.all(searches.map((search) => search.advance(link)));
     const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
     const { denial, isComplete } = searches.at(-1)!;
     if (denial && bases.length === 0) throw denial;
     const skipForeign = (error: unknown) => (hasReplyCode(error, 'wrong-type') ? undefined : Promise.reject(error));
     const queues = await Promise.all(bases.map((base) => readQueue(link, base).catch(skipForeign)));
-    for (const gone of bases.filter((_, i) => !queues[i])) for (const search of searches) search.bases.delete(gone);
+    for (const removedBase of bases.filter((_, i) => !queues[i]))
+      for (const search of searches) search.bases.delete(removedBase);
     const isCut = bases.length === maxQueues || denial !== undefined;
     return { queues: queues.filter((queue) => queue !== undefined), isComplete, isCut };
   }
@@ -47,16 +57,16 @@ export class Queues {
 async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
   const [[mark, paused], ...sizes] = await Promise.all([
     link.read<(Bytes | null)[]>('HMGET', `${base}meta`, markField, 'paused'),
-    ...states.map((state) => link.read<number>(lists.includes(state) ? 'LLEN' : 'ZCARD', base + state)),
+    ...states.map((state) => link.read<number>(listStates.includes(state) ? 'LLEN' : 'ZCARD', base + state)),
   ]);
   if (mark === null) return undefined;
   const jobs = Object.fromEntries(states.map((state, i) => [state, sizes[i]])) as Queue['jobs'];
-  const firsts = jobs.prioritized > 0 ? await firstOfEachPriority(link, base) : [];
+  const firstPrioritizedIds = jobs.prioritized > 0 ? await firstOfEachPriority(link, base) : [];
   // Check both ends of each list for the oldest job, because `lifo` jobs are added at the opposite end.
-  const ends = (['wait', 'paused'] as const)
+  const listEndIds = (['wait', 'paused'] as const)
     .filter((state) => jobs[state] > 0)
     .flatMap((state) => [0, -1].map((index) => link.read<Bytes | null>('LINDEX', base + state, index)));
-  const ids = [...firsts, ...(await Promise.all(ends))].filter((id) => id !== null);
+  const ids = [...firstPrioritizedIds, ...(await Promise.all(listEndIds))].filter((id) => id !== null);
   const ages = (await Promise.all(ids.map((id) => ageOf(link, base + id)))).filter((age) => age !== undefined);
   return { base, isPaused: paused !== null, jobs, oldestMs: ages.length === 0 ? null : Math.max(...ages) };
 }
@@ -66,9 +76,15 @@ const shortened = (text: Bytes): Bytes =>
 
 /** Reads a queue's most recently failed jobs. A job's score is the time of its failure. */
 export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob[]> {
-  const newest = await link.read<[Bytes, string][]>('ZREVRANGE', `${base}failed`, 0, maxFailedJobs - 1, 'WITHSCORES');
+  const newestFailures = await link.read<[Bytes, string][]>(
+    'ZREVRANGE',
+    `${base}failed`,
+    0,
+    maxFailedJobs - 1,
+    'WITHSCORES',
+  );
   return Promise.all(
-    newest.map(async ([id, score]) => {
+    newestFailures.map(async ([id, score]) => {
       const [name, reason] = await link.read<(Bytes | null)[]>('HMGET', base + id, 'name', 'failedReason');
       return { id, name: shortened(name ?? ''), reason: shortened(reason ?? ''), time: Number(score) };
     }),
@@ -77,25 +93,25 @@ export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob
 
 /** Returns the first job id of each priority, starting with the least urgent, whose jobs starve first. */
 async function firstOfEachPriority(link: Link, base: Bytes): Promise<Bytes[]> {
-  const one = async (command: string, from: string | number, to: string) =>
+  const firstInRange = async (command: string, from: string | number, to: string) =>
     (await link.read<[Bytes, string][]>(command, `${base}prioritized`, from, to, 'WITHSCORES', 'LIMIT', 0, 1))[0];
   const ids: Bytes[] = [];
-  for (let last = await one('ZREVRANGEBYSCORE', '+inf', '-inf'); last && ids.length < maxPriorities; ) {
+  for (let last = await firstInRange('ZREVRANGEBYSCORE', '+inf', '-inf'); last && ids.length < maxPriorities; ) {
     const start = Math.floor(Number(last[1]) / priorityStep) * priorityStep || 0;
-    const [first, below] = await Promise.all([
-      one('ZRANGEBYSCORE', start, '+inf'),
-      one('ZREVRANGEBYSCORE', `(${start}`, '-inf'),
+    const [first, lastOfNextPriority] = await Promise.all([
+      firstInRange('ZRANGEBYSCORE', start, '+inf'),
+      firstInRange('ZREVRANGEBYSCORE', `(${start}`, '-inf'),
     ]);
     ids.push((first ?? last)[0]);
-    last = below;
+    last = lastOfNextPriority;
   }
   return ids;
 }
 
 /** Returns a job's age, excluding its scheduled delay. Otherwise a nightly job would always look a day old. */
 async function ageOf(link: Link, job: Bytes): Promise<number | undefined> {
-  const [added, options] = await link.read<(Bytes | null)[]>('HMGET', job, 'timestamp', 'opts');
-  return Number(added) > 0 ? Math.max(0, Date.now() - Number(added) - delayOf(options)) : undefined;
+  const [addedAtMs, options] = await link.read<(Bytes | null)[]>('HMGET', job, 'timestamp', 'opts');
+  return Number(addedAtMs) > 0 ? Math.max(0, Date.now() - Number(addedAtMs) - delayOf(options)) : undefined;
 }
 
 function delayOf(options: Bytes | null | undefined): number {

@@ -4,7 +4,7 @@ import type { Bytes, Subject } from './api.js';
 import { type Link, toBuffer } from './link.js';
 import { hasReplyCode } from './problem.js';
 
-const maxKnown = 1_000;
+const maxKnownScripts = 1_000;
 const titleLength = 100;
 /** The slow log truncates an argument to this many bytes, and appends `cutMark`. */
 const excerptBytes = 128;
@@ -26,9 +26,10 @@ export async function readSource(link: Link, kind: 'script' | 'function', name: 
     if (kind === 'script') return await link.read<Bytes>('SCRIPT', 'SHOW', name);
     type Library = { library_name: string; functions: { name: string }[]; library_code?: Bytes };
     const list = (...options: string[]) => link.read<Library[]>('FUNCTION', 'LIST', ...options);
-    const owns = ({ functions }: Library) => functions.some((one) => one.name.toLowerCase() === name.toLowerCase());
-    const library = (await list()).find(owns)?.library_name;
-    return library ? ((await list('LIBRARYNAME', library, 'WITHCODE')).find(owns)?.library_code ?? null) : null;
+    const hasFunction = ({ functions }: Library) =>
+      functions.some((one) => one.name.toLowerCase() === name.toLowerCase());
+    const library = (await list()).find(hasFunction)?.library_name;
+    return library ? ((await list('LIBRARYNAME', library, 'WITHCODE')).find(hasFunction)?.library_code ?? null) : null;
   } catch (error) {
     if (['no-script', 'syntax', 'unsupported'].some((code) => hasReplyCode(error, code))) return null;
     throw error;
@@ -44,7 +45,7 @@ export class Subjects {
     if (!isCommand('EVALSHA', args)) return;
     const script = this.of(args);
     if (this.#scripts.has(script.name)) return;
-    if (this.#scripts.size >= maxKnown) this.#scripts.clear();
+    if (this.#scripts.size >= maxKnownScripts) this.#scripts.clear();
     this.#scripts.set(script.name, script);
     readSource(link, 'script', script.name).then(
       (source) => source !== null && this.#add(source),
@@ -53,14 +54,14 @@ export class Subjects {
   }
 
   of(args: readonly Bytes[]): Subject {
-    const [command = '', first = ''] = args;
-    if (isCommand('FCALL', args)) return { kind: 'function', name: first };
+    const [command = '', firstArg = ''] = args;
+    if (isCommand('FCALL', args)) return { kind: 'function', name: firstArg };
     if (isCommand('EVALSHA', args))
-      return this.#scripts.get(first.toLowerCase()) ?? { kind: 'script', name: first.toLowerCase() };
+      return this.#scripts.get(firstArg.toLowerCase()) ?? { kind: 'script', name: firstArg.toLowerCase() };
     if (!isCommand('EVAL', args)) return { kind: 'command', name: command.toUpperCase() };
-    const name = sha1(toBuffer(first));
-    const kind = cutMark.test(first) ? 'excerpt' : 'script';
-    return this.#scripts.get(name) ?? { kind, name, title: titleOf(first), source: first };
+    const name = sha1(toBuffer(firstArg));
+    const kind = cutMark.test(firstArg) ? 'excerpt' : 'script';
+    return this.#scripts.get(name) ?? { kind, name, title: titleOf(firstArg), source: firstArg };
   }
 
   #add(source: Bytes): void {

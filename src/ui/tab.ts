@@ -25,7 +25,7 @@ export interface LineClient {
 export interface Shell {
   open(database: number, handlers: { reply(line: Buffer): void; quit(): void }): LineClient;
   /** Converts single quotes and unquoted JSON into a line of the protocol; undefined if one of them is not closed. */
-  convert(typed: string): string | undefined;
+  convert(typedLine: string): string | undefined;
   /** Formats a reply as tables, or returns undefined if tables cannot show all of it. */
   replyTables(line: string, reply: string): readonly ReplyTable[] | undefined;
   adviceFor(line: string, reply: string): string | undefined;
@@ -49,15 +49,15 @@ export class Tab {
     else this.#stream.write(`data: ${JSON.stringify(event)}\n\n`);
   }
 
-  async watch(prefix: Bytes | null, choose: () => Link): Promise<void> {
+  async watch(prefix: Bytes | null, chooseLink: () => Link): Promise<void> {
     this.#feed?.close();
-    this.#feed = prefix === null ? undefined : new Feed(prefix, choose, (event) => this.send(event));
+    this.#feed = prefix === null ? undefined : new Feed(prefix, chooseLink, (event) => this.send(event));
     await this.#feed?.started;
   }
 
-  async run(typed: string, database: number): Promise<Requests['console']['reply']> {
+  async run(typedLine: string, database: number): Promise<Requests['console']['reply']> {
     if (this.#onReply) throw new UiError('refused', 'The console is still waiting for the reply to the last command.');
-    const line = this.#shell.convert(typed);
+    const line = this.#shell.convert(typedLine);
     if (line === undefined)
       throw new UiError(
         'invalid',

@@ -134,11 +134,11 @@ class Api implements Routes {
   }
 
   async start(): Promise<void> {
-    let sent = JSON.stringify(this.#demo.state);
+    let lastSentState = JSON.stringify(this.#demo.state);
     this.#timer = setInterval(() => {
       const state = JSON.stringify(this.#demo.state);
-      if (state !== sent) this.#broadcast({ type: 'demo', demo: this.#demo.state });
-      sent = state;
+      if (state !== lastSentState) this.#broadcast({ type: 'demo', demo: this.#demo.state });
+      lastSentState = state;
     }, demoEventMs);
     await this.#monitor.start();
   }

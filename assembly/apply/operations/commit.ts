@@ -58,9 +58,9 @@ const CHECK_REVISION: u32 = 4;
  */
 export function commitSome(at: u32, budget: i32): i32 {
   if (state.pass == NONE && !commitBegin(at)) return budget - 1;
-  let left = budget;
-  while (left > 0) {
-    const before = state.place;
+  let budgetLeft = budget;
+  while (budgetLeft > 0) {
+    const startAt = state.place;
     const pass = state.pass;
     if (pass == STEPS_PASS) {
       const outcome = list.listSome();
@@ -68,46 +68,46 @@ export function commitSome(at: u32, budget: i32): i32 {
         endCommit(at);
         if (outcome != list.LIST_DONE) command.endError(outcome);
         else endSteps(at);
-        return left - 1;
+        return budgetLeft - 1;
       }
-      left--;
+      budgetLeft--;
       state.place = list.listPlace();
     } else if (pass == CHECKS_PASS) {
-      if (state.checks == 0) endChecks(at, before);
+      if (state.checks == 0) endChecks(at, startAt);
       else {
-        const checkCount = checkWindow(before);
+        const checkCount = checkWindow(startAt);
         if (checkCount < 0) {
-          conflict(at, state.place);
-          return left - 1;
+          endWithConflict(at, state.place);
+          return budgetLeft - 1;
         }
-        left -= checkCount;
+        budgetLeft -= checkCount;
       }
-    } else if (before != state.end && isRange(before)) {
-      const outcome = pass == SIZE_PASS ? compareRange(before) : RANGE_HOLDS;
+    } else if (startAt != state.end && isRange(startAt)) {
+      const outcome = pass == SIZE_PASS ? compareRange(startAt) : RANGE_HOLDS;
       if (outcome == RANGE_FAILS) {
         endCommit(at);
-        command.endConflict(before + HEAD, asOperation(before).keyLength);
-        return left - 1;
+        command.endConflict(startAt + HEAD, asOperation(startAt).keyLength);
+        return budgetLeft - 1;
       }
-      if (outcome == RANGE_HOLDS) state.place = before + operationBytes(before);
-      left -= RANGE_UNITS;
-    } else if (before != state.end) {
-      left -= pass == SIZE_PASS ? measureWindow(before) : writeWindow(before);
+      if (outcome == RANGE_HOLDS) state.place = startAt + operationBytes(startAt);
+      budgetLeft -= RANGE_UNITS;
+    } else if (startAt != state.end) {
+      budgetLeft -= pass == SIZE_PASS ? measureWindow(startAt) : writeWindow(startAt);
     } else if (pass == WRITE_PASS) {
       endCommit(at);
       command.endDone();
-      return left - 1;
+      return budgetLeft - 1;
     } else if (limitError() == 0) {
       state.revision = nextRevision();
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
       command.endError(limitError());
-      return left - 1;
+      return budgetLeft - 1;
     }
-    if (state.place > before) left -= <i32>((state.place - before) >> 10);
+    if (state.place > startAt) budgetLeft -= <i32>((state.place - startAt) >> 10);
   }
-  return left;
+  return budgetLeft;
 }
 
 /** Starts a COMMIT. If its guard fails, ends it and returns false. */
@@ -121,10 +121,10 @@ function commitBegin(at: u32): bool {
   if (!isGuarded) return true;
   const keyLen = asOperation(body).keyLength;
   const record = liveIn(locate(hashKey(body + HEAD, keyLen), body + HEAD, keyLen));
-  const isWrong = isWrongType(body, record);
-  if (!isWrong && stepHolds(body, record)) return true;
+  const hasWrongType = isWrongType(body, record);
+  if (!hasWrongType && stepHolds(body, record)) return true;
   endCommit(at);
-  if (isWrong) command.endError(Err.WRONG_TYPE);
+  if (hasWrongType) command.endError(Err.WRONG_TYPE);
   else command.endNil();
   return false;
 }
@@ -172,7 +172,7 @@ function endCommit(at: u32): void {
 }
 
 /** Ends the COMMIT at `at` with a conflict on the key of the check at `failedCheck`. */
-function conflict(at: u32, failedCheck: u32): void {
+function endWithConflict(at: u32, failedCheck: u32): void {
   const key = failedCheck + HEAD;
   const length = load<u32>(failedCheck);
   endCommit(at);
@@ -224,15 +224,15 @@ function measureWindow(at: u32): i32 {
     const entry = windowEntry(i);
     p = entry.operation;
     const keyLen = asOperation(p).keyLength;
-    const data = keyLen + asOperation(p).valueLength;
+    const dataBytes = keyLen + asOperation(p).valueLength;
     const slot = windowSlot(entry, p + HEAD, keyLen);
     if (<u32>asOperation(p).code != Op.SET) {
       growth -= <i64>freedBy(liveIn(slot));
       state.residentGrowth -= <i64>residentOf(liveIn(slot));
     } else {
-      state.residentGrowth += <i64>residentSize(keyLen, data - keyLen) - <i64>residentOf(recordIn(slot));
+      state.residentGrowth += <i64>residentSize(keyLen, dataBytes - keyLen) - <i64>residentOf(recordIn(slot));
       const keepsHead = (<u32>asOperation(p).flags & OpFlag.KEEP_TYPE) != 0;
-      growth += <i64>logicalSize(data) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
+      growth += <i64>logicalSize(dataBytes) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
     }
     p += operationBytes(p);
   }

@@ -4,13 +4,13 @@
 export function isInteger(p: u32, n: u32): bool {
   if (n == 0) return false;
   const negative = load<u8>(p) == 0x2d;
-  const first = negative ? p + 1 : p;
-  const digits = n - (first - p);
-  if (digits == 0 || digits > 19) return false;
-  if (load<u8>(first) == 0x30) return n == 1;
+  const firstDigitAt = negative ? p + 1 : p;
+  const digitCount = n - (firstDigitAt - p);
+  if (digitCount == 0 || digitCount > 19) return false;
+  if (load<u8>(firstDigitAt) == 0x30) return n == 1;
   let magnitude: u64 = 0;
-  for (let i: u32 = 0; i < digits; i++) {
-    const digit = <u32>load<u8>(first + i) - 0x30;
+  for (let i: u32 = 0; i < digitCount; i++) {
+    const digit = <u32>load<u8>(firstDigitAt + i) - 0x30;
     if (digit > 9) return false;
     magnitude = magnitude * 10 + <u64>digit;
   }
@@ -32,13 +32,13 @@ export function formatInteger(value: i64, p: u32): u32 {
     return 1;
   }
   let rest = value < 0 ? -(<u64>value) : <u64>value;
-  let digits: u32 = 1;
-  for (let r = rest; r >= 10; r /= 10) digits++;
-  const sign: u32 = value < 0 ? 1 : 0;
-  if (sign) store<u8>(p, 0x2d);
-  for (let i = sign + digits; i > sign; i--) {
+  let digitCount: u32 = 1;
+  for (let r = rest; r >= 10; r /= 10) digitCount++;
+  const signBytes: u32 = value < 0 ? 1 : 0;
+  if (signBytes) store<u8>(p, 0x2d);
+  for (let i = signBytes + digitCount; i > signBytes; i--) {
     store<u8>(p + i - 1, <u8>(0x30 + <u32>(rest % 10)));
     rest /= 10;
   }
-  return sign + digits;
+  return signBytes + digitCount;
 }

@@ -50,11 +50,11 @@ export function compareRange(at: u32): u32 {
   // Index the keys that earlier commands of this entry added, so that the comparison sees them.
   addWaiting();
   while (true) {
-    const last = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);
+    const lastRecord = digestSome(data, key, length, start, asOperation(at).valueLength - RANGE_HEAD);
     if (state.keys > expectedKeys) return RANGE_FAILS;
-    if (!last) return digestMatches(data) ? RANGE_HOLDS : RANGE_FAILS;
-    key = last.key;
-    length = last.keyLength;
+    if (!lastRecord) return digestMatches(data) ? RANGE_HOLDS : RANGE_FAILS;
+    key = lastRecord.key;
+    length = lastRecord.keyLength;
     start = AFTER;
     // An oversized key does not fit in RANGE_KEY, so the walk cannot pause on it.
     if (length <= RANGE_KEY_SIZE) break;
@@ -74,6 +74,6 @@ function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32)
 }
 
 function digestMatches(data: u32): bool {
-  const number = state.keys;
-  return number == <u64>load<u32>(data, RANGE_NUMBER) && state.sum == load<u64>(data, 8);
+  const keyCount = state.keys;
+  return keyCount == <u64>load<u32>(data, RANGE_NUMBER) && state.sum == load<u64>(data, 8);
 }

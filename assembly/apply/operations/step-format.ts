@@ -105,10 +105,10 @@ function hasValidCodes(at: u32): bool {
   if ((flags & ~(OpFlag.MORE | OpFlag.TTL)) != 0 || outcomeOf(at) > Outcome.DATE) return false;
   if (valueCondition(at) > Condition.REVISION || deadlineCondition(at) > DeadlineCondition.SET_EARLIER) return false;
   if (valueEffect(at) > Effect.STAMP || deadlineEffect(at) > DeadlineEffect.FIRST_TTL) return false;
-  const timed = deadlineEffect(at) >= DeadlineEffect.TTL;
-  if (timed != ((flags & OpFlag.TTL) != 0)) return false;
+  const hasTime = deadlineEffect(at) >= DeadlineEffect.TTL;
+  if (hasTime != ((flags & OpFlag.TTL) != 0)) return false;
   if (deadlineCondition(at) >= DeadlineCondition.LATER &&
-    (!timed || deadlineEffect(at) == DeadlineEffect.FIRST_TTL)) return false;
+    (!hasTime || deadlineEffect(at) == DeadlineEffect.FIRST_TTL)) return false;
   if (valueEffect(at) == Effect.DELETE && deadlineEffect(at) != DeadlineEffect.KEEP) return false;
   return outcomeOf(at) != Outcome.INTEGER || valueEffect(at) == Effect.ADD;
 }

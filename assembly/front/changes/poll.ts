@@ -35,12 +35,12 @@ export function pollSlice(request: usize): bool {
   if (!w.isAuthorized && !mayReadAll(c, w.argAt(0), w.count + 1)) return refuse(c, Err.MAY_NOT_WATCH);
   w.isAuthorized = true;
   if (w.after == NOW) {
-    if (!isConfirmed) return confirm(c, w);
+    if (!isConfirmed) return requestBarrier(c, w);
     w.after = published();
   }
-  const floor = max(ring.floor, hasDatabases() ? omittedIn(selectedDb(c)) : ring.omitted);
-  if (w.after < floor) {
-    putErrorNumber(localOutcome(), 0, Err.COMPACTED, floor);
+  const oldestRevision = max(ring.floor, hasDatabases() ? omittedIn(selectedDb(c)) : ring.omitted);
+  if (w.after < oldestRevision) {
+    putErrorNumber(localOutcome(), 0, Err.COMPACTED, oldestRevision);
     return sendOutcome(c);
   }
   scanRing(w);
@@ -57,7 +57,7 @@ export function pollSlice(request: usize): bool {
   w.skip = scan.skip;
   if (scan.isTruncated) return false;
   if (!isTimedOut) return park(w);
-  return isConfirmed ? reply(c, w) : confirm(c, w);
+  return isConfirmed ? reply(c, w) : requestBarrier(c, w);
 }
 
 function park(w: Watcher): bool {
@@ -68,7 +68,7 @@ function park(w: Watcher): bool {
 }
 
 /** Adds the poll to the next read batch, so that a read barrier confirms it. */
-function confirm(c: Connection, w: Watcher): bool {
+function requestBarrier(c: Connection, w: Watcher): bool {
   clearTransform();
   const at = joinRequest(c, CHANGES, POLL_BYTES);
   if (at == 0) return refuse(c, Err.REQUESTS_FULL);

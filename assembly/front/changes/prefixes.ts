@@ -115,7 +115,7 @@ export function nextPrefixOf(set: PrefixSet, key: u32, keyLength: u32): Prefix {
 }
 
 function search(set: PrefixSet, key: u32, keyLength: u32, length: u32, hash: u64): Prefix {
-  const last = min(keyLength, set.maxLength);
+  const lastLength = min(keyLength, set.maxLength);
   const lengths = set.lengths;
   for (; ; length++) {
     const found = ((lengths >> length) & 1) != 0 ? find(set, <u32>hash, key, length) : none<Prefix>();
@@ -125,7 +125,7 @@ function search(set: PrefixSet, key: u32, keyLength: u32, length: u32, hash: u64
       prefixes.length = length;
       return found;
     }
-    if (length >= last) break;
+    if (length >= lastLength) break;
     hash = mix(hash, load<u8>(key + length));
   }
   return none<Prefix>();
@@ -133,25 +133,25 @@ function search(set: PrefixSet, key: u32, keyLength: u32, length: u32, hash: u64
 
 // ---- the front's set
 
-/** Grows the front's shared set to make room for `more` prefixes. Returns false if out of memory. */
-export function reserveShared(more: u32): bool {
+/** Grows the front's shared set to make room for `addedCount` prefixes. Returns false if out of memory. */
+export function reserveShared(addedCount: u32): bool {
   const set = allPrefixes();
-  const old = set.buckets;
-  const before: u32 = old == 0 ? 0 : set.mask + 1;
-  if (set.count + more <= before) return true;
-  const size = max(bucketsFor(set.count + more), FIRST_BUCKETS);
-  const buckets = heapAllocate(size << 2);
+  const oldBuckets = set.buckets;
+  const before: u32 = oldBuckets == 0 ? 0 : set.mask + 1;
+  if (set.count + addedCount <= before) return true;
+  const bucketCount = max(bucketsFor(set.count + addedCount), FIRST_BUCKETS);
+  const buckets = heapAllocate(bucketCount << 2);
   if (buckets == 0) return false;
-  memory.fill(buckets, 0, size << 2);
+  memory.fill(buckets, 0, bucketCount << 2);
   set.buckets = buckets;
-  set.mask = size - 1;
+  set.mask = bucketCount - 1;
   for (let i: u32 = 0; i < before; i++) {
-    for (let p = load<Prefix>(old + (i << 2)), next = p; p; p = next) {
+    for (let p = load<Prefix>(oldBuckets + (i << 2)), next = p; p; p = next) {
       next = p.next;
       link(set, p);
     }
   }
-  if (old != 0) heapFree(old);
+  if (oldBuckets != 0) heapFree(oldBuckets);
   return true;
 }
 
@@ -160,15 +160,15 @@ export function bucketsFor(count: u32): u32 {
   return 2 << (32 - clz(count - 1));
 }
 
-function countLength(length: u32, by: i32): u32 {
+function countLength(length: u32, delta: i32): u32 {
   const at = OWN + LENGTH_COUNTS + ((length & 63) << 2);
-  store<u32>(at, load<u32>(at) + by);
+  store<u32>(at, load<u32>(at) + delta);
   return load<u32>(at);
 }
 
-/** Adds `prefix` to the front's set, as a copy of `own` for the watcher at `owner`. */
-export function addShared(prefix: Prefix, own: Prefix, owner: u32): void {
-  memory.copy(addressOf(prefix), addressOf(own), offsetof<Prefix>());
+/** Adds `prefix` to the front's set, as a copy of `ownPrefix` for the watcher at `owner`. */
+export function addShared(prefix: Prefix, ownPrefix: Prefix, owner: u32): void {
+  memory.copy(addressOf(prefix), addressOf(ownPrefix), offsetof<Prefix>());
   prefix.owner = owner;
   countLength(prefix.length, 1);
   const duplicate = add(allPrefixes(), prefix);

@@ -64,9 +64,9 @@ function put(text: u64): void {
   advanceOutput(at + lengthOf(text));
 }
 
-/** Writes the name of a field, after the character `before`. */
-function putName(before: u32, name: u64): void {
-  putByte(before);
+/** Writes the name of a field, after the character `separator`. */
+function putName(separator: u32, name: u64): void {
+  putByte(separator);
   put(ascii('"'));
   put(name);
   put(ascii('":'));
@@ -117,8 +117,8 @@ function putRespField(name: u64, n: u64): void {
 }
 
 function beginResp(isResp3: bool): void {
-  const fields = scan.skip == 0 ? 2 : 3;
-  putHead(isResp3 ? PERCENT : STAR, isResp3 ? fields : 2 * fields);
+  const fieldCount = scan.skip == 0 ? 2 : 3;
+  putHead(isResp3 ? PERCENT : STAR, isResp3 ? fieldCount : 2 * fieldCount);
   putRespField(ascii('revision'), scan.after);
   putRespName(ascii('changes'));
   putHead(STAR, scan.count);

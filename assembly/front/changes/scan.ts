@@ -58,18 +58,18 @@ function changeAt(w: Watcher): Change {
  * last complete revision, unless that would leave it with no changes.
  */
 export function scanRing(w: Watcher): void {
-  const last = published();
+  const lastRevision = published();
   // Use an eighth of the reply limit, because JSON escaping can expand one byte to six.
   const maxBytes = min(MAX_BYTES, front.maxReply >> 3);
   let count: u32 = 0;
   let bytes: u32 = 0;
-  let examined: u32 = 0;
+  let examinedCount: u32 = 0;
   scan.after = w.after;
   scan.skip = w.skip;
   scan.count = 0;
   scan.first = none<Change>();
   scan.isTruncated = scan.endsWait = false;
-  for (let change = changeAt(w); change && change.revision <= last; change = nextChange(change)) {
+  for (let change = changeAt(w); change && change.revision <= lastRevision; change = nextChange(change)) {
     if (change.revision - 1 != scan.after) {
       scan.after = change.revision - 1;
       scan.skip = 0;
@@ -77,17 +77,17 @@ export function scanRing(w: Watcher): void {
     }
     const matches = matchesWatcher(w, change);
     if (matches) bytes += w.hasValues ? change.bytes : change.bytes - change.valueLength;
-    scan.isTruncated = ++examined > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
+    scan.isTruncated = ++examinedCount > MAX_EXAMINED || (matches && count != 0 && bytes > maxBytes);
     if (scan.isTruncated) break;
     scan.skip++;
     if (!matches) continue;
     if (count++ == 0) scan.first = change;
     if (change.type != CHANGE_TOUCH) scan.endsWait = true;
   }
-  front.keysExamined += examined / CHANGES_PER_KEY;
+  front.keysExamined += examinedCount / CHANGES_PER_KEY;
   if (scan.isTruncated && scan.count != 0) scan.skip = 0;
   else scan.count = count;
-  if (scan.isTruncated || last <= scan.after) return;
-  scan.after = last;
+  if (scan.isTruncated || lastRevision <= scan.after) return;
+  scan.after = lastRevision;
   scan.skip = 0;
 }

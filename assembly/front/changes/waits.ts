@@ -40,7 +40,7 @@ export function changesCommand(c: Connection): u32 {
   const isNow = isOption(after, ascii('NOW'));
   if (!isNow && !isUpTo(after, i64.MAX_VALUE)) return errorArg(c, Msg.CHANGES_OPTION, after);
   let skip: u32 = 0;
-  let wait: f64 = 0;
+  let waitMs: f64 = 0;
   if (hasOption(first, ascii('SKIP'))) {
     if (!isUpTo(argAt(first + 1), isNow ? 0 : u32.MAX_VALUE)) return errorArg(c, Msg.CHANGES_OPTION, argAt(first + 1));
     skip = <u32>numberIn(argAt(first + 1));
@@ -48,13 +48,13 @@ export function changesCommand(c: Connection): u32 {
   }
   if (hasOption(first, ascii('WAIT'))) {
     if (!isUpTo(argAt(first + 1), MAX_WAIT)) return errorArg(c, Msg.CHANGES_OPTION, argAt(first + 1));
-    wait = <f64>numberIn(argAt(first + 1));
+    waitMs = <f64>numberIn(argAt(first + 1));
     first += 2;
   }
   if (first == argCount()) return errorArg(c, Msg.CHANGES_OPTION, argAt(first - 1));
   if (argCount() - first > MAX_PREFIXES) return replyWith(c, Msg.TOO_MANY_PREFIXES);
   for (let i = first; i < argCount(); i++) if (tooLong(argAt(i), front.maxKey)) return keyError(c, argAt(i));
-  return beginPoll(c, first, isNow ? NOW : <u64>numberIn(after), skip, wait, hasValues);
+  return beginPoll(c, first, isNow ? NOW : <u64>numberIn(after), skip, waitMs, hasValues);
 }
 
 function hasOption(i: u32, name: u64): bool {
@@ -66,7 +66,7 @@ function isUpTo(w: Arg, maximum: i64): bool {
 }
 
 /** Starts a poll for the prefixes in the arguments from `first` on. */
-function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64, hasValues: bool): u32 {
+function beginPoll(c: Connection, first: u32, after: u64, skip: u32, waitMs: f64, hasValues: bool): u32 {
   const cause = barrierCause(c);
   if (cause != Cause.NONE) return cause;
   const w = watcherFor(c, first);
@@ -74,7 +74,7 @@ function beginPoll(c: Connection, first: u32, after: u64, skip: u32, wait: f64, 
   w.after = after;
   w.skip = skip;
   w.hasValues = hasValues;
-  w.deadline = wait == 0 ? 0 : front.now + wait;
+  w.deadline = waitMs == 0 ? 0 : front.now + waitMs;
   w.isAuthorized = false;
   connJoined(c, Flag.READING | Flag.BARRIER);
   deferRead(requestOf(w));
@@ -133,14 +133,14 @@ function notifyAll(revision: u64): void {
  */
 function notifyMatching(change: Change): void {
   const endsWait = change.type != CHANGE_TOUCH;
-  const notified = polls.pass + (endsWait ? 1 : 0);
+  const notifiedPass = polls.pass + (endsWait ? 1 : 0);
   const set = allPrefixes();
   // Listeners in other databases are notified too, and their scans find nothing.
   const key = clientKey(change);
   const length = clientKeyLength(change);
   for (let found = firstPrefixOf(set, key, length); found; found = nextPrefixOf(set, key, length)) {
-    if (found.notified >= notified) continue;
-    found.notified = notified;
+    if (found.notified >= notifiedPass) continue;
+    found.notified = notifiedPass;
     let duplicate = found;
     do {
       const w = changetype<Watcher>(duplicate.owner);
@@ -163,13 +163,13 @@ function notify(w: Watcher, revision: u64, endsWait: bool): void {
 /** Resumes the polls that have timed out. */
 export function expireWaits(): void {
   if (front.now < polls.nextDeadline) return;
-  let earliest: f64 = Infinity;
+  let earliestDeadline: f64 = Infinity;
   let checkedCount: f64 = 0;
   for (let w = polls.listeners; w; w = w.next, checkedCount++) {
     if (w.deadline <= front.now) resume(w);
-    else earliest = min(earliest, w.deadline);
+    else earliestDeadline = min(earliestDeadline, w.deadline);
   }
-  polls.nextDeadline = max(earliest, front.now + checkedCount / CHECKS_PER_MS);
+  polls.nextDeadline = max(earliestDeadline, front.now + checkedCount / CHECKS_PER_MS);
 }
 
 /** The earliest time (ms) at which a poll may time out, or Infinity if no poll is waiting. */

@@ -100,13 +100,13 @@ export function watcherOf(c: Connection): Watcher {
 
 /** The connection's watcher for the prefixes in the command's arguments from `first` on; 0 when memory is exhausted. */
 export function watcherFor(c: Connection, first: u32): Watcher {
-  const old = watcherOf(c);
-  if (old && hasPrefixes(old, first)) return old;
+  const oldWatcher = watcherOf(c);
+  if (oldWatcher && hasPrefixes(oldWatcher, first)) return oldWatcher;
   freeWatcher(c);
   const count = argCount() - first;
-  const buckets = bucketsFor(count);
-  const head = ARGS_AT + ((count + 1) << 3) + 2 * count * PREFIX_BYTES + (buckets << 2);
-  let bytes = head;
+  const bucketCount = bucketsFor(count);
+  const headBytes = ARGS_AT + ((count + 1) << 3) + 2 * count * PREFIX_BYTES + (bucketCount << 2);
+  let bytes = headBytes;
   for (let i: u32 = 0; i < count; i++) bytes += argAt(first + i).length;
   const block = heapAllocate(bytes);
   if (block == 0) return none<Watcher>();
@@ -114,13 +114,13 @@ export function watcherFor(c: Connection, first: u32): Watcher {
     heapFree(block);
     return none<Watcher>();
   }
-  memory.fill(block, 0, head);
+  memory.fill(block, 0, headBytes);
   const w = changetype<Watcher>(block);
   w.slot = connSlot(c);
   w.count = count;
   w.set.buckets = addressOf(w.prefix(2 * count));
-  w.set.mask = buckets - 1;
-  addPrefixes(w, first, block + head);
+  w.set.mask = bucketCount - 1;
+  addPrefixes(w, first, block + headBytes);
   store<Watcher>(watcherAddress(c), w);
   return w;
 }
@@ -129,8 +129,8 @@ function hasPrefixes(w: Watcher, first: u32): bool {
   if (w.count != argCount() - first) return false;
   for (let i: u32 = 0; i < w.count; i++) {
     const own = w.argAt(i + 1);
-    const given = argAt(first + i);
-    if (own.length != given.length || !equal(<u32>own.start, <u32>given.start, own.length)) return false;
+    const givenPrefix = argAt(first + i);
+    if (own.length != givenPrefix.length || !equal(<u32>own.start, <u32>givenPrefix.start, own.length)) return false;
   }
   return true;
 }

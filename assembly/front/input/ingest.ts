@@ -90,10 +90,10 @@ export function ingest(now: f64): void {
   checkGates();
   checkOverdraft();
   expireWaits();
-  const last = front.readyLast;
+  const lastReadyLink = front.readyLast;
   for (let c = connNextReady(); c != null; c = connNextReady()) {
     resumeInput(c);
-    if (c == conn(last - 1)) break;
+    if (c == conn(lastReadyLink - 1)) break;
   }
   const end: usize = OWN + F_STAGING + front.stagedBytes;
   for (let at: usize = OWN + F_STAGING; at < end; ) {
@@ -159,18 +159,18 @@ function processChunk(c: Connection, p: usize, end: usize): void {
   if (c.cause != Cause.NONE) return bufferInput(c, p, end);
   if ((flags & Flag.RESP) != 0) return processRequests(c, p, end);
   if (heldBytes(c) != 0) {
-    const newline = findNewline(p, end);
-    const line = newline == end ? end : newline + 1;
-    bufferInput(c, p, line);
-    p = line;
-    if (newline == end) return checkUnfinished(c);
+    const newlineAt = findNewline(p, end);
+    const lineEndAt = newlineAt == end ? end : newlineAt + 1;
+    bufferInput(c, p, lineEndAt);
+    p = lineEndAt;
+    if (newlineAt == end) return checkPartialLine(c);
     parseHeld(c);
     if (c.cause != Cause.NONE) bufferInput(c, p, end);
     if (c.cause != Cause.NONE || (c.flags & Flag.OVERLONG) != 0) return endParsing(c);
   }
   p = parseRange(c, p, end);
   if ((c.flags & Flag.OVERLONG) == 0) bufferInput(c, p, end);
-  if (c.cause == Cause.NONE) checkUnfinished(c);
+  if (c.cause == Cause.NONE) checkPartialLine(c);
   else endParsing(c);
 }
 
@@ -198,7 +198,7 @@ function bufferInput(c: Connection, p: usize, end: usize): void {
 }
 
 /** Checks a buffered partial line against the line length limit and the transaction memory budget. */
-function checkUnfinished(c: Connection): void {
+function checkPartialLine(c: Connection): void {
   // Allow one extra byte, which may be the CR of a CRLF.
   if (heldBytes(c) > front.maxLine + 1) {
     c.flags |= Flag.OVERLONG;
@@ -222,19 +222,19 @@ function parseHeld(c: Connection): void {
  * Returns the address at which it stopped.
  */
 function parseRange(c: Connection, p: usize, end: usize): usize {
-  const before = outputBytes();
+  const outputBytesBefore = outputBytes();
   while (p < end) {
-    const newline = findNewline(p, end);
-    if (newline == end) return p;
-    let cause = inline.always(blockedCause(c, before));
+    const newlineAt = findNewline(p, end);
+    if (newlineAt == end) return p;
+    let cause = inline.always(blockedCause(c, outputBytesBefore));
     if (cause == Cause.NONE) {
-      const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
-      if (stop - p > front.maxLine) {
+      const contentEnd = newlineAt > p && load<u8>(newlineAt - 1) == 13 ? newlineAt - 1 : newlineAt;
+      if (contentEnd - p > front.maxLine) {
         c.flags |= Flag.OVERLONG;
         return p;
       }
-      front.ingestedBytes += <u32>(stop - p);
-      cause = parseLine(c, p, stop);
+      front.ingestedBytes += <u32>(contentEnd - p);
+      cause = parseLine(c, p, contentEnd);
       if (cause != Cause.NONE) cause = waitOrRefuse(c, cause);
     }
     if (cause != Cause.NONE) {
@@ -244,7 +244,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
     front.linesParsed++;
     countCurrentCommand();
     setLastCommand(connSlot(c), currentCommand());
-    p = (c.flags & Flag.CONTROL) == 0 ? newline + 1 : extendRun(c, newline + 1, end);
+    p = (c.flags & Flag.CONTROL) == 0 ? newlineAt + 1 : extendRun(c, newlineAt + 1, end);
   }
   return p;
 }

@@ -44,9 +44,9 @@ function putRest(p: usize, end: usize): void {
   const slot = replySlot();
   const isRaw = slot != NO_SLOT && (conn(slot).flags & Flag.RAW) != 0;
   while (p < end) {
-    const piece = min(<u32>(end - p), PIECE_BYTES);
-    const at = reserve(6 * piece + 32);
-    p = isRaw ? putRawPiece(at, p, p + piece) : putPiece(at, p, p + piece, end);
+    const chunkBytes = min(<u32>(end - p), PIECE_BYTES);
+    const at = reserve(6 * chunkBytes + 32);
+    p = isRaw ? putRawPiece(at, p, p + chunkBytes) : putPiece(at, p, p + chunkBytes, end);
     if (replyTooLong()) return;
   }
   putByte(QUOTE);
@@ -72,8 +72,8 @@ function copyPlain(at: usize, p: usize, stop: usize): u32 {
 /** Stores 16 bytes. Returns a bitmask of the bytes that may need escaping. */
 function copyBlock(at: usize, bytes: v128): u32 {
   v128.store(at, bytes);
-  const escaped = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
-  return i8x16.bitmask(v128.or(escaped, i8x16.lt_s(bytes, i8x16.splat(32))));
+  const quoteOrBackslash = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
+  return i8x16.bitmask(v128.or(quoteOrBackslash, i8x16.lt_s(bytes, i8x16.splat(32))));
 }
 
 /**
@@ -91,8 +91,8 @@ function putPiece(at: usize, p: usize, stop: usize, end: usize): usize {
       at = putEscape(at, byte);
       p++;
     } else {
-      const charBytes = sequenceAt(p, end);
-      at = putHigh(at, p, charBytes);
+      const charBytes = utf8LengthAt(p, end);
+      at = putNonAscii(at, p, charBytes);
       p += max(charBytes, 1);
     }
   }
@@ -108,9 +108,9 @@ function putRawPiece(at: usize, p: usize, stop: usize): usize {
     const left = <u32>(stop - p);
     const bytes = left >= 16 ? v128.load(p) : loadShort(p, stop);
     v128.store(at, bytes);
-    const quoting = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
-    const ending = v128.or(i8x16.eq(bytes, i8x16.splat(10)), i8x16.eq(bytes, i8x16.splat(13)));
-    const specialMask = <u32>i8x16.bitmask(v128.or(quoting, ending));
+    const quoteOrBackslash = v128.or(i8x16.eq(bytes, i8x16.splat(34)), i8x16.eq(bytes, i8x16.splat(92)));
+    const lineBreaks = v128.or(i8x16.eq(bytes, i8x16.splat(10)), i8x16.eq(bytes, i8x16.splat(13)));
+    const specialMask = <u32>i8x16.bitmask(v128.or(quoteOrBackslash, lineBreaks));
     const plainBytes = specialMask == 0 ? min(left, 16) : ctz(specialMask);
     at += plainBytes;
     p += plainBytes;
@@ -125,21 +125,21 @@ function isContinuation(p: usize): bool {
 }
 
 /** Length of the well-formed UTF-8 sequence of two to four bytes at `p`; 0 when there is none (Unicode, table 3-7). */
-function sequenceAt(p: usize, end: usize): u32 {
+function utf8LengthAt(p: usize, end: usize): u32 {
   const first: u32 = load<u8>(p);
   if (first < 0xc2 || first > 0xf4 || p + 1 >= end) return 0;
   if (first < 0xe0) return isContinuation(p + 1) ? 2 : 0;
-  const second: u32 = load<u8>(p + 1);
+  const secondByte: u32 = load<u8>(p + 1);
   if (first < 0xf0) {
     if (p + 2 >= end || !isContinuation(p + 2)) return 0;
-    const minimum: u32 = first == 0xe0 ? 0xa0 : 0x80;
-    const maximum: u32 = first == 0xed ? 0x9f : 0xbf;
-    return second >= minimum && second <= maximum ? 3 : 0;
+    const minSecondByte: u32 = first == 0xe0 ? 0xa0 : 0x80;
+    const maxSecondByte: u32 = first == 0xed ? 0x9f : 0xbf;
+    return secondByte >= minSecondByte && secondByte <= maxSecondByte ? 3 : 0;
   }
   if (p + 3 >= end || !isContinuation(p + 2) || !isContinuation(p + 3)) return 0;
   const minimum: u32 = first == 0xf0 ? 0x90 : 0x80;
   const maximum: u32 = first == 0xf4 ? 0x8f : 0xbf;
-  return second >= minimum && second <= maximum ? 4 : 0;
+  return secondByte >= minimum && secondByte <= maximum ? 4 : 0;
 }
 
 function isSpecial(byte: u32): bool {
@@ -149,8 +149,8 @@ function isSpecial(byte: u32): bool {
 /**
  * Copies the sequence of `charBytes` bytes at `p`. If `charBytes` is 0, writes the escape for the single byte there.
  */
-function putHigh(at: usize, p: usize, charBytes: u32): usize {
-  if (charBytes == 0) return putDigits(at, HIGH_ESCAPE, load<u8>(p));
+function putNonAscii(at: usize, p: usize, charBytes: u32): usize {
+  if (charBytes == 0) return putHexEscape(at, HIGH_ESCAPE, load<u8>(p));
   for (let i: u32 = 0; i < charBytes; i++) store<u8>(at + i, load<u8>(p + i));
   return at + charBytes;
 }
@@ -158,13 +158,13 @@ function putHigh(at: usize, p: usize, charBytes: u32): usize {
 /** Writes the escape for a byte below 0x80. */
 function putEscape(at: usize, byte: u32): usize {
   const letter = shortEscape(byte);
-  if (letter == 0) return putDigits(at, LOW_ESCAPE, byte);
+  if (letter == 0) return putHexEscape(at, LOW_ESCAPE, byte);
   store<u16>(at, 0x5c | (letter << 8));
   return at + 2;
 }
 
 /** Writes an escape of six bytes, which ends with the two digits of `byte`. */
-function putDigits(at: usize, start: u32, byte: u32): usize {
+function putHexEscape(at: usize, start: u32, byte: u32): usize {
   store<u64>(at, <u64>start | ((<u64>hexDigit(byte >> 4)) << 32) | ((<u64>hexDigit(byte & 15)) << 40));
   return at + 6;
 }

@@ -10,8 +10,8 @@ import { OpFlag } from '../../format';
 export const NO_COMMAND: u32 = 0xffff;
 
 /** Parses a session number or sequence. Returns 0 if the argument is invalid. */
-export function numberAt(w: Arg): u64 {
-  return isNumber(w) && inRange(numberIn(w)) ? numberIn(w) : 0;
+export function numberAt(arg: Arg): u64 {
+  return isNumber(arg) && inRange(numberIn(arg)) ? numberIn(arg) : 0;
 }
 
 /**
@@ -20,25 +20,25 @@ export function numberAt(w: Arg): u64 {
  * the invalid argument.
  */
 export function parseSequence(): u32 {
-  const number = numberAt(argAt(1));
-  if (number == 0) return 1;
+  const sequence = numberAt(argAt(1));
+  if (sequence == 0) return 1;
   let prefixArgs: u32 = 2;
-  let lowest: u64 = 0;
+  let lowestSequence: u64 = 0;
   if (isFrom(argAt(2))) {
     if (argCount() < 5) return NO_COMMAND;
-    lowest = numberAt(argAt(3));
-    if (lowest == 0 || lowest > number) return 3;
+    lowestSequence = numberAt(argAt(3));
+    if (lowestSequence == 0 || lowestSequence > sequence) return 3;
     prefixArgs = 4;
   }
   const isOrdered = isOption(argAt(prefixArgs), ascii('ORDERED'));
   if (isOrdered && ++prefixArgs == argCount()) return NO_COMMAND;
   skipArgs(prefixArgs);
   front.seqFlags = isOrdered ? OpFlag.ORDERED : 0;
-  front.seq = number;
-  front.seqFrom = lowest;
+  front.seq = sequence;
+  front.seqFrom = lowestSequence;
   return 0;
 }
 
-function isFrom(w: Arg): bool {
-  return w.length == 4 && beginsWith(w, ascii('FROM'));
+function isFrom(arg: Arg): bool {
+  return arg.length == 4 && beginsWith(arg, ascii('FROM'));
 }

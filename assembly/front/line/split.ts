@@ -22,8 +22,8 @@ const MAX_ERROR: usize = 64;
 export function findNewline(p: usize, end: usize): usize {
   const newline = i8x16.splat(10);
   for (; p < end; p += 16) {
-    const hits = i8x16.bitmask(i8x16.eq(v128.load(p), newline));
-    if (hits) return min(p + ctz(hits), end);
+    const matchMask = i8x16.bitmask(i8x16.eq(v128.load(p), newline));
+    if (matchMask) return min(p + ctz(matchMask), end);
   }
   return end;
 }
@@ -34,8 +34,8 @@ function findBlank(p: usize, end: usize): usize {
   const tab = i8x16.splat(9);
   for (; p < end; p += 16) {
     const bytes = v128.load(p);
-    const hits = i8x16.bitmask(v128.or(i8x16.eq(bytes, space), i8x16.eq(bytes, tab)));
-    if (hits) return min(p + ctz(hits), end);
+    const matchMask = i8x16.bitmask(v128.or(i8x16.eq(bytes, space), i8x16.eq(bytes, tab)));
+    if (matchMask) return min(p + ctz(matchMask), end);
   }
   return end;
 }
@@ -46,8 +46,8 @@ function findQuoteOrEscape(p: usize, end: usize): usize {
   const backslash = i8x16.splat(92);
   for (; p < end; p += 16) {
     const bytes = v128.load(p);
-    const hits = i8x16.bitmask(v128.or(i8x16.eq(bytes, quote), i8x16.eq(bytes, backslash)));
-    if (hits) return min(p + ctz(hits), end);
+    const matchMask = i8x16.bitmask(v128.or(i8x16.eq(bytes, quote), i8x16.eq(bytes, backslash)));
+    if (matchMask) return min(p + ctz(matchMask), end);
   }
   return end;
 }
@@ -79,55 +79,55 @@ export function splitLine(p: usize, end: usize): u32 {
  * argument.
  */
 function quotedArg(start: usize, end: usize): usize {
-  const q = findQuoteOrEscape(start, end);
-  if (q == end) return Msg.UNTERMINATED_QUOTE;
-  if (load<u8>(q) == BACKSLASH) return escapedArg(start, q, end);
-  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
-  return addArg(start, <u32>(q - start)) ? q + 1 : Err.REQUESTS_FULL;
+  const specialAt = findQuoteOrEscape(start, end);
+  if (specialAt == end) return Msg.UNTERMINATED_QUOTE;
+  if (load<u8>(specialAt) == BACKSLASH) return escapedArg(start, specialAt, end);
+  if (specialAt + 1 < end && !isBlank(load<u8>(specialAt + 1))) return Msg.AFTER_QUOTE;
+  return addArg(start, <u32>(specialAt - start)) ? specialAt + 1 : Err.REQUESTS_FULL;
 }
 
-/** Unescapes and adds a quoted argument whose first escape is at `q`. Returns the same as `quotedArg`. */
-function escapedArg(start: usize, q: usize, end: usize): usize {
+/** Unescapes and adds a quoted argument whose first escape is at `specialAt`. Returns the same as `quotedArg`. */
+function escapedArg(start: usize, specialAt: usize, end: usize): usize {
   const text = textSpace(<u32>(end - start));
   if (text == 0) return Err.REQUESTS_FULL;
   let to = text;
   while (true) {
-    copyWithSlack(to, start, <u32>(q - start));
-    to += q - start;
-    if (load<u8>(q) == QUOTE) break;
-    if (q + 1 == end) return Msg.UNTERMINATED_QUOTE;
-    const escapeBytes = escapeAt(q, end);
+    copyWithSlack(to, start, <u32>(specialAt - start));
+    to += specialAt - start;
+    if (load<u8>(specialAt) == QUOTE) break;
+    if (specialAt + 1 == end) return Msg.UNTERMINATED_QUOTE;
+    const escapeBytes = escapeLengthAt(specialAt, end);
     if (escapeBytes == 0) return Msg.BAD_ESCAPE;
-    to = putCharacter(to, escapedCharacter(q, escapeBytes));
-    start = q + escapeBytes;
-    q = findQuoteOrEscape(start, end);
-    if (q == end) return Msg.UNTERMINATED_QUOTE;
+    to = putCharacter(to, escapedCharacter(specialAt, escapeBytes));
+    start = specialAt + escapeBytes;
+    specialAt = findQuoteOrEscape(start, end);
+    if (specialAt == end) return Msg.UNTERMINATED_QUOTE;
   }
-  if (q + 1 < end && !isBlank(load<u8>(q + 1))) return Msg.AFTER_QUOTE;
+  if (specialAt + 1 < end && !isBlank(load<u8>(specialAt + 1))) return Msg.AFTER_QUOTE;
   textEnd(to);
-  return addArg(text, <u32>(to - text)) ? q + 1 : Err.REQUESTS_FULL;
+  return addArg(text, <u32>(to - text)) ? specialAt + 1 : Err.REQUESTS_FULL;
 }
 
 /** Length of the escape at the backslash `p`: 2, 6, or 12 for a pair of surrogates; 0 for an invalid one. */
-function escapeAt(p: usize, end: usize): u32 {
-  const kind: u32 = load<u8>(p + 1);
-  if (kind != 117) return simpleEscape(kind) < 0 ? 0 : 2;
-  const unit = hexUnit(p + 2, end);
-  if (unit < 0) return 0;
-  if (unit < 0xd800 || unit > 0xdfff) return 6;
-  if (unit >= 0xdc00) return unit >= 0xdc80 && unit <= 0xdcff ? 6 : 0;
+function escapeLengthAt(p: usize, end: usize): u32 {
+  const escapeLetter: u32 = load<u8>(p + 1);
+  if (escapeLetter != 117) return simpleEscape(escapeLetter) < 0 ? 0 : 2;
+  const codeUnit = hexUnit(p + 2, end);
+  if (codeUnit < 0) return 0;
+  if (codeUnit < 0xd800 || codeUnit > 0xdfff) return 6;
+  if (codeUnit >= 0xdc00) return codeUnit >= 0xdc80 && codeUnit <= 0xdcff ? 6 : 0;
   if (p + 12 > end || load<u16>(p + 6) != ascii('\\u')) return 0;
-  const low = hexUnit(p + 8, end);
-  return low >= 0xdc00 && low <= 0xdfff ? 12 : 0;
+  const lowSurrogate = hexUnit(p + 8, end);
+  return lowSurrogate >= 0xdc00 && lowSurrogate <= 0xdfff ? 12 : 0;
 }
 
-/** The byte that a backslash followed by the character `kind` stands for, or -1. */
-function simpleEscape(kind: u32): i32 {
-  switch (kind) {
+/** The byte that a backslash followed by the character `escapeLetter` stands for, or -1. */
+function simpleEscape(escapeLetter: u32): i32 {
+  switch (escapeLetter) {
     case 34:
     case 92:
     case 47:
-      return kind;
+      return escapeLetter;
     case 98:
       return 8;
     case 102:
@@ -146,13 +146,13 @@ function simpleEscape(kind: u32): i32 {
 /** The value of four hexadecimal digits at `p`; -1 when there are not four. */
 function hexUnit(p: usize, end: usize): i32 {
   if (p + 4 > end) return -1;
-  let unit = 0;
+  let codeUnit = 0;
   for (let i: usize = 0; i < 4; i++) {
     const digit = hexDigit(load<u8>(p + i));
     if (digit < 0) return -1;
-    unit = (unit << 4) | digit;
+    codeUnit = (codeUnit << 4) | digit;
   }
-  return unit;
+  return codeUnit;
 }
 
 function hexDigit(byte: u32): i32 {
@@ -167,31 +167,31 @@ function hexDigit(byte: u32): i32 {
  */
 function escapedCharacter(p: usize, escapeBytes: u32): u32 {
   if (escapeBytes == 2) return simpleEscape(load<u8>(p + 1));
-  const unit = <u32>hexUnit(p + 2, p + 6);
-  if (escapeBytes == 12) return 0x10000 + ((unit - 0xd800) << 10) + (<u32>hexUnit(p + 8, p + 12) - 0xdc00);
-  return unit >= 0xdc80 && unit <= 0xdcff ? 0x80000000 | (unit & 0xff) : unit;
+  const codeUnit = <u32>hexUnit(p + 2, p + 6);
+  if (escapeBytes == 12) return 0x10000 + ((codeUnit - 0xd800) << 10) + (<u32>hexUnit(p + 8, p + 12) - 0xdc00);
+  return codeUnit >= 0xdc80 && codeUnit <= 0xdcff ? 0x80000000 | (codeUnit & 0xff) : codeUnit;
 }
 
 /** Writes the character in UTF-8, or the single byte. Returns the address after it. */
-function putCharacter(dst: usize, c: u32): usize {
-  if (c < 0x80 || c >= 0x80000000) {
-    store<u8>(dst, c);
+function putCharacter(dst: usize, codePoint: u32): usize {
+  if (codePoint < 0x80 || codePoint >= 0x80000000) {
+    store<u8>(dst, codePoint);
     return dst + 1;
   }
-  if (c < 0x800) {
-    store<u8>(dst, 0xc0 | (c >> 6));
-    store<u8>(dst + 1, 0x80 | (c & 63));
+  if (codePoint < 0x800) {
+    store<u8>(dst, 0xc0 | (codePoint >> 6));
+    store<u8>(dst + 1, 0x80 | (codePoint & 63));
     return dst + 2;
   }
-  if (c < 0x10000) {
-    store<u8>(dst, 0xe0 | (c >> 12));
-    store<u8>(dst + 1, 0x80 | ((c >> 6) & 63));
-    store<u8>(dst + 2, 0x80 | (c & 63));
+  if (codePoint < 0x10000) {
+    store<u8>(dst, 0xe0 | (codePoint >> 12));
+    store<u8>(dst + 1, 0x80 | ((codePoint >> 6) & 63));
+    store<u8>(dst + 2, 0x80 | (codePoint & 63));
     return dst + 3;
   }
-  store<u8>(dst, 0xf0 | (c >> 18));
-  store<u8>(dst + 1, 0x80 | ((c >> 12) & 63));
-  store<u8>(dst + 2, 0x80 | ((c >> 6) & 63));
-  store<u8>(dst + 3, 0x80 | (c & 63));
+  store<u8>(dst, 0xf0 | (codePoint >> 18));
+  store<u8>(dst + 1, 0x80 | ((codePoint >> 12) & 63));
+  store<u8>(dst + 2, 0x80 | ((codePoint >> 6) & 63));
+  store<u8>(dst + 3, 0x80 | (codePoint & 63));
   return dst + 4;
 }

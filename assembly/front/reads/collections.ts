@@ -134,16 +134,16 @@ function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
   const isResp3 = (conn(requestSlot(request)).flags & Flag.RESP3) != 0;
   if (code == RespCmd.HGETALL || code == RespCmd.SMEMBERS)
     return putAll(tree, code == RespCmd.HGETALL, isResp3, maxBytes);
-  const first = nextArg(request + COLLECTION_KEY);
+  const firstField = nextArg(request + COLLECTION_KEY);
   const end = request + requestBytes(request);
   // A command without field arguments (HLEN, SCARD, LLEN, ZCARD) returns the collection's size.
-  if (first == end) putHead(COLON, tree.size);
+  if (firstField == end) putHead(COLON, tree.size);
   if (code == RespCmd.HMGET) {
-    let fields = 0;
-    for (let field = first; field < end; field = nextArg(field)) fields++;
-    putHead(STAR, fields);
+    let fieldCount = 0;
+    for (let field = firstField; field < end; field = nextArg(field)) fieldCount++;
+    putHead(STAR, fieldCount);
   }
-  for (let field = first; field < end; field = nextArg(field)) {
+  for (let field = firstField; field < end; field = nextArg(field)) {
     const entry = findEntry(tree, <u32>asPackedArg(field).start, asPackedArg(field).length);
     if (entry == UNREADABLE) return false;
     if (code == RespCmd.HSTRLEN && entry != ABSENT) return putLength(entry);

@@ -149,9 +149,9 @@ function needsRevision(c: Connection): bool {
 
 /** Answers reads of one connection until its quota is used. Returns the approximate number of keys looked up. */
 function answerDeferred(c: Connection): i32 {
-  const before = outputBytes();
+  const outputBytesBefore = outputBytes();
   let lookups: u32 = 0;
-  while (lookups < DEFERRED_LOOKUPS && outputBytes() - before < QUOTA_BYTES) {
+  while (lookups < DEFERRED_LOOKUPS && outputBytes() - outputBytesBefore < QUOTA_BYTES) {
     const list: usize = c.deferred;
     const request = list + c.deferredAt;
     const next = request + requests.requestBytes(request);

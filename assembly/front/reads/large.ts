@@ -70,7 +70,7 @@ export function handOver(c: Connection, request: usize): void {
 function emitCollectionRead(c: Connection, request: usize): void {
   const command = load<RedisCommand>(request, 8);
   const key = request + COLLECTION_KEY;
-  const fields = key + asPackedArg(key).size;
+  const fieldsAt = key + asPackedArg(key).size;
   const end = request + requestBytes(request);
   let args: u32 = 1;
   for (let at = key; at < end; at += asPackedArg(at).size) args++;
@@ -79,29 +79,29 @@ function emitCollectionRead(c: Connection, request: usize): void {
   const to = requestSpace(connSlot(c), args, bytes);
   asPackedArg(to).length = command.nameLength;
   memory.copy(to + 4, command.upperName, command.nameLength);
-  putClientKeys(to + nameBytes, key, fields);
-  memory.copy(to + bytes - (end - fields), fields, end - fields);
+  putClientKeys(to + nameBytes, key, fieldsAt);
+  memory.copy(to + bytes - (end - fieldsAt), fieldsAt, end - fieldsAt);
 }
 
 function emitStringRead(c: Connection, request: usize): void {
   const transform = nextTransform(c);
   const isMany = requestKind(request) == MGET;
-  const keys = isMany ? asRequest(request).data : request + 4;
+  const keysAt = isMany ? asRequest(request).data : request + 4;
   const keysEnd = asRequest(request).data + pad4(asRequest(request).length);
   let keysBytes: u32 = 0;
   let args: u32 = transform == RANGE ? 3 : 1;
-  for (let key = keys; key < keysEnd; key += asPackedArg(key).size, args++)
+  for (let key = keysAt; key < keysEnd; key += asPackedArg(key).size, args++)
     keysBytes += asPackedArg(key).size - prefixLength(asPackedArg(key).start, asPackedArg(key).length);
-  const bounds = OWN + F_SCRATCH;
-  const end = transform == RANGE ? putNumber(putNumber(bounds, rangeBound(c, 0)), rangeBound(c, 1)) : bounds;
+  const boundsAt = OWN + F_SCRATCH;
+  const end = transform == RANGE ? putNumber(putNumber(boundsAt, rangeBound(c, 0)), rangeBound(c, 1)) : boundsAt;
   const name: u64 = isMany ? ascii('MGET')
     : transform == RANGE ? ascii('GETRANGE') : transform == LENGTH ? ascii('STRLEN') : ascii('GET');
   const nameLength = 8 - (<u32>clz(name) >> 3);
-  const at = requestSpace(connSlot(c), args, 4 + pad4(nameLength) + keysBytes + <u32>(end - bounds));
+  const at = requestSpace(connSlot(c), args, 4 + pad4(nameLength) + keysBytes + <u32>(end - boundsAt));
   asPackedArg(at).length = nameLength;
   asPackedArg(at).shortText = name;
-  putClientKeys(at + 4 + pad4(nameLength), keys, keysEnd);
-  memory.copy(at + 4 + pad4(nameLength) + keysBytes, bounds, end - bounds);
+  putClientKeys(at + 4 + pad4(nameLength), keysAt, keysEnd);
+  memory.copy(at + 4 + pad4(nameLength) + keysBytes, boundsAt, end - boundsAt);
   if (transform != PLAIN) dropFirstTransform(c);
 }
 

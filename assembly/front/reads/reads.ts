@@ -55,8 +55,8 @@ export function readsShowTime(): u32 {
 export function evalReads(): u32 {
   const list: usize = front.inFlight;
   if (list == 0) return ALL;
-  const begins = front.flightBegins;
-  if (begins != 0 && !mayHold(begins)) return ASK;
+  const beginCount = front.flightBegins;
+  if (beginCount != 0 && !mayHold(beginCount)) return ASK;
   sliceBegin();
   const end = requests.listEnd(list);
   let lookups: u32 = 0;
@@ -78,8 +78,8 @@ function endFlight(list: usize): void {
 
 /** Prefetches the data that the next requests will read. Returns the end of the group. */
 function touchGroup(from: usize, end: usize): usize {
-  const first = <u32>(OWN + F_LOOKUPS);
-  let lookup = first;
+  const firstLookup = <u32>(OWN + F_LOOKUPS);
+  let lookup = firstLookup;
   let request = from;
   for (let i: u32 = 0; i < GROUP && request < end; i++) {
     const kind = requests.requestKind(request);
@@ -89,8 +89,8 @@ function touchGroup(from: usize, end: usize): usize {
       lookup = addLookups(lookup, request);
     request += requests.requestBytes(request);
   }
-  touchRecords(first, lookup);
-  touchValues(first, lookup);
+  touchRecords(firstLookup, lookup);
+  touchValues(firstLookup, lookup);
   return request;
 }
 

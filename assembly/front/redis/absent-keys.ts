@@ -49,7 +49,7 @@ function linkTo(hash: u64): AbsentKey {
 
 /** Doubles the number of buckets. False when memory is exhausted. */
 function grow(): bool {
-  const old = index.buckets;
+  const oldBuckets = index.buckets;
   const oldCount = index.bucketCount;
   const count = max(oldCount << 1, FIRST_BUCKETS);
   const buckets = heapAllocate(count << 2);
@@ -58,12 +58,12 @@ function grow(): bool {
   index.buckets = buckets;
   index.bucketCount = count;
   for (let i: u32 = 0; i < oldCount; i++) {
-    for (let entry = load<AbsentKey>(old + (i << 2)), next = entry; entry; entry = next) {
+    for (let entry = load<AbsentKey>(oldBuckets + (i << 2)), next = entry; entry; entry = next) {
       next = entry.next;
       append(entry);
     }
   }
-  if (old != 0) heapFree(old);
+  if (oldBuckets != 0) heapFree(oldBuckets);
   return true;
 }
 

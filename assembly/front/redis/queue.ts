@@ -15,18 +15,18 @@ export function isQueueing(): bool {
 
 /** Queues a command whose reply is known: the outcome of `bytes` bytes that the front has just written. */
 export function queueLocalReply(c: Connection, bytes: u32): u32 {
-  const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, bytes);
-  if (data == 0) return Cause.NO_MEMORY;
-  memory.copy(data, OWN + F_LOCAL_REPLY_BYTES, bytes);
+  const dataAt = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, bytes);
+  if (dataAt == 0) return Cause.NO_MEMORY;
+  memory.copy(dataAt, OWN + F_LOCAL_REPLY_BYTES, bytes);
   return Cause.NONE;
 }
 
 /** Queues a command whose reply is this argument. */
-export function queueArg(c: Connection, w: Arg): u32 {
-  const data = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(w.length));
-  if (data == 0) return Cause.NO_MEMORY;
-  store<u32>(data, BYTES << 16);
-  store<u32>(data, w.length, 4);
-  memory.copy(data + 8, w.start, w.length);
+export function queueArg(c: Connection, arg: Arg): u32 {
+  const dataAt = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(arg.length));
+  if (dataAt == 0) return Cause.NO_MEMORY;
+  store<u32>(dataAt, BYTES << 16);
+  store<u32>(dataAt, arg.length, 4);
+  memory.copy(dataAt + 8, arg.start, arg.length);
   return Cause.NONE;
 }

@@ -209,9 +209,11 @@ export function nextTransform(c: Connection): u32 {
   return hasTransform ? firstTransform(c).kind : PLAIN;
 }
 
-/** The start (`which` 0) or end (`which` 1) offset of the connection's next transform, which must be a RANGE. */
-export function rangeBound(c: Connection, which: u32): i64 {
-  return load<i64>(firstTransform(c).data + 8 * which);
+/**
+ * The start (`boundIndex` 0) or end (`boundIndex` 1) offset of the connection's next transform, which must be a RANGE.
+ */
+export function rangeBound(c: Connection, boundIndex: u32): i64 {
+  return load<i64>(firstTransform(c).data + 8 * boundIndex);
 }
 
 export function dropFirstTransform(c: Connection): void {
@@ -260,7 +262,7 @@ function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   }
   if (kind == EXEC) return putExec(transform, at, isResp3);
   if (kind == ARRAY) return putArray(transform.elements, at, isResp3);
-  if (kind == COUNT_PRESENT) return putPresent(transform.elements, at);
+  if (kind == COUNT_PRESENT) return putPresentCount(transform.elements, at);
   if (kind >= IN_LIST && outcomes.outcomeKind(at) == outcomes.LIST) at += 8;
   kind &= ~IN_LIST;
   if (kind == PLAIN || isError(at)) return resp.respElement(at, isResp3);
@@ -294,7 +296,7 @@ function putArray(elements: u32, at: usize, isResp3: bool): usize {
   return at;
 }
 
-function putPresent(elements: u32, at: usize): usize {
+function putPresentCount(elements: u32, at: usize): usize {
   let presentCount = 0;
   for (let left = elements; left > 0; left--) {
     if (asOutcome(at).integer != ABSENT) presentCount++;

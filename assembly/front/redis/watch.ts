@@ -67,17 +67,17 @@ export function failWatch(c: Connection): void {
  * Searches the watched keys. Bit 0 of the result is set if the key is already watched, in which case its first revision
  * counts. The other bits count the keys that matched only at both ends.
  */
-function search(c: Connection, key: usize, length: u32): u32 {
+function searchWatched(c: Connection, key: usize, length: u32): u32 {
   if (c.watchedCount > MAX_SEARCHED) return 0;
   const end = listBytes(c.watchedHolder);
   const checks: usize = c.watched + LIST_HEADER;
   const edgeBytes = min(length, END_BYTES);
   let similarKeys: u32 = 0;
   for (let at: u32 = 0; at < end; at += CHECK_HEAD + pad4(asCheck(checks + at).keyLength)) {
-    const other = <u32>(checks + at + CHECK_HEAD);
-    if (asCheck(checks + at).keyLength != length || !equal(other, <u32>key, edgeBytes)) continue;
-    if (!equal(other + length - edgeBytes, <u32>key + length - edgeBytes, edgeBytes)) continue;
-    if (equal(other, <u32>key, length)) return (similarKeys << 1) | 1;
+    const watchedKey = <u32>(checks + at + CHECK_HEAD);
+    if (asCheck(checks + at).keyLength != length || !equal(watchedKey, <u32>key, edgeBytes)) continue;
+    if (!equal(watchedKey + length - edgeBytes, <u32>key + length - edgeBytes, edgeBytes)) continue;
+    if (equal(watchedKey, <u32>key, length)) return (similarKeys << 1) | 1;
     similarKeys++;
   }
   return similarKeys << 1;
@@ -90,7 +90,7 @@ export function addWatchedKeys(request: usize): u32 {
   let comparedBytes: u32 = 0;
   for (let key = asRequest(request).data; key < end; key += asPackedArg(key).size) {
     const length = asPackedArg(key).length;
-    const searchResult = comparedBytes < MAX_COMPARED ? search(c, asPackedArg(key).start, length) : 0;
+    const searchResult = comparedBytes < MAX_COMPARED ? searchWatched(c, asPackedArg(key).start, length) : 0;
     comparedBytes += (searchResult >> 1) * length;
     if ((searchResult & 1) != 0) continue;
     const bytes = CHECK_HEAD + pad4(length);

@@ -22,17 +22,17 @@ const BACKSLASH: u32 = 92;
 
 /** Splits an inline command; returns the same as `splitRequest`. In an incomplete line, only new bytes are scanned. */
 export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
-  const newline = findNewline(p + r.rest, end);
-  if (newline - p > LONGEST_LINE) return RespMsg.BAD_INLINE_LENGTH;
-  r.rest = newline == end ? <u32>(end - p) : 0;
-  if (newline == end) return MORE;
-  const stop = newline > p && load<u8>(newline - 1) == 13 ? newline - 1 : newline;
-  while (p < stop) {
+  const newlineAt = findNewline(p + r.rest, end);
+  if (newlineAt - p > LONGEST_LINE) return RespMsg.BAD_INLINE_LENGTH;
+  r.rest = newlineAt == end ? <u32>(end - p) : 0;
+  if (newlineAt == end) return MORE;
+  const lineEndAt = newlineAt > p && load<u8>(newlineAt - 1) == 13 ? newlineAt - 1 : newlineAt;
+  while (p < lineEndAt) {
     if (isBlank(load<u8>(p))) p++;
-    else p = splitArg(r, p, stop);
+    else p = splitArg(r, p, lineEndAt);
     if (p == RespMsg.BAD_QUOTES) return p;
   }
-  return newline + 1;
+  return newlineAt + 1;
 }
 
 /** Equivalent to C's `isspace`. */
@@ -41,44 +41,44 @@ function isBlank(byte: u32): bool {
 }
 
 /** Adds the argument at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
-function splitArg(r: PartialRequest, p: usize, stop: usize): usize {
+function splitArg(r: PartialRequest, p: usize, lineEndAt: usize): usize {
   const start = p;
-  for (; p < stop && !isBlank(load<u8>(p)); p++) {
+  for (; p < lineEndAt && !isBlank(load<u8>(p)); p++) {
     const byte: u32 = load<u8>(p);
-    if (byte == DOUBLE_QUOTE || byte == SINGLE_QUOTE) return quotedArg(r, start, p, stop);
+    if (byte == DOUBLE_QUOTE || byte == SINGLE_QUOTE) return quotedArg(r, start, p, lineEndAt);
   }
   if (!addArg(start, <u32>(p - start))) skip(r, Err.REQUESTS_FULL, 0);
   return p;
 }
 
-/** Adds an argument whose quoted part begins at `q`. Returns the address after it, or RespMsg.BAD_QUOTES. */
-function quotedArg(r: PartialRequest, start: usize, q: usize, stop: usize): usize {
-  const text = textSpace(<u32>(stop - start));
+/** Adds an argument whose quoted part begins at `quoteAt`. Returns the address after it, or RespMsg.BAD_QUOTES. */
+function quotedArg(r: PartialRequest, start: usize, quoteAt: usize, lineEndAt: usize): usize {
+  const text = textSpace(<u32>(lineEndAt - start));
   if (text == 0) {
     skip(r, Err.REQUESTS_FULL, 0);
-    return stop;
+    return lineEndAt;
   }
-  copyWithSlack(text, start, <u32>(q - start));
-  const quote: u32 = load<u8>(q);
-  let to = text + (q - start);
-  let p = q + 1;
-  for (; p < stop && load<u8>(p) != quote; to++) {
-    const escapeBytes = escapeAt(p, stop, quote);
+  copyWithSlack(text, start, <u32>(quoteAt - start));
+  const quote: u32 = load<u8>(quoteAt);
+  let to = text + (quoteAt - start);
+  let p = quoteAt + 1;
+  for (; p < lineEndAt && load<u8>(p) != quote; to++) {
+    const escapeBytes = escapeLengthAt(p, lineEndAt, quote);
     store<u8>(to, escapeBytes == 0 ? load<u8>(p) : escapedByte(p, escapeBytes));
     p += max(escapeBytes, 1);
   }
-  if (p == stop || (p + 1 < stop && !isBlank(load<u8>(p + 1)))) return RespMsg.BAD_QUOTES;
+  if (p == lineEndAt || (p + 1 < lineEndAt && !isBlank(load<u8>(p + 1)))) return RespMsg.BAD_QUOTES;
   textEnd(to);
   if (!addArg(text, <u32>(to - text))) skip(r, Err.REQUESTS_FULL, 0);
   return p + 1;
 }
 
 /** Length of the escape at `p`: 2, or 4 with two hexadecimal digits; 0 when there is none. */
-function escapeAt(p: usize, stop: usize, quote: u32): u32 {
-  if (load<u8>(p) != BACKSLASH || p + 1 == stop) return 0;
+function escapeLengthAt(p: usize, lineEndAt: usize, quote: u32): u32 {
+  if (load<u8>(p) != BACKSLASH || p + 1 == lineEndAt) return 0;
   const kind: u32 = load<u8>(p + 1);
   if (quote == SINGLE_QUOTE) return kind == SINGLE_QUOTE ? 2 : 0;
-  return kind == 120 && p + 3 < stop && hexDigit(load<u8>(p + 2)) < 16 && hexDigit(load<u8>(p + 3)) < 16 ? 4 : 2;
+  return kind == 120 && p + 3 < lineEndAt && hexDigit(load<u8>(p + 2)) < 16 && hexDigit(load<u8>(p + 3)) < 16 ? 4 : 2;
 }
 
 /** The byte for which the escape of `escapeBytes` bytes at `p` stands. */

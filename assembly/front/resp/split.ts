@@ -46,13 +46,13 @@ const STAR: u32 = 42;
 export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
   clearArgs();
   if (p == end) return MORE;
-  const rest = r.rest;
+  const resumeOffset = r.rest;
   const isSkipped = r.skipped != 0;
   if (!isSkipped && load<u8>(p) != STAR) return splitInline(r, p, end);
-  if (rest == 0 && !isSkipped) return inline.always(splitArray(r, p, end));
-  if (rest > <u32>(end - p)) return MORE;
-  const after = splitArgs(r, p, p + rest, end, r.args);
-  return after <= LAST_MESSAGE || r.skipped != 0 ? after : splitAgain(r, p, after);
+  if (resumeOffset == 0 && !isSkipped) return inline.always(splitArray(r, p, end));
+  if (resumeOffset > <u32>(end - p)) return MORE;
+  const requestEnd = splitArgs(r, p, p + resumeOffset, end, r.args);
+  return requestEnd <= LAST_MESSAGE || r.skipped != 0 ? requestEnd : splitAgain(r, p, requestEnd);
 }
 
 /**
@@ -60,18 +60,18 @@ export function splitRequest(r: PartialRequest, p: usize, end: usize): usize {
  * address; 0 if it is incomplete, empty or malformed.
  */
 export function peekRequest(p: usize, end: usize, name: Arg): usize {
-  let cr = lineEnd(p, end);
-  const count = cr == 0 ? 0 : numberIn(p + 1, cr);
-  let at = cr + 2;
+  let crAt = lineEnd(p, end);
+  const count = crAt == 0 ? 0 : numberIn(p + 1, crAt);
+  let at = crAt + 2;
   for (let i: i64 = 0; i < count; i++) {
-    cr = lineEnd(at, end);
-    const length = cr <= at ? -1 : numberIn(at + 1, cr);
-    if (length < 0 || length > <i64>(end - cr) - 4) return 0;
+    crAt = lineEnd(at, end);
+    const length = crAt <= at ? -1 : numberIn(at + 1, crAt);
+    if (length < 0 || length > <i64>(end - crAt) - 4) return 0;
     if (i == 0) {
-      name.start = cr + 2;
+      name.start = crAt + 2;
       name.length = <u32>length;
     }
-    at = cr + <usize>length + 4;
+    at = crAt + <usize>length + 4;
   }
   return count > 0 ? at : 0;
 }
@@ -85,34 +85,34 @@ function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
 function splitArray(r: PartialRequest, p: usize, end: usize): usize {
   const smallCount = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
   if (smallCount >= 1 && smallCount <= 9) return splitArgs(r, p, p + 4, end, smallCount);
-  const cr = lineEnd(p, end);
-  if (cr == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
-  const count = numberIn(p + 1, cr);
+  const crAt = lineEnd(p, end);
+  if (crAt == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
+  const count = numberIn(p + 1, crAt);
   if (count > MAX_ARGS) return RespMsg.BAD_COUNT;
-  return count <= 0 ? cr + 2 : splitArgs(r, p, cr + 2, end, <u32>count);
+  return count <= 0 ? crAt + 2 : splitArgs(r, p, crAt + 2, end, <u32>count);
 }
 
-/** Adds the last `left` arguments of the request at `p`. They begin at `at`. */
-function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32): usize {
-  for (; left > 0; left--) {
+/** Adds the last `argsLeft` arguments of the request at `p`. They begin at `at`. */
+function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, argsLeft: u32): usize {
+  for (; argsLeft > 0; argsLeft--) {
     const shortLine = end - at >= 6 ? shortLengthLine(at) : 0;
     let bytes = shortLine >> 8;
     if (shortLine != 0) at += shortLine & 0xff;
     else {
-      const cr = lineEnd(at, end);
-      if (cr == 0 || load<u8>(at) != DOLLAR) {
-        pause(r, at - p, left);
-        if (cr != 0) return RespMsg.BAD_MARK;
+      const crAt = lineEnd(at, end);
+      if (crAt == 0 || load<u8>(at) != DOLLAR) {
+        pause(r, at - p, argsLeft);
+        if (crAt != 0) return RespMsg.BAD_MARK;
         return end - at > LONGEST_LINE ? RespMsg.BAD_LENGTH_LENGTH : <u32>MORE;
       }
-      const length = numberIn(at + 1, cr);
+      const length = numberIn(at + 1, crAt);
       if (length < 0 || length > LONGEST_ARG) return RespMsg.BAD_LENGTH;
-      at = cr + 2;
+      at = crAt + 2;
       bytes = <u32>length;
     }
     if (r.skipped == 0) inline.always(keepArg(r, at, bytes, <u32>(at - p) + bytes));
     // Compare offsets, because adding to the address could overflow 32 bits.
-    if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, left - 1);
+    if (bytes + 2 > <u32>(end - at)) return pause(r, at - p + bytes + 2, argsLeft - 1);
     at += bytes + 2;
   }
   r.rest = r.args = 0;
@@ -126,19 +126,19 @@ function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, left: u32
 // @ts-ignore: decorator
 @inline
 function shortLengthLine(at: usize): u32 {
-  const first = <u32>load<u8>(at, 1) - 48;
-  if (load<u8>(at) != DOLLAR || first > 9) return 0;
-  if (load<u8>(at, 2) == CR) return (first << 8) | 4;
-  const second = <u32>load<u8>(at, 2) - 48;
-  if (first == 0 || second > 9) return 0;
-  if (load<u8>(at, 3) == CR) return ((10 * first + second) << 8) | 5;
-  const third = <u32>load<u8>(at, 3) - 48;
-  return third <= 9 && load<u8>(at, 4) == CR ? ((100 * first + 10 * second + third) << 8) | 6 : 0;
+  const digit1 = <u32>load<u8>(at, 1) - 48;
+  if (load<u8>(at) != DOLLAR || digit1 > 9) return 0;
+  if (load<u8>(at, 2) == CR) return (digit1 << 8) | 4;
+  const digit2 = <u32>load<u8>(at, 2) - 48;
+  if (digit1 == 0 || digit2 > 9) return 0;
+  if (load<u8>(at, 3) == CR) return ((10 * digit1 + digit2) << 8) | 5;
+  const digit3 = <u32>load<u8>(at, 3) - 48;
+  return digit3 <= 9 && load<u8>(at, 4) == CR ? ((100 * digit1 + 10 * digit2 + digit3) << 8) | 6 : 0;
 }
 
 /** Saves the position at which to resume an incomplete request. Returns MORE. */
-function pause(r: PartialRequest, rest: usize, args: u32): usize {
-  r.rest = <u32>rest;
+function pause(r: PartialRequest, resumeOffset: usize, args: u32): usize {
+  r.rest = <u32>resumeOffset;
   r.args = args;
   return MORE;
 }
@@ -152,8 +152,8 @@ function keepArg(r: PartialRequest, at: usize, bytes: u32, requestBytes: u32): v
 
 /** The address of the CR that ends the line at `p`; 0 until both the CR and the byte after it have arrived. */
 function lineEnd(p: usize, end: usize): usize {
-  const last = min(end, p + LONGEST_LINE + 1);
-  while (p + 1 < last) {
+  const searchEnd = min(end, p + LONGEST_LINE + 1);
+  while (p + 1 < searchEnd) {
     if (load<u8>(p) == CR) return p;
     p++;
   }

@@ -12,14 +12,14 @@ import { TxnKey, Transaction } from './structures';
 
 /** Inserts up to `maxWrites` buffered writes into the sorted tree. Returns false if more remain. */
 export function orderWrites(txn: Transaction, maxWrites: u32): bool {
-  let last = txn.lastInTree;
+  let lastLink = txn.lastInTree;
   for (let i: u32 = 0; i <= maxWrites; i++) {
-    const next = last == 0 ? txn.firstWrite : entry(txn, last - 1).nextWrite;
-    if (next == 0) return true;
+    const nextLink = lastLink == 0 ? txn.firstWrite : entry(txn, lastLink - 1).nextWrite;
+    if (nextLink == 0) return true;
     if (i == maxWrites) return false;
-    insert(txn, next);
-    txn.lastInTree = next;
-    last = next;
+    insert(txn, nextLink);
+    txn.lastInTree = nextLink;
+    lastLink = nextLink;
   }
   return false;
 }
@@ -44,22 +44,22 @@ function insert(txn: Transaction, n: u32): void {
     at = link.target;
   }
   link.target = n;
-  let less = child(e, true);
-  let greater = child(e, false);
+  let lesserLink = child(e, true);
+  let greaterLink = child(e, false);
   while (at != 0) {
     const other = entry(txn, at - 1);
     if (isLess(txn, e, other)) {
-      greater.target = at;
-      greater = child(other, true);
-      at = greater.target;
+      greaterLink.target = at;
+      greaterLink = child(other, true);
+      at = greaterLink.target;
     } else {
-      less.target = at;
-      less = child(other, false);
-      at = less.target;
+      lesserLink.target = at;
+      lesserLink = child(other, false);
+      at = lesserLink.target;
     }
   }
-  less.target = 0;
-  greater.target = 0;
+  lesserLink.target = 0;
+  greaterLink.target = 0;
 }
 
 function isLess(txn: Transaction, a: TxnKey, b: TxnKey): bool {
@@ -71,7 +71,7 @@ function isLess(txn: Transaction, a: TxnKey, b: TxnKey): bool {
  * `orderWrites` must have finished.
  */
 export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): TxnKey | null {
-  let nearest: TxnKey | null = null;
+  let nearestWrite: TxnKey | null = null;
   let at = txn.treeRoot;
   while (at != 0) {
     const e = entry(txn, at - 1);
@@ -80,8 +80,8 @@ export function nextWrite(txn: Transaction, key: u32, length: u32, start: u32): 
     let isFound: bool;
     if (start == BEFORE) isFound = length == LAST_KEY || isBefore(writeKey, bytes, key, length);
     else isFound = start == AFTER ? isBefore(key, length, writeKey, bytes) : !isBefore(writeKey, bytes, key, length);
-    if (isFound) nearest = e;
+    if (isFound) nearestWrite = e;
     at = isFound == (start == BEFORE) ? e.right : e.left;
   }
-  return nearest;
+  return nearestWrite;
 }

@@ -51,11 +51,11 @@ function releaseOldSnapshots(wantedBytes: u64): void {
   const freeBytes = freeHeapBytes();
   if (freeBytes > <i64>wantedBytes || fronts.keptBytes < front.nextSearch) return;
   front.nextSearch = fronts.keptBytes + SEARCH_BYTES;
-  const isFull = freeBytes <= (<i64>SPARE_PAGES) << 16;
+  const isHeapFull = freeBytes <= (<i64>SPARE_PAGES) << 16;
   let txn = front.oldestSnapshot;
   while (txn != null) {
     const isOld = txn.hasSnapshot && fronts.keptBytes - txn.keptBefore > heapBytes() / 16;
-    if (isOld && (isFull || isLarge(txn))) releaseSnapshot(txn);
+    if (isOld && (isHeapFull || isLarge(txn))) releaseSnapshot(txn);
     txn = txn.newer;
   }
 }

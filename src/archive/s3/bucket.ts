@@ -22,7 +22,7 @@ export interface S3Request {
   readonly body?: Buffer;
 }
 
-const escaped = (text: string): string =>
+const uriEncode = (text: string): string =>
   encodeURIComponent(text).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
 
 export class Bucket {
@@ -59,23 +59,24 @@ export class Bucket {
 
   /** Streams an object, resuming after a broken connection. This is safe because objects never change. */
   async *download(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
-    for (let [read, failures] = [0, noFailures()]; ; ) {
+    for (let [bytesRead, failures] = [0, noFailures()]; ; ) {
       signal?.throwIfAborted();
       const control = new AbortController();
       let isComplete = false;
       const cancel = (): void => control.abort();
       signal?.addEventListener('abort', cancel);
       // Time only the waits for the server, so that a slow consumer cannot cause a timeout.
-      const timed = <T>(wait: Promise<T>): Promise<T> => {
+      const withTimeout = <T>(wait: Promise<T>): Promise<T> => {
         const timer = setTimeout(() => control.abort(new DOMException('', 'TimeoutError')), replyTimeoutMs);
         return wait.finally(() => clearTimeout(timer));
       };
       try {
-        const response = await timed(this.#send({ method: 'GET', key }, control.signal, read));
-        if (read > 0 && response.status !== 206) throw new Error('the connection broke, and the server cannot resume');
+        const response = await withTimeout(this.#send({ method: 'GET', key }, control.signal, bytesRead));
+        if (bytesRead > 0 && response.status !== 206)
+          throw new Error('the connection broke, and the server cannot resume');
         const reader = response.body!.getReader();
-        for (let next = await timed(reader.read()); !next.done; next = await timed(reader.read())) {
-          [read, failures] = [read + next.value.length, noFailures()];
+        for (let next = await withTimeout(reader.read()); !next.done; next = await withTimeout(reader.read())) {
+          [bytesRead, failures] = [bytesRead + next.value.length, noFailures()];
           yield next.value;
         }
         isComplete = true;
@@ -116,8 +117,8 @@ export class Bucket {
 
   async #sendWith(credentials: Credentials, request: S3Request, signal: AbortSignal, from: number): Promise<Response> {
     const { method, key, query = {}, body } = request;
-    const search = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
-    const url = `${this.#url}${key.split('/').map(escaped).join('/')}${search.length > 0 ? '?' : ''}${search.join('&')}`;
+    const search = Object.entries(query).map(([name, value]) => `${name}=${uriEncode(value)}`);
+    const url = `${this.#url}${key.split('/').map(uriEncode).join('/')}${search.length > 0 ? '?' : ''}${search.join('&')}`;
     const digest = (name: string) => createHash(name).update(body ?? '');
     const signer = new AwsV4Signer({
       ...credentials,

@@ -12,7 +12,7 @@ export interface CredentialSource {
   renew?(rejected: Credentials): Promise<boolean>;
 }
 
-const setKeys = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
+const setKeysAdvice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
 export async function credentialSource(env: NodeJS.ProcessEnv): Promise<CredentialSource> {
   const accessKeyId = headerValue('AWS_ACCESS_KEY_ID', env.AWS_ACCESS_KEY_ID);
@@ -22,10 +22,13 @@ export async function credentialSource(env: NodeJS.ProcessEnv): Promise<Credenti
     const sessionToken = headerValue('AWS_SESSION_TOKEN', env.AWS_SESSION_TOKEN);
     return { current: async () => ({ accessKeyId, secretAccessKey, sessionToken }) };
   }
-  if (accessKeyId || secretAccessKey) throw new CliError(`S3 has only one of its two keys; ${setKeys}`, 2);
+  if (accessKeyId || secretAccessKey) throw new CliError(`S3 has only one of its two keys; ${setKeysAdvice}`, 2);
   const { defaultProvider } = await loadOptional('@aws-sdk/credential-provider-node').catch(() => {
     const install = 'npm install @aws-sdk/credential-provider-node';
-    throw new CliError(`S3 needs keys: ${setKeys}. For a role or a profile, run beside this package: ${install}`, 2);
+    throw new CliError(
+      `S3 needs keys: ${setKeysAdvice}. For a role or a profile, run beside this package: ${install}`,
+      2,
+    );
   });
   return new SdkSource(() => defaultProvider({ ignoreCache: true }));
 }
@@ -44,13 +47,15 @@ class SdkSource implements CredentialSource {
   }
 
   async current(): Promise<Credentials> {
-    const found = await this.#provider().catch(({ message }: Error) => {
-      throw new Error(`found no keys for S3 (${message}); ${setKeys}, or AWS_PROFILE to a profile in a UTF-8 file`);
+    const credentials = await this.#provider().catch(({ message }: Error) => {
+      throw new Error(
+        `found no keys for S3 (${message}); ${setKeysAdvice}, or AWS_PROFILE to a profile in a UTF-8 file`,
+      );
     });
     return {
-      accessKeyId: headerValue('the access key id of the AWS profile or role', found.accessKeyId) ?? '',
-      secretAccessKey: found.secretAccessKey.trim(),
-      sessionToken: headerValue('the session token of the AWS profile or role', found.sessionToken),
+      accessKeyId: headerValue('the access key id of the AWS profile or role', credentials.accessKeyId) ?? '',
+      secretAccessKey: credentials.secretAccessKey.trim(),
+      sessionToken: headerValue('the session token of the AWS profile or role', credentials.sessionToken),
     };
   }
 

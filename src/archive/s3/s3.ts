@@ -33,15 +33,15 @@ class S3Storage implements Storage {
   }
 
   async *list(prefix: string): AsyncGenerator<{ key: string; bytes: number }> {
-    const failed = (error: unknown): never => {
+    const throwListError = (error: unknown): never => {
       throw this.#failure('list', '', error);
     };
     let token: string | undefined;
     do {
       const query = { 'list-type': '2', prefix: this.#root + prefix, ...(token && { 'continuation-token': token }) };
-      const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(failed);
+      const { xml } = await this.#bucket.ask({ method: 'GET', key: '', query }).catch(throwListError);
       if (!xml.includes('</ListBucketResult>'))
-        failed(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
+        throwListError(new Error('the server does not answer as S3 does; check AWS_ENDPOINT_URL'));
       for (const [item] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
         const key = elementText(item, 'Key')!.slice(this.#root.length);
         // Skip the empty objects that web consoles create to represent directories.
@@ -49,7 +49,8 @@ class S3Storage implements Storage {
       }
       token =
         elementText(xml, 'IsTruncated') === 'true'
-          ? elementText(xml, 'NextContinuationToken') || failed(new Error('the server sends only a part of the list'))
+          ? elementText(xml, 'NextContinuationToken') ||
+            throwListError(new Error('the server sends only a part of the list'))
           : undefined;
     } while (token);
   }

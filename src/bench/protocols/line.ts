@@ -24,7 +24,7 @@ export class LineCodec implements LoadCodec {
   }
 
   receive(bytes: Buffer, length: number): number {
-    let succeeded = 0;
+    let successCount = 0;
     this.failed = 0;
     for (let i = 0; i < length; ) {
       const end = newlineAfter(bytes, i, length);
@@ -36,17 +36,17 @@ export class LineCodec implements LoadCodec {
       this.#atLineStart = end < length;
       if (end === length) break;
       if (this.#isError) this.failed++;
-      else succeeded++;
+      else successCount++;
       i = end + 1;
     }
-    return succeeded;
+    return successCount;
   }
 }
 
 /** The index of the next newline, or `length` if there is none before that. */
 function newlineAfter(bytes: Buffer, start: number, length: number): number {
-  const near = Math.min(length, start + SHORT_LINE);
-  for (let i = start; i < near; i++) if (bytes[i] === NEWLINE) return i;
-  const found = near === length ? -1 : bytes.indexOf(NEWLINE, near);
-  return found < 0 || found > length ? length : found;
+  const loopEnd = Math.min(length, start + SHORT_LINE);
+  for (let i = start; i < loopEnd; i++) if (bytes[i] === NEWLINE) return i;
+  const newlineAt = loopEnd === length ? -1 : bytes.indexOf(NEWLINE, loopEnd);
+  return newlineAt < 0 || newlineAt > length ? length : newlineAt;
 }

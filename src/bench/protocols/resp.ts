@@ -16,7 +16,7 @@ export class RespCodec implements LoadCodec {
   /** The first byte of the line that is being read; 0 before a line. */
   #type = 0;
   /** The bulk string length parsed from a `$…` line. `#sign` is negative for a nil reply. */
-  #size = 0;
+  #bulkLength = 0;
   #sign = 1;
   /** Remaining bytes of the current bulk string, including its CRLF. */
   #remainingBytes = 0;
@@ -30,40 +30,40 @@ export class RespCodec implements LoadCodec {
   }
 
   receive(bytes: Buffer, length: number): number {
-    let succeeded = 0;
+    let successCount = 0;
     this.failed = 0;
     for (let i = 0; i < length; ) {
       if (this.#remainingBytes > 0) {
         const step = Math.min(this.#remainingBytes, length - i);
         this.#remainingBytes -= step;
         i += step;
-        if (this.#remainingBytes === 0) succeeded++;
+        if (this.#remainingBytes === 0) successCount++;
         continue;
       }
       const byte = bytes[i++]!;
-      if (this.#type === 0) this.#begin(byte, bytes, i, length);
-      else if (byte === NEWLINE) succeeded += this.#end();
-      else if (this.#type === BULK) this.#digit(byte);
+      if (this.#type === 0) this.#beginLine(byte, bytes, i, length);
+      else if (byte === NEWLINE) successCount += this.#endLine();
+      else if (this.#type === BULK) this.#readLengthDigit(byte);
     }
-    return succeeded;
+    return successCount;
   }
 
-  #begin(type: number, bytes: Buffer, start: number, length: number): void {
+  #beginLine(type: number, bytes: Buffer, start: number, length: number): void {
     this.#type = type;
-    this.#size = 0;
+    this.#bulkLength = 0;
     this.#sign = 1;
     if (type !== MINUS) return;
     const end = bytes.indexOf('\r', start);
     this.#host.error(bytes.toString('latin1', start, end < 0 || end > length ? length : end));
   }
 
-  #digit(byte: number): void {
+  #readLengthDigit(byte: number): void {
     if (byte === MINUS) this.#sign = -1;
-    else if (byte >= 48 && byte < 58) this.#size = this.#size * 10 + byte - 48;
+    else if (byte >= 48 && byte < 58) this.#bulkLength = this.#bulkLength * 10 + byte - 48;
   }
 
   /** Ends a line. Returns 1 if it completed a successful reply. */
-  #end(): number {
+  #endLine(): number {
     const type = this.#type;
     this.#type = 0;
     if (type === MINUS) {
@@ -71,7 +71,7 @@ export class RespCodec implements LoadCodec {
       return 0;
     }
     if (type !== BULK || this.#sign < 0) return 1;
-    this.#remainingBytes = this.#size + 2;
+    this.#remainingBytes = this.#bulkLength + 2;
     return 0;
   }
 }

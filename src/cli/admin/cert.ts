@@ -87,20 +87,23 @@ function loadCa(directory: string): CertificateAndKey {
   const [cert, key] = [join(directory, 'ca.pem'), join(directory, 'ca.key')];
   if (!existsSync(cert) || !existsSync(key))
     throw new CliError(`${directory} has no CA yet; make one with: distributed cert ca --dir ${directory}`);
-  const own = withFiles(() => readCertAndKey({ cert, key }));
-  const privateKey = createPrivateKey(own.key);
+  const caFiles = withFiles(() => readCertAndKey({ cert, key }));
+  const privateKey = createPrivateKey(caFiles.key);
   if (privateKey.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw new CliError(`${key} is not a P-256 key; issue certificates with the tool that made it`);
-  return { cert: `${new X509Certificate(own.cert)}`, key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}` };
+  return {
+    cert: `${new X509Certificate(caFiles.cert)}`,
+    key: `${privateKey.export({ type: 'pkcs8', format: 'pem' })}`,
+  };
 }
 
 /** Writes both files, but never overwrites: a certificate may be in use, and a lost CA key cannot be recovered. */
 function save(directory: string, name: string, { cert, key }: CertificateAndKey): void {
   const files = [join(directory, `${name}.key`), join(directory, `${name}.pem`)] as const;
-  const found = files.find((file) => existsSync(file));
+  const existingFile = files.find((file) => existsSync(file));
   // Suggest --dir only for a new CA: another directory would have no CA to sign with.
-  const otherwise = name === 'ca' ? ', or name another directory with --dir' : '';
-  if (found) throw new CliError(`${found} exists already; move it away first${otherwise}`);
+  const otherDirHint = name === 'ca' ? ', or name another directory with --dir' : '';
+  if (existingFile) throw new CliError(`${existingFile} exists already; move it away first${otherDirHint}`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   writeFileSync(files[0], key, { flag: 'wx', mode: 0o600 });
   writeFileSync(files[1], cert, { flag: 'wx' });

@@ -55,17 +55,17 @@ export async function runRestore(file: string, flags: RestoreFlags): Promise<voi
     printNotice(
       `the memory limit is ${inMiB(limitBytes)}, not ${inMiB(header.state.limitBytes)}: this machine is too small`,
     );
-  const expired = header.state.keys - (successor ?? header.state).keys;
+  const expiredKeyCount = header.state.keys - (successor ?? header.state).keys;
   print(
     `restored the backup of ${dateOf(header)}; users and passwords are those of that date`,
     successor ? describe(dataDir, successor) : `an interrupted restore of ${dataDir} is finished`,
-    ...(expired > 0 ? [`left out ${pluralize(expired, 'key')} whose TTL has ended since`] : []),
+    ...(expiredKeyCount > 0 ? [`left out ${pluralize(expiredKeyCount, 'key')} whose TTL has ended since`] : []),
     nextSteps,
   );
 }
 
-export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, command: Command): Promise<void> {
-  const dataDir = resolve(given);
+export async function runRecover({ dataDir: dataDirFlag, yes, force }: RecoverFlags, command: Command): Promise<void> {
+  const dataDir = resolve(dataDirFlag);
   // Members answer only other nodes, so present the certificate of the node that owns the data directory.
   const tls = tlsOfNode(readFlags(command, launchOptionTable), '127.0.0.1', false);
   const id = tls && readMeta(realDisk(), dataDir, crc32c)?.nodeId;
@@ -80,19 +80,19 @@ export async function runRecover({ dataDir: given, yes, force }: RecoverFlags, c
 }
 
 function describeSurvey(dataDir: string, { id, cluster, lastIndex, dateMs, keys, others }: Survey): string[] {
-  const answer = ({ member, status, failure }: PeerReport): string => {
+  const describePeer = ({ member, status, failure }: PeerReport): string => {
     if (!status) return `node ${member.id} does not answer: ${failure}`;
-    const there = `node ${member.id} at ${member.address}`;
-    if (status.cluster === cluster) return `${there} still runs: stop it, and empty its data directory`;
-    return `${there} ${status.cluster === null ? 'has an empty data directory' : 'belongs to another cluster'}`;
+    const nodeLabel = `node ${member.id} at ${member.address}`;
+    if (status.cluster === cluster) return `${nodeLabel} still runs: stop it, and empty its data directory`;
+    return `${nodeLabel} ${status.cluster === null ? 'has an empty data directory' : 'belongs to another cluster'}`;
   };
-  const last = `entry ${lastIndex}${dateMs === undefined ? '' : ` of ${dateText(dateMs)}`}`;
+  const lastEntryText = `entry ${lastIndex}${dateMs === undefined ? '' : ` of ${dateText(dateMs)}`}`;
   return [
-    `${dataDir} is node ${id} of cluster ${cluster}: ${keys} keys, and its log ends with ${last}`,
-    ...others.map(answer),
+    `${dataDir} is node ${id} of cluster ${cluster}: ${keys} keys, and its log ends with ${lastEntryText}`,
+    ...others.map(describePeer),
     others.length === 0
       ? 'nothing is lost, unless this directory is an old copy: its cluster has no other member'
-      : `may be lost: writes that the other members acknowledged without this one, such as all after ${last}`,
+      : `may be lost: writes that the other members acknowledged without this one, such as all after ${lastEntryText}`,
     'writes in this log that were never acknowledged take effect',
   ];
 }

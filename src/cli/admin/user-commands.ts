@@ -32,7 +32,7 @@ interface AddFlags {
 /** Sends a subcommand of ACL to the nodes that the flags of `command` name. */
 type Send = (command: Command, ...args: readonly string[]) => Promise<unknown>;
 
-const prefixes = (flags: string, description: string) =>
+const prefixOption = (flags: string, description: string) =>
   new Option(flags, description).argParser((prefix: string, before: readonly string[] = []) => {
     if (!prefix.includes('*')) return [...before, prefix];
     const start = prefix.slice(0, prefix.indexOf('*'));
@@ -61,9 +61,9 @@ const change = async (
   command: Command,
   name: string,
   rules: readonly string[],
-  done: string,
+  successText: string,
 ): Promise<void> => {
-  printLine(`${done}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
+  printLine(`${successText}${noteIn(await send(command, 'SETUSER', name, ...rules))}`);
 };
 
 export function addUser(program: Command, finish: (code: number) => void): void {
@@ -99,19 +99,19 @@ function addListAndAdd(user: Command, send: Send): void {
     .command('add')
     .description('Adds a user, or replaces the permissions and password of an existing one.')
     .argument('<name>', 'name of the user')
-    .addOption(prefixes('--keys <prefix>', 'allow reading and writing keys with this prefix; may be repeated'))
-    .addOption(prefixes('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
-    .addOption(prefixes('--channels <prefix>', 'allow channels with this prefix; may be repeated'))
+    .addOption(prefixOption('--keys <prefix>', 'allow reading and writing keys with this prefix; may be repeated'))
+    .addOption(prefixOption('--read <prefix>', 'allow reading keys with this prefix; may be repeated'))
+    .addOption(prefixOption('--channels <prefix>', 'allow channels with this prefix; may be repeated'))
     .option('--commands <rules>', 'allow or deny commands, such as "+client|list -keys"; may be repeated', commandRules)
     .option('--backup', 'allow backups and exports, which contain every key and password hash')
     .option('--admin', 'grant all permissions')
     .action(async (name: string, flags: AddFlags, command: Command) => {
       const rules = rulesOf(flags);
       const isNew = (await send(command, 'GETUSER', name)) === null;
-      const done = isNew
+      const successText = isNew
         ? `added ${name}`
         : `gave ${name} these permissions and a new password, in place of the old ones`;
-      await change(send, command, name, ['reset', 'on', ...rules, ...(await passwordRules(name))], done);
+      await change(send, command, name, ['reset', 'on', ...rules, ...(await passwordRules(name))], successText);
     });
 }
 
@@ -151,9 +151,12 @@ function addRulesAndRemove(user: Command, send: Send): void {
     .argument('<name>', 'name of the user')
     .argument('<rules...>', 'rules, applied in this order')
     .action(async (name: string, rules: readonly string[], _: object, command: Command) => {
-      const late = rules.find((rule) => rule.startsWith('--'));
-      if (late !== undefined)
-        throw new CliError(`${late} comes after the rules; put flags first: distributed user rules ${late} …`, 2);
+      const misplacedFlag = rules.find((rule) => rule.startsWith('--'));
+      if (misplacedFlag !== undefined)
+        throw new CliError(
+          `${misplacedFlag} comes after the rules; put flags first: distributed user rules ${misplacedFlag} …`,
+          2,
+        );
       if (rules.some((rule) => /^[<>]/.test(rule)))
         throw new CliError(
           'arguments are visible to other users of this machine; set a password with: distributed user password',
@@ -194,7 +197,8 @@ async function passwordRules(name: string): Promise<string[]> {
 
 /** Prompts for a new password twice, because the terminal does not echo it. */
 async function typedPassword(name: string): Promise<string> {
-  const [password, again] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
-  if (password !== '' && password !== again) throw new CliError('the passwords do not match; nothing has changed', 2);
+  const [password, repeatedPassword] = await askSecrets([`new password of ${name}: `, 'the same again: ']);
+  if (password !== '' && password !== repeatedPassword)
+    throw new CliError('the passwords do not match; nothing has changed', 2);
   return password!;
 }

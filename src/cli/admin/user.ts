@@ -27,28 +27,28 @@ function explainRefusal(reply: string): string {
 export async function sendAcl(addresses: readonly Address[], ...args: readonly string[]): Promise<RespValue> {
   const isChange = args[0] === 'SETUSER' || args[0] === 'DELUSER';
   const reasons: string[] = [];
-  let isUnknown = false;
+  let isOutcomeUnknown = false;
   for (const address of addresses) {
     try {
       const reply = await ask(address, ['ACL', ...args]);
-      if (isUnknown && reply === 0) throw new CliError(`there is no user ${args[1]} now`);
+      if (isOutcomeUnknown && reply === 0) throw new CliError(`there is no user ${args[1]} now`);
       return reply;
     } catch (error) {
-      if (error instanceof CliError && !isUnknown) throw error;
+      if (error instanceof CliError && !isOutcomeUnknown) throw error;
       reasons.push(`${formatAddress(address)}: ${(error as Error).message}`);
       if (error instanceof CliError) break;
-      isUnknown ||= isChange && error instanceof NoReply;
+      isOutcomeUnknown ||= isChange && error instanceof NoReply;
     }
   }
-  throw new CliError(isUnknown ? unknownOutcome(reasons.join('; ')) : `no node answers: ${reasons.join('; ')}`);
+  throw new CliError(isOutcomeUnknown ? unknownOutcome(reasons.join('; ')) : `no node answers: ${reasons.join('; ')}`);
 }
 
 async function ask(address: Address, args: readonly string[]): Promise<RespValue> {
   const login = loginFor(address);
   const requests = login ? [['AUTH', login.user, login.password], args] : [args];
   const replies = await exchange(address, requests);
-  const [loggedIn, reply] = login ? replies : [undefined, ...replies];
-  if (loggedIn instanceof Failure && !login?.isOptional) throw new CliError(loggedIn.text);
+  const [loginReply, reply] = login ? replies : [undefined, ...replies];
+  if (loginReply instanceof Failure && !login?.isOptional) throw new CliError(loginReply.text);
   if (reply instanceof Failure) throw new CliError(explainRefusal(reply.text));
   return reply!;
 }
@@ -58,7 +58,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
   const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
   return new Promise((resolve, reject) => {
     const { socket, opens } = dial(address);
-    let received = '';
+    let receivedText = '';
     let isSent = false;
     const fail = (reason: string) => reject(isSent ? new NoReply(reason) : new Error(reason));
     socket.setTimeout(replyTimeoutMs, () => socket.destroy(new Error(`no answer within ${replyTimeoutMs / 1_000} s`)));
@@ -67,20 +67,20 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
       socket.write(requests.map((args) => respRequest(args.map(latin1))).join(''), 'latin1');
     });
     socket.on('data', (bytes: Buffer) => {
-      received += bytes.toString('latin1');
+      receivedText += bytes.toString('latin1');
       const values: RespValue[] = [];
       for (let at = 0; ; ) {
-        const found = respValue(received, at);
+        const found = respValue(receivedText, at);
         if (!found) break;
         values.push(found.value);
         at = found.end;
       }
-      if (values.length < requests.length && !received.startsWith('ERR ')) return;
+      if (values.length < requests.length && !receivedText.startsWith('ERR ')) return;
       socket.destroy();
-      if (values.length < requests.length) reject(new Error(received.trim()));
+      if (values.length < requests.length) reject(new Error(receivedText.trim()));
       else resolve(values);
     });
     socket.once('error', (error: Error) => fail(describeSocketError(error)));
-    socket.once('close', () => fail(received.trim() || 'the node closed the connection'));
+    socket.once('close', () => fail(receivedText.trim() || 'the node closed the connection'));
   });
 }

@@ -19,13 +19,13 @@ export async function saveBackup(addresses: readonly Address[], path: string): P
   const target = path === '-' ? undefined : prepareTarget(path);
   const { header, chunks, confirm } = withImportWarning(await download(addresses));
   let bytes = 0;
-  async function* counting(): AsyncGenerator<Uint8Array> {
+  async function* countBytes(): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks) {
       bytes += chunk.length;
       yield chunk;
     }
   }
-  const backup = { header, chunks: counting() };
+  const backup = { header, chunks: countBytes() };
   await withProgress(
     () => `saving: ${Math.floor(bytes / 1024 ** 2)} MiB`,
     () => (target === undefined ? toOutput(backup) : toFile(backup, target)),
@@ -48,10 +48,10 @@ const cannotSave = (path: string, why: string): CliError => new CliError(`cannot
 /** Validates the path before any node starts work. Returns the file to replace, with symbolic links resolved. */
 function prepareTarget(path: string): string {
   try {
-    const found = statSync(path, { throwIfNoEntry: false });
-    if (found?.isDirectory() || path.endsWith('/')) throw new Error('it is a directory; name a file in it');
-    if (found && !found.isFile()) throw new Error('it is not a regular file; pass - and redirect standard output');
-    const target = found ? realpathSync(path) : path;
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats?.isDirectory() || path.endsWith('/')) throw new Error('it is a directory; name a file in it');
+    if (stats && !stats.isFile()) throw new Error('it is not a regular file; pass - and redirect standard output');
+    const target = stats ? realpathSync(path) : path;
     accessSync(dirname(target), constants.W_OK);
     return target;
   } catch (error) {
@@ -74,15 +74,15 @@ function removeLeftovers(target: string): void {
 
 async function toFile(backup: Backup, target: string): Promise<void> {
   removeLeftovers(target);
-  const temporary = `${target}.${randomBytes(4).toString('hex')}.part`;
+  const temporaryPath = `${target}.${randomBytes(4).toString('hex')}.part`;
   const interrupt = (): void => {
-    rmSync(temporary, { force: true });
+    rmSync(temporaryPath, { force: true });
     printNotice(`interrupted; ${target} was not written`);
     process.exit(1);
   };
   const stopListening = onSignals(interrupt, interrupt);
   try {
-    await writeBackup(realDisk(), target, temporary, backup);
+    await writeBackup(realDisk(), target, temporaryPath, backup);
   } catch (error) {
     throw error instanceof DiskError ? cannotSave(target, describeFileError(error.cause as Error)) : error;
   } finally {

@@ -22,10 +22,10 @@ export function period(text: string): number {
 /** Parses `2030-01-31T14:04Z`, `14:04Z` (within the last 24 hours) or `10m` (ago) into Unix milliseconds. */
 export const moment = (text: string): number => momentAt(text, Date.now());
 
-export function momentAt(given: string, nowMs: number): number {
-  const text = given.trim();
-  const ago = parsePeriod(text.replace(/ ago$/, ''));
-  if (ago !== undefined) return nowMs - ago;
+export function momentAt(input: string, nowMs: number): number {
+  const text = input.trim();
+  const agoMs = parsePeriod(text.replace(/ ago$/, ''));
+  if (agoMs !== undefined) return nowMs - agoMs;
   const [, day, time, seconds = '', zone = ''] = datePattern.exec(text) ?? [];
   if (day === undefined && time === undefined) return parseTextualDate(text);
   // Reject am/pm here, because the time zone hint below would drop it and suggest the wrong time.
@@ -40,13 +40,15 @@ export function momentAt(given: string, nowMs: number): number {
   return day ? ms - offset : ms - offset + Math.floor((nowMs - ms + offset) / dayMs) * dayMs;
 }
 
-/** Returns the zone's offset in ms. `local` is the date without its zone, for the error message. */
-function offsetOf(zone: string, local: string): number {
+/** Returns the zone's offset in ms. `localDateText` is the date without its zone, for the error message. */
+function offsetOf(zone: string, localDateText: string): number {
   const [isZone, sign, hours = '0', minutes = '0'] = zonePattern.exec(zone) ?? [];
   if (isZone && Number(hours) <= 14 && Number(minutes) < 60)
     return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   const fault = zone === '' ? 'It has no time zone' : `'${zone}' is not a known time zone`;
-  throw new InvalidArgumentError(`${fault}; write ${local}Z for UTC, or an offset as in ${local}+01:00.`);
+  throw new InvalidArgumentError(
+    `${fault}; write ${localDateText}Z for UTC, or an offset as in ${localDateText}+01:00.`,
+  );
 }
 
 /** Parses the date formats of `date -u`, `date -R` and HTTP. */

@@ -15,8 +15,8 @@ export type Json = string | Literal | Json[] | Map<string, Json>;
 /** JSON nested deeper than this is shown as plain text, because its total indentation grows quadratically. */
 const maxDepth = 32;
 const nextToken = /["[\]{},:]|[^\s[\]{},:]+/g;
-const opens = (token: string | undefined): boolean => token === '[' || token === '{';
-const closes = (token: string | undefined): boolean => token === ']' || token === '}';
+const isOpeningBracket = (token: string | undefined): boolean => token === '[' || token === '{';
+const isClosingBracket = (token: string | undefined): boolean => token === ']' || token === '}';
 
 /** Returns undefined if the text is not JSON. */
 function tokensOf(text: string): string[] | undefined {
@@ -27,11 +27,11 @@ function tokensOf(text: string): string[] | undefined {
   }
   const tokens: string[] = [];
   nextToken.lastIndex = 0;
-  for (let depth = 0, found = nextToken.exec(text); found; found = nextToken.exec(text)) {
-    if (found[0] === '"') nextToken.lastIndex = closingQuote(text, found.index + 1) + 1;
-    depth += Number(opens(found[0])) - Number(closes(found[0]));
+  for (let depth = 0, match = nextToken.exec(text); match; match = nextToken.exec(text)) {
+    if (match[0] === '"') nextToken.lastIndex = closingQuote(text, match.index + 1) + 1;
+    depth += Number(isOpeningBracket(match[0])) - Number(isClosingBracket(match[0]));
     if (depth > maxDepth) return undefined;
-    tokens.push(text.slice(found.index, nextToken.lastIndex));
+    tokens.push(text.slice(match.index, nextToken.lastIndex));
   }
   return tokens;
 }
@@ -43,9 +43,9 @@ export function parseJson(text: string): Json | undefined {
   let at = 0;
   const read = (): Json => {
     const token = tokens[at++]!;
-    if (!opens(token)) return token.startsWith('"') ? (JSON.parse(token) as string) : { literal: token };
+    if (!isOpeningBracket(token)) return token.startsWith('"') ? (JSON.parse(token) as string) : { literal: token };
     const items: Json[] = [];
-    while (!closes(tokens[at])) items.push(read());
+    while (!isClosingBracket(tokens[at])) items.push(read());
     at++;
     return token === '[' ? items : new Map(pairsOf(items) as [string, Json][]);
   };
@@ -63,9 +63,9 @@ export function indentJson(text: string, paint: Paint): string[] | undefined {
   let depth = 0;
   const newline = (): string => `\n${'  '.repeat(depth)}`;
   const parts = tokens.map((token, at) => {
-    depth += Number(opens(token)) - Number(closes(token));
-    if (opens(token)) return closes(tokens[at + 1]) ? token : token + newline();
-    if (closes(token)) return opens(tokens[at - 1]) ? token : newline() + token;
+    depth += Number(isOpeningBracket(token)) - Number(isClosingBracket(token));
+    if (isOpeningBracket(token)) return isClosingBracket(tokens[at + 1]) ? token : token + newline();
+    if (isClosingBracket(token)) return isOpeningBracket(tokens[at - 1]) ? token : newline() + token;
     if (token === ',') return `,${newline()}`;
     if (token === ':') return ': ';
     return paint(tokens[at + 1] === ':' ? 'cyan' : token.startsWith('"') ? 'green' : 'yellow', printable(token));

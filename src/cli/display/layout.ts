@@ -43,20 +43,20 @@ export function wrap(text: string, width: number, maxLines = Number.POSITIVE_INF
     if (end === text.length) return [...lines, text.slice(start)];
     if (lines.length + 1 === maxLines) return [...lines, `${text.slice(start, fittingEnd(text, start, width - 1))}…`];
     const line = text.slice(start, end);
-    const blank = text[end] === ' ' ? line.length : line.lastIndexOf(' ');
-    const length = blank > 0 ? blank : (/^.{4,}[,:/_|-]/.exec(line)?.[0].length ?? line.length);
+    const spaceAt = text[end] === ' ' ? line.length : line.lastIndexOf(' ');
+    const length = spaceAt > 0 ? spaceAt : (/^.{4,}[,:/_|-]/.exec(line)?.[0].length ?? line.length);
     lines.push(line.slice(0, length));
-    start += length + (blank > 0 ? 1 : 0);
+    start += length + (spaceAt > 0 ? 1 : 0);
   }
 }
 
 /** Returns the end of the longest substring from `start` that fits `width`, taking at least one character. */
 function fittingEnd(text: string, start: number, width: number): number {
   let end = start;
-  for (let used = 0; end < text.length; ) {
+  for (let usedWidth = 0; end < text.length; ) {
     const char = String.fromCodePoint(text.codePointAt(end)!);
-    used += charWidth(char);
-    if (used > width && end > start) break;
+    usedWidth += charWidth(char);
+    if (usedWidth > width && end > start) break;
     end += char.length;
   }
   return end;
@@ -85,19 +85,19 @@ const maxCellLines = 8;
 
 /** Rows in aligned columns, below their headings if there are any. The widest columns shrink, and their cells wrap. */
 export function table(headings: readonly string[], rows: readonly (readonly Cell[])[], view: View): string[] {
-  const all = headings.length > 0 ? [headings.map((text): Cell => ({ text, style: 'bold' })), ...rows] : rows;
-  const natural = all[0]!.map((_, at) => widest(all.map((row) => row[at]!.text)));
-  const widths = fitWidths(natural, view.width - gap.length * (natural.length - 1));
-  if (headings.length > 2 && widths.some((width, at) => width < Math.min(natural[at]!, minColumnWidth)))
+  const allRows = headings.length > 0 ? [headings.map((text): Cell => ({ text, style: 'bold' })), ...rows] : rows;
+  const naturalWidths = allRows[0]!.map((_, at) => widest(allRows.map((row) => row[at]!.text)));
+  const widths = fitWidths(naturalWidths, view.width - gap.length * (naturalWidths.length - 1));
+  if (headings.length > 2 && widths.some((width, at) => width < Math.min(naturalWidths[at]!, minColumnWidth)))
     return rows.flatMap((row, at) => [...(at === 0 ? [] : ['']), ...record(headings, row, view)]);
-  const isRight = widths.map((_, at) => headings.length > 0 && rows.every((row) => row[at]!.isNumber));
-  return all.flatMap((row) => {
+  const isRightAligned = widths.map((_, at) => headings.length > 0 && rows.every((row) => row[at]!.isNumber));
+  return allRows.flatMap((row) => {
     const cells = row.map(({ text }, at) => wrap(text, widths[at]!, maxCellLines));
     const part = (at: number, line: number): string => {
       const text = cells[at]![line] ?? '';
       const blanks = padded(text, widths[at]!).slice(text.length);
       const painted = row[at]!.style ? view.paint(row[at]!.style, text) : text;
-      return isRight[at] ? blanks + painted : painted + blanks;
+      return isRightAligned[at] ? blanks + painted : painted + blanks;
     };
     const length = Math.max(...cells.map((lines) => lines.length));
     return Array.from({ length }, (_, line) => cells.map((_, at) => part(at, line)).join(gap)).map((l) => l.trimEnd());
@@ -111,13 +111,13 @@ function record(names: readonly string[], cells: readonly Cell[], view: View): s
 }
 
 /** Shares `total` among columns: narrow ones get what they need, the others equal parts of the rest. */
-function fitWidths(natural: readonly number[], total: number): number[] {
-  const widths = [...natural];
-  const order = [...natural.keys()].sort((a, b) => natural[a]! - natural[b]!);
-  let left = total;
-  for (const [done, at] of order.entries()) {
-    widths[at] = Math.min(natural[at]!, Math.max(2, Math.floor(left / (order.length - done))));
-    left -= widths[at];
+function fitWidths(naturalWidths: readonly number[], total: number): number[] {
+  const widths = [...naturalWidths];
+  const order = [...naturalWidths.keys()].sort((a, b) => naturalWidths[a]! - naturalWidths[b]!);
+  let remainingWidth = total;
+  for (const [fittedCount, at] of order.entries()) {
+    widths[at] = Math.min(naturalWidths[at]!, Math.max(2, Math.floor(remainingWidth / (order.length - fittedCount))));
+    remainingWidth -= widths[at];
   }
   return widths;
 }

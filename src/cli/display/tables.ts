@@ -54,15 +54,15 @@ export function cellOf(json: Json): Cell {
 
 /** Converts a whole reply to a table, if possible. `command` and `subcommand` are in upper case. */
 export function tableOfReply(command: string, subcommand: string, json: Json): Table | undefined {
-  if (typeof json === 'string') return command === 'CLIENT' && subcommand === 'LIST' ? clients(json) : undefined;
+  if (typeof json === 'string') return command === 'CLIENT' && subcommand === 'LIST' ? clientsTable(json) : undefined;
   if (isScalar(json) || isEmpty(json)) return undefined;
   if (json instanceof Map) {
-    if (command === 'RANGE') return page(json);
+    if (command === 'RANGE') return rangeTable(json);
     return command === 'HGETALL' ? tableOfList(command, [...json]) : undefined;
   }
   if (command === 'SLOWLOG' && subcommand === 'GET') return slowLog(json);
-  if (command === 'LATENCY' && subcommand === 'LATEST') return latencies(json);
-  if (command === 'FUNCTION' && subcommand === 'LIST') return functions(json);
+  if (command === 'LATENCY' && subcommand === 'LATEST') return latencyTable(json);
+  if (command === 'FUNCTION' && subcommand === 'LIST') return functionsTable(json);
   if (/^[HZ]SCAN$/.test(command) && isScan(json)) return withFooter(command, pairsOf(json[1]), cursorNote(json[0]));
   return tableOfList(command, /^B?ZPOPM/.test(command) && isRow(json) ? [json] : json);
 }
@@ -91,11 +91,11 @@ function withFooter(command: string, items: Json, footer: string): Table | undef
   return found && { ...found, footer };
 }
 
-function page(fields: Fields): Table | undefined {
+function rangeTable(fields: Fields): Table | undefined {
   const [keys, next] = [fields.get('keys'), fields.get('next')];
   const rows = Array.isArray(keys) ? keys.map((key) => [key]) : (fields.get('entries') ?? []);
-  const more = typeof next === 'string' ? `; next: ${quoted(next)}` : '';
-  return withFooter('RANGE', rows, `revision ${cellOf(fields.get('revision') ?? []).text}${more}`);
+  const nextKeyNote = typeof next === 'string' ? `; next: ${quoted(next)}` : '';
+  return withFooter('RANGE', rows, `revision ${cellOf(fields.get('revision') ?? []).text}${nextKeyNote}`);
 }
 
 function streamEntries(command: string, items: readonly Json[]): Table | undefined {
@@ -119,8 +119,9 @@ function rowsOfLists(command: string, items: readonly Json[]): Table | undefined
 function rowsOfMaps(items: readonly Json[]): Table | undefined {
   if (!items.every((item): item is Fields => item instanceof Map && item.size > 0)) return undefined;
   const names = [...items[0]!.keys()];
-  const isLike = (item: Fields) => item.size === names.length && names.every((name) => isScalar(item.get(name) ?? []));
-  if (!items.every(isLike)) return undefined;
+  const hasSameColumns = (item: Fields) =>
+    item.size === names.length && names.every((name) => isScalar(item.get(name) ?? []));
+  if (!items.every(hasSameColumns)) return undefined;
   return {
     headings: names.map(quoteIfAmbiguous),
     rows: items.map((item) => names.map((name) => cellOf(item.get(name)!))),
@@ -131,7 +132,7 @@ const listOf = (json: Json | undefined): Json[] => (Array.isArray(json) ? json :
 const fieldOf = (json: Json, name: string): Json | undefined => (json instanceof Map ? json.get(name) : undefined);
 const numberOf = (json: Json): number => Number(cellOf(json).text);
 /** A missing name or description leaves its cell blank. */
-const optional = (json: Json | undefined): Cell => (json && typeof json === 'string' ? cellOf(json) : { text: '' });
+const optionalCell = (json: Json | undefined): Cell => (json && typeof json === 'string' ? cellOf(json) : { text: '' });
 
 /** Formats a timestamp, omitting the date if it is today. */
 function timeOf(unixSeconds: Json): Cell {
@@ -155,32 +156,34 @@ function slowLog(entries: readonly Json[]): Table | undefined {
       footer = 'the raw reply (cli --raw) has more arguments';
     }
     const ms = cellOf({ literal: (numberOf(micros!) / 1_000).toFixed(2) });
-    const client = `${optional(address).text} ${optional(name).text}`.trim();
+    const client = `${optionalCell(address).text} ${optionalCell(name).text}`.trim();
     return [cellOf(id!), timeOf(seconds!), ms, { text: client }, { text: command.join('') }];
   });
   return { headings: ['id', 'time UTC', 'ms', 'client', 'command'], rows, footer };
 }
 
-function latencies(events: readonly Json[]): Table | undefined {
+function latencyTable(events: readonly Json[]): Table | undefined {
   if (!events.every((event) => listOf(event).length === 4)) return undefined;
   const rows = events.map((event) => listOf(event).map((json, at) => (at === 1 ? timeOf(json) : cellOf(json))));
   return { headings: ['event', 'time UTC', 'latest ms', 'max ms'], rows };
 }
 
 /** Tabulates CLIENT LIST, keeping only as many of the 30 fields as fit 80 columns. */
-function clients(report: string): Table {
+function clientsTable(report: string): Table {
   const headings = ['id', 'addr', 'name', 'user', 'db', 'age', 'idle', 'flags', 'cmd'];
   const patterns = headings.map((name) => new RegExp(`(?:^| )${name}=([^ ]*)`));
   const lines = report.split('\n').filter(Boolean);
-  const rows = lines.map((line) => patterns.map((pattern) => optional(pattern.exec(line)?.[1])));
+  const rows = lines.map((line) => patterns.map((pattern) => optionalCell(pattern.exec(line)?.[1])));
   return { headings, rows, footer: rows.length > 0 ? 'the raw reply (cli --raw) has more fields' : undefined };
 }
 
-function functions(libraries: readonly Json[]): Table {
+function functionsTable(libraries: readonly Json[]): Table {
   const rows = libraries.flatMap((library) =>
     listOf(fieldOf(library, 'functions')).map((one) => {
       const flags = listOf(fieldOf(one, 'flags')).join(' ');
-      return [fieldOf(library, 'library_name'), fieldOf(one, 'name'), flags, fieldOf(one, 'description')].map(optional);
+      return [fieldOf(library, 'library_name'), fieldOf(one, 'name'), flags, fieldOf(one, 'description')].map(
+        optionalCell,
+      );
     }),
   );
   const codes = libraries.map((library) => fieldOf(library, 'library_code'));

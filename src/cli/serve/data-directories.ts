@@ -64,6 +64,6 @@ export const defaultDataDir = 'data';
  * too; such a cluster stays where it is.
  */
 export function dataDirOfUp(): string {
-  const own = join(defaultDataDir, 'up');
-  return existsSync(own) || nodesIn(defaultDataDir).length === 0 ? own : defaultDataDir;
+  const upDirectory = join(defaultDataDir, 'up');
+  return existsSync(upDirectory) || nodesIn(defaultDataDir).length === 0 ? upDirectory : defaultDataDir;
 }

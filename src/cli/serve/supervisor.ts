@@ -144,7 +144,7 @@ export class Supervisor {
     this.#stopping = true;
     for (const node of this.#nodes) clearTimeout(node.restartTimer);
     const timer = setTimeout(() => {
-      for (const { id, process } of this.#running()) {
+      for (const { id, process } of this.#runningNodes()) {
         this.#options.log(`node ${id} did not stop within ${maxStopMs / 1000} s; killed`);
         process.kill('SIGKILL');
       }
@@ -162,10 +162,10 @@ export class Supervisor {
 
   /** Sends the signal to all running nodes, and resolves when they have exited. */
   async #signalAll(signal: NodeJS.Signals): Promise<void> {
-    const ended = this.#running().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
-    for (const { process } of this.#running()) process.kill(signal);
+    const exits = this.#runningNodes().map(({ process }) => new Promise((resolve) => process.once('close', resolve)));
+    for (const { process } of this.#runningNodes()) process.kill(signal);
     for (const node of this.#nodes) node.unfreeze();
-    await Promise.all(ended);
+    await Promise.all(exits);
   }
 
   /** Returns undefined if this supervisor does not run the node. */
@@ -193,27 +193,27 @@ export class Supervisor {
     }
   }
 
-  #running(): { id: number; process: ChildProcess }[] {
+  #runningNodes(): { id: number; process: ChildProcess }[] {
     return this.#nodes.flatMap(({ id, process }) => (process ? [{ id, process }] : []));
   }
 
   /** Reports all taken ports in one error. Otherwise each node would print an error of its own. */
   async #checkPorts(): Promise<void> {
-    const free = await Promise.all(this.#options.ports.map(isFree));
-    const taken = this.#options.ports.filter((_, i) => !free[i]);
-    if (taken.length === 0) return;
-    const which = taken.length === 1 ? `port ${taken[0]} is` : `ports ${taken.join(', ')} are`;
-    throw new CliError(`${which} in use on ${host}; stop what listens there, or choose others with --ports`);
+    const isPortFree = await Promise.all(this.#options.ports.map(isFree));
+    const takenPorts = this.#options.ports.filter((_, i) => !isPortFree[i]);
+    if (takenPorts.length === 0) return;
+    const subject = takenPorts.length === 1 ? `port ${takenPorts[0]} is` : `ports ${takenPorts.join(', ')} are`;
+    throw new CliError(`${subject} in use on ${host}; stop what listens there, or choose others with --ports`);
   }
 
   #spawn(node: SupervisedNode): void {
     const { dataDir, nodeFlags = [], logLevel, program = ownProgram } = this.#options;
     const { id, port } = node;
-    const place = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', nodeDirOf(dataDir, id)];
-    const memory = ['--memory-shares', `${this.#nodes.length}`];
-    const rest = [...this.#clusterFlags(id), ...memory, ...nodeFlags, '--log-level', logLevel];
+    const identityFlags = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', nodeDirOf(dataDir, id)];
+    const memoryFlags = ['--memory-shares', `${this.#nodes.length}`];
+    const otherFlags = [...this.#clusterFlags(id), ...memoryFlags, ...nodeFlags, '--log-level', logLevel];
     const restPort = id === 1 ? this.#options.restPort?.toString() : undefined;
-    const child = spawn(process.execPath, [...process.execArgv, program, ...place, ...rest], {
+    const child = spawn(process.execPath, [...process.execArgv, program, ...identityFlags, ...otherFlags], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
       // Unset the log format, because the supervisor parses the nodes' output as plain text.
@@ -243,26 +243,32 @@ export class Supervisor {
   #clusterFlags(id: number): string[] {
     const { ports, dataDir } = this.#options;
     const bootstrapRecords = ports.map((_, i) => bootstrapOf(dataDir, i + 1));
-    const isListed = bootstrapRecords.some((bootstrap) => bootstrap?.members.some((member) => member.id === id));
+    const isBootstrapMember = bootstrapRecords.some((bootstrap) =>
+      bootstrap?.members.some((member) => member.id === id),
+    );
     // A node that once ran alone has a cluster of its own. The cluster that most directories belong to is the right
     // one.
     const clusters = bootstrapRecords.map((bootstrap) => bootstrap && toHex(bootstrap.clusterId));
-    const share = (cluster: string | undefined) => clusters.filter((other) => other === cluster).length;
-    const known = clusters.filter((cluster) => cluster !== undefined);
-    const largest = known.reduce((best, one) => (share(one) > share(best) ? one : best), known[0]);
-    const members = this.addresses.filter((_, i) => clusters[i] !== undefined && clusters[i] === largest);
-    if (members.length > 0 && !bootstrapRecords[id - 1] && !isListed) return ['--join', members.join(',')];
+    const directoryCount = (cluster: string | undefined) => clusters.filter((other) => other === cluster).length;
+    const knownClusters = clusters.filter((cluster) => cluster !== undefined);
+    const largestCluster = knownClusters.reduce(
+      (best, one) => (directoryCount(one) > directoryCount(best) ? one : best),
+      knownClusters[0],
+    );
+    const members = this.addresses.filter((_, i) => clusters[i] !== undefined && clusters[i] === largestCluster);
+    if (members.length > 0 && !bootstrapRecords[id - 1] && !isBootstrapMember) return ['--join', members.join(',')];
     return ['--peers', ports.map((port, i) => `${i + 1}=${host}:${port}`).join(',')];
   }
 
   /** Warns if --ports has fewer ports than the cluster has members: that does not remove the other members. */
   #warnOfMissingPorts(): void {
     const { ports, dataDir, log } = this.#options;
-    const absent = membersBeyond(dataDir, ports.length);
-    if (absent.length === 0) return;
-    const which = absent.length === 1 ? `node ${absent[0]} has` : `nodes ${absent.join(', ')} have`;
+    const idsWithoutPort = membersBeyond(dataDir, ports.length);
+    if (idsWithoutPort.length === 0) return;
+    const subject =
+      idsWithoutPort.length === 1 ? `node ${idsWithoutPort[0]} has` : `nodes ${idsWithoutPort.join(', ')} have`;
     log(
-      `${which} a data directory in ${dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; name all ports, or take them out with: distributed cluster remove ID`,
+      `${subject} a data directory in ${dataDir}, but no port in --ports: not started, and counted when a majority is needed unless removed from the cluster; name all ports, or take them out with: distributed cluster remove ID`,
     );
   }
 
@@ -294,7 +300,7 @@ export class Supervisor {
     else if (report?.type === 'ended') node.ending = report;
   }
 
-  #onDeath(node: SupervisedNode, how: string, bySignal: boolean): void {
+  #onDeath(node: SupervisedNode, exitReason: string, bySignal: boolean): void {
     node.process = undefined;
     node.unfreeze();
     if (this.#stopping) return;
@@ -305,7 +311,7 @@ export class Supervisor {
     const { id, wasReady, ending, lastMessage } = node;
     const { dataDir, log } = this.#options;
     const isStray = hasStrayWrites(dataDir, id);
-    const reason = ending?.code === 'wrong-port' ? `${ending.reason}; ${portsAdvice}` : lastMessage || how;
+    const reason = ending?.code === 'wrong-port' ? `${ending.reason}; ${portsAdvice}` : lastMessage || exitReason;
     const failure = `node ${id} cannot start: ${reason}`;
     if (isStray || ending?.code === 'no-place') {
       if (!wasReady) log(failure);
@@ -314,13 +320,13 @@ export class Supervisor {
       node.isExcluded = true;
       if (this.#nodes.every((other) => other.isExcluded)) this.#fail(new CliError('no node is left to be started'));
       else this.#checkStarted();
-    } else if (wasReady || bySignal) this.#restart(node, how);
+    } else if (wasReady || bySignal) this.#restart(node, exitReason);
     else this.#fail(new CliError(failure));
   }
 
-  #restart(node: SupervisedNode, how: string): void {
+  #restart(node: SupervisedNode, exitReason: string): void {
     if (performance.now() - node.startedMs > stableMs) node.pauseMs = firstPauseMs;
-    this.#options.log(`node ${node.id} died (${how}); starting it again in ${node.pauseMs / 1000} s`);
+    this.#options.log(`node ${node.id} died (${exitReason}); starting it again in ${node.pauseMs / 1000} s`);
     node.restartTimer = setTimeout(() => this.#spawn(node), node.pauseMs);
     node.pauseMs = Math.min(maxPauseMs, node.pauseMs * 2);
   }

@@ -40,8 +40,8 @@
  *
  * ## Invariants
  *
- * - `#items` holds the lines without a reply, in order, from `#head` on. Those before `#next` were sent, or the client
- *   answers them itself. The item at `#head` never has an `answer`: the client delivers such an answer at once.
+ * - `#items` holds the lines without a reply, in order, from `#head` on. Those before `#nextToSend` were sent, or the
+ *   client answers them itself. The item at `#head` never has an `answer`: the client delivers such an answer at once.
  * - `inTransaction` describes the transaction after the last delivered reply. `#abortReply` describes the transaction
  *   that the next line to be sent belongs to: if set, that transaction was lost or refused, and its commands get this
  *   reply.
@@ -141,7 +141,7 @@ const staleReadHint = 'this node may be behind your earlier reads: GET key STALE
 const beginRefused = `${beginRefusedReply}; that holds until COMMIT, ROLLBACK or the next BEGIN`;
 const rollback = Buffer.from('ROLLBACK');
 const ok = Buffer.from('OK');
-const unblocked = Buffer.from('ERR interrupted the wait was ended; nothing was done');
+const unblockedReply = Buffer.from('ERR interrupted the wait was ended; nothing was done');
 /** The number of leading bytes needed to classify a reply. */
 const headBytes = 24;
 const emptyBuffer = Buffer.alloc(0);
@@ -156,8 +156,8 @@ export class ClusterClient {
   #closed = false;
   #items: PendingLine[] = [];
   #head = 0;
-  #next = 0;
-  #bytes = 0;
+  #nextToSend = 0;
+  #pendingBytes = 0;
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
@@ -168,7 +168,7 @@ export class ClusterClient {
   #hasExplainedMulti = false;
   #abortReply: string | undefined;
   /** The options passed to `Members`. SELECT updates `database`, so that new connections select it too. */
-  readonly #search: MembersOptions & { database: number };
+  readonly #membersOptions: MembersOptions & { database: number };
   #paused = false;
   /** True once `unblock` has half-closed the connection. */
   #isHalfClosed = false;
@@ -185,8 +185,8 @@ export class ClusterClient {
     this.#options = options;
     this.#handlers = handlers;
     const { addresses, database = 0 } = options;
-    this.#search = { platform: realPlatform(Connection.open), addresses, database };
-    this.#members = new Members(this.#search);
+    this.#membersOptions = { platform: realPlatform(Connection.open), addresses, database };
+    this.#members = new Members(this.#membersOptions);
     this.#link = new Link(this.#members, {
       connected: (found) => this.#connected(found),
       reply: (line) => this.#onReply(line),
@@ -207,8 +207,8 @@ export class ClusterClient {
   }
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
-  send(given: Buffer): void {
-    const { alias, line = given } = resolveAlias(given) ?? {};
+  send(inputLine: Buffer): void {
+    const { alias, line = inputLine } = resolveAlias(inputLine) ?? {};
     if (alias === 'MULTI' && !this.#hasExplainedMulti) {
       this.#hasExplainedMulti = true;
       this.#handlers.note(multiNote);
@@ -220,8 +220,8 @@ export class ClusterClient {
     }
     const exec = alias === 'EXEC' && kind === 'commit' ? 'undecided' : undefined;
     this.#items.push({ line, kind, exec, selects: kind === 'constant' ? selectedDatabase(line) : undefined });
-    this.#bytes += line.length;
-    this.full = this.unanswered >= maxLines || this.#bytes >= maxBytes;
+    this.#pendingBytes += line.length;
+    this.full = this.unanswered >= maxLines || this.#pendingBytes >= maxBytes;
     if (this.#link.wire) this.#transmit();
     else this.#reconnect(undefined);
   }
@@ -244,7 +244,7 @@ export class ClusterClient {
   }
 
   get database(): number {
-    return this.#search.database;
+    return this.#membersOptions.database;
   }
 
   get unanswered(): number {
@@ -274,7 +274,7 @@ export class ClusterClient {
    * replies, so unlike with `interrupt` the user learns whether an element was taken. Returns false if not blocked.
    */
   unblock(): boolean {
-    const isSent = this.unanswered === 1 && this.#next > this.#head && !this.#isHolding;
+    const isSent = this.unanswered === 1 && this.#nextToSend > this.#head && !this.#isHoldingRefusals;
     if (!isSent || this.#isHalfClosed || blockMsOf(this.#items[this.#head]!.line) === 0) return false;
     this.#isHalfClosed = true;
     (this.#link.wire as Connection).end();
@@ -284,12 +284,14 @@ export class ClusterClient {
   /** Stops waiting: gives every pending line an error, sends nothing again, and opens a new connection. */
   interrupt(): void {
     if (this.unanswered === 0) return;
-    const dropped = this.#link.wire?.address;
-    const where = dropped ? `the connection to ${formatAddress(dropped)} was dropped` : 'no node was reached yet';
+    const droppedAddress = this.#link.wire?.address;
+    const connectionText = droppedAddress
+      ? `the connection to ${formatAddress(droppedAddress)} was dropped`
+      : 'no node was reached yet';
     this.#releaseRefusals();
-    if (dropped) this.#disconnect();
-    this.#resolveSent(where);
-    this.#failPending(`ERR interrupted ${where}; nothing was done`);
+    if (droppedAddress) this.#disconnect();
+    this.#resolveSent(connectionText);
+    this.#failPending(`ERR interrupted ${connectionText}; nothing was done`);
     this.#reconnect(undefined);
   }
 
@@ -301,27 +303,27 @@ export class ClusterClient {
   // ── Sending and answering ──────────────────────────────────────────────────────────────────────────────────────────
 
   #transmit(): void {
-    if (this.#isHolding) return;
+    if (this.#isHoldingRefusals) return;
     const connection = this.#link.wire!;
-    if (this.#next === this.#head) connection.heardMs = performance.now();
+    if (this.#nextToSend === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
-    for (; this.#next < this.#items.length && !this.#isSelecting; this.#next++) {
+    for (; this.#nextToSend < this.#items.length && !this.#isSelecting; this.#nextToSend++) {
       if (!this.#decideExec()) break;
-      let item = this.#items[this.#next]!;
+      let item = this.#items[this.#nextToSend]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
       if (this.#sequencer.isAwaitingReply) break;
       const refusal = this.#sequencer.checkSessionCommand(item.line);
       if (refusal !== undefined) {
-        this.#items[this.#next] = { line: item.line, kind: 'constant', answer: refusal };
+        this.#items[this.#nextToSend] = { line: item.line, kind: 'constant', answer: refusal };
         continue;
       }
-      const first = this.#prerequisite(item);
-      if (first === 'wait') break;
-      if (first !== undefined) {
-        this.#items.splice(this.#next, 0, first);
-        this.#bytes += first.line.length;
-        item = first;
+      const prerequisite = this.#prerequisite(item);
+      if (prerequisite === 'wait') break;
+      if (prerequisite !== undefined) {
+        this.#items.splice(this.#nextToSend, 0, prerequisite);
+        this.#pendingBytes += prerequisite.line.length;
+        item = prerequisite;
       }
       out.push(this.#sequencer.prefix(item) ?? emptyBuffer, item.line, newline);
       this.#sequencer.onSent(item);
@@ -334,20 +336,20 @@ export class ClusterClient {
 
   /** Turns the next line, if it is an EXEC, into a COMMIT or a ROLLBACK. Returns false if it must wait for replies. */
   #decideExec(): boolean {
-    const { exec, line, answer } = this.#items[this.#next]!;
+    const { exec, line, answer } = this.#items[this.#nextToSend]!;
     if (exec !== 'undecided' || answer !== undefined) return true;
-    if (this.#next > this.#head) return false;
+    if (this.#nextToSend > this.#head) return false;
     const mustRollBack = this.inTransaction && this.#hasFailedCommand;
     const item: PendingLine = mustRollBack
       ? { line: rollback, kind: 'rollback', exec: 'aborted' }
       : { line, kind: 'commit' };
-    this.#items[this.#next] = item;
-    this.#bytes += item.line.length - line.length;
+    this.#items[this.#nextToSend] = item;
+    this.#pendingBytes += item.line.length - line.length;
     return true;
   }
 
   get #isSelecting(): boolean {
-    return this.#next > this.#head && this.#items[this.#next - 1]!.selects !== undefined;
+    return this.#nextToSend > this.#head && this.#items[this.#nextToSend - 1]!.selects !== undefined;
   }
 
   /** What must precede the line, if anything: an internal command, or a `wait` for earlier replies. */
@@ -362,10 +364,10 @@ export class ClusterClient {
   #onSessionReply(reply: string): void {
     const outcome = this.#sequencer.onSessionReply(reply);
     if (outcome === 'has') return;
-    for (const item of this.#items.slice(this.#next)) this.#dropSequence(item);
+    for (const item of this.#items.slice(this.#nextToSend)) this.#dropSequence(item);
     if (outcome !== 'unavailable') return;
     const text = reply.startsWith('ERR ') ? reply : messages.readTimeout;
-    for (const item of this.#items.slice(this.#next)) {
+    for (const item of this.#items.slice(this.#nextToSend)) {
       if (item.kind === 'begin') item.plain = true;
       if (item.kind === 'begin' || item.kind === 'commit') break;
       if (item.kind === 'write') item.answer ??= text;
@@ -393,13 +395,13 @@ export class ClusterClient {
 
   #onReply(line: Buffer): void {
     // An unsolicited line: the server explains why it is about to close the connection.
-    if (this.#head === this.#next || this.#isRefused) {
+    if (this.#head === this.#nextToSend || this.#areAllSentRefused) {
       this.#handlers.note(line.toString());
       return;
     }
     if (this.#isHalfClosed) {
       this.#disconnect();
-      this.#deliver(line.toString('latin1', 0, headBytes).startsWith('ERR failed UNBLOCKED ') ? unblocked : line);
+      this.#deliver(line.toString('latin1', 0, headBytes).startsWith('ERR failed UNBLOCKED ') ? unblockedReply : line);
       this.#reconnect(undefined);
       return;
     }
@@ -413,31 +415,31 @@ export class ClusterClient {
     }
     this.#deliver(line);
     this.#deliverAnswers();
-    if (this.#link.wire && this.#next < this.#items.length) this.#transmit();
+    if (this.#link.wire && this.#nextToSend < this.#items.length) this.#transmit();
   }
 
   /** Delivers the reply to the line at the head. */
   #deliver(line: Buffer): void {
     const item = this.#items[this.#head++]!;
-    const start = line.toString('latin1', 0, headBytes);
-    this.#sequencer.onReply(item, start);
-    this.#next = Math.max(this.#next, this.#head);
-    this.#bytes -= item.line.length;
+    const replyStart = line.toString('latin1', 0, headBytes);
+    this.#sequencer.onReply(item, replyStart);
+    this.#nextToSend = Math.max(this.#nextToSend, this.#head);
+    this.#pendingBytes -= item.line.length;
     if (this.#head >= maxLines || this.#head === this.#items.length) this.#compact();
     if (item.isInternal) {
       if (item.answer === undefined) this.#onSessionReply(line.toString());
       return;
     }
     this.#hasReplied = true;
-    if (item.selects !== undefined && line.equals(ok)) this.#search.database = item.selects;
+    if (item.selects !== undefined && line.equals(ok)) this.#membersOptions.database = item.selects;
     if (item.kind === 'constant' && line.equals(ok) && nameOf(item.line.toString()) === 'AUTH')
       this.authLine = item.line;
-    this.#hasFailedCommand = this.inTransaction && (this.#hasFailedCommand || isErrorReply(start));
-    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(start);
+    this.#hasFailedCommand = this.inTransaction && (this.#hasFailedCommand || isErrorReply(replyStart));
+    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(replyStart);
     if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
     this.#handlers.reply(outcomeOf(item, line), item.line);
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
-    if (!this.full || this.unanswered > maxLines / 2 || this.#bytes > maxBytes / 2) return;
+    if (!this.full || this.unanswered > maxLines / 2 || this.#pendingBytes > maxBytes / 2) return;
     this.full = false;
     this.#handlers.drain();
   }
@@ -458,7 +460,7 @@ export class ClusterClient {
 
   #compact(): void {
     this.#items = this.#items.slice(this.#head);
-    this.#next -= this.#head;
+    this.#nextToSend -= this.#head;
     this.#head = 0;
   }
 
@@ -467,24 +469,24 @@ export class ClusterClient {
     this.close();
     this.#items = [];
     this.#head = 0;
-    this.#next = 0;
+    this.#nextToSend = 0;
     this.#handlers.quit();
   }
 
   // ── A node without a leader ────────────────────────────────────────────────────────────────────────────────────────
 
-  get #isHolding(): boolean {
+  get #isHoldingRefusals(): boolean {
     return this.#items[this.#head]?.refusal !== undefined;
   }
 
   /** Whether the node has answered all sent lines without executing any. */
-  get #isRefused(): boolean {
-    return this.#isHolding && this.#nextAwaitingReply === undefined;
+  get #areAllSentRefused(): boolean {
+    return this.#isHoldingRefusals && this.#nextAwaitingReply === undefined;
   }
 
   /** The line that the next reply belongs to. */
   get #nextAwaitingReply(): PendingLine | undefined {
-    for (let i = this.#head; i < this.#next; i++) {
+    for (let i = this.#head; i < this.#nextToSend; i++) {
       const item = this.#items[i]!;
       if (item.answer === undefined && item.refusal === undefined) return item;
     }
@@ -493,15 +495,15 @@ export class ClusterClient {
 
   /** Holds the reply back and returns true, or delivers all replies held so far and returns false. */
   #holdRefusal(line: Buffer): boolean {
-    const start = line.toString('latin1', 0, headBytes);
-    if (!this.#isHolding && !(lacksLeader.test(start) && this.#maySwitchNode)) return false;
+    const replyStart = line.toString('latin1', 0, headBytes);
+    if (!this.#isHoldingRefusals && !(lacksLeader.test(replyStart) && this.#maySwitchNode)) return false;
     const item = this.#nextAwaitingReply!;
-    if (!this.#canRepeat(item, start)) {
+    if (!this.#canRepeat(item, replyStart)) {
       this.#releaseRefusals();
       return false;
     }
     item.refusal = line;
-    if (this.#isRefused) this.#seekLeader(this.#link.wire!.address);
+    if (this.#areAllSentRefused) this.#seekLeader(this.#link.wire!.address);
     return true;
   }
 
@@ -517,7 +519,7 @@ export class ClusterClient {
     if (sequence === undefined || !lacksLeader.test(reply)) return false;
     // This write may have been executed. If an earlier one was not, sending both again would change their order.
     return !this.#items
-      .slice(this.#head, this.#next)
+      .slice(this.#head, this.#nextToSend)
       .some((item) => item.kind === 'write' && item.refusal !== undefined);
   }
 
@@ -534,12 +536,12 @@ export class ClusterClient {
   /** Drops the refusals, and treats their lines as not sent. */
   #requeueRefused(): void {
     this.#leaderlessNodes++;
-    for (const item of this.#items.slice(this.#head, this.#next)) {
+    for (const item of this.#items.slice(this.#head, this.#nextToSend)) {
       if (item.isInternal) item.answer = 'no reply needed';
       if (item.sequence !== undefined && !isDefinite(item.refusal)) item.unknownReply ??= String(item.refusal);
       delete item.refusal;
     }
-    this.#next = this.#head;
+    this.#nextToSend = this.#head;
     this.#deliverAnswers();
   }
 
@@ -570,12 +572,12 @@ export class ClusterClient {
     this.#sequencer.connected(stale && this.#hasReplied);
     if (this.#paused) wire.pause();
     // Compare the connection, because a timeout check may still run after the client has switched nodes.
-    const isWaiting = () => this.#link.wire === wire && this.#next > this.#head && !this.#paused;
+    const isWaiting = () => this.#link.wire === wire && this.#nextToSend > this.#head && !this.#paused;
     const blockMs = () => waitMsOf(this.#items[this.#head]!.line);
     const giveUp = (limitMs: number) => this.#onConnectionLost(wire.address, `no answer for ${limitMs + blockMs()} ms`);
     const leastMs = replyTimeoutFor(requestTimeoutMs, defaultTimeoutMs);
-    const watched = { connection: wire, leastMs, maxCheckMs, isWaiting, blockMs, giveUp };
-    this.#replyTimer = watchReplyTimeout(watched, this.#options.timeoutMs);
+    const timeoutOptions = { connection: wire, leastMs, maxCheckMs, isWaiting, blockMs, giveUp };
+    this.#replyTimer = watchReplyTimeout(timeoutOptions, this.#options.timeoutMs);
     const onConnected = this.#onConnected;
     this.#onConnected = undefined;
     onConnected?.();
@@ -590,39 +592,39 @@ export class ClusterClient {
 
   #onConnectionLost(address: Address, reason: string): void {
     this.#disconnect();
-    if (this.#isRefused) this.#requeueRefused();
+    if (this.#areAllSentRefused) this.#requeueRefused();
     else this.#releaseRefusals();
-    const lost = `the connection to ${formatAddress(address)} was lost`;
-    const before = this.#abortReply;
-    this.#resolveSent(lost);
-    const rolledBack = this.#abortReply !== before ? '; the open transaction was rolled back' : '';
-    const again = this.#items.some(({ sequence }) => sequence !== undefined)
+    const lossText = `the connection to ${formatAddress(address)} was lost`;
+    const previousAbortReply = this.#abortReply;
+    this.#resolveSent(lossText);
+    const rollbackNote = this.#abortReply !== previousAbortReply ? '; the open transaction was rolled back' : '';
+    const resendNote = this.#items.some(({ sequence }) => sequence !== undefined)
       ? '; requests in flight are sent again'
       : '';
-    if (!this.#closed) this.#reconnect(`${lost} (${reason})${rolledBack}${again}`);
+    if (!this.#closed) this.#reconnect(`${lossText} (${reason})${rollbackNote}${resendNote}`);
   }
 
   /** After a loss of the connection: decides for each sent line whether to send it again or which reply it gets. */
-  #resolveSent(lost: string): void {
-    const sent = this.#items.slice(this.#head, this.#next);
+  #resolveSent(lossText: string): void {
+    const sent = this.#items.slice(this.#head, this.#nextToSend);
     let fate: TransactionFate = this.inTransaction ? fateOf(sent, 0) : 'none';
     for (const [i, item] of sent.entries()) {
       if (item.answer !== undefined) continue;
       if (fate === 'none' && item.kind === 'begin') fate = fateOf(sent, i + 1);
-      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, fate, lost);
+      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, fate, lossText);
       if (item.answer === undefined) item.canResend = true;
       if (item.kind === 'commit' || item.kind === 'rollback') fate = 'none';
     }
-    if (fate !== 'none') this.#abortReply = abortedText(lost);
+    if (fate !== 'none') this.#abortReply = abortedText(lossText);
     this.inTransaction = false;
-    this.#next = this.#head;
+    this.#nextToSend = this.#head;
     this.#deliverAnswers();
   }
 
   /** The reply to a line that was sent before the connection was lost; undefined if it can be sent again. */
-  #answerOf(item: PendingLine, fate: TransactionFate, lost: string): string | undefined {
-    if (item.sequence === undefined) return answerOf(item.kind, fate, lost);
-    item.unknownReply = unknownText(lost);
+  #answerOf(item: PendingLine, fate: TransactionFate, lossText: string): string | undefined {
+    if (item.sequence === undefined) return answerOf(item.kind, fate, lossText);
+    item.unknownReply = unknownText(lossText);
     if (this.#sequencer.canResend) return undefined;
     delete item.sequence;
     return item.unknownReply;
@@ -681,12 +683,12 @@ function fateOf(items: readonly PendingLine[], from: number): TransactionFate {
 }
 
 /** The reply to an unsequenced line that was in flight when the connection was lost; undefined to resend it. */
-function answerOf(kind: CommandKind, fate: TransactionFate, lost: string): string | undefined {
+function answerOf(kind: CommandKind, fate: TransactionFate, lossText: string): string | undefined {
   if (kind === 'quit') return 'OK';
   if (kind === 'constant') return undefined;
-  if (fate === 'none') return kind === 'write' ? unknownText(lost) : undefined;
-  if (fate === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lost);
-  return kind === 'rollback' ? 'OK' : abortedText(lost);
+  if (fate === 'none') return kind === 'write' ? unknownText(lossText) : undefined;
+  if (fate === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lossText);
+  return kind === 'rollback' ? 'OK' : abortedText(lossText);
 }
 
 /**
@@ -699,10 +701,10 @@ function outcomeOf(item: PendingLine, reply: Buffer): Buffer {
   return leavesOutcomeUnknown(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
 }
 
-function unknownText(lost: string): string {
-  return `UNKNOWN disconnected ${lost}; the write may still take effect`;
+function unknownText(lossText: string): string {
+  return `UNKNOWN disconnected ${lossText}; the write may still take effect`;
 }
 
-function abortedText(lost: string): string {
-  return `ERR aborted ${lost} and the transaction with it; begin it again`;
+function abortedText(lossText: string): string {
+  return `ERR aborted ${lossText} and the transaction with it; begin it again`;
 }

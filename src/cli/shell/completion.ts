@@ -21,12 +21,12 @@ export interface Completions {
 
 /** The longest beginning that all texts share. It never ends within a surrogate pair. */
 export function commonPrefix([first = '', ...others]: readonly string[]): string {
-  let shared = '';
+  let sharedPrefix = '';
   for (const char of first) {
-    if (!others.every((other) => other.startsWith(char, shared.length))) break;
-    shared += char;
+    if (!others.every((other) => other.startsWith(char, sharedPrefix.length))) break;
+    sharedPrefix += char;
   }
-  return shared;
+  return sharedPrefix;
 }
 
 /** The words of a line as they were typed. The last one is under the cursor: it may be empty, or have an open quote. */
@@ -41,38 +41,39 @@ const maxCompletedChars = 4_096;
 /** Returns the line's last word and its command or option completions, or `key` if a key belongs there. */
 export function complete(line: string): [word: string, found: Completions | 'key'] {
   if (line.length > maxCompletedChars) return ['', { choices: [], common: '' }];
-  const [first = '', ...given] = wordsOf(line);
-  const word = given.pop() ?? first;
+  const [first = '', ...typedArgs] = wordsOf(line);
+  const word = typedArgs.pop() ?? first;
   const name = line.trimStart() === first ? undefined : first.toUpperCase();
   const usage = commandOf(first)?.usage ?? '';
-  const place = name === undefined ? 'other' : nextArgumentKind(name, usage, given);
+  const argumentKind = name === undefined ? 'other' : nextArgumentKind(name, usage, typedArgs);
   let names: readonly string[] = [];
   if (name === undefined) names = commandNames;
-  else if (name === 'HELP') names = given.length > 0 ? [] : [...commandNames, ...familyNames];
-  else if (name === 'ATOMIC') names = clauseNames(given);
-  else if (word !== '' && place !== 'key') names = optionNames(usage);
+  else if (name === 'HELP') names = typedArgs.length > 0 ? [] : [...commandNames, ...familyNames];
+  else if (name === 'ATOMIC') names = clauseNames(typedArgs);
+  else if (word !== '' && argumentKind !== 'key') names = optionNames(usage);
   // The completion keeps the case that the user types in.
   const isLower = word !== '' && word === word.toLowerCase();
   const choices = names
     .filter((one) => one.toUpperCase().startsWith(word.toUpperCase()))
     .map((one) => `${isLower ? one.toLowerCase() : one} `);
-  if (choices.length === 0 && place !== 'other') return [word, 'key'];
+  if (choices.length === 0 && argumentKind !== 'other') return [word, 'key'];
   const common = commonPrefix(choices);
   return [word, { choices, common: common.length > word.length ? common : word }];
 }
 
 const keyWord = /^\[?(?:key\d?|newkey|prefix|from|to|source|destination|src|dst|(?:dest|source)key)\b/;
 
-/** Whether the next argument after `given` is a key. After a variadic key list, the answer is `maybe key`. */
-function nextArgumentKind(name: string, usage: string, given: readonly string[]): 'key' | 'maybe key' | 'other' {
-  if (name === 'ATOMIC') return given.length > 0 && clauseNames(given.slice(0, -1)).length > 0 ? 'key' : 'other';
+/** Whether the next argument after `typedArgs` is a key. After a variadic key list, the answer is `maybe key`. */
+function nextArgumentKind(name: string, usage: string, typedArgs: readonly string[]): 'key' | 'maybe key' | 'other' {
+  if (name === 'ATOMIC')
+    return typedArgs.length > 0 && clauseNames(typedArgs.slice(0, -1)).length > 0 ? 'key' : 'other';
   const parts = usageWords(usage);
-  if (parts.includes('STREAMS')) return given.some((word) => /^streams$/i.test(word)) ? 'key' : 'other';
-  if (keyWord.test(parts[given.length] ?? '') && !parts[given.length]!.includes('...')) return 'key';
-  const list = parts.findIndex((part, at) =>
+  if (parts.includes('STREAMS')) return typedArgs.some((word) => /^streams$/i.test(word)) ? 'key' : 'other';
+  if (keyWord.test(parts[typedArgs.length] ?? '') && !parts[typedArgs.length]!.includes('...')) return 'key';
+  const keyListAt = parts.findIndex((part, at) =>
     part === '...' ? keyWord.test(parts[at - 1]!) : /^\[key .*\.{3}/.test(part),
   );
-  return list >= 0 && given.length >= list ? 'maybe key' : 'other';
+  return keyListAt >= 0 && typedArgs.length >= keyListAt ? 'maybe key' : 'other';
 }
 
 /** The names of the clauses of ATOMIC, if one can follow these words. */
@@ -89,15 +90,15 @@ export function hint(line: string): string {
   const words = text.split(/[ \t]+/);
   const command = commandOf(words[0] ?? '');
   if (!command || command.usage === '' || text.includes('"')) return '';
-  const blank = /[ \t]$/.test(text);
-  const typed = words.length - 1 - (blank ? 1 : 0);
-  if (typed >= command.max) return '';
-  const given = new Set(words.slice(1).map((word) => word.toUpperCase()));
-  const missing = usageWords(command.usage).filter((word, position) => {
+  const endsWithSpace = /[ \t]$/.test(text);
+  const typedArgCount = words.length - 1 - (endsWithSpace ? 1 : 0);
+  if (typedArgCount >= command.max) return '';
+  const typedArgs = new Set(words.slice(1).map((word) => word.toUpperCase()));
+  const missingArgs = usageWords(command.usage).filter((word, position) => {
     const names = optionNames(word);
-    return names.length === 0 ? position >= typed : !names.some((name) => given.has(name));
+    return names.length === 0 ? position >= typedArgCount : !names.some((name) => typedArgs.has(name));
   });
-  return missing.length === 0 ? '' : `${blank ? '' : ' '}${missing.join(' ')}`;
+  return missingArgs.length === 0 ? '' : `${endsWithSpace ? '' : ' '}${missingArgs.join(' ')}`;
 }
 
 /** The names of the options in a group such as `[EX s|PX ms]`. Options can follow the other arguments in any order. */

@@ -5,16 +5,16 @@ import { parseJson } from '../display/json.js';
 import { quoted } from '../display/words.js';
 import { closingQuote } from './typed.js';
 
-const maxNamed = 8;
+const maxNamedKeys = 8;
 const clauses = [...atomicClauses.conditions, ...atomicClauses.effects].map((usage) => usage.split(' '));
 
 /** Names the keys behind a key-permission error. Undefined for other replies, or a command without keys. */
 export function deniedKeys(keys: readonly string[], reply: string | undefined): string | undefined {
   const names = [...new Set(keys)];
   if (reply !== messages.mayNotUseKey || names.length === 0) return undefined;
-  const which = names.length === 1 ? 'the key' : 'at least one of the keys';
-  const more = names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '';
-  return `this user lacks a permission for ${which} ${names.slice(0, maxNamed).map(quoted).join(', ')}${more}`;
+  const keysPhrase = names.length === 1 ? 'the key' : 'at least one of the keys';
+  const moreKeysNote = names.length > maxNamedKeys ? ` and ${names.length - maxNamedKeys} more` : '';
+  return `this user lacks a permission for ${keysPhrase} ${names.slice(0, maxNamedKeys).map(quoted).join(', ')}${moreKeysNote}`;
 }
 
 export function keysOfLine(line: string): readonly string[] {
@@ -35,10 +35,10 @@ export function keysOfLine(line: string): readonly string[] {
 
 function argsOf(line: string): string[] {
   const args: string[] = [];
-  const next = /"|[^ \t]+/g;
-  for (let found = next.exec(line); found; found = next.exec(line)) {
-    if (found[0] === '"') next.lastIndex = closingQuote(line, found.index + 1) + 1 || line.length;
-    const word = line.slice(found.index, next.lastIndex);
+  const argPattern = /"|[^ \t]+/g;
+  for (let found = argPattern.exec(line); found; found = argPattern.exec(line)) {
+    if (found[0] === '"') argPattern.lastIndex = closingQuote(line, found.index + 1) + 1 || line.length;
+    const word = line.slice(found.index, argPattern.lastIndex);
     args.push(found[0] === '"' ? String(parseJson(word) ?? word) : word);
   }
   return args;

@@ -87,9 +87,9 @@ export class LineEditor {
   /** Prints lines above the line that the user is typing. */
   print(lines: readonly string[]): void {
     const { rows } = this.#readline.getCursorPos();
-    const up = this.#isPrompting && rows > 0 ? `\x1b[${rows}A` : '';
+    const cursorUp = this.#isPrompting && rows > 0 ? `\x1b[${rows}A` : '';
     // End with one newline per wrapped input row, because readline moves up that far before it redraws the input.
-    this.#output.write(`${up}\r${eraseBelow}${lines.join('\n')}\n${up && '\n'.repeat(rows)}`);
+    this.#output.write(`${cursorUp}\r${eraseBelow}${lines.join('\n')}\n${cursorUp && '\n'.repeat(rows)}`);
     if (this.#isPrompting) this.#redraw();
   }
 
@@ -153,14 +153,14 @@ export class LineEditor {
 
   async #complete(text: string): Promise<void> {
     const keyCount = this.#keyCount;
-    const [word, finding] = this.#handlers.complete(text);
-    const found = finding instanceof Promise ? await finding : finding;
+    const [word, pendingCompletions] = this.#handlers.complete(text);
+    const completions = pendingCompletions instanceof Promise ? await pendingCompletions : pendingCompletions;
     if (keyCount !== this.#keyCount || !this.#isPrompting) return;
-    if (found.common !== word) {
-      const before = text.slice(0, text.length - word.length) + found.common;
-      this.#setLine(before + this.line.slice(text.length), before.length);
+    if (completions.common !== word) {
+      const textBeforeCursor = text.slice(0, text.length - word.length) + completions.common;
+      this.#setLine(textBeforeCursor + this.line.slice(text.length), textBeforeCursor.length);
       this.#redraw();
-    } else if (found.choices.length > 1) this.print(this.#inColumns(found));
+    } else if (completions.choices.length > 1) this.print(this.#inColumns(completions));
   }
 
   #inColumns({ choices, hasMore }: Completions): string[] {
@@ -179,12 +179,15 @@ export class LineEditor {
   #drawHints(): void {
     const { line, cursor } = this.#readline;
     if (!this.#isPrompting || this.#search || cursor < line.length || process.env.TERM === 'dumb') return;
-    const [behind, margins] = this.#handlers.hints(line);
+    const [cursorHint, margins] = this.#handlers.hints(line);
     // The last column stays empty, because terminals differ in where the cursor is after it.
-    const free = this.width - 1 - this.#readline.getCursorPos().cols;
-    const left = behind.length <= free ? behind : behind.slice(0, Math.max(0, behind.lastIndexOf(' [', free)));
-    const right = margins.find((text) => left.length + 2 + widthOf(text) <= free);
-    const hints = right === undefined ? left : left.padEnd(free - widthOf(right)) + right;
+    const freeColumns = this.width - 1 - this.#readline.getCursorPos().cols;
+    const leftHint =
+      cursorHint.length <= freeColumns
+        ? cursorHint
+        : cursorHint.slice(0, Math.max(0, cursorHint.lastIndexOf(' [', freeColumns)));
+    const marginHint = margins.find((text) => leftHint.length + 2 + widthOf(text) <= freeColumns);
+    const hints = marginHint === undefined ? leftHint : leftHint.padEnd(freeColumns - widthOf(marginHint)) + marginHint;
     if (hints === '') return;
     // Dim even with NO_COLOR, because a hint would otherwise look like typed text.
     this.#output.write(`${eraseLine}${coloured('dim', hints)}\x1b[${widthOf(hints)}D`);

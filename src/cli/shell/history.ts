@@ -27,23 +27,23 @@ export class History {
   /** Newest first, as readline expects. */
   readonly lines: string[] = [];
   readonly #path: string | undefined;
-  #last: string | undefined;
+  #lastLine: string | undefined;
 
   constructor(path: string | undefined) {
     this.#path = path;
     if (path === undefined) return;
-    const all = attempt(() => readFileSync(path, 'utf8').split('\n').filter(worthKeeping)) ?? [];
-    if (all.length > 2 * maxLines) attempt(() => replace(path, all.slice(-maxLines)));
-    this.lines = all.slice(-maxLines).reverse();
-    this.#last = this.lines[0];
+    const savedLines = ignoringErrors(() => readFileSync(path, 'utf8').split('\n').filter(worthKeeping)) ?? [];
+    if (savedLines.length > 2 * maxLines) ignoringErrors(() => replace(path, savedLines.slice(-maxLines)));
+    this.lines = savedLines.slice(-maxLines).reverse();
+    this.#lastLine = this.lines[0];
   }
 
   /** Adds a line, unless it is blank, too long, a login, or equal to the last one. */
   add(line: string): void {
     const path = this.#path;
-    if (path === undefined || !worthKeeping(line) || line === this.#last) return;
-    this.#last = line;
-    attempt(() => {
+    if (path === undefined || !worthKeeping(line) || line === this.#lastLine) return;
+    this.#lastLine = line;
+    ignoringErrors(() => {
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       appendFileSync(path, `${line}\n`, { mode: 0o600 });
       chmodSync(path, 0o600);
@@ -56,16 +56,16 @@ const worthKeeping = (line: string): boolean =>
   line.trim() !== '' && line.length <= maxChars && !/^\s*"?(auth|acl"?\s+"?setuser)\b/i.test(line);
 
 function replace(path: string, lines: readonly string[]): void {
-  const draft = `${path}.${process.pid}`;
+  const temporaryPath = `${path}.${process.pid}`;
   try {
-    writeFileSync(draft, lines.map((line) => `${line}\n`).join(''), { mode: 0o600 });
-    renameSync(draft, path);
+    writeFileSync(temporaryPath, lines.map((line) => `${line}\n`).join(''), { mode: 0o600 });
+    renameSync(temporaryPath, path);
   } finally {
-    rmSync(draft, { force: true });
+    rmSync(temporaryPath, { force: true });
   }
 }
 
-function attempt<T>(work: () => T): T | undefined {
+function ignoringErrors<T>(work: () => T): T | undefined {
   try {
     return work();
   } catch {

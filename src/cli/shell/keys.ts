@@ -28,8 +28,8 @@ export async function completeKey(
   const ask = async (line: Buffer) => (await connection.exchange(line, timeoutMs))[0]!;
   try {
     if (login !== undefined) await ask(Buffer.from(`${login}\n`));
-    const selected = database === 0 ? 'OK' : await ask(encodeLine(['SELECT', `${database}`]));
-    if (selected !== 'OK') throw new Error(selected);
+    const selectReply = database === 0 ? 'OK' : await ask(encodeLine(['SELECT', `${database}`]));
+    if (selectReply !== 'OK') throw new Error(selectReply);
     const reply = await ask(encodeLine(['KEYS', prefix, 'LIMIT', `${maxKeys + 1}`]));
     if (!reply.startsWith('[')) throw new Error(reply);
     const keys = JSON.parse(reply) as string[];
@@ -38,10 +38,14 @@ export async function completeKey(
     const hasMore = keys.length > maxKeys;
     // Keys are sorted, so the first and last key give the common prefix. Fetch the last if the list is truncated.
     const last = hasMore ? await lastKey(prefix, ask) : keys.at(-1);
-    const shared = last === undefined ? '' : commonPrefix([keys[0]!, last]);
-    const isLonger = Buffer.byteLength(shared) > prefix.length;
-    const needsQuotes = word.startsWith('"') || typable(shared) !== shared;
-    return { choices, hasMore, common: !isLonger ? word : needsQuotes ? quoted(shared).slice(0, -1) : shared };
+    const sharedPrefix = last === undefined ? '' : commonPrefix([keys[0]!, last]);
+    const extendsPrefix = Buffer.byteLength(sharedPrefix) > prefix.length;
+    const needsQuotes = word.startsWith('"') || typable(sharedPrefix) !== sharedPrefix;
+    return {
+      choices,
+      hasMore,
+      common: !extendsPrefix ? word : needsQuotes ? quoted(sharedPrefix).slice(0, -1) : sharedPrefix,
+    };
   } finally {
     connection.close();
   }

@@ -20,20 +20,20 @@ import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } fro
 import { nameOf } from './typed.js';
 
 /** The server's default limit on bytes per line. A longer line would close the connection and lose later lines. */
-const maxLine = 8_388_608;
+const maxLineBytes = 8_388_608;
 const newline = Buffer.from('\n');
 const listStart = '['.charCodeAt(0);
 /** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
-const rolledBack = 'it was rolled back; end it with COMMIT to keep what it wrote';
+const rollbackAdvice = 'it was rolled back; end it with COMMIT to keep what it wrote';
 
 /**
  * Runs until the input ends, a QUIT is answered, no node can be reached, or the output fails. Resolves with the exit
  * code. Rejects if no node answers at the start.
  */
 export async function runPiped(options: ClusterClientOptions, input: Readable, output: Writable): Promise<number> {
-  const piped = new PipeRunner(options, input, output);
-  return await piped.run();
+  const runner = new PipeRunner(options, input, output);
+  return await runner.run();
 }
 
 class PipeRunner {
@@ -83,11 +83,11 @@ class PipeRunner {
     const take = (line: Buffer, isLast = false): void => {
       for (const command of script.commands(line, isLast)) this.#send(command);
     };
-    const lines = new LineSplitter(maxLine, {
+    const lines = new LineSplitter(maxLineBytes, {
       line: take,
       tooLong: () => {
         script.skip();
-        this.#refuse(`ERR too-large line of more than ${maxLine} bytes; it was not sent`);
+        this.#refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
       },
     });
     this.#input.on('data', (chunk: Buffer) => {
@@ -218,7 +218,7 @@ class PipeRunner {
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
     if (!this.#hasInputEnded) return;
     if (this.#client.lacksCommit) {
-      printNotice(`the input ended in a transaction: ${rolledBack}`);
+      printNotice(`the input ended in a transaction: ${rollbackAdvice}`);
       this.#failed = true;
     }
     this.#end();
@@ -226,7 +226,7 @@ class PipeRunner {
 
   /** Handles QUIT. Inside a transaction it sets exit code 1 only if the input has ended, as existing scripts expect. */
   #quit(): void {
-    if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rolledBack}`);
+    if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rollbackAdvice}`);
     this.#failed ||= this.#client.lacksCommit && this.#hasInputEnded;
     this.#end();
   }
@@ -251,8 +251,8 @@ function statsOf(stream: Readable | Writable): Stats | undefined {
   return 'fd' in stream && typeof stream.fd === 'number' ? fstatSync(stream.fd) : undefined;
 }
 
-const failures = [Buffer.from('ERR '), Buffer.from('UNKNOWN ')];
+const failurePrefixes = [Buffer.from('ERR '), Buffer.from('UNKNOWN ')];
 
 function isFailure(line: Buffer): boolean {
-  return failures.some((start) => line.length >= start.length && line.subarray(0, start.length).equals(start));
+  return failurePrefixes.some((start) => line.length >= start.length && line.subarray(0, start.length).equals(start));
 }

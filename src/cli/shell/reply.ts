@@ -24,7 +24,7 @@ import { linesOf, quoted, quoteIfAmbiguous } from '../display/words.js';
 import { nameOf } from './typed.js';
 
 /** Commands whose string replies are multi-line reports. */
-const reports = /^(?:INFO|CLIENT|CLUSTER|MEMORY)$/;
+const reportCommands = /^(?:INFO|CLIENT|CLUSTER|MEMORY)$/;
 
 const jsonOf = (reply: string): Json | undefined => (/^["[{]/.test(reply) ? parseJson(reply) : undefined);
 const subcommandOf = (line: string): string => nameOf(line.replace(/^\s*\S+/, ''));
@@ -45,18 +45,18 @@ export function replyTables(line: string, reply: string): (Table & { caption?: s
   const [command, json] = [nameOf(line), jsonOf(reply)];
   const parts = (part: Json, caption?: string): ((Table & { caption?: string }) | undefined)[] => {
     if (!(part instanceof Map)) {
-      const found = Array.isArray(part) ? tableOfList(command, part) : undefined;
-      return [found && { ...found, caption }];
+      const replyTable = Array.isArray(part) ? tableOfList(command, part) : undefined;
+      return [replyTable && { ...replyTable, caption }];
     }
     const { plain, nested } = splitFields(part);
-    const below = nested.flatMap(([name, field]) =>
+    const nestedTables = nested.flatMap(([name, field]) =>
       parts(field, caption ? `${caption} › ${quoteIfAmbiguous(name)}` : quoteIfAmbiguous(name)),
     );
-    return [...plain.map((one) => ({ ...one, caption })), ...below];
+    return [...plain.map((one) => ({ ...one, caption })), ...nestedTables];
   };
   if (json === undefined || isEmpty(json)) return undefined;
-  const whole = tableOfReply(command, subcommandOf(line), json);
-  const tables = whole ? [whole] : parts(json);
+  const wholeReplyTable = tableOfReply(command, subcommandOf(line), json);
+  const tables = wholeReplyTable ? [wholeReplyTable] : parts(json);
   return tables.every((one) => one !== undefined) ? tables : undefined;
 }
 
@@ -70,9 +70,9 @@ class Layout {
   /** Lays out a whole reply, handling the shapes that occur only at the top level. */
   top(subcommand: string, json: Json, view: View): string[] {
     const command = this.#command;
-    const found = tableOfReply(command, subcommand, json);
-    if (found) return tableLines(found, view);
-    if (typeof json === 'string' && reports.test(command) && json.includes('\n')) return linesOf(json);
+    const replyTable = tableOfReply(command, subcommand, json);
+    if (replyTable) return tableLines(replyTable, view);
+    if (typeof json === 'string' && reportCommands.test(command) && json.includes('\n')) return linesOf(json);
     if (!/^S?SCAN$/.test(command) || !isScan(json)) return this.#lines(json, view);
     return [...this.#lines(json[1], view), view.paint('dim', cursorNote(json[0]))];
   }
@@ -85,15 +85,15 @@ class Layout {
       return [view.paint(style!, text)];
     }
     if (json instanceof Map) return this.#fields(json, view);
-    const found = tableOfList(this.#command, json);
-    return found ? tableLines(found, view) : this.#numbered(json, view);
+    const replyTable = tableOfList(this.#command, json);
+    return replyTable ? tableLines(replyTable, view) : this.#numbered(json, view);
   }
 
   #numbered(items: readonly Json[], view: View): string[] {
     const width = `${items.length}) `.length;
-    const inner = narrowed(view, width);
+    const itemView = narrowed(view, width);
     return items.flatMap((item, at) =>
-      hangingIndent(`${view.paint('dim', `${at + 1})`.padStart(width - 1))} `, width, this.#lines(item, inner)),
+      hangingIndent(`${view.paint('dim', `${at + 1})`.padStart(width - 1))} `, width, this.#lines(item, itemView)),
     );
   }
 

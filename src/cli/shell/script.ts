@@ -22,7 +22,7 @@ const maxSuggestionChars = 200;
 
 export class Script {
   readonly #warn: (text: string) => void;
-  #lines = 0;
+  #lineNumber = 0;
   #warningCount = 0;
 
   constructor(warn: (text: string) => void) {
@@ -34,30 +34,31 @@ export class Script {
    * only where it cannot be data: after a comment, or in input without any LF.
    */
   commands(text: Buffer, isLast = false): Buffer[] {
-    const isDivided = hasInnerCr(text) && ((isLast && this.#lines === 0) || isComment(text.toString('latin1')));
-    return (isDivided ? splitAtCrs(text) : [text]).flatMap((line) => this.command(line) ?? []);
+    const splitsAtCr = hasInnerCr(text) && ((isLast && this.#lineNumber === 0) || isComment(text.toString('latin1')));
+    return (splitsAtCr ? splitAtCrs(text) : [text]).flatMap((line) => this.command(line) ?? []);
   }
 
   /** The command in the next line; undefined for a blank line or a comment. */
   command(line: Buffer): Buffer | undefined {
-    this.#lines++;
+    this.#lineNumber++;
     const text = line.subarray(0, byteOrderMark.length).equals(byteOrderMark)
       ? line.subarray(byteOrderMark.length)
       : line;
     if (isBlankOrComment(text.toString('latin1', 0, 64)) && isBlankOrComment(text.toString('latin1'))) return undefined;
-    const doubt = warningFor(text);
-    if (doubt !== undefined && this.#warningCount++ < maxWarnings) this.#warn(`line ${this.#lines}: ${doubt}`);
+    const warning = warningFor(text);
+    if (warning !== undefined && this.#warningCount++ < maxWarnings) this.#warn(`line ${this.#lineNumber}: ${warning}`);
     return text;
   }
 
   /** Counts a line that the caller does not pass to `command`. */
   skip(): void {
-    this.#lines++;
+    this.#lineNumber++;
   }
 
   end(): void {
-    const more = this.#warningCount - maxWarnings;
-    if (more > 0) this.#warn(`and ${more} more ${more === 1 ? 'line' : 'lines'} like these`);
+    const omittedWarnings = this.#warningCount - maxWarnings;
+    if (omittedWarnings > 0)
+      this.#warn(`and ${omittedWarnings} more ${omittedWarnings === 1 ? 'line' : 'lines'} like these`);
   }
 }
 
@@ -80,9 +81,9 @@ function splitAtCrs(bytes: Buffer): Buffer[] {
 const crOrQuote = /\r|(?<![^ \t\r])"|$/g;
 
 function lineEnd(text: string, start: number): number {
-  const first = text.indexOf('\r', start);
-  if (first < 0) return text.length;
-  if (isComment(text.slice(start, first))) return first;
+  const firstCrAt = text.indexOf('\r', start);
+  if (firstCrAt < 0) return text.length;
+  if (isComment(text.slice(start, firstCrAt))) return firstCrAt;
   for (crOrQuote.lastIndex = start; ; ) {
     const { 0: found, index } = crOrQuote.exec(text)!;
     if (found !== '"') return index;
@@ -100,18 +101,18 @@ function warningFor(line: Buffer): string | undefined {
     return 'a CR without LF does not end a line here, and is part of a word; save the script with LF or CR LF';
   if (!hasSuspiciousWord(line.toString('latin1'))) return undefined;
   const text = line.toString().trim();
-  const typed = new InputConverter((command) => checkedForJson.test(command));
-  const meant = typed.add(text);
-  if (typed.curly !== undefined) return curlyQuoteWarning(typed.curly);
+  const converter = new InputConverter((command) => checkedForJson.test(command));
+  const suggestion = converter.add(text);
+  if (converter.curly !== undefined) return curlyQuoteWarning(converter.curly);
   // The server refuses a double quote that is not closed.
-  if (typed.firstAmbiguousOpener === undefined || typed.open === '"') return undefined;
-  if (meant === undefined)
-    return `${typed.open} is not closed, and the next line is another command; put the value on one line, in double quotes`;
-  const what =
-    typed.firstAmbiguousOpener === "'"
+  if (converter.firstAmbiguousOpener === undefined || converter.open === '"') return undefined;
+  if (suggestion === undefined)
+    return `${converter.open} is not closed, and the next line is another command; put the value on one line, in double quotes`;
+  const problem =
+    converter.firstAmbiguousOpener === "'"
       ? 'single quotes are part of the value'
       : 'a value without quotes ends at a blank';
-  return `${what}; ${meant.length > maxSuggestionChars ? 'use double quotes' : `did you mean: ${meant}`}`;
+  return `${problem}; ${suggestion.length > maxSuggestionChars ? 'use double quotes' : `did you mean: ${suggestion}`}`;
 }
 
 /** First characters that make a word suspicious. 0xe2 is the first byte of a curly quote in UTF-8. */

@@ -24,9 +24,9 @@ export class Sequencer {
   /** Whether the CLI's session may be attached to the connection. It can stay attached if the user's SESSION fails. */
   #isAttached = false;
   /** The user's pending SESSION command, which will replace the CLI's session. */
-  #replacement: Buffer | undefined;
+  #pendingUserSession: Buffer | undefined;
   /** The BEGIN of the transaction that the next line to be sent belongs to, and whether its reply was OK. */
-  #begin: Line | undefined;
+  #beginLine: Line | undefined;
   #isTransactionOpen = false;
 
   /** `now`: a monotonic clock, in ms. */
@@ -36,8 +36,8 @@ export class Sequencer {
 
   /** Whether a SESSION or BEGIN has no reply yet. Its reply decides whether and how the next lines are sent. */
   get isAwaitingReply(): boolean {
-    if (this.#session.state === 'asked' || this.#replacement !== undefined) return true;
-    return this.#begin !== undefined && !this.#isTransactionOpen;
+    if (this.#session.state === 'asked' || this.#pendingUserSession !== undefined) return true;
+    return this.#beginLine !== undefined && !this.#isTransactionOpen;
   }
 
   /** Whether lines that were sent with a sequence can be sent again. */
@@ -49,8 +49,8 @@ export class Sequencer {
   connected(behind = false): void {
     this.#session.connected(behind);
     this.#isAttached = false;
-    this.#replacement = undefined;
-    this.#begin = undefined;
+    this.#pendingUserSession = undefined;
+    this.#beginLine = undefined;
     this.#isTransactionOpen = false;
   }
 
@@ -62,7 +62,7 @@ export class Sequencer {
     const name = this.#isUserManaged && !this.#isAttached ? undefined : sessionCommandOf(line);
     if (name === 'SESSION') {
       this.#isUserManaged = true;
-      if (this.#isAttached) this.#replacement = line;
+      if (this.#isAttached) this.#pendingUserSession = line;
     }
     return name === 'SEQ' && this.#isAttached ? messages.noSession : undefined;
   }
@@ -81,7 +81,12 @@ export class Sequencer {
 
   /** Whether the line is a read that could return older state than earlier replies. */
   mayReadStale({ line, kind }: Line): boolean {
-    if (!this.#session.isBehind || this.#isUserManaged || this.#session.state === 'cannot' || this.#begin !== undefined)
+    if (
+      !this.#session.isBehind ||
+      this.#isUserManaged ||
+      this.#session.state === 'cannot' ||
+      this.#beginLine !== undefined
+    )
       return false;
     return kind === 'read' && !isStale(line);
   }
@@ -95,8 +100,8 @@ export class Sequencer {
 
   #needsSequence({ line, kind, plain }: Line): boolean {
     if (plain || this.#isUserManaged || line.length > longestLine) return false;
-    if (kind === 'commit') return this.#begin !== undefined;
-    return this.#begin === undefined && (kind === 'begin' || takesSequence(line));
+    if (kind === 'commit') return this.#beginLine !== undefined;
+    return this.#beginLine === undefined && (kind === 'begin' || takesSequence(line));
   }
 
   /** The text to send in front of a line. */
@@ -128,9 +133,9 @@ export class Sequencer {
   /** To be called for each line that was sent. */
   onSent(item: Line): void {
     if (item.kind === 'begin') {
-      this.#begin ??= item;
+      this.#beginLine ??= item;
     } else if (item.kind === 'commit' || item.kind === 'rollback') {
-      this.#begin = undefined;
+      this.#beginLine = undefined;
       this.#isTransactionOpen = false;
     }
   }
@@ -141,12 +146,12 @@ export class Sequencer {
       this.#session.markSettled(item.sequence);
       if (this.#session.state === 'has' && reply.startsWith('ERR session ')) this.#session.state = 'none';
     }
-    if (item.line === this.#replacement) {
-      this.#replacement = undefined;
+    if (item.line === this.#pendingUserSession) {
+      this.#pendingUserSession = undefined;
       this.#isAttached = reply !== 'OK' && !reply.startsWith('(integer) ');
     }
-    if (item !== this.#begin) return;
+    if (item !== this.#beginLine) return;
     this.#isTransactionOpen = reply === 'OK';
-    if (!this.#isTransactionOpen) this.#begin = undefined;
+    if (!this.#isTransactionOpen) this.#beginLine = undefined;
   }
 }

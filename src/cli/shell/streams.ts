@@ -97,9 +97,9 @@ class Stream {
   #isDropping = false;
 
   constructor(client: ClusterClient, output: StreamOutput, signal: AbortSignal) {
-    const typed = loginIn(client.authLine);
+    const typedLogin = loginIn(client.authLine);
     this.#nodes = client.nodes;
-    this.#login = typed ? () => typed : loginFor;
+    this.#login = typedLogin ? () => typedLogin : loginFor;
     this.#output = output;
     this.#signal = signal;
   }
@@ -125,15 +125,15 @@ class Stream {
   #listeners(command: string, names: readonly string[], fail: (error: unknown) => void): Listener[] {
     const output = this.#output;
     const isPattern = command === 'PSUBSCRIBE';
-    const confirmed = new Set<string>();
+    const confirmedNames = new Set<string>();
     return names.map((name) => {
       const gap = (): void => {
         if (name === names.at(-1)) output.note('messages may have been missed; the subscription is active again');
       };
       const subscribed = (): void => {
-        if (confirmed.has(name)) return void gap();
-        output.line(listOf(command.toLowerCase(), name, confirmed.add(name).size));
-        if (confirmed.size === names.length) output.started();
+        if (confirmedNames.has(name)) return void gap();
+        output.line(listOf(command.toLowerCase(), name, confirmedNames.add(name).size));
+        if (confirmedNames.size === names.length) output.started();
       };
       const message = (channel: string, bytes: Buffer): void => {
         if (!this.#hasSpace()) return;
@@ -149,15 +149,18 @@ class Stream {
     const login = this.#login(address);
     const connection = await Connection.dial(address, defaultLoginTimeoutMs);
     await this.#untilAborted((fail) => {
-      let next: 'login' | 'confirmation' | 'command' = login ? 'login' : 'confirmation';
+      let expectedFrame: 'login' | 'confirmation' | 'command' = login ? 'login' : 'confirmation';
       const frames = new FrameReader((frame: Frame) => {
-        if (frame instanceof Failure && !(next === 'login' && login?.isOptional)) return fail(errorOf(frame));
-        if (next !== 'login' && this.#hasSpace()) this.#output.line(String(frame));
-        if (next === 'confirmation') this.#output.started();
-        next = next === 'login' ? 'confirmation' : 'command';
+        if (frame instanceof Failure && !(expectedFrame === 'login' && login?.isOptional)) return fail(errorOf(frame));
+        if (expectedFrame !== 'login' && this.#hasSpace()) this.#output.line(String(frame));
+        if (expectedFrame === 'confirmation') this.#output.started();
+        expectedFrame = expectedFrame === 'login' ? 'confirmation' : 'command';
       });
-      const lost = `MONITOR has ended, because the connection to ${formatAddress(address)} was lost`;
-      connection.on({ reply: (line) => frames.add(line), closed: (reason) => fail(new Error(`${lost} (${reason})`)) });
+      const lossText = `MONITOR has ended, because the connection to ${formatAddress(address)} was lost`;
+      connection.on({
+        reply: (line) => frames.add(line),
+        closed: (reason) => fail(new Error(`${lossText} (${reason})`)),
+      });
       if (login) connection.send(encodeRequest(['AUTH', login.user, login.password]));
       connection.send(encodeRequest(['MONITOR']));
     }).finally(() => connection.close());

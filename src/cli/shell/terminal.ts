@@ -60,11 +60,11 @@ export class Terminal {
   readonly #paint = terminalPaint();
   readonly #queue: string[] = [];
   /** The command that the user is typing. */
-  #typed = new InputConverter();
+  #converter = new InputConverter();
   #editor: LineEditor | undefined;
   /** The command that waits for its reply. */
   #command: string | undefined;
-  #blockedNote: NodeJS.Timeout | undefined;
+  #blockedNoteTimer: NodeJS.Timeout | undefined;
   /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
   #isClosing = false;
@@ -97,7 +97,7 @@ export class Terminal {
       suspend: () => this.#suspend(),
       end: () => this.#onEnd(),
       complete: (text) => this.#complete(text),
-      hints: (line) => [this.#typed.open === undefined ? hint(line) : '', this.#state.margin],
+      hints: (line) => [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
     });
     process.on('SIGCONT', this.#onContinue);
     this.#prompt();
@@ -112,7 +112,7 @@ export class Terminal {
   close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
-    clearTimeout(this.#blockedNote);
+    clearTimeout(this.#blockedNoteTimer);
     process.off('SIGCONT', this.#onContinue);
     this.#stream?.abort();
     this.#client.close();
@@ -138,7 +138,7 @@ export class Terminal {
   #prompt(): void {
     if (this.#command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
-    this.#editor?.prompt(`${this.#paint(this.#state.style, `${database}${this.#typed.open ?? ''}>`)} `);
+    this.#editor?.prompt(`${this.#paint(this.#state.style, `${database}${this.#converter.open ?? ''}>`)} `);
   }
 
   #print(lines: readonly string[]): void {
@@ -154,18 +154,18 @@ export class Terminal {
 
   #onLine(line: string): void {
     const { history } = this.#editor!;
-    const isFirst = this.#typed.open === undefined;
-    const command = this.#typed.add(line);
+    const isFirstLine = this.#converter.open === undefined;
+    const command = this.#converter.add(line);
     // In the history of the arrow keys, the complete command replaces the single lines that it consists of.
-    if (!isFirst && line.trim() !== '') history.shift();
+    if (!isFirstLine && line.trim() !== '') history.shift();
     if (command === undefined) {
       this.#prompt();
       return;
     }
-    if (!isFirst) history[0] = command;
-    this.#history.add(isFirst ? line : command);
-    const { curly } = this.#typed;
-    this.#typed = new InputConverter();
+    if (!isFirstLine) history[0] = command;
+    this.#history.add(isFirstLine ? line : command);
+    const { curly } = this.#converter;
+    this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
     this.#queue.push(command);
     this.#next();
@@ -181,7 +181,7 @@ export class Terminal {
       const bytes = Buffer.from(command);
       this.#command = command;
       if (blockMsOf(bytes) > 2 * blockedNoteMs)
-        this.#blockedNote = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
+        this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
       const stream = streamCommandIn(bytes);
       if (stream) void this.#runStream(stream);
       else this.#client.send(bytes);
@@ -192,19 +192,21 @@ export class Terminal {
   async #runStream(command: StreamCommand): Promise<void> {
     const { isRaw, output } = this.#options;
     const isMonitor = command.name === 'MONITOR';
-    const what = isMonitor ? `showing the commands that ${this.#client.address ?? 'the node'} receives` : 'subscribed';
-    const shown: StreamOutput = {
+    const startedText = isMonitor
+      ? `showing the commands that ${this.#client.address ?? 'the node'} receives`
+      : 'subscribed';
+    const streamOutput: StreamOutput = {
       line: (text) => void ((isRaw || isMonitor) && this.#print([printable(text)])),
       message: (channel, value, line) =>
         this.#print([
           isRaw ? line : `${this.#paint('cyan', quoteIfAmbiguous(channel))}  ${this.#paint('green', quoted(value))}`,
         ]),
-      started: () => this.#printNote(`${what}; Ctrl-C stops`),
+      started: () => this.#printNote(`${startedText}; Ctrl-C stops`),
       note: (text) => this.#printNote(text),
       unreadBytes: () => output.writableLength,
     };
     this.#stream = new AbortController();
-    const error = await runStream(command, this.#client, shown, this.#stream.signal);
+    const error = await runStream(command, this.#client, streamOutput, this.#stream.signal);
     this.#stream = undefined;
     if (error !== undefined) return this.#client.refuse(error);
     this.#command = undefined;
@@ -225,7 +227,7 @@ export class Terminal {
 
   #onReply(reply: string): void {
     const command = this.#command ?? '';
-    clearTimeout(this.#blockedNote);
+    clearTimeout(this.#blockedNoteTimer);
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#printNote(advice);
@@ -246,25 +248,25 @@ export class Terminal {
 
   #complete(text: string): ReturnType<EditorHandlers['complete']> {
     // Within an open value a tab is text, because pasted JSON may be indented with tabs.
-    if (this.#typed.open !== undefined) return ['', { choices: [], common: '\t' }];
+    if (this.#converter.open !== undefined) return ['', { choices: [], common: '\t' }];
     const [word, found] = complete(text);
     if (found !== 'key') return [word, found];
     const { address, authLine } = this.#client;
-    const none: Completions = { choices: [], common: word };
-    if (address === undefined) return [word, none];
-    const failed = (error: Error): Completions => {
+    const noCompletions: Completions = { choices: [], common: word };
+    if (address === undefined) return [word, noCompletions];
+    const onLookupError = (error: Error): Completions => {
       if (this.#editor!.line.startsWith(text) && !this.#isClosing)
         this.#printNote(`no keys to complete: ${error.message}`);
-      return none;
+      return noCompletions;
     };
-    return [word, completeKey(address, authLine?.toString(), word, this.#client.database).catch(failed)];
+    return [word, completeKey(address, authLine?.toString(), word, this.#client.database).catch(onLookupError)];
   }
 
   #onInterrupt(): void {
     const editor = this.#editor!;
-    const isIdle = this.#command === undefined && this.#typed.open === undefined && editor.line === '';
+    const isIdle = this.#command === undefined && this.#converter.open === undefined && editor.line === '';
     this.#queue.length = 0;
-    this.#typed = new InputConverter();
+    this.#converter = new InputConverter();
     editor.drop('^C');
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');

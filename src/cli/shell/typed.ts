@@ -63,15 +63,15 @@ export function closingQuote(text: string, from: number): number {
 export function argsOf(line: Buffer): Buffer[] | undefined {
   const text = line.toString('latin1').replace(/\r$/, '');
   const args: Buffer[] = [];
-  const unquoted = /[^ \t]+/g;
-  for (let found = unquoted.exec(text); found; found = unquoted.exec(text)) {
+  const unquotedArgPattern = /[^ \t]+/g;
+  for (let found = unquotedArgPattern.exec(text); found; found = unquotedArgPattern.exec(text)) {
     const isQuoted = text[found.index] === '"';
-    const end = isQuoted ? closingQuote(text, found.index + 1) + 1 : unquoted.lastIndex;
+    const end = isQuoted ? closingQuote(text, found.index + 1) + 1 : unquotedArgPattern.lastIndex;
     const bytes = line.subarray(found.index, end);
     const arg = isQuoted ? decodeString(bytes) : bytes;
     if (!arg || /[^ \t]/.test(text.charAt(end))) return undefined;
     args.push(arg);
-    unquoted.lastIndex = end;
+    unquotedArgPattern.lastIndex = end;
   }
   return args;
 }
@@ -87,7 +87,7 @@ function isEscaped(text: string, at: number, from: number): boolean {
 const maxWords = 6;
 
 /** Escapes a text for use between double quotes. */
-const escaped = (text: string): string => JSON.stringify(text).slice(1, -1);
+const escapeQuoted = (text: string): string => JSON.stringify(text).slice(1, -1);
 
 export class InputConverter {
   #line = '';
@@ -193,16 +193,17 @@ export class InputConverter {
 
   /** Reads up to the next blank outside of quotes. */
   #shellWord(): void {
-    for (let piece = this.#shellPiece(); piece !== undefined; piece = this.#shellPiece()) this.#line += escaped(piece);
-    if (this.#text[this.#at] === "'") this.#leaveOpen("'", `${escaped(this.#text.slice(this.#at + 1))}\\n`);
+    for (let piece = this.#shellPiece(); piece !== undefined; piece = this.#shellPiece())
+      this.#line += escapeQuoted(piece);
+    if (this.#text[this.#at] === "'") this.#leaveOpen("'", `${escapeQuoted(this.#text.slice(this.#at + 1))}\\n`);
     else this.#line += '"';
   }
 
   /** Reads a part of a word, and returns what it stands for; undefined at the end of the word, or at an open quote. */
   #shellPiece(): string | undefined {
     if (this.#text[this.#at] !== '"') {
-      const [, single, char, plain] = this.#match(shellPiece) ?? [];
-      return single ?? char ?? plain;
+      const [, singleQuotedText, char, plain] = this.#match(shellPiece) ?? [];
+      return singleQuotedText ?? char ?? plain;
     }
     const start = this.#at + 1;
     const end = closingQuote(this.#text, start);
@@ -213,12 +214,12 @@ export class InputConverter {
 
   /** Reads a value up to its closing bracket. A value without blanks needs no quotes, and stays unchanged. */
   #readValue(first: '{' | '['): void {
-    const [before, start] = [this.#line, this.#at];
+    const [lineBeforeValue, start] = [this.#line, this.#at];
     this.#line += '"';
     this.#depth = 0;
     this.#readBrackets(first);
     const value = this.#text.slice(start, this.#at);
-    if (this.open === undefined && !/[ \t]/.test(value)) this.#line = before + value;
+    if (this.open === undefined && !/[ \t]/.test(value)) this.#line = lineBeforeValue + value;
     else this.firstAmbiguousOpener ??= first;
   }
 
@@ -227,7 +228,7 @@ export class InputConverter {
     do {
       const found = this.#jsonMark();
       if (found === undefined) {
-        this.#leaveOpen(first, `${escaped(this.#text.slice(start))}\\n`);
+        this.#leaveOpen(first, `${escapeQuoted(this.#text.slice(start))}\\n`);
         return;
       }
       if (found === '{' || found === '[') this.#depth++;
@@ -235,7 +236,7 @@ export class InputConverter {
       else if (curlyQuotes.includes(found)) this.curly ??= found;
     } while (this.#depth > 0);
     this.#take(plainWord);
-    this.#line += `${escaped(this.#text.slice(start, this.#at))}"`;
+    this.#line += `${escapeQuoted(this.#text.slice(start, this.#at))}"`;
   }
 
   /** Advances past the next `jsonMark` character and returns it. Skips a JSON string that closes on this line. */

@@ -59,16 +59,16 @@ function endingSignal(pid: number): number | undefined {
 }
 
 function spawnChild({ command: [file, ...args], gate }: Task, post: (update: GuardReport) => void): void {
-  const failed = (error: NodeJS.ErrnoException) => post({ spawnError: error.code ?? error.message });
+  const onSpawnError = (error: NodeJS.ErrnoException) => post({ spawnError: error.code ?? error.message });
   try {
     // `detached` creates the process group. It also starts a new session, so the child has no controlling terminal.
-    const child = spawn(file!, args, { stdio: 'inherit', detached: true }).once('error', failed);
+    const child = spawn(file!, args, { stdio: 'inherit', detached: true }).once('error', onSpawnError);
     if (child.pid === undefined) return;
     child.once('exit', (code, signal) => post({ exitCode: code ?? exitCodeOfSignal(signal!) }));
     post({ pid: child.pid });
     Atomics.wait(gate, 0, 0);
   } catch (error) {
-    failed(error as NodeJS.ErrnoException);
+    onSpawnError(error as NodeJS.ErrnoException);
   }
 }
 

@@ -16,7 +16,7 @@ const lockErrorCode = 125;
 const dayMs = 86_400_000;
 
 /** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
-const withUnit =
+const durationWithUnit =
   (minMs: number, maxMs: number) =>
   (text: string): number => {
     if (/\d$/.test(text) && Number(text) > 0) throw new InvalidArgumentError(`It needs a unit, such as ${text}s.`);
@@ -25,13 +25,13 @@ const withUnit =
 
 const help = (examples: readonly string[], text: string): string =>
   `\nExamples:\n${examples.map((line) => `  ${line}\n`).join('')}\n${text}`;
-const exitCodes = (one: string): string => `Exit codes: 0 done; ${one}2 wrong usage; 3 error.`;
+const exitCodes = (exitCode1Text: string): string => `Exit codes: 0 done; ${exitCode1Text}2 wrong usage; 3 error.`;
 
 export function addVerbs(program: Command, finish: Finish): void {
-  const verb = (name: string, summary: string, onError = errorCode): Command => {
+  const verb = (name: string, summary: string, errorExitCode = errorCode): Command => {
     const timeout = option('--timeout <time>', 'how long a request may take', values.duration(10, 3_600_000));
-    // Register this hook first, so that errors in the hooks of `addAt` also exit with `onError`.
-    const command = program.command(name).hook('preAction', () => exitOnErrorWith(onError));
+    // Register this hook first, so that errors in the hooks of `addAt` also exit with `errorExitCode`.
+    const command = program.command(name).hook('preAction', () => exitOnErrorWith(errorExitCode));
     return addAt(command.summary(summary), 'client').addOption(dbFlag()).addOption(timeout.default(10_000, '10s'));
   };
   addGet(verb('get', 'print the value of a key'), finish);
@@ -59,7 +59,7 @@ function addSet(command: Command, finish: Finish): void {
     .description('Sets a key. Without a value, it stores the bytes of standard input.')
     .argument('<key>')
     .argument('[value]', 'put -- before a value that begins with -')
-    .addOption(option('--ttl <time>', 'let the key expire after this time', withUnit(1, 3_650 * dayMs)))
+    .addOption(option('--ttl <time>', 'let the key expire after this time', durationWithUnit(1, 3_650 * dayMs)))
     .option('--if-absent', 'set the key only if it does not exist')
     .option('--json', 'print {"key":…,"set":true}')
     .addHelpText('after', help(examples, exitCodes('1 the key exists (--if-absent); ')))
@@ -157,7 +157,7 @@ function addLock(command: Command, finish: Finish): void {
     .argument('<name>')
     .argument('<command...>')
     .addOption(ttl.default(15_000, '15s'))
-    .addOption(option('--wait <time>', 'give up after this time (default: never)', withUnit(0, 20 * dayMs)))
+    .addOption(option('--wait <time>', 'give up after this time (default: never)', durationWithUnit(0, 20 * dayMs)))
     .option('--label <text>', 'what the web page shows of this holder, beside its host and pid')
     .addHelpText('after', help(examples, lockHelp))
     .action(async (name: string, args: string[], flags: LockFlags) =>

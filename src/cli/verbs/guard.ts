@@ -12,7 +12,7 @@ const graceMs = Number(graceText);
 /** How often to check whether the process group is empty, which no event reports. */
 const pollMs = 20;
 
-let group: number | undefined;
+let groupId: number | undefined;
 /** Signals for the command that came while it was being started. */
 const earlySignals: NodeJS.Signals[] = [];
 let killAtMs = 0;
@@ -27,9 +27,9 @@ function finish(report: GuardReport): void {
 
 function onChild(update: GuardReport): void {
   if (update.pid !== undefined) {
-    group = update.pid;
+    groupId = update.pid;
     process.send!(update, () => {});
-    for (const signal of earlySignals) signalGroup(group, signal);
+    for (const signal of earlySignals) signalGroup(groupId, signal);
     if (isLate || !process.connected) endGroup();
   } else if (update.exitCode !== undefined) {
     exitCode = update.exitCode;
@@ -38,28 +38,28 @@ function onChild(update: GuardReport): void {
 }
 
 function endGroup(): void {
-  const id = group;
+  const id = groupId;
   if (isEnding || id === undefined) return;
   isEnding = true;
   clearTimeout(termTimer);
   signalGroup(id, 'SIGTERM');
   // Never let the grace period extend past `killAtMs`, after which the lock may be lost.
-  const lastMs = Math.min(killAtMs, monotonicMs() + graceMs);
+  const sigkillAtMs = Math.min(killAtMs, monotonicMs() + graceMs);
   const check = (): void => {
-    const isOver = monotonicMs() >= lastMs;
-    const hasMembers = signalGroup(id, isOver ? 'SIGKILL' : 0);
-    if (exitCode !== undefined && (isOver || !hasMembers)) finish({ exitCode, isLate });
+    const isGraceOver = monotonicMs() >= sigkillAtMs;
+    const hasMembers = signalGroup(id, isGraceOver ? 'SIGKILL' : 0);
+    if (exitCode !== undefined && (isGraceOver || !hasMembers)) finish({ exitCode, isLate });
     else setTimeout(check, pollMs);
   };
   check();
 }
 
 function onDeadline(atMs: number): void {
-  const isFirst = killAtMs === 0;
+  const isFirstDeadline = killAtMs === 0;
   killAtMs = atMs;
   const termInMs = atMs - graceMs - monotonicMs();
-  if (isFirst && !process.connected) finish({ isLate: true });
-  else if (isFirst) runChild(command, atMs - graceMs, onChild);
+  if (isFirstDeadline && !process.connected) finish({ isLate: true });
+  else if (isFirstDeadline) runChild(command, atMs - graceMs, onChild);
   clearTimeout(termTimer);
   termTimer = setTimeout(onLate, Math.max(0, termInMs));
 }
@@ -72,8 +72,8 @@ function onLate(): void {
 process.on('message', (order: GuardOrder) => {
   if ('killAtMs' in order && !isEnding) onDeadline(order.killAtMs);
   if (!('signal' in order)) return;
-  if (group === undefined) earlySignals.push(order.signal);
-  else signalGroup(group, order.signal);
+  if (groupId === undefined) earlySignals.push(order.signal);
+  else signalGroup(groupId, order.signal);
 });
 process.on('disconnect', endGroup);
 // Ignore signals, which a service manager sends to every process. The parent forwards them to the command.

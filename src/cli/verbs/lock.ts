@@ -30,12 +30,12 @@ import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signa
 
 const exitCodes = { lockLost: 123, lockTaken: 124, cannotRun: 126, notFound: 127 } as const;
 /**
- * Fractions of the TTL. `grace`: from SIGTERM to SIGKILL. `margin`: from SIGKILL until `held` becomes false.
- * `orderInterval`: between deadline updates sent to the guard.
+ * Fractions of the TTL. `graceFraction`: from SIGTERM to SIGKILL. `marginFraction`: from SIGKILL until `held` becomes
+ * false. `updateIntervalFraction`: between deadline updates sent to the guard.
  */
-const grace = 0.2;
-const margin = 0.05;
-const orderInterval = 0.02;
+const graceFraction = 0.2;
+const marginFraction = 0.05;
+const updateIntervalFraction = 0.02;
 /** Print a "waiting" message only after this long. */
 const waitNoteMs = 1_000;
 
@@ -70,7 +70,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
 /** Acquires the lock. Resolves with undefined if `--wait` runs out or `signal` aborts. */
 async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock | undefined> {
   const options = { ttlMs: flags.ttl, label: flags.label, signal };
-  const note = setTimeout(
+  const noteTimer = setTimeout(
     () => process.stderr.isTTY && printNotice(`waiting for the lock ${quoted(name)}`),
     waitNoteMs,
   );
@@ -80,23 +80,23 @@ async function acquire(db: Db, name: string, flags: LockFlags, signal: AbortSign
     if (hasCode(error, 'lock-taken', 'cancelled')) return undefined;
     throw error;
   } finally {
-    clearTimeout(note);
+    clearTimeout(noteTimer);
   }
 }
 
 async function runGuarded(lock: Lock, name: string, command: readonly string[], ttlMs: number): Promise<number> {
   const env = { ...process.env, DISTRIBUTED_LOCK_TOKEN: `${lock.token}` };
   // The guard runs in its own session, so that a signal to this job does not reach it.
-  const guard = fork(new URL('./guard.js', import.meta.url), [`${ttlMs * grace}`, ...command], {
+  const guard = fork(new URL('./guard.js', import.meta.url), [`${ttlMs * graceFraction}`, ...command], {
     detached: true,
     execArgv: [],
     env,
   });
   const sendToGuard = (message: GuardOrder): void => void guard.send(message, () => {});
   // Read the clock before `remainingMs`, so that a pause between the two can only make the deadline earlier.
-  const postpone = () => sendToGuard({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * margin });
+  const postpone = () => sendToGuard({ killAtMs: monotonicMs() + lock.remainingMs - ttlMs * marginFraction });
   postpone();
-  const timer = setInterval(postpone, Math.min(ttlMs * orderInterval, 1_000));
+  const timer = setInterval(postpone, Math.min(ttlMs * updateIntervalFraction, 1_000));
   for (const signal of forwardedSignals) process.on(signal, () => sendToGuard({ signal }));
   process.on('SIGTSTP', () => printNotice('a command that holds a lock cannot be suspended; Ctrl-C interrupts it'));
   let report: GuardReport = {};
@@ -124,8 +124,8 @@ function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Loc
     return exitCodes.lockLost;
   }
   if (exitCode !== undefined) return exitCode;
-  const died = 'the process that guards the command has died';
-  if (pid === undefined) throw new CliError(`${died} at its start; check whether the command is running`);
+  const guardDiedText = 'the process that guards the command has died';
+  if (pid === undefined) throw new CliError(`${guardDiedText} at its start; check whether the command is running`);
   signalGroup(pid, 'SIGKILL');
-  throw new CliError(`${died}; the command was killed`);
+  throw new CliError(`${guardDiedText}; the command was killed`);
 }

@@ -41,11 +41,11 @@ export class Backend {
     const miss = { key, compute, ttlMs, waitUntil: startedAt + maxWaitMs };
     let outcomes: Promise<Outcome>[] = [];
     for (;;) {
-      const latest = this.#flights.get(key);
-      const joined = latest?.canJoin(startedAt) ? latest : undefined;
-      outcomes.push((joined ?? this.#startFlight(miss)).outcome);
+      const latestFlight = this.#flights.get(key);
+      const joinedFlight = latestFlight?.canJoin(startedAt) ? latestFlight : undefined;
+      outcomes.push((joinedFlight ?? this.#startFlight(miss)).outcome);
       // An abandoned flight may still finish first. A caller never abandons a flight that it started.
-      const outcome = await Promise.race(joined ? [...outcomes, joined.abandoned] : outcomes);
+      const outcome = await Promise.race(joinedFlight ? [...outcomes, joinedFlight.abandoned] : outcomes);
       if (!outcome) continue;
       if (startedAt - outcome.validAt <= maxStaleMs) return outcome;
       outcomes = [];
@@ -67,9 +67,9 @@ export class Backend {
       this.copies.invalidate(key);
       this.#flights.delete(key);
     } else if (target.key === undefined && (target.prefix.startsWith(prefix) || prefix.startsWith(target.prefix))) {
-      const start = target.prefix.slice(prefix.length);
-      this.copies.invalidateAll(start);
-      for (const key of this.#flights.keys()) if (key.startsWith(start)) this.#flights.delete(key);
+      const relativePrefix = target.prefix.slice(prefix.length);
+      this.copies.invalidateAll(relativePrefix);
+      for (const key of this.#flights.keys()) if (key.startsWith(relativePrefix)) this.#flights.delete(key);
     }
   }
 }

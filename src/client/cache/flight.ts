@@ -77,11 +77,11 @@ export class Flight {
   #lease: string | undefined;
   #marker: string | undefined;
   /** Set if the computation runs without a lease: its start time, and the cluster outage at that time, if any. */
-  #unleased: { readonly since: number; readonly outage: object | undefined } | undefined;
+  #unleasedStart: { readonly since: number; readonly outage: object | undefined } | undefined;
   /** The most recently requested lease. The key may hold it before the reply arrives. */
   #requestedLease: string | undefined;
   #validAt = Number.POSITIVE_INFINITY;
-  #renewal: Timer | undefined;
+  #renewalTimer: Timer | undefined;
 
   constructor(host: Host, miss: Miss) {
     const { remote, copies, settings } = host;
@@ -108,8 +108,8 @@ export class Flight {
    * Whether a call begun at `startedAt` may share this flight. Restricted without a lease, as invalidations go unseen.
    */
   canJoin(startedAt: number): boolean {
-    if (!this.#unleased) return true;
-    const { since, outage } = this.#unleased;
+    if (!this.#unleasedStart) return true;
+    const { since, outage } = this.#unleasedStart;
     return outage ? outage === this.#remote.outage : startedAt - since <= this.#host.settings.maxStaleMs;
   }
 
@@ -143,15 +143,15 @@ export class Flight {
     const { encoding, settings } = this.#host;
     const abandonTimer = this.#backgroundTimer(settings.maxWaitMs, this.#abandon);
     if (this.#lease) this.#renewLater(this.#lease);
-    else this.#unleased = { since: this.#remote.core.now(), outage: this.#remote.outage };
+    else this.#unleasedStart = { since: this.#remote.core.now(), outage: this.#remote.outage };
     let stored: Word | undefined;
     try {
       const value = await this.#miss.compute();
       if (value !== undefined) stored = toStored(encoding, value);
     } finally {
       abandonTimer.cancel();
-      this.#renewal?.cancel();
-      this.#renewal = undefined;
+      this.#renewalTimer?.cancel();
+      this.#renewalTimer = undefined;
       await this.#storeOrMark(stored);
     }
     const payload = stored === undefined ? undefined : decodePayload(encoding, Buffer.from(stored));
@@ -159,8 +159,8 @@ export class Flight {
   }
 
   async #storeOrMark(stored: Word | undefined): Promise<void> {
-    const [lease, expected] = [this.#lease, this.#lease ?? this.#marker];
-    if (expected && stored && (await this.#replace(expected, stored, this.#miss.ttlMs)) !== undefined) return;
+    const [lease, expectedValue] = [this.#lease, this.#lease ?? this.#marker];
+    if (expectedValue && stored && (await this.#replace(expectedValue, stored, this.#miss.ttlMs)) !== undefined) return;
     if (lease && (await this.#replace(lease, newMarker(this.#remote.core), markerMs)) === undefined)
       await this.#release(lease);
   }
@@ -172,17 +172,17 @@ export class Flight {
 
   #renewLater(lease: string, withinMs = maxRenewMs): void {
     const { leaseMs } = this.#host.settings;
-    this.#renewal = this.#backgroundTimer(Math.min(leaseMs / 5, withinMs), async () => {
+    this.#renewalTimer = this.#backgroundTimer(Math.min(leaseMs / 5, withinMs), async () => {
       const isHeld = await this.#replace(lease, lease, leaseMs);
-      if (!this.#renewal || this.#remote.core.signal.aborted) return;
+      if (!this.#renewalTimer || this.#remote.core.signal.aborted) return;
       if (isHeld === false) this.#abandon();
       else this.#renewLater(lease);
     });
   }
 
   /** Sets the key if it still has the lease or marker. Returns undefined if the write is refused or unanswered. */
-  async #replace(expected: string, value: Word, ttlMs: number): Promise<boolean | undefined> {
-    const succeeded = await this.#conditionalWrite('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expected).catch(
+  async #replace(expectedValue: string, value: Word, ttlMs: number): Promise<boolean | undefined> {
+    const succeeded = await this.#conditionalWrite('SET', value, 'PX', `${ttlMs}`, 'IFEQ', expectedValue).catch(
       withoutCluster,
     );
     if (succeeded === false && this.#lease) this.#loseLease();

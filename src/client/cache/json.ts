@@ -85,6 +85,6 @@ function estimateBytes(value: unknown, shapes: Set<string>, depthLeft: number): 
   // Dictionaries and objects with integer keys (which `Object.keys` lists first) share no shape, and cost more.
   if (names.length >= minDictionarySize || /^\d/.test(names[0] ?? ''))
     return bytes + 2 * newPropertyBytes * names.length;
-  const known = shapes.size;
-  return shapes.add(names.join()).size === known ? bytes : bytes + newPropertyBytes * names.length;
+  const knownShapeCount = shapes.size;
+  return shapes.add(names.join()).size === knownShapeCount ? bytes : bytes + newPropertyBytes * names.length;
 }

@@ -96,8 +96,8 @@ export class KeyvDistributed extends EventEmitter {
     const prefix = Buffer.from(this.#prefix + this.#encodedNamespace);
     for (let from: Buffer | null = prefix; from !== null; ) {
       const page: Page = await this.#db.command('RANGE', from, prefixEnd(prefix), 'VALUES', { bytes: true });
-      for (const [key, listed] of page.entries) {
-        const stored = listed ?? (await this.#db.bytes.get(key.toString()));
+      for (const [key, listedValue] of page.entries) {
+        const stored = listedValue ?? (await this.#db.bytes.get(key.toString()));
         const value = stored && this.#decode(stored);
         if (value !== undefined) yield [key.toString('utf8', prefix.length), value as Awaited<Value>];
       }

@@ -60,21 +60,23 @@ const isFunctionOrSymbol = (value: unknown): boolean => typeof value === 'functi
 function toPackable(value: unknown, depth: number): unknown {
   if (typeof value !== 'object' || value === null) return toPackablePrimitive(value);
   if (depth === maxDepth) throw new Error(`it is circular, or nested more than ${maxDepth} levels deep`);
-  const inner = (item: unknown) => toPackable(item, depth + 1);
-  if (Array.isArray(value)) return Array.from(value, inner);
+  const convertChild = (item: unknown) => toPackable(item, depth + 1);
+  if (Array.isArray(value)) return Array.from(value, convertChild);
   if (isDate(value)) return new Date(value.getTime());
-  if (isMap(value)) return new Map([[null, Array.from(value, inner)]]);
-  if (isSet(value)) return new Set(Array.from(value, inner));
+  if (isMap(value)) return new Map([[null, Array.from(value, convertChild)]]);
+  if (isSet(value)) return new Set(Array.from(value, convertChild));
   if (isAnyArrayBuffer(value)) return new Uint8Array(value).slice().buffer;
   if (isRegExp(value)) return new RegExp(value.source, value.flags);
-  if (isBoxedPrimitive(value)) return inner(value.valueOf());
+  if (isBoxedPrimitive(value)) return convertChild(value.valueOf());
   if (ArrayBuffer.isView(value)) return toPackableView(value);
   const { then, toJSON } = value as Record<string, unknown>;
   if (typeof then === 'function') throw new Error('it contains a Promise; await that first');
-  if (typeof toJSON === 'function') return inner(toJSON.call(value));
+  if (typeof toJSON === 'function') return convertChild(toJSON.call(value));
   if (isOpaque(value)) throw new Error(`it contains the type ${typeNameOf(value)}; convert that to a plain object`);
   return new Map(
-    Object.entries(value).flatMap(([name, item]) => (isFunctionOrSymbol(item) ? [] : [[inner(name), inner(item)]])),
+    Object.entries(value).flatMap(([name, item]) =>
+      isFunctionOrSymbol(item) ? [] : [[convertChild(name), convertChild(item)]],
+    ),
   );
 }
 

@@ -41,7 +41,7 @@ const closedReason = 'the client was closed first';
 export class PendingDeletions {
   readonly #core: Core;
   /** Failed writes by cache prefix. No list is empty. */
-  readonly #lists = new Map<string, FailedWrites>();
+  readonly #failedWritesByPrefix = new Map<string, FailedWrites>();
   /** For each key, a promise that resolves when its writes in flight have ended. */
   readonly #writes = new Map<string, Promise<unknown>>();
   #weight = 0;
@@ -54,13 +54,13 @@ export class PendingDeletions {
   }
 
   has(key: string): boolean {
-    for (const [prefix, { tickets }] of this.#lists)
+    for (const [prefix, { tickets }] of this.#failedWritesByPrefix)
       if (tickets.has(key) || (tickets.has(undefined) && key.startsWith(prefix))) return true;
     return false;
   }
 
   statsOf(prefix: string): { pendingDeletes: number; pendingClears: number } {
-    const tickets = this.#lists.get(prefix)?.tickets;
+    const tickets = this.#failedWritesByPrefix.get(prefix)?.tickets;
     const pendingClears = tickets?.has(undefined) ? 1 : 0;
     return { pendingDeletes: (tickets?.size ?? 0) - pendingClears, pendingClears };
   }
@@ -75,10 +75,10 @@ export class PendingDeletions {
     const { key } = target;
     const result = this.#run(target, write);
     if (key === undefined) return result;
-    const ended: Promise<unknown> = Promise.allSettled([this.#writes.get(key), result]).then(
-      () => this.#writes.get(key) === ended && this.#writes.delete(key),
+    const writesEnded: Promise<unknown> = Promise.allSettled([this.#writes.get(key), result]).then(
+      () => this.#writes.get(key) === writesEnded && this.#writes.delete(key),
     );
-    this.#writes.set(key, ended);
+    this.#writes.set(key, writesEnded);
     return result;
   }
 
@@ -89,15 +89,15 @@ export class PendingDeletions {
       this.#removeSuperseded(target, ticket);
       return result;
     } catch (error) {
-      const isUnknown = error instanceof DistributedError && !error.definite;
-      if (isUnknown || hasCode(error, 'unreachable', 'timeout')) this.#add(target, ticket);
+      const isOutcomeUnknown = error instanceof DistributedError && !error.definite;
+      if (isOutcomeUnknown || hasCode(error, 'unreachable', 'timeout')) this.#add(target, ticket);
       throw error;
     }
   }
 
   #add({ prefix, key }: Target, ticket: number): void {
-    const list = this.#lists.get(prefix) ?? { tickets: new Map(), weight: 0, hasWarned: false };
-    this.#lists.set(prefix, list);
+    const list = this.#failedWritesByPrefix.get(prefix) ?? { tickets: new Map(), weight: 0, hasWarned: false };
+    this.#failedWritesByPrefix.set(prefix, list);
     if (!list.tickets.has(key)) this.#addWeight(list, weightOf(key));
     list.tickets.set(key, Math.max(ticket, list.tickets.get(key) ?? 0));
     while (this.#weight > maxWeight) this.#replaceLongestByClear();
@@ -111,7 +111,7 @@ export class PendingDeletions {
   }
 
   #replaceLongestByClear(): void {
-    const list = [...this.#lists.values()].reduce((longest, other) =>
+    const list = [...this.#failedWritesByPrefix.values()].reduce((longest, other) =>
       other.weight > longest.weight ? other : longest,
     );
     this.#addWeight(list, -list.weight);
@@ -121,7 +121,7 @@ export class PendingDeletions {
 
   /** Called after a successful write. Removes the earlier failed writes that it supersedes, in all caches. */
   #removeSuperseded(target: Target, ticket: number): void {
-    for (const [prefix, { tickets }] of this.#lists) {
+    for (const [prefix, { tickets }] of this.#failedWritesByPrefix) {
       if (target.key !== undefined) this.#remove({ prefix, key: target.key }, ticket);
       else if (prefix.startsWith(target.prefix))
         for (const key of tickets.keys()) this.#remove({ prefix, key }, ticket);
@@ -129,20 +129,20 @@ export class PendingDeletions {
   }
 
   #remove({ prefix, key }: Target, beforeTicket: number): void {
-    const list = this.#lists.get(prefix);
+    const list = this.#failedWritesByPrefix.get(prefix);
     if (!list || (list.tickets.get(key) ?? beforeTicket) >= beforeTicket) return;
     list.tickets.delete(key);
     this.#addWeight(list, -weightOf(key));
-    if (list.tickets.size === 0) this.#lists.delete(prefix);
+    if (list.tickets.size === 0) this.#failedWritesByPrefix.delete(prefix);
   }
 
   async #retry(): Promise<void> {
     const core = this.#core;
     const options = { signal: core.signal, isBackground: true } as const;
     this.#isRetrying = true;
-    while (this.#lists.size > 0 && !core.signal.aborted) {
+    while (this.#failedWritesByPrefix.size > 0 && !core.signal.aborted) {
       // Use a read to wait for the outage to end: a waiting write would block all later requests of the client.
-      const [prefix] = this.#lists.keys();
+      const [prefix] = this.#failedWritesByPrefix.keys();
       await core.read(['EXISTS', prefix!], { ...options, timeoutMs: Number.POSITIVE_INFINITY }).catch(withoutCluster);
       if (!(await this.#deleteAll(options)))
         await new Promise<void>((resolve) => core.after(retryMs, resolve).keepAlive?.(false));
@@ -151,16 +151,16 @@ export class PendingDeletions {
   }
 
   async #lastAttempt(): Promise<void> {
-    if (this.#lists.size === 0) return;
-    const done = this.#core.delayClose(() => {});
+    if (this.#failedWritesByPrefix.size === 0) return;
+    const allowClose = this.#core.delayClose(() => {});
     await this.#deleteAll({ timeoutMs: lastAttemptMs, isUpkeep: true });
-    for (const prefix of this.#lists.keys()) this.#warn(prefix, closedReason);
-    done();
+    for (const prefix of this.#failedWritesByPrefix.keys()) this.#warn(prefix, closedReason);
+    allowClose();
   }
 
   /** Sends all pending deletions. Returns false if one failed and should be retried. */
   async #deleteAll(options: RequestOptions): Promise<boolean> {
-    while (this.#lists.size > 0) {
+    while (this.#failedWritesByPrefix.size > 0) {
       const results = await Promise.all(this.#nextBatch().map((target) => this.#delete(target, options)));
       if (results.includes(false)) return false;
     }
@@ -169,7 +169,7 @@ export class PendingDeletions {
 
   #nextBatch(): Target[] {
     const batch: Target[] = [];
-    for (const [prefix, { tickets }] of this.#lists)
+    for (const [prefix, { tickets }] of this.#failedWritesByPrefix)
       for (const key of tickets.has(undefined) ? [undefined] : tickets.keys())
         if (batch.push({ prefix, key }) === batchSize) return batch;
     return batch;
@@ -191,10 +191,10 @@ export class PendingDeletions {
   }
 
   #warn(prefix: string, reason: string): void {
-    const list = this.#lists.get(prefix);
+    const list = this.#failedWritesByPrefix.get(prefix);
     if (!list || list.hasWarned) return;
     list.hasWarned = true;
-    const loss = 'could not delete keys whose writes had failed, so old values may stay until their TTL ends';
-    this.#core.warn(`the cache ${JSON.stringify(prefix)} ${loss}: ${reason}`);
+    const lossWarning = 'could not delete keys whose writes had failed, so old values may stay until their TTL ends';
+    this.#core.warn(`the cache ${JSON.stringify(prefix)} ${lossWarning}: ${reason}`);
   }
 }

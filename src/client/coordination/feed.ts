@@ -18,7 +18,7 @@ import type { Answer } from '../core/reply.js';
 /** A subscription's buffer counts as full at this size. One reply or transaction may take it beyond that. */
 const maxBufferBytes = 1 << 20;
 /** Estimated memory of a buffered change, excluding its key and value. */
-const changeBytes = 256;
+const changeOverheadBytes = 256;
 const longWaitMs = 30_000;
 /** The poll's WAIT while a subscription is waiting for a target revision, which may change none of its keys. */
 const shortWaitMs = 10;
@@ -87,33 +87,33 @@ export class Subscription {
   }
 
   /**
-   * Waits for a change, or until the cursor has reached revision `goal`. Returns all changes that it has not returned
-   * before, and the revision up to which they are complete. After a failure, it returns the buffered changes first and
-   * then rejects.
+   * Waits for a change, or until the cursor has reached revision `targetRevision`. Returns all changes that it has not
+   * returned before, and the revision up to which they are complete. After a failure, it returns the buffered changes
+   * first and then rejects.
    */
-  async take(goal = Number.POSITIVE_INFINITY): Promise<{ changes: readonly Change[]; revision: number }> {
-    this.#targetRevision = goal;
+  async take(targetRevision = Number.POSITIVE_INFINITY): Promise<{ changes: readonly Change[]; revision: number }> {
+    this.#targetRevision = targetRevision;
     if (this.hasGoal) this.#feed.interrupt();
-    while (this.#buffer.length === 0 && this.cursor < goal) {
+    while (this.#buffer.length === 0 && this.cursor < targetRevision) {
       if (this.#failure) throw this.#failure.error;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
-    const taken = { changes: this.#buffer, revision: this.cursor };
-    const resumes = this.isFull && !this.#failure && !this.options.isOnce;
+    const result = { changes: this.#buffer, revision: this.cursor };
+    const shouldResumePolling = this.isFull && !this.#failure && !this.options.isOnce;
     this.#buffer = [];
     this.#bytes = 0;
-    if (resumes) this.#feed.add(this);
+    if (shouldResumePolling) this.#feed.add(this);
     if (this.options.isOnce) this.close();
-    return taken;
+    return result;
   }
 
   push(change: Change): void {
     if (change.revision <= this.cursor) return;
     // Copy the value, because it is a slice of a reply that may be far larger.
     this.#buffer.push({ ...change, value: change.value && Buffer.from(change.value) });
-    this.#bytes += changeBytes + change.key.length + (change.value?.length ?? 0);
+    this.#bytes += changeOverheadBytes + change.key.length + (change.value?.length ?? 0);
   }
 
   advance(revision: number): void {
@@ -140,7 +140,7 @@ class Feed {
   #sharedCursor = 0;
   #isRunning = false;
   #isWaiting = false;
-  #mustMove = false;
+  #mustSwitchNode = false;
   /** Aborts when the last subscription ends. Otherwise its poll would keep the process alive in an outage. */
   #pollController = new AbortController();
 
@@ -176,28 +176,33 @@ class Feed {
   async #run(): Promise<void> {
     this.#isRunning = true;
     for (;;) {
-      const open = [...this.#subscriptions].filter(({ isFull }) => !isFull);
-      const apart = open.filter(({ isPolledApart }) => isPolledApart);
-      const shared = open.filter(({ isPolledApart }) => !isPolledApart);
-      this.#sharedCursor = shared.length > 0 ? lowestCursor(shared) : 0;
-      if (open.length === 0) break;
-      const waitMs = apart.length > 0 ? 0 : shared.some(({ hasGoal }) => hasGoal) ? shortWaitMs : longWaitMs;
-      const polls = apart.map((subscription) => this.#poll([subscription], 0));
-      if (shared.length > 0) polls.push(this.#poll(shared, waitMs));
+      const activeSubscriptions = [...this.#subscriptions].filter(({ isFull }) => !isFull);
+      const separateSubscriptions = activeSubscriptions.filter(({ isPolledApart }) => isPolledApart);
+      const sharedSubscriptions = activeSubscriptions.filter(({ isPolledApart }) => !isPolledApart);
+      this.#sharedCursor = sharedSubscriptions.length > 0 ? lowestCursor(sharedSubscriptions) : 0;
+      if (activeSubscriptions.length === 0) break;
+      const waitMs =
+        separateSubscriptions.length > 0
+          ? 0
+          : sharedSubscriptions.some(({ hasGoal }) => hasGoal)
+            ? shortWaitMs
+            : longWaitMs;
+      const polls = separateSubscriptions.map((subscription) => this.#poll([subscription], 0));
+      if (sharedSubscriptions.length > 0) polls.push(this.#poll(sharedSubscriptions, waitMs));
       this.#isWaiting = waitMs === longWaitMs;
       await Promise.all(polls);
       this.#isWaiting = false;
-      if (this.#mustMove) this.#channel.move();
-      this.#mustMove = false;
+      if (this.#mustSwitchNode) this.#channel.move();
+      this.#mustSwitchNode = false;
     }
     this.#isRunning = false;
   }
 
   async #poll(group: readonly Subscription[], waitMs: number): Promise<void> {
-    const audience = new SubscriptionIndex(group);
+    const subscriptionIndex = new SubscriptionIndex(group);
     try {
-      const { revision, changes } = await this.#fetchChanges(lowestCursor(group), audience.prefixes, waitMs);
-      for (const row of changes) audience.deliver(row);
+      const { revision, changes } = await this.#fetchChanges(lowestCursor(group), subscriptionIndex.prefixes, waitMs);
+      for (const row of changes) subscriptionIndex.deliver(row);
       for (const subscription of group) {
         subscription.advance(revision);
         if (revision >= this.#sharedCursor || changes.length === 0) subscription.isPolledApart = false;
@@ -212,7 +217,7 @@ class Feed {
   #fail(subscription: Subscription, error: unknown): void {
     subscription.isPolledApart = true;
     const mayBeElsewhere = hasCode(error, 'compacted') && subscription.options.triesAllNodes;
-    if (mayBeElsewhere && ++subscription.misses < this.#channel.nodes) this.#mustMove = true;
+    if (mayBeElsewhere && ++subscription.misses < this.#channel.nodes) this.#mustSwitchNode = true;
     else subscription.close(error);
   }
 

@@ -34,10 +34,10 @@ export function limit({ core, prefix }: LockScope, name: string, options: LimitO
   // Create the counter with a separate SET, because INCR with PX cannot share a commit with collection commands. Ignore
   // the SET's errors: INCR reports them too.
   core.write(['SET', key, '0', 'PX', `${windowMs}`, 'NX'], { signal, timeoutMs }).catch(() => {});
-  const counting = core.write(['INCR', key, `${cost}`], { signal, timeoutMs });
+  const countReply = core.write(['INCR', key, `${cost}`], { signal, timeoutMs });
   // If PTTL fails, assume a full window. Rejecting would wrongly suggest that the call was not counted.
-  const timing = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
-  return Promise.all([counting.then(Number, rethrowWithKey(key)), timing]).then(async ([count, leftMs]) => {
+  const ttlReply = core.read(['PTTL', key], { signal, timeoutMs }).then(Number, () => windowMs);
+  return Promise.all([countReply.then(Number, rethrowWithKey(key)), ttlReply]).then(async ([count, leftMs]) => {
     // Add a missing TTL, or the limit would never reset. The TTL is missing if the key expired between SET and INCR.
     if (leftMs === -1) await core.write(['PEXPIRE', key, `${windowMs}`], { signal, timeoutMs }).catch(() => {});
     const resetMs = leftMs === -1 ? windowMs : Math.max(0, leftMs);

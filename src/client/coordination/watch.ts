@@ -38,13 +38,14 @@ export function watch<T, In>(
   const { after, signal } = options;
   if (after !== undefined) checkInteger('after', after, 0);
   return endlessIterator(scope.core, signal, async function* (wait) {
-    let isFresh = after === undefined;
+    let isInitialSnapshot = after === undefined;
     for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
       const changes = update.changes.filter(({ key }) => !isLockKey(key));
       if (update.isState) changes.sort((a, b) => a.revision - b.revision);
       // If keys follow, the reset has revision 0: a watch resumed from the snapshot's revision would miss them.
-      if (update.isState && !isFresh) yield reset(changes.length > 0 ? 0 : update.revision, changes.length === 0);
-      isFresh = false;
+      if (update.isState && !isInitialSnapshot)
+        yield reset(changes.length > 0 ? 0 : update.revision, changes.length === 0);
+      isInitialSnapshot = false;
       for (const [i, change] of changes.entries()) {
         const next = changes[i + 1];
         yield eventOf(scope, change, next === undefined || (!update.isState && next.revision !== change.revision));

@@ -28,7 +28,7 @@ export type SessionOutcome =
   | 'cannot';
 
 /** When the limit on unanswered writes is reached, the client awaits this many replies before it sends more. */
-const batch = 128;
+const windowRefillCount = 128;
 /** After this time without use, the client confirms the session before it uses it. The server keeps it for an hour. */
 const idleMs = 600_000;
 /** The maximum line length in bytes: the server's limit minus room for the SEQ prefix. */
@@ -43,7 +43,7 @@ export class Session {
   readonly #now: () => number;
   #lastUsedMs = 0;
   #sessionId: string | undefined;
-  #next = 1;
+  #nextSequence = 1;
   #isWindowFull = false;
 
   /** `now`: a monotonic clock, in ms. */
@@ -53,7 +53,7 @@ export class Session {
 
   /** Whether the session is attached to this connection and cannot have expired. */
   get isReady(): boolean {
-    return this.state === 'has' && (this.#next > this.lowest || this.#now() - this.#lastUsedMs <= idleMs);
+    return this.state === 'has' && (this.#nextSequence > this.lowest || this.#now() - this.#lastUsedMs <= idleMs);
   }
 
   /** Resets the state for a new connection. */
@@ -65,8 +65,8 @@ export class Session {
 
   /** Returns the next sequence number, or undefined if too many writes are unanswered. */
   next(): number | undefined {
-    this.#isWindowFull = this.#next - this.lowest >= (this.#isWindowFull ? batch : window);
-    return this.#isWindowFull ? undefined : this.#next++;
+    this.#isWindowFull = this.#nextSequence - this.lowest >= (this.#isWindowFull ? windowRefillCount : window);
+    return this.#isWindowFull ? undefined : this.#nextSequence++;
   }
 
   /** Returns the SEQ prefix for a write with this sequence number. */
@@ -82,13 +82,13 @@ export class Session {
 
   /** Handles the reply to the command from `requestLine`. */
   handleReply(reply: string): SessionOutcome {
-    const number = /^\(integer\) (\d+)$/.exec(reply)?.[1];
-    if (number !== undefined) {
-      this.#sessionId = number;
-      this.#next = 1;
+    const sessionId = /^\(integer\) (\d+)$/.exec(reply)?.[1];
+    if (sessionId !== undefined) {
+      this.#sessionId = sessionId;
+      this.#nextSequence = 1;
       this.lowest = 1;
     }
-    if (number !== undefined || reply === 'OK') {
+    if (sessionId !== undefined || reply === 'OK') {
       this.state = 'has';
       this.isBehind = false;
       this.#lastUsedMs = this.#now();
@@ -112,6 +112,6 @@ export class Session {
 
   /** Gives up on all unanswered lines, so their sequences no longer count towards the `window` limit. */
   abandonPending(): void {
-    this.lowest = this.#next;
+    this.lowest = this.#nextSequence;
   }
 }

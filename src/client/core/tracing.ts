@@ -53,11 +53,11 @@ class Tracer {
   run<R>(trace: Trace | undefined, work: () => Promise<R>): Promise<R> {
     if (!trace) return work();
     const { start, end, asyncStart, asyncEnd, error } = this.#channel;
-    const traced = async (): Promise<R> => {
+    const runTraced = async (): Promise<R> => {
       try {
-        const working = work();
+        const pendingResult = work();
         end.publish(trace);
-        const result = await working;
+        const result = await pendingResult;
         trace.outcome ??= 'ok';
         return result;
       } catch (reason) {
@@ -70,7 +70,7 @@ class Tracer {
         asyncEnd.publish(trace);
       }
     };
-    return start.runStores(trace, traced);
+    return start.runStores(trace, runTraced);
   }
 }
 
@@ -81,8 +81,8 @@ export const lockTracer = new Tracer('lock');
 /** Records in the trace that a call is being sent to this node. */
 export function traceSending(trace: Trace, { host, port }: Address): void {
   trace.attempts++;
-  for (let one: Trace | undefined = trace; one; one = one.parent) {
-    one.serverAddress = host;
-    one.serverPort = port;
+  for (let ancestor: Trace | undefined = trace; ancestor; ancestor = ancestor.parent) {
+    ancestor.serverAddress = host;
+    ancestor.serverPort = port;
   }
 }

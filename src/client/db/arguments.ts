@@ -10,11 +10,11 @@ import type { CallOptions, Fence } from '../core/core.js';
 export const maxTtlMs = 1e13;
 
 /** Builds the TypeError for a bad argument. It never quotes a string, which may be a secret. */
-export function argumentError(name: string, expected: string, given: unknown): TypeError {
-  const isShown = given === null || ['undefined', 'number', 'boolean'].includes(typeof given);
-  const object = Array.isArray(given) ? 'an array' : isMap(given) ? 'a Map' : 'an object';
-  const kind = typeof given === 'object' ? object : `a ${typeof given}`;
-  return new TypeError(`${name} must be ${expected}, not ${isShown ? String(given) : kind}`);
+export function argumentError(name: string, expected: string, value: unknown): TypeError {
+  const isShown = value === null || ['undefined', 'number', 'boolean'].includes(typeof value);
+  const object = Array.isArray(value) ? 'an array' : isMap(value) ? 'a Map' : 'an object';
+  const kind = typeof value === 'object' ? object : `a ${typeof value}`;
+  return new TypeError(`${name} must be ${expected}, not ${isShown ? String(value) : kind}`);
 }
 
 export function checkString(name: string, value: unknown): string {
@@ -43,10 +43,10 @@ export function checkNames(method: string, options: unknown, names: readonly str
     if (!names.includes(name)) throw new TypeError(`${method} has no option '${name}'; it has ${names.join(', ')}`);
 }
 
-/** Checks a call's options. Allowed are `signal`, `timeoutMs` and the names in `others`. */
-export function checkOptions(method: string, options: CallOptions | undefined, ...others: readonly string[]): void {
+/** Checks a call's options. Allowed are `signal`, `timeoutMs` and the names in `extraNames`. */
+export function checkOptions(method: string, options: CallOptions | undefined, ...extraNames: readonly string[]): void {
   if (options === undefined) return;
-  checkNames(method, options, [...others, 'signal', 'timeoutMs']);
+  checkNames(method, options, [...extraNames, 'signal', 'timeoutMs']);
   const { signal, timeoutMs } = options;
   if (signal !== undefined && typeof signal?.addEventListener !== 'function')
     throw argumentError('signal', 'an AbortSignal', signal);

@@ -80,8 +80,8 @@ interface Request {
   readonly convert: Convert<CommandReply>;
 }
 
-function parseRequest(given: string, args: CommandArguments): Request {
-  const name = checkString('the name of the command', given).toUpperCase();
+function parseRequest(givenName: string, args: CommandArguments): Request {
+  const name = checkString('the name of the command', givenName).toUpperCase();
   const hasOptions = Object.prototype.toString.call(args.at(-1)) === '[object Object]';
   const options = hasOptions ? (args.at(-1) as CommandOptions) : undefined;
   checkOptions('command (which takes each word as an argument of its own)', options, 'bytes');
@@ -97,8 +97,8 @@ const headOf = (args: readonly Word[]): string => `${args[0]} ${keyword(args[1])
 function rowOf(name: string, args: readonly Word[]): Command {
   const head = headOf(args);
   for (const [pattern, reason] of refusals) {
-    const refused = pattern.exec(head)?.[0];
-    if (refused) throw new TypeError(refused + reason);
+    const refusedCommand = pattern.exec(head)?.[0];
+    if (refusedCommand) throw new TypeError(refusedCommand + reason);
   }
   const row = commandsByName.get(name);
   if (!row) {

@@ -29,14 +29,14 @@ export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db
 
 /** Checks addresses and TLS, and completes the options from the addresses or the environment. */
 export function resolveCluster(addresses: Addresses | undefined, options: ConnectOptions) {
-  const given = addresses === undefined ? addressesOfEnvironment() : parseAddresses(addresses, 'addresses');
-  const databases = databasesOf([options, ...given]);
+  const parsedAddresses = addresses === undefined ? addressesOfEnvironment() : parseAddresses(addresses, 'addresses');
+  const databases = databasesOf([options, ...parsedAddresses]);
   for (const database of databases) checkDatabase(database);
   if (databases.length > 1) throw new TypeError(`a client has one database, not ${databases.join(' and ')}`);
-  const defaults = withDefaults(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(given));
+  const defaults = withDefaults(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(parsedAddresses));
   const { tls, ...others } = withDefaults({ ...options, database: databases[0] }, defaults);
   if (tls !== undefined) checkTls(tls);
-  return { nodes: given.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
+  return { nodes: parsedAddresses.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
 }
 
 function parseAddresses(addresses: unknown, name: string): Address[] {

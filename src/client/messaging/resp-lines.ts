@@ -16,9 +16,9 @@ export function encodeRequest(args: readonly Word[]): Buffer {
 export class FrameReader {
   readonly #onFrame: (frame: Frame) => void;
   /** The arrays that are not complete, outermost first. */
-  readonly #arrays: { readonly length: number; readonly elements: Frame[] }[] = [];
+  readonly #partialArrays: { readonly length: number; readonly elements: Frame[] }[] = [];
   /** The bulk string that is not complete. `receivedBytes` includes line ends. */
-  #string: { readonly length: number; readonly pieces: Buffer[]; receivedBytes: number } | undefined;
+  #partialString: { readonly length: number; readonly pieces: Buffer[]; receivedBytes: number } | undefined;
 
   constructor(onFrame: (frame: Frame) => void) {
     this.#onFrame = onFrame;
@@ -26,30 +26,30 @@ export class FrameReader {
 
   /** Takes a line without its newline. */
   add(line: Buffer): void {
-    const string = this.#string;
+    const string = this.#partialString;
     if (!string) return void this.#addHeader(line.toString('utf8', 0, line.length - 1));
     string.pieces.push(line, newline);
     string.receivedBytes += line.length + 1;
     if (string.receivedBytes < string.length + 2) return;
-    this.#string = undefined;
+    this.#partialString = undefined;
     this.#complete(Buffer.concat(string.pieces, string.length));
   }
 
   #addHeader(header: string): void {
-    const [mark, text] = [header[0], header.slice(1)];
+    const [typeMark, text] = [header[0], header.slice(1)];
     const length = Number(text);
-    if (mark === '-') this.#complete(new Failure(text));
-    else if (mark === ':') this.#complete(length);
-    else if (mark !== '$' && mark !== '*') this.#complete(Buffer.from(text));
+    if (typeMark === '-') this.#complete(new Failure(text));
+    else if (typeMark === ':') this.#complete(length);
+    else if (typeMark !== '$' && typeMark !== '*') this.#complete(Buffer.from(text));
     else if (length < 0) this.#complete(null);
-    else if (mark === '$') this.#string = { length, pieces: [], receivedBytes: 0 };
+    else if (typeMark === '$') this.#partialString = { length, pieces: [], receivedBytes: 0 };
     else if (length === 0) this.#complete([]);
-    else this.#arrays.push({ length, elements: [] });
+    else this.#partialArrays.push({ length, elements: [] });
   }
 
   #complete(frame: Frame): void {
-    const array = this.#arrays.at(-1);
+    const array = this.#partialArrays.at(-1);
     if (!array) this.#onFrame(frame);
-    else if (array.elements.push(frame) === array.length) this.#complete(this.#arrays.pop()!.elements);
+    else if (array.elements.push(frame) === array.length) this.#complete(this.#partialArrays.pop()!.elements);
   }
 }

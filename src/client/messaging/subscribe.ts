@@ -24,13 +24,13 @@ export type Message<T> =
 /** If unread messages exceed this many bytes, all of them are dropped and replaced by a `reset`. */
 const maxBufferBytes = 16 * 1024 ** 2;
 /** Estimated memory of a buffered message, excluding its channel and value. */
-const messageBytes = 256;
+const messageOverheadBytes = 256;
 
 const reset = { type: 'reset' } as const;
 type InboxItem = typeof reset | { readonly channel: string; readonly bytes: Buffer };
 
 const sizeOf = (item: InboxItem): number =>
-  'bytes' in item ? messageBytes + item.channel.length + item.bytes.length : 0;
+  'bytes' in item ? messageOverheadBytes + item.channel.length + item.bytes.length : 0;
 
 class Inbox implements Listener {
   readonly isPattern: boolean;

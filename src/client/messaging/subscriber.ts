@@ -85,13 +85,15 @@ export class Subscriber {
     this.#confirmedListeners.delete(listener);
     const byName = this.#byName[listener.isPattern ? 1 : 0];
     for (const name of listener.names) byName.get(name)!.delete(listener);
-    const unused = listener.names.filter((name) => byName.get(name)!.size === 0 && byName.delete(name));
+    const unusedNames = listener.names.filter((name) => byName.get(name)!.size === 0 && byName.delete(name));
     if (this.#listeners.size === 0) {
       this.#pollController?.abort();
       this.#pollController = undefined;
       this.#disconnect();
-    } else if (unused.length > 0)
-      this.#send([listener.isPattern ? 'PUNSUBSCRIBE' : 'UNSUBSCRIBE', ...unused], { replies: unused.length });
+    } else if (unusedNames.length > 0)
+      this.#send([listener.isPattern ? 'PUNSUBSCRIBE' : 'UNSUBSCRIBE', ...unusedNames], {
+        replies: unusedNames.length,
+      });
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -123,12 +125,13 @@ export class Subscriber {
   /** Makes sure that there is a live connection to this node, if one can be had. */
   async #ensureConnected(address: Address | undefined, signal: AbortSignal): Promise<void> {
     const wire = this.#wire;
-    const isThere = wire && address && formatAddress(wire.address) === formatAddress(address);
-    if (isThere && ++this.#unansweredPolls < maxUnansweredPolls) return this.#send(['PING'], { replies: 1 });
+    const isConnectedToAddress = wire && address && formatAddress(wire.address) === formatAddress(address);
+    if (isConnectedToAddress && ++this.#unansweredPolls < maxUnansweredPolls)
+      return this.#send(['PING'], { replies: 1 });
     this.#disconnect();
-    const opened = address && (await this.#core.openWire(address).catch(() => undefined));
-    if (signal.aborted) opened?.wire.close();
-    else if (opened) this.#onConnected(opened);
+    const connection = address && (await this.#core.openWire(address).catch(() => undefined));
+    if (signal.aborted) connection?.wire.close();
+    else if (connection) this.#onConnected(connection);
   }
 
   #onConnected({ wire, login, clientName }: Awaited<ReturnType<Core['openWire']>>): void {

@@ -10,7 +10,7 @@ import { PageFormat } from '../../base/format.js';
 
 export const { maxShortBytes, endMark, largeMark, referenceBytes, prefixBytes } = PageFormat;
 /** Size of an inner entry's value: the child's page number and the number of leaf entries below it. */
-const childBytes = 8;
+const childValueBytes = 8;
 
 export const u32 = (n: number): string => String.fromCharCode(n & 255, (n >>> 8) & 255, (n >>> 16) & 255, n >>> 24);
 export const u24 = (n: number): string => String.fromCharCode(n & 255, (n >>> 8) & 255, n >>> 16);
@@ -55,7 +55,7 @@ export const entryBytes = (key: string, value: string): number =>
   (value.length > maxShortBytes ? referenceBytes : value.length);
 
 export const childEntry = (key: string, child: number, count: number): string =>
-  key[0] + String.fromCharCode(childBytes) + key.slice(1) + u32(child) + u32(count);
+  key[0] + String.fromCharCode(childValueBytes) + key.slice(1) + u32(child) + u32(count);
 
 /** Returns the inner page with its first entry's key field replaced. */
 export const withFirstKey = (page: string, key: string): string =>
@@ -73,17 +73,18 @@ export function countOf(page: string, isLeaf: boolean, end = page.length): numbe
  * sequential ids differ. Returns the index and offset of each.
  */
 export function candidatesIn(page: string, value: string): (readonly [index: number, at: number])[] {
-  const found: (readonly [number, number])[] = [];
+  const candidates: (readonly [number, number])[] = [];
   const wantedLength = value.length > maxShortBytes ? largeMark : value.length;
   // An entry with an empty value ends with its length byte.
-  const last = wantedLength === 0 ? 0 : value.charCodeAt(value.length - 1);
+  const lastByte = wantedLength === 0 ? 0 : value.charCodeAt(value.length - 1);
   for (let index = 0, at = 0; at < page.length; index++) {
     const length = page.charCodeAt(at + 1);
     const end = at + 2 + (length === largeMark ? referenceBytes : length);
-    if (length === wantedLength && (length === largeMark || page.charCodeAt(end - 1) === last)) found.push([index, at]);
+    if (length === wantedLength && (length === largeMark || page.charCodeAt(end - 1) === lastByte))
+      candidates.push([index, at]);
     at = end;
   }
-  return found;
+  return candidates;
 }
 
 /** The offset of the entry that ends at `end`. */
@@ -95,7 +96,7 @@ export function entryBefore(page: string, end: number): number {
 
 /** The offset of an inner page's last entry. An empty second key means a list, whose entries have a fixed size. */
 export function lastChild(page: string): number {
-  const keylessEntryBytes = 2 + childBytes;
+  const keylessEntryBytes = 2 + childValueBytes;
   return page.length === keylessEntryBytes || page.charCodeAt(keylessEntryBytes) === 0
     ? page.length - keylessEntryBytes
     : entryBefore(page, page.length);

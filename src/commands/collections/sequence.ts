@@ -47,16 +47,16 @@ export class Sequence {
   *pages(): Generator<readonly [number: number, length: number]> {
     yield [this.first, 8];
     for (let at = 0; at < this.#length; at += this.#pageBytes)
-      yield [this.#numberAt(at), Math.min(this.#pageBytes, this.#length - at)];
+      yield [this.#pageNumberAt(at), Math.min(this.#pageBytes, this.#length - at)];
   }
 
   /** Returns the bytes in [from, to), clamped to the sequence's length. */
   slice(from = 0, to = this.#length): string {
     const end = Math.min(to, this.#length);
     const parts: string[] = [];
-    this.#charge(end - from);
+    this.#chargeSteps(end - from);
     for (let start = from - (from % this.#pageBytes); start < end; start += this.#pageBytes)
-      parts.push(this.#pages.read(this.#numberAt(start)).slice(Math.max(from - start, 0), end - start));
+      parts.push(this.#pages.read(this.#pageNumberAt(start)).slice(Math.max(from - start, 0), end - start));
     return parts.join('');
   }
 
@@ -71,21 +71,24 @@ export class Sequence {
   /** Writes at `at`, zero-padding past the end. Only the sequence with the collection's newest pages may grow. */
   splice(at: number, bytes: string): void {
     const [from, end] = [Math.min(at, this.#length), at + bytes.length];
-    this.#charge(end - from);
+    this.#chargeSteps(end - from);
     for (let start = from - (from % this.#pageBytes); start < end; start += this.#pageBytes) {
-      const old = start < this.#length ? this.#pages.read(this.#numberAt(start)) : '';
-      const before = Math.min(Math.max(at - start, 0), this.#pageBytes);
-      const middle = bytes.slice(Math.max(start - at, 0), Math.max(start + this.#pageBytes - at, 0));
-      const page = old.slice(0, before).padEnd(before, '\0') + middle + old.slice(before + middle.length);
-      if (old === '') this.#pages.add(page);
-      else this.#pages.write(this.#numberAt(start), page, old.length);
+      const oldPage = start < this.#length ? this.#pages.read(this.#pageNumberAt(start)) : '';
+      const prefixLength = Math.min(Math.max(at - start, 0), this.#pageBytes);
+      const newBytes = bytes.slice(Math.max(start - at, 0), Math.max(start + this.#pageBytes - at, 0));
+      const page =
+        oldPage.slice(0, prefixLength).padEnd(prefixLength, '\0') +
+        newBytes +
+        oldPage.slice(prefixLength + newBytes.length);
+      if (oldPage === '') this.#pages.add(page);
+      else this.#pages.write(this.#pageNumberAt(start), page, oldPage.length);
     }
     if (end <= this.#length) return;
     this.#length = end;
     this.#pages.write(this.first, u32(end) + u32(this.#pageBytes), 8);
   }
 
-  #numberAt(offset: number): number {
+  #pageNumberAt(offset: number): number {
     return this.first + 1 + Math.floor(offset / this.#pageBytes);
   }
 
@@ -93,7 +96,7 @@ export class Sequence {
    * Charges steps before `bytes` are copied, so that a request moves to a worker thread at about 12 MiB of data.
    * Scripts are charged less here because their steps count fourfold.
    */
-  #charge(bytes: number): void {
+  #chargeSteps(bytes: number): void {
     addCost(Math.max(bytes, 0) / (this.#pages.space.isInScript ? 64 : 14));
   }
 }

@@ -15,17 +15,18 @@ import type { PageSpace } from './pages.js';
 
 type Pages = Pick<Store, 'page'>;
 
-function numberIn(store: Pages, key: string): number {
+function readQueueIndex(store: Pages, key: string): number {
   const value = store.page(key);
   return value === undefined ? 0 : u32At(value, 0);
 }
 
-export const hasTrash = (store: Pages): boolean => numberIn(store, trashStartKey) !== numberIn(store, trashEndKey);
+export const hasTrash = (store: Pages): boolean =>
+  readQueueIndex(store, trashStartKey) !== readQueueIndex(store, trashEndKey);
 
 /** Yields the collection heads in the trash queue, oldest first. */
 export function* trashHeads(store: Pages): Generator<string> {
-  const end = numberIn(store, trashEndKey);
-  for (let at = numberIn(store, trashStartKey); at !== end; at = (at + 1) % 2 ** 32)
+  const end = readQueueIndex(store, trashEndKey);
+  for (let at = readQueueIndex(store, trashStartKey); at !== end; at = (at + 1) % 2 ** 32)
     yield store.page(pageKey(trashId, at))!;
 }
 
@@ -37,8 +38,8 @@ function shrink(space: PageSpace, head: string, maxPages: number): string | null
   while (hasPages() && pages.changedCount < maxPages)
     (main.size > 0 ? main : side).deleteInLeaf(0, Number.POSITIVE_INFINITY);
   if (!hasPages()) pages.release();
-  const rest = contents.flush();
-  return hasPages() ? rest : null;
+  const remainingHead = contents.flush();
+  return hasPages() ? remainingHead : null;
 }
 
 /**
@@ -54,18 +55,18 @@ export function freeTrash(store: Pages, maxPages: number, report: (error: Error)
     // Never called: only a collection without pages needs a new random id.
     random: { float: () => 0 },
   };
-  const [first, end] = [numberIn(store, trashStartKey), numberIn(store, trashEndKey)];
+  const [first, end] = [readQueueIndex(store, trashStartKey), readQueueIndex(store, trashEndKey)];
   let start = first;
   for (; start !== end && effects.length < maxPages; start = (start + 1) % 2 ** 32) {
     const key = pageKey(trashId, start);
-    let rest: string | null = null;
+    let remainingHead: string | null = null;
     try {
-      rest = shrink(space, store.page(key)!, maxPages - effects.length);
+      remainingHead = shrink(space, store.page(key)!, maxPages - effects.length);
     } catch (error) {
       report(error as Error);
     }
-    space.putPage(key, rest);
-    if (rest !== null) break;
+    space.putPage(key, remainingHead);
+    if (remainingHead !== null) break;
   }
   if (start !== first) space.putPage(trashStartKey, u32(start));
   return effects;

@@ -59,9 +59,9 @@ export const minBulkItems = 16;
 /** Walking past this many entries costs about as much as one search. */
 const maxWalkedEntries = 8;
 
-const runEntries = 16;
+const entriesPerSearchGroup = 16;
 /** Scratch buffer for `#search`: the offsets of the entries in the current group, and of its end. */
-const offsets = new Uint16Array(runEntries + 1);
+const entryOffsets = new Uint16Array(entriesPerSearchGroup + 1);
 
 /** A position in a page, linked to the root through its parents. The root has no parent or page number. */
 interface PagePosition {
@@ -261,9 +261,9 @@ export class Tree {
     while (low < high) {
       const { page, at } = this.#seekRank(isReverse ? high - 1 : low, high - 1);
       if (isReverse) {
-        const starts: number[] = [];
-        for (let start = 0; start <= at; start = entryEnd(page, start)) starts.push(start);
-        for (; starts.length > 0 && low < high; high--) yield this.#entry(page, starts.pop()!);
+        const entryStarts: number[] = [];
+        for (let start = 0; start <= at; start = entryEnd(page, start)) entryStarts.push(start);
+        for (; entryStarts.length > 0 && low < high; high--) yield this.#entry(page, entryStarts.pop()!);
       } else {
         for (let start = at; start < page.length && low < high; start = entryEnd(page, start), low++)
           yield this.#entry(page, start);
@@ -283,9 +283,9 @@ export class Tree {
   /** Yields the ranks in [from, to) whose entries equal `value`. The tree must not be modified meanwhile. */
   *ranksOf(value: string, from: number, to: number, isReverse: boolean): Generator<number> {
     for (const [page, first] of this.#leaves(this.root, this.height, 0, from, to, isReverse)) {
-      const found = candidatesIn(page, value);
+      const candidates = candidatesIn(page, value);
       addCost(8 + (page.length >> 6));
-      for (const [index, at] of isReverse ? found.reverse() : found) {
+      for (const [index, at] of isReverse ? candidates.reverse() : candidates) {
         if (first + index < from || first + index >= to) continue;
         addCost(2 + (value.length >> 8));
         if (this.#pages.hasValue(page, at, value)) yield first + index;
@@ -309,9 +309,9 @@ export class Tree {
   /** Deletes the entry at `rank` and returns its value. */
   deleteAt(rank: number): string {
     const leaf = this.#seekRank(rank, this.size - 1);
-    const old = this.#pages.value(leaf.page, leaf.at);
+    const oldValue = this.#pages.value(leaf.page, leaf.at);
     this.#remove(leaf, 1);
-    return old;
+    return oldValue;
   }
 
   deleteRange(from: number, to: number): void {
@@ -324,9 +324,9 @@ export class Tree {
    * the path to the range's inner bound are read.
    */
   trim(from: number, to: number, maxEntries: number): void {
-    const isCut = to - from > maxEntries;
+    const cutsSubtrees = to - from > maxEntries;
     for (let left = to - from; left > 0; ) {
-      const cut = isCut ? this.#cut(from === 0 ? 0 : this.size - 1, from, from + left) : 0;
+      const cut = cutsSubtrees ? this.#cut(from === 0 ? 0 : this.size - 1, from, from + left) : 0;
       left -= cut || this.deleteInLeaf(from, left);
     }
   }
@@ -351,15 +351,15 @@ export class Tree {
 
   /** The logical bytes of the pages below a page, estimated from about `samples` children of each inner page. */
   estimateBytes(samples: number, page = this.root, height = this.height): number {
-    const starts: number[] = [];
-    for (let at = 0; at < page.length; at = entryEnd(page, at)) starts.push(at);
-    addCost(starts.length);
-    const ownBytes = starts.reduce((sum, at) => sum + this.#pages.largeBytes(page, at), 0);
+    const entryStarts: number[] = [];
+    for (let at = 0; at < page.length; at = entryEnd(page, at)) entryStarts.push(at);
+    addCost(entryStarts.length);
+    const ownBytes = entryStarts.reduce((sum, at) => sum + this.#pages.largeBytes(page, at), 0);
     if (height === 0) return ownBytes;
-    const stride = Math.max(1, starts.length / samples);
+    const stride = Math.max(1, entryStarts.length / samples);
     let [bytes, count] = [0, 0];
-    for (let i = stride / 2; i < starts.length; i += stride) {
-      const at = starts[Math.floor(i)]!;
+    for (let i = stride / 2; i < entryStarts.length; i += stride) {
+      const at = entryStarts[Math.floor(i)]!;
       const child = this.#pages.read(childAt(page, at));
       bytes += sizeOf(child.length) + this.estimateBytes(samples, child, height - 1);
       count += countAt(page, at);
@@ -425,25 +425,25 @@ export class Tree {
     let at = 0;
     let count = 0;
     for (; at < page.length; at = entryEnd(page, at)) {
-      if (count === runEntries) {
+      if (count === entriesPerSearchGroup) {
         if (this.#pages.compare(page, at, key) > 0) break;
         count = 0;
       }
-      offsets[count++] = at;
+      entryOffsets[count++] = at;
     }
-    offsets[count] = at;
+    entryOffsets[count] = at;
     addCost(16 + (at >> 5));
     let low = height === 0 ? 0 : 1;
     this.#isFound = false;
     for (let high = count; low < high; ) {
       const middle = (low + high) >> 1;
-      const order = this.#pages.compare(page, offsets[middle]!, key);
+      const order = this.#pages.compare(page, entryOffsets[middle]!, key);
       this.#isFound = order === 0;
-      if (order === 0) return offsets[middle]!;
+      if (order === 0) return entryOffsets[middle]!;
       if (order < 0) low = middle + 1;
       else high = middle;
     }
-    return offsets[height === 0 ? low : low - 1]!;
+    return entryOffsets[height === 0 ? low : low - 1]!;
   }
 
   /** Finds the leaf position of a rank. A rank equal to the tree's size gives the end of the last leaf. */
@@ -507,7 +507,7 @@ export class Tree {
     for (; i < items.length; i++) {
       const { key, value } = items[i]!;
       if (contents.length + entryBytes(key, value) + page.length - copiedUpTo > capacityOf(leaf)) break;
-      if (key === items[i - 1]!.key || this.#isBeyond(leaf, key)) break;
+      if (key === items[i - 1]!.key || this.#belongsToLaterLeaf(leaf, key)) break;
       let at = copiedUpTo;
       while (at < page.length && pages.compare(page, at, key) < 0) at = entryEnd(page, at);
       addCost(8 + ((at - copiedUpTo) >> 4));
@@ -520,7 +520,7 @@ export class Tree {
   }
 
   /** Whether a key belongs to a later leaf. */
-  #isBeyond(leaf: PagePosition, key: string): boolean {
+  #belongsToLaterLeaf(leaf: PagePosition, key: string): boolean {
     for (let position = leaf.parent; position; position = position.parent) {
       const next = entryEnd(position.page, position.at);
       if (next < position.page.length) return this.#pages.compare(position.page, next, key) <= 0;
@@ -539,9 +539,9 @@ export class Tree {
     const { page, at } = leaf;
     let end = at;
     let count = 0;
-    const maxChanged = this.#pages.changedCount + maxFreedPages;
+    const maxChangedPages = this.#pages.changedCount + maxFreedPages;
     for (; count < limit && end < page.length; end = entryEnd(page, end), count++) {
-      if (this.#pages.changedCount >= maxChanged) break;
+      if (this.#pages.changedCount >= maxChangedPages) break;
       this.#pages.freeKey(page, end);
       this.#pages.freeValue(page, end);
     }
@@ -555,9 +555,9 @@ export class Tree {
     const { page } = leaf;
     let [keptBytes, keptFrom, keptCount, removedCount] = ['', 0, 0, 0];
     for (let at = leaf.at; at < page.length; at = entryEnd(page, at)) {
-      const verdict = isDeleted(page, at);
-      if (verdict === undefined) break;
-      if (verdict) {
+      const shouldDelete = isDeleted(page, at);
+      if (shouldDelete === undefined) break;
+      if (shouldDelete) {
         this.#pages.freeKey(page, at);
         this.#pages.freeValue(page, at);
         keptBytes += page.slice(keptFrom, at);
@@ -577,16 +577,16 @@ export class Tree {
   #cut(edge: number, from: number, to: number): number {
     const path: PagePosition[] = [];
     for (let position = this.#seekRank(edge, edge).parent; position; position = position.parent) path.unshift(position);
-    let base = 0;
+    let baseRank = 0;
     for (const [depth, position] of path.entries()) {
       const { page } = position;
-      let [start, rank] = [0, base];
+      let [start, rank] = [0, baseRank];
       for (; start < page.length && rank < from; start = entryEnd(page, start)) rank += countAt(page, start);
       let [end, count] = [start, 0];
       for (; end < page.length && rank + count + countAt(page, end) <= to; end = entryEnd(page, end))
         count += countAt(page, end);
       addCost(page.length >> 5);
-      base += countOf(page, false, position.at);
+      baseRank += countOf(page, false, position.at);
       if (count === 0) continue;
       this.#pages.cut(this.#asPage(page.slice(start, end)), this.height - depth);
       this.#write(position, this.#asPage(spliced(page, start, end, '')), -count, false);
@@ -698,21 +698,22 @@ export class Tree {
     isLeaf: boolean,
   ): string | undefined {
     const pages = this.#pages;
-    for (const otherAt of [at > 0 ? entryBefore(parentPage, at) : parentPage.length, entryEnd(parentPage, at)]) {
-      if (otherAt === parentPage.length) continue;
-      const number = childAt(parentPage, otherAt);
-      const other = pages.read(number);
-      const [leftAt, rightAt, left, right] = otherAt < at ? [otherAt, at, other, page] : [at, otherAt, page, other];
+    for (const neighbourAt of [at > 0 ? entryBefore(parentPage, at) : parentPage.length, entryEnd(parentPage, at)]) {
+      if (neighbourAt === parentPage.length) continue;
+      const number = childAt(parentPage, neighbourAt);
+      const neighbourPage = pages.read(number);
+      const [leftAt, rightAt, left, right] =
+        neighbourAt < at ? [neighbourAt, at, neighbourPage, page] : [at, neighbourAt, page, neighbourPage];
       const mergedPage = left + (isLeaf ? right : withFirstKey(right, keyField(parentPage, rightAt)));
       if (mergedPage.length > maxMergedBytes) continue;
       assert(
-        countOf(mergedPage, isLeaf) - count === countAt(parentPage, otherAt),
+        countOf(mergedPage, isLeaf) - count === countAt(parentPage, neighbourAt),
         'collection: a merge changes the count',
       );
       if (isLeaf) pages.freeKey(parentPage, rightAt);
       pages.write(position.number, null, position.page.length);
-      pages.write(number, mergedPage, other.length);
-      const entry = childEntry(keyField(parentPage, leftAt), number, count + countAt(parentPage, otherAt));
+      pages.write(number, mergedPage, neighbourPage.length);
+      const entry = childEntry(keyField(parentPage, leftAt), number, count + countAt(parentPage, neighbourAt));
       return spliced(parentPage, leftAt, entryEnd(parentPage, rightAt), entry);
     }
     return undefined;

@@ -24,14 +24,14 @@ export function timeAt(text: string, at: number): number {
   return ms;
 }
 
-const byTime = (deadline: number, field: string): string => `\0${encodeTime(deadline)}${field}`;
-const byField = (field: string): string => `\x01${field}`;
+const timeIndexKey = (deadline: number, field: string): string => `\0${encodeTime(deadline)}${field}`;
+const fieldIndexKey = (field: string): string => `\x01${field}`;
 
 export const hasDeadlines = ({ side }: Contents): boolean => side.root !== '';
 
 /** Returns a field's deadline, or 0 if it has none. */
 export function deadlineOfField(hash: Contents, field: string): number {
-  const text = hasDeadlines(hash) ? hash.side.get(byField(field)) : undefined;
+  const text = hasDeadlines(hash) ? hash.side.get(fieldIndexKey(field)) : undefined;
   return text === undefined ? 0 : timeAt(text, 0);
 }
 
@@ -41,12 +41,12 @@ export const dateOfDeadline = ({ logTime, wallTime }: Keyspace, deadline: number
 /** Sets a field's deadline (0 removes it), and returns the previous one. */
 export function setDeadline(hash: Contents, field: string, deadline: number): number {
   const { side } = hash;
-  const old = deadlineOfField(hash, field);
-  if (deadline !== 0) side.set(byField(field), encodeTime(deadline));
-  else if (old !== 0) side.delete(byField(field));
-  if (old !== 0) side.delete(byTime(old, field));
-  if (deadline !== 0) side.set(byTime(deadline, field), '');
-  return old;
+  const oldDeadline = deadlineOfField(hash, field);
+  if (deadline !== 0) side.set(fieldIndexKey(field), encodeTime(deadline));
+  else if (oldDeadline !== 0) side.delete(fieldIndexKey(field));
+  if (oldDeadline !== 0) side.delete(timeIndexKey(oldDeadline, field));
+  if (deadline !== 0) side.set(timeIndexKey(deadline, field), '');
+  return oldDeadline;
 }
 
 /** Returns the hash's earliest field deadline, or Infinity if there is none. */
@@ -54,7 +54,7 @@ export const earliestDeadline = (hash: Contents): number =>
   hasDeadlines(hash) ? timeAt(hash.side.at(0).key, 1) : Number.POSITIVE_INFINITY;
 
 export const expiredCount = (hash: Contents, logTime: number): number =>
-  hasDeadlines(hash) ? hash.side.rank(byTime(logTime + 1, '')) : 0;
+  hasDeadlines(hash) ? hash.side.rank(timeIndexKey(logTime + 1, '')) : 0;
 
 /** The number of fields whose deadlines are still to come. */
 export const pendingCount = (hash: Contents, logTime: number): number =>
@@ -75,6 +75,6 @@ export function takeEarliest({ side }: Contents, count: number, maxBytes: number
     if (bytes > maxBytes) break;
   }
   side.deleteRange(0, fields.length);
-  side.deleteAll(fields.map(byField));
+  side.deleteAll(fields.map(fieldIndexKey));
   return fields;
 }

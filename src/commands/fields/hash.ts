@@ -19,7 +19,7 @@ import { expiredCount, hasDeadlines, isExpired, setDeadline, takeEarliest } from
 
 export const maxOrderedFields = 128;
 /** Expired fields are deleted in groups of about this many fields or bytes, so that they share leaf edits. */
-const [groupFields, groupBytes] = [64, 16 * 1024];
+const [maxFieldsPerDeletion, maxBytesPerDeletion] = [64, 16 * 1024];
 
 /** Opens a hash without removing its expired fields. */
 export const openHash = (keyspace: Keyspace, key: string): Collection => open(keyspace, key, ValueType.hash);
@@ -65,7 +65,11 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
   let count = 0;
   // Each group of fields also counts towards `maxPages`, which bounds the work on dense or long fields.
   for (let work = 0; count < expiredTotal && work + hash.pages.changedCount < maxPages; ) {
-    const fields = takeEarliest(hash, Math.min(expiredTotal - count, groupFields, Math.ceil(maxPages / 4)), groupBytes);
+    const fields = takeEarliest(
+      hash,
+      Math.min(expiredTotal - count, maxFieldsPerDeletion, Math.ceil(maxPages / 4)),
+      maxBytesPerDeletion,
+    );
     if (hash.meta === '') hash.main.deleteAll(fields, false);
     else for (const field of fields) remove(hash, field);
     count += fields.length;
@@ -78,8 +82,9 @@ export function expireEarliest(keyspace: Keyspace, hash: Collection, maxPages = 
 /** Sets a field and returns whether it is new. An existing field keeps its deadline. */
 export function put(hash: Collection, field: string, value: string): boolean {
   const { main, meta } = hash;
-  const needsPlace = main.size === meta.length && main.size < maxOrderedFields && main.lengthOf(field) === undefined;
-  const rank = needsPlace ? main.rank(field) : undefined;
+  const needsOrderByte =
+    main.size === meta.length && main.size < maxOrderedFields && main.lengthOf(field) === undefined;
+  const rank = needsOrderByte ? main.rank(field) : undefined;
   if (!main.set(field, value)) return false;
   hash.keyspace.noteFieldData();
   hash.meta = rank === undefined ? '' : meta.slice(0, rank) + String.fromCharCode(meta.length) + meta.slice(rank);
@@ -93,13 +98,13 @@ export function remove(hash: Collection, field: string): boolean {
   setDeadline(hash, field, 0);
   if (meta === '') return true;
   const removedPlace = meta.charCodeAt(main.rank(field));
-  let rest = '';
+  let newOrder = '';
   for (let rank = 0; rank < meta.length; rank++) {
     const place = meta.charCodeAt(rank);
-    if (place !== removedPlace) rest += String.fromCharCode(place > removedPlace ? place - 1 : place);
+    if (place !== removedPlace) newOrder += String.fromCharCode(place > removedPlace ? place - 1 : place);
   }
   addCost(meta.length >> 2);
-  hash.meta = rest;
+  hash.meta = newOrder;
   return true;
 }
 

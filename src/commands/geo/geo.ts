@@ -41,14 +41,14 @@ const geoadd: Command = (keyspace, args, isReplyUsed) => {
 };
 
 /** Implements GEOPOS and GEOHASH. */
-function positions(show: (point: Point, limit: ReplyLimit) => Reply, absent: Reply): Command {
+function positionCommand(show: (point: Point, limit: ReplyLimit) => Reply, absentReply: Reply): Command {
   return (keyspace, args) => {
     const set = openSorted(keyspace, args[1]!);
     const limit = new ReplyLimit('ask for fewer members');
     return args.slice(2).map((member) => {
       addCost(2 * pointCost);
       const point = positionOf(set, member);
-      return point ? show(point, limit) : absent;
+      return point ? show(point, limit) : absentReply;
     });
   };
 }
@@ -85,7 +85,7 @@ function* matchesIn({ main }: Collection, shape: Shape, centre: Point): Generato
 function select(set: Collection, { given, shape, centre, order, count = Number.POSITIVE_INFINITY }: Query): Match[] {
   const takesAny = given.has('ANY');
   const sign = order ?? (given.has('COUNT') && !takesAny ? 1 : 0);
-  const best = (matches: Match[]): Match[] => {
+  const sortAndLimit = (matches: Match[]): Match[] => {
     if (sign === 0) return matches;
     addCost(8 * matches.length);
     return matches.sort((a, b) => sign * (a.distance - b.distance)).slice(0, count);
@@ -94,9 +94,9 @@ function select(set: Collection, { given, shape, centre, order, count = Number.P
   for (const match of matchesIn(set, shape!, centre!)) {
     matches.push(match);
     if (takesAny && matches.length === count) break;
-    if (matches.length === 2 * count) matches = best(matches);
+    if (matches.length === 2 * count) matches = sortAndLimit(matches);
   }
-  return best(matches);
+  return sortAndLimit(matches);
 }
 
 function showMatches(matches: readonly Match[], { given }: Query): Reply {
@@ -126,8 +126,8 @@ function search(syntax: Syntax): Command {
 
 export const geoCommands: Family = {
   geoadd,
-  geopos: positions(showPoint, nullArray),
-  geohash: positions((point, limit) => limit.add(geohashOf(point)), null),
+  geopos: positionCommand(showPoint, nullArray),
+  geohash: positionCommand((point, limit) => limit.add(geohashOf(point)), null),
   geodist,
   geosearch: search({ area: 'options', stores: false }),
   geosearchstore: search({ area: 'options', stores: true }),

@@ -21,7 +21,7 @@ export const indexAt = (degrees: number, max: number, level: number): number =>
 export const edgeOf = (index: number, max: number, level: number): number => (index / 2 ** level) * (2 * max) - max;
 
 /** Moves bit i to bit 2i. */
-function spread(index: number): number {
+function spreadBits(index: number): number {
   let sum = 0;
   for (let rest = index, weight = 1; rest > 0; rest >>>= 1, weight *= 4) sum += (rest & 1) * weight;
   return sum;
@@ -34,7 +34,7 @@ function evenBits(word: number): number {
   return bits;
 }
 
-export const cellNumber = (column: number, row: number): number => 2 * spread(column) + spread(row);
+export const cellNumber = (column: number, row: number): number => 2 * spreadBits(column) + spreadBits(row);
 
 export const scoreAt = ([longitude, latitude]: Point): number =>
   cellNumber(indexAt(longitude, maxLongitude, finestLevel), indexAt(latitude, maxLatitude, finestLevel));

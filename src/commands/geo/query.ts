@@ -93,10 +93,10 @@ function parseCount(arg: string): number {
   return count;
 }
 
-const details = ['WITHDIST', 'WITHHASH', 'WITHCOORD'] as const;
+const detailOptions = ['WITHDIST', 'WITHHASH', 'WITHCOORD'] as const;
 
 const commonOptions: Options = {
-  ...Object.fromEntries([...details, 'ANY'].map((name) => [name, { length: 0 }])),
+  ...Object.fromEntries([...detailOptions, 'ANY'].map((name) => [name, { length: 0 }])),
   ASC: { length: 0, read: () => ({ order: 1 }) },
   DESC: { length: 0, read: () => ({ order: -1 }) },
   COUNT: { length: 1, read: (args, at) => ({ count: parseCount(args[at]!) }) },
@@ -132,10 +132,10 @@ function parsePositional(
 }
 
 export function parseQuery(syntax: Syntax, args: readonly string[], set: Collection): Query {
-  const [head, first, options] = parsePositional(syntax, args, set);
+  const [positionalFields, firstOptionAt, options] = parsePositional(syntax, args, set);
   const given = new Set<string>();
-  const query: Query = { given, ...head };
-  for (let at = first; at < args.length; ) {
+  const query: Query = { given, ...positionalFields };
+  for (let at = firstOptionAt; at < args.length; ) {
     const name = args[at++]!.toUpperCase();
     const option = options[name];
     if (!option || at + option.length > args.length || given.has(option.excludes ?? '')) throw syntaxError;
@@ -144,9 +144,9 @@ export function parseQuery(syntax: Syntax, args: readonly string[], set: Collect
     at += option.length;
   }
   const isSearch = syntax.area === 'options';
-  if (query.destination !== undefined && details.some((name) => given.has(name))) {
-    const what = isSearch ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
-    throw new Failure(`ERR ${what} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
+  if (query.destination !== undefined && detailOptions.some((name) => given.has(name))) {
+    const storeFormName = isSearch ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
+    throw new Failure(`ERR ${storeFormName} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
   }
   if (isSearch && !given.has('FROMMEMBER') && !given.has('FROMLONLAT'))
     throw new Failure(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${args[0]}`);

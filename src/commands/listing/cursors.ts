@@ -17,7 +17,7 @@ export type CursorList = readonly (readonly [scope: string, cursor: string, key:
 
 const maxBytes = 32 * 1024 ** 2;
 /** The overhead charged per cursor, in addition to its key. */
-const cursorBytes = 1_024;
+const cursorOverheadBytes = 1_024;
 /** The fraction of a scope's cached cursors reserved for spent ones, so that abandoned scans do not break retries. */
 const minSpentShare = 0.25;
 /** A cursor whose key is longer than this is not shared between scans: V8 hashes very long strings by length alone. */
@@ -88,11 +88,11 @@ export class Cursors {
     this.#scopes.set(name, scope);
     (holders > 0 ? scope.open : scope.spent).set(cursor, position);
     if (holders > 0 && isShareable) scope.openByKey.set(key, cursor);
-    scope.bytes += cursorBytes + key.length;
-    this.#bytes += cursorBytes + key.length;
+    scope.bytes += cursorOverheadBytes + key.length;
+    this.#bytes += cursorOverheadBytes + key.length;
     while (this.#bytes > maxBytes) {
-      const [largest, { victim }] = [...this.#scopes].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
-      this.#delete(largest, victim);
+      const [largestScopeName, { victim }] = [...this.#scopes].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
+      this.#delete(largestScopeName, victim);
     }
   }
 
@@ -103,8 +103,8 @@ export class Cursors {
     scope.open.delete(cursor);
     scope.spent.delete(cursor);
     if (scope.openByKey.get(key) === cursor) scope.openByKey.delete(key);
-    scope.bytes -= cursorBytes + key.length;
-    this.#bytes -= cursorBytes + key.length;
+    scope.bytes -= cursorOverheadBytes + key.length;
+    this.#bytes -= cursorOverheadBytes + key.length;
     if (scope.bytes === 0) this.#scopes.delete(name);
   }
 }

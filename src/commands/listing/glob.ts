@@ -100,26 +100,27 @@ function matchesAt(part: Part, name: string, at: number): boolean {
 }
 
 /** The longest substring that is searched with `indexOf`, which can take quadratic time on longer ones. */
-const maxNativeSearch = 200;
+const maxIndexOfLength = 200;
 
-/** One KMP step: returns the matched length after `byte`. `borders` is the failure table. */
-function extendMatch(part: string, borders: Int32Array, matched: number, byte: number): number {
-  let length = matched;
-  while (length > 0 && part.charCodeAt(length) !== byte) length = borders[length - 1]!;
+/** One KMP step: returns the matched length after `byte`. `failureTable` is the failure table. */
+function extendMatch(part: string, failureTable: Int32Array, matchedLength: number, byte: number): number {
+  let length = matchedLength;
+  while (length > 0 && part.charCodeAt(length) !== byte) length = failureTable[length - 1]!;
   return part.charCodeAt(length) === byte ? length + 1 : 0;
 }
 
 /** Finds `part` in `name` from offset `from` (Knuth-Morris-Pratt). Returns the end offset of the match, or -1. */
 function findString(part: string, name: string, from: number): number {
-  if (part.length <= maxNativeSearch) {
+  if (part.length <= maxIndexOfLength) {
     const at = name.indexOf(part, from);
     return at < 0 ? -1 : at + part.length;
   }
-  const borders = new Int32Array(part.length);
-  for (let i = 1; i < part.length; i++) borders[i] = extendMatch(part, borders, borders[i - 1]!, part.charCodeAt(i));
-  for (let at = from, matched = 0; at < name.length; at++) {
-    matched = extendMatch(part, borders, matched, name.charCodeAt(at));
-    if (matched === part.length) return at + 1;
+  const failureTable = new Int32Array(part.length);
+  for (let i = 1; i < part.length; i++)
+    failureTable[i] = extendMatch(part, failureTable, failureTable[i - 1]!, part.charCodeAt(i));
+  for (let at = from, matchedLength = 0; at < name.length; at++) {
+    matchedLength = extendMatch(part, failureTable, matchedLength, name.charCodeAt(at));
+    if (matchedLength === part.length) return at + 1;
   }
   return -1;
 }
@@ -140,16 +141,16 @@ function findItems(part: readonly Item[], name: string, from: number, meter?: Me
   states.fill(0);
   for (let at = from; at < name.length; at++) {
     const byte = name.charCodeAt(at);
-    const mask = byte * wordCount;
+    const maskOffset = byte * wordCount;
     if (hasMask[byte] === 0) {
       hasMask[byte] = 1;
-      for (let word = 0; word < wordCount; word++) masks[mask + word] = 0;
-      for (let i = 0; i < part.length; i++) if (accepts(part[i]!, byte)) masks[mask + (i >> 5)]! |= 1 << i;
+      for (let word = 0; word < wordCount; word++) masks[maskOffset + word] = 0;
+      for (let i = 0; i < part.length; i++) if (accepts(part[i]!, byte)) masks[maskOffset + (i >> 5)]! |= 1 << i;
       meter?.spend(part.length);
     }
     for (let word = 0, carry = 1; word < wordCount; word++) {
       const state = states[word]!;
-      states[word] = ((state << 1) | carry) & masks[mask + word]!;
+      states[word] = ((state << 1) | carry) & masks[maskOffset + word]!;
       carry = state >>> 31;
     }
     if ((states[wordCount - 1]! & (1 << (part.length - 1))) !== 0) return at + 1;
@@ -178,20 +179,20 @@ export class Glob {
     const parts = this.#parts;
     const first = parts[0]!;
     const last = parts[parts.length - 1]!;
-    const fits = parts.length === 1 ? name.length === this.#minLength : name.length >= this.#minLength;
-    meter?.spend(workPerMatch + (fits ? this.#minLength : 0));
-    if (!fits || !matchesAt(first, name, 0)) return false;
+    const lengthFits = parts.length === 1 ? name.length === this.#minLength : name.length >= this.#minLength;
+    meter?.spend(workPerMatch + (lengthFits ? this.#minLength : 0));
+    if (!lengthFits || !matchesAt(first, name, 0)) return false;
     if (parts.length === 1) return true;
     const end = name.length - last.length;
     if (!matchesAt(last, name, end)) return false;
     for (let i = 1, at = first.length; i < parts.length - 1; i++) {
       const part = parts[i]!;
       const isString = typeof part === 'string';
-      const next = isString ? findString(part, name, at) : findItems(part, name, at, meter);
-      const skippedBytes = (next < 0 ? name.length : next) - at;
+      const matchEnd = isString ? findString(part, name, at) : findItems(part, name, at, meter);
+      const skippedBytes = (matchEnd < 0 ? name.length : matchEnd) - at;
       meter?.spend(workPerMatch + skippedBytes * (workPerByte + (isString ? 0 : part.length >> 4)));
-      if (next < 0 || next > end) return false;
-      at = next;
+      if (matchEnd < 0 || matchEnd > end) return false;
+      at = matchEnd;
     }
     return true;
   }

@@ -29,12 +29,12 @@ export class RandomKeys {
     this.#batchSize = Math.min(batchGrowthFactor * length, maxSampledKeys);
     addCost(8 * length);
     const ranks = Array.from({ length }, () => Math.floor(random.float() * count));
-    const last = ranks.reduce((a, b) => Math.max(a, b));
+    const highestRank = ranks.reduce((a, b) => Math.max(a, b));
     const keys = new Map<number, string | undefined>(ranks.map((rank) => [rank, undefined]));
     let rank = 0;
-    for (const key of population.keys(last + 1)) {
+    for (const key of population.keys(highestRank + 1)) {
       if (keys.has(rank)) keys.set(rank, key);
-      if (rank++ === last) break;
+      if (rank++ === highestRank) break;
     }
     this.#sampledKeys = ranks.flatMap((at) => keys.get(at) ?? []);
     return this.#sampledKeys.pop();

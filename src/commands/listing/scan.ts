@@ -31,11 +31,11 @@ export interface Scope {
   readonly name: string;
 }
 
-function scopeFor(readable: readonly string[], exact: readonly string[], hasReadCommand: boolean): Scope {
+function scopeFor(readablePrefixes: readonly string[], exactKeys: readonly string[], hasReadCommand: boolean): Scope {
   const prefixes: string[] = [];
-  for (const prefix of readable.toSorted())
+  for (const prefix of readablePrefixes.toSorted())
     if (prefixes.length === 0 || !prefix.startsWith(prefixes.at(-1)!)) prefixes.push(prefix);
-  const keys = [...new Set(exact)].filter((key) => !prefixes.some((prefix) => key.startsWith(prefix))).sort();
+  const keys = [...new Set(exactKeys)].filter((key) => !prefixes.some((prefix) => key.startsWith(prefix))).sort();
   const names = [
     ...prefixes.map((prefix) => `${prefix.length}:${prefix}`),
     ...keys.map((key) => `${key.length}=${key}`),
@@ -46,7 +46,7 @@ function scopeFor(readable: readonly string[], exact: readonly string[], hasRead
 const fixedScopes = { all: scopeFor([''], [], true), none: scopeFor([], [], false) };
 const scopes = new WeakMap<Permissions, Scope>();
 
-const readableIn = (rules: readonly Rule[]): readonly string[] =>
+const readableNamesIn = (rules: readonly Rule[]): readonly string[] =>
   rules
     .filter(({ access }) => (access & Access.read) !== 0)
     .map(({ prefix }) => Buffer.from(prefix).toString('latin1'));
@@ -57,7 +57,7 @@ export function scopeOf(permissions: Allowed): Scope {
     const hasReadCommand = commandsNamed('@read')!.some((name) => mayRun(permissions, name, categories.read));
     scopes.set(
       permissions,
-      scopeFor(readableIn(permissions.rules), readableIn(permissions.exactRules), hasReadCommand),
+      scopeFor(readableNamesIn(permissions.rules), readableNamesIn(permissions.exactRules), hasReadCommand),
     );
   }
   return scopes.get(permissions)!;
@@ -118,6 +118,6 @@ export function parseScanArgs([, cursor, ...args]: readonly string[], meter: Met
   return { cursor: digits[1], count: options.count, glob, type: options.type };
 }
 
-export function checkFlushArgs([, mode, more]: readonly string[]): Failure | undefined {
-  return more !== undefined || !/^(sync|async)?$/i.test(mode ?? '') ? syntaxError : undefined;
+export function checkFlushArgs([, mode, extraArg]: readonly string[]): Failure | undefined {
+  return extraArg !== undefined || !/^(sync|async)?$/i.test(mode ?? '') ? syntaxError : undefined;
 }

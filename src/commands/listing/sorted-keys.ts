@@ -1,6 +1,6 @@
 /** A sorted set of keys, stored in non-empty blocks so that a change moves few keys. */
 
-const blockKeys = 256;
+const keysPerBlock = 256;
 
 /** Binary search: returns the first index for which `isBefore` is false, or `count` if there is none. */
 function bisect(count: number, isBefore: (index: number) => boolean): number {
@@ -19,7 +19,7 @@ export class SortedKeys {
   /** `keys` are distinct. */
   constructor(keys: readonly string[]) {
     const sorted = keys.toSorted();
-    for (let at = 0; at < sorted.length; at += blockKeys) this.#blocks.push(sorted.slice(at, at + blockKeys));
+    for (let at = 0; at < sorted.length; at += keysPerBlock) this.#blocks.push(sorted.slice(at, at + keysPerBlock));
   }
 
   get first(): string | undefined {
@@ -35,7 +35,7 @@ export class SortedKeys {
     const { number, block, at } = this.#placeOf(key);
     block.splice(at, 0, key);
     this.#blocks[number] = block;
-    if (block.length === 2 * blockKeys) this.#blocks.splice(number + 1, 0, block.splice(blockKeys));
+    if (block.length === 2 * keysPerBlock) this.#blocks.splice(number + 1, 0, block.splice(keysPerBlock));
   }
 
   /** Deletes a key, which must be in the set. */

@@ -38,17 +38,18 @@ function bitsOf(n: bigint): number {
 /** Divides non-negative integers, rounding half to even. */
 function divide(n: bigint, d: bigint): bigint {
   const quotient = n / d;
-  const twice = 2n * (n % d);
-  return twice > d || (twice === d && quotient % 2n === 1n) ? quotient + 1n : quotient;
+  const twiceRemainder = 2n * (n % d);
+  return twiceRemainder > d || (twiceRemainder === d && quotient % 2n === 1n) ? quotient + 1n : quotient;
 }
 
 /** The nearest number to `sign * n / d * 2 ** exponent`. */
-function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDouble {
+function roundToLongDouble(sign: bigint, n: bigint, d: bigint, exponent: number): LongDouble {
   if (n === 0n) return { mantissa: 0n, exponent: 0 };
-  const estimate = bitsOf(n) - bitsOf(d) - mantissaBits;
+  const estimatedShift = bitsOf(n) - bitsOf(d) - mantissaBits;
   // The quotient has as many bits as the mantissa, or one more.
-  const scale = (by: number) => (by > 0 ? divide(n, d << BigInt(by)) : divide(n << BigInt(-by), d));
-  let by = estimate;
+  const scale = (shiftBits: number) =>
+    shiftBits > 0 ? divide(n, d << BigInt(shiftBits)) : divide(n << BigInt(-shiftBits), d);
+  let by = estimatedShift;
   if (bitsOf(by > 0 ? n / (d << BigInt(by)) : (n << BigInt(-by)) / d) > mantissaBits) by++;
   const mantissa = scale(by);
   if (bitsOf(mantissa) + by + exponent > maxExponent) return infinite(sign);
@@ -58,18 +59,23 @@ function nearest(sign: bigint, n: bigint, d: bigint, exponent: number): LongDoub
 /** Parses a number. Returns undefined if the text is invalid. */
 export function parse(text: string): LongDouble | undefined {
   if (text.length > maxNumberLength) return undefined;
-  const [, minus, rest] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
-  if (rest === undefined) return undefined;
+  const [, minus, unsignedText] = /^(?:\+|(-))?(.+)$/s.exec(text) ?? [];
+  if (unsignedText === undefined) return undefined;
   const sign = minus === undefined ? 1n : -1n;
-  if (/^inf(inity)?$/i.test(rest)) return infinite(sign);
-  const hex = /^0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(rest);
-  const [, whole = '', part = '', power = '0'] = hex ?? /^(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(rest) ?? [];
-  const digits = whole + part;
+  if (/^inf(inity)?$/i.test(unsignedText)) return infinite(sign);
+  const hexMatch = /^0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(unsignedText);
+  const [, integerDigits = '', fractionDigits = '', power = '0'] =
+    hexMatch ?? /^(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(unsignedText) ?? [];
+  const digits = integerDigits + fractionDigits;
   if (digits === '') return undefined;
-  const n = BigInt(hex ? `0x${digits}` : digits);
-  if (hex) return inRange(nearest(sign, n, 1n, clampPower(Number(power)) - 4 * part.length));
-  const tens = clampPower(Number(power)) - part.length;
-  return inRange(tens < 0 ? nearest(sign, n, 10n ** BigInt(-tens), 0) : nearest(sign, n * 10n ** BigInt(tens), 1n, 0));
+  const n = BigInt(hexMatch ? `0x${digits}` : digits);
+  if (hexMatch) return inRange(roundToLongDouble(sign, n, 1n, clampPower(Number(power)) - 4 * fractionDigits.length));
+  const powerOfTen = clampPower(Number(power)) - fractionDigits.length;
+  return inRange(
+    powerOfTen < 0
+      ? roundToLongDouble(sign, n, 10n ** BigInt(-powerOfTen), 0)
+      : roundToLongDouble(sign, n * 10n ** BigInt(powerOfTen), 1n, 0),
+  );
 }
 
 /** As in Redis, a number that overflows or underflows is invalid. */
@@ -85,11 +91,11 @@ function clampPower(power: number): number {
 /** Adds two finite numbers, rounding to the nearest long double. */
 export function add(a: LongDouble, b: LongDouble): LongDouble {
   const exponent = Math.min(a.exponent, b.exponent);
-  const sum = shifted(a, exponent) + shifted(b, exponent);
-  return sum < 0n ? nearest(-1n, -sum, 1n, exponent) : nearest(1n, sum, 1n, exponent);
+  const sum = alignedMantissa(a, exponent) + alignedMantissa(b, exponent);
+  return sum < 0n ? roundToLongDouble(-1n, -sum, 1n, exponent) : roundToLongDouble(1n, sum, 1n, exponent);
 }
 
-function shifted({ mantissa, exponent }: LongDouble, to: number): bigint {
+function alignedMantissa({ mantissa, exponent }: LongDouble, to: number): bigint {
   return mantissa << BigInt(exponent - to);
 }
 

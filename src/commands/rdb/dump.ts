@@ -90,7 +90,7 @@ function restore(keyspace: Keyspace, args: readonly string[]): Reply {
   const unit = options.has('ABSTTL') ? timeUnits.PXAT : timeUnits.PX;
   const deadline = ttl === '0' ? 0 : deadlineOf(keyspace, ttl, unit, 'restore', true);
   if (deadline instanceof Failure) return deadline;
-  const deletes = deadline < 0 && keyspace.has(key);
+  const deletesKey = deadline < 0 && keyspace.has(key);
   try {
     keyspace.withoutEvents(() =>
       keyspace.atomically(() => load(keyspace, key, payload.subarray(0, -footerBytes), version)),
@@ -99,12 +99,12 @@ function restore(keyspace: Keyspace, args: readonly string[]): Reply {
     throw error instanceof BadRdb ? badFormat : error;
   }
   if (deadline !== 0) keyspace.expire(key, deadline);
-  if (deletes || deadline >= 0) keyspace.notify('g', deletes ? 'del' : 'restore', key);
+  if (deletesKey || deadline >= 0) keyspace.notify('g', deletesKey ? 'del' : 'restore', key);
   return ok;
 }
 
 /** Returns a byte counter that throws once the total exceeds what one request may commit. */
-function meter({ limits }: Keyspace): (bytes: number) => void {
+function newByteCounter({ limits }: Keyspace): (bytes: number) => void {
   let total = 0;
   return (bytes) => {
     total += bytes;
@@ -114,57 +114,62 @@ function meter({ limits }: Keyspace): (bytes: number) => void {
 }
 
 /** The overhead charged per element, so that the number of empty ones is bounded too. */
-const argBytes = 16;
+const elementOverheadBytes = 16;
 
 function load(keyspace: Keyspace, key: string, body: Buffer, version: number): void {
   const { limits } = keyspace;
-  const input = new Input(limits.valueBytes, meter(keyspace));
+  const input = new Input(limits.valueBytes, newByteCounter(keyspace));
   // The input is complete, so the parsers never yield for more.
   input.push(body.subarray(1));
   input.end();
   // Count stored bytes separately: stream entries can share field names, so they may exceed the unpacked bytes.
-  const store = meter(keyspace);
-  const admit = (arg: string): string => {
+  const countStoredBytes = newByteCounter(keyspace);
+  const checkAndCount = (arg: string): string => {
     if (arg.length > limits.valueBytes) throw valueTooLarge(arg.length, limits);
-    store(argBytes + arg.length);
+    countStoredBytes(elementOverheadBytes + arg.length);
     return arg;
   };
-  function* admitted(elements: Iterable<Element | undefined>): Generator<Element> {
+  function* checkedElements(elements: Iterable<Element | undefined>): Generator<Element> {
     for (const element of elements) {
-      element!.row.forEach(admit);
-      if (element!.expiresMs !== undefined) store(2 * (argBytes + element!.row[0]!.length));
+      element!.row.forEach(checkAndCount);
+      if (element!.expiresMs !== undefined) countStoredBytes(2 * (elementOverheadBytes + element!.row[0]!.length));
       yield element!;
     }
   }
   const format = collectionFormat(body[0]!, version);
   keyspace.delete(key);
-  if (body[0] === Encoding.string) putString(keyspace, key, admit(input.string().next().value!), 0);
-  else if (format?.[0] === 'stream') loadStream(keyspace, key, admitted(format[1](input)));
-  else if (format) loadElements(keyspace, key, format[0], admitted(format[1](input)));
+  if (body[0] === Encoding.string) putString(keyspace, key, checkAndCount(input.string().next().value!), 0);
+  else if (format?.[0] === 'stream') loadStream(keyspace, key, checkedElements(format[1](input)));
+  else if (format) loadElements(keyspace, key, format[0], checkedElements(format[1](input)));
   if (input.hasSkipped || !keyspace.has(key)) throw badFormat;
 }
 
-const adders = {
+const addCommandByType = {
   hash: hashCommands.hset!,
   list: listCommands.rpush!,
   set: setCommands.sadd!,
   zset: sortedSetCommands.zadd!,
 };
 /** RESTORE adds this many elements at a time. Batches are large because each unsorted batch rewrites most leaves. */
-const batchRows = 100_000;
+const rowsPerInsert = 100_000;
 
-function loadElements(keyspace: Keyspace, key: string, type: keyof typeof adders, elements: Iterable<Element>): void {
+function loadElements(
+  keyspace: Keyspace,
+  key: string,
+  type: keyof typeof addCommandByType,
+  elements: Iterable<Element>,
+): void {
   let [args, rows] = [['restore', key], 0];
   const flush = (): void => {
-    const added = adders[type](keyspace, args, true);
-    if (type !== 'list' && added !== rows) throw badFormat;
+    const addedCount = addCommandByType[type](keyspace, args, true);
+    if (type !== 'list' && addedCount !== rows) throw badFormat;
     [args, rows] = [['restore', key], 0];
   };
   const dates: [field: string, dateMs: number][] = [];
   for (const { row, expiresMs } of elements) {
     if (expiresMs !== undefined) dates.push([row[0]!, expiresMs]);
     args.push(...(type === 'zset' ? row.toReversed() : row));
-    if (++rows === batchRows) flush();
+    if (++rows === rowsPerInsert) flush();
   }
   if (rows > 0) flush();
   if (dates.length > 0) restoreDates(keyspace, key, dates);
@@ -193,16 +198,16 @@ function loadStream(keyspace: Keyspace, key: string, elements: Iterable<Element>
 
 export const dumpCommands: Family = { dump, restore, 'restore-asking': restore };
 
-const slice = Buffer.allocUnsafeSlow(65_536);
+const checksumBuffer = Buffer.allocUnsafeSlow(65_536);
 
 /** Computes the CRC-64 over copied slices, which is three times faster than reading mapped chunks (large-buffer.ts). */
 function checksumOf(chunks: readonly Uint8Array[]): Buffer {
   const crc = new Crc64();
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += slice.length) {
-      const part = chunk.subarray(at, at + slice.length);
-      slice.set(part);
-      crc.add(slice.subarray(0, part.length));
+    for (let at = 0; at < chunk.length; at += checksumBuffer.length) {
+      const part = chunk.subarray(at, at + checksumBuffer.length);
+      checksumBuffer.set(part);
+      crc.add(checksumBuffer.subarray(0, part.length));
     }
   }
   return crc.bytes;

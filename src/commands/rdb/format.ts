@@ -63,12 +63,12 @@ export class BadRdb extends Error {}
 
 export const corruptionError = (cause: string): BadRdb => new BadRdb(`it is damaged: ${cause}; make a new dump`);
 
-const [lows, highs] = [new Int32Array(256), new Int32Array(256)];
+const [crcTableLow, crcTableHigh] = [new Int32Array(256), new Int32Array(256)];
 for (let byte = 0; byte < 256; byte++) {
   let crc = BigInt(byte);
   for (let bit = 0; bit < 8; bit++) crc = (crc >> 1n) ^ (crc & 1n ? 0x95ac9329ac4bc9b5n : 0n);
-  lows[byte] = Number(crc & 0xffffffffn);
-  highs[byte] = Number(crc >> 32n);
+  crcTableLow[byte] = Number(crc & 0xffffffffn);
+  crcTableHigh[byte] = Number(crc >> 32n);
 }
 
 /** CRC-64 with the reflected Jones polynomial. */
@@ -81,8 +81,8 @@ export class Crc64 {
     let high = this.#high;
     for (let i = 0; i < bytes.length; i++) {
       const index = (low ^ bytes[i]!) & 255;
-      low = ((low >>> 8) | (high << 24)) ^ lows[index]!;
-      high = (high >>> 8) ^ highs[index]!;
+      low = ((low >>> 8) | (high << 24)) ^ crcTableLow[index]!;
+      high = (high >>> 8) ^ crcTableHigh[index]!;
     }
     this.#low = low;
     this.#high = high;

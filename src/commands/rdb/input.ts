@@ -10,9 +10,9 @@ export type Parser<Result, Yielded = never> = Generator<Yielded | undefined, Res
 
 /** LZF's maximum expansion ratio: a 3-byte back-reference yields 264 bytes. */
 const maxExpansion = 88;
-const [length32, length64, firstInteger, compressed] = [0x80, 0x81, 0xc0, 0xc3];
+const [length32Marker, length64Marker, firstIntegerMarker, compressedMarker] = [0x80, 0x81, 0xc0, 0xc3];
 /** Allowance for packing overhead, so that a packed list or stream node with one maximum-size value is accepted. */
-const packingBytes = 64 * 1024;
+const packingOverheadBytes = 64 * 1024;
 
 export class Input {
   /** Set when an oversized string is skipped and read as empty. The caller resets it. */
@@ -30,7 +30,7 @@ export class Input {
 
   /** `charge` receives the length of each string before it is unpacked, and may throw. */
   constructor(valueBytes: number, charge: (bytes: number) => void = () => {}) {
-    this.#maxBytes = valueBytes + packingBytes;
+    this.#maxBytes = valueBytes + packingOverheadBytes;
     this.#charge = charge;
   }
 
@@ -54,12 +54,12 @@ export class Input {
   }
 
   *byte(): Parser<number> {
-    if (this.#bytesLeft < 1) yield* this.#need(1);
+    if (this.#bytesLeft < 1) yield* this.#requireBytes(1);
     return this.#bytes[this.#at++]!;
   }
 
   *bytes(count: number): Parser<Buffer> {
-    if (this.#bytesLeft < count) yield* this.#need(count);
+    if (this.#bytesLeft < count) yield* this.#requireBytes(count);
     this.#at += count;
     return this.#bytes.subarray(this.#at - count, this.#at);
   }
@@ -90,7 +90,7 @@ export class Input {
 
   /** Reads a string as Latin-1 text. */
   *string(): Parser<string> {
-    const length = this.#bytes[this.#at] ?? compressed;
+    const length = this.#bytes[this.#at] ?? compressedMarker;
     if (length >= 64 || length >= this.#bytesLeft) return (yield* this.blob()).toString('latin1');
     this.#charge(length);
     this.#at += 1 + length;
@@ -98,30 +98,33 @@ export class Input {
   }
 
   *blob(): Parser<Buffer> {
-    const first = yield* this.byte();
-    if (first >= firstInteger && first < compressed) {
-      const width = 1 << (first - firstInteger);
+    const firstByte = yield* this.byte();
+    if (firstByte >= firstIntegerMarker && firstByte < compressedMarker) {
+      const width = 1 << (firstByte - firstIntegerMarker);
       return Buffer.from(String((yield* this.bytes(width)).readIntLE(0, width)));
     }
-    const storedLength = Number(yield* this.#lengthAfter(first === compressed ? yield* this.byte() : first));
-    const length = first === compressed ? yield* this.length() : storedLength;
+    const storedLength = Number(
+      yield* this.#lengthAfter(firstByte === compressedMarker ? yield* this.byte() : firstByte),
+    );
+    const length = firstByte === compressedMarker ? yield* this.length() : storedLength;
     if (length > storedLength * maxExpansion) throw corruptionError('a compressed string has an impossible length');
     if (Math.max(length, storedLength) > this.#maxBytes) return yield* this.#skip(storedLength);
     const bytes = yield* this.bytes(storedLength);
     this.#charge(length);
-    return first === compressed ? decompress(bytes, length) : bytes;
+    return firstByte === compressedMarker ? decompress(bytes, length) : bytes;
   }
 
-  *#lengthAfter(first: number): Parser<number | bigint> {
-    if (first < 64) return first;
-    if (first < length32) return ((first & 63) << 8) | (yield* this.byte());
-    if (first === length32) return (yield* this.bytes(4)).readUInt32BE();
-    if (first === length64) return (yield* this.bytes(8)).readBigUInt64BE();
+  *#lengthAfter(firstByte: number): Parser<number | bigint> {
+    if (firstByte < 64) return firstByte;
+    if (firstByte < length32Marker) return ((firstByte & 63) << 8) | (yield* this.byte());
+    if (firstByte === length32Marker) return (yield* this.bytes(4)).readUInt32BE();
+    if (firstByte === length64Marker) return (yield* this.bytes(8)).readBigUInt64BE();
     throw corruptionError('a length has an unknown form');
   }
 
   *#skip(count: number): Parser<Buffer> {
-    for (let left = count; left > 0; ) left -= (yield* this.bytes(Math.min(left, this.#bytesLeft || 1))).length;
+    for (let remainingBytes = count; remainingBytes > 0; )
+      remainingBytes -= (yield* this.bytes(Math.min(remainingBytes, this.#bytesLeft || 1))).length;
     this.hasSkipped = true;
     return Buffer.alloc(0);
   }
@@ -130,7 +133,7 @@ export class Input {
     return this.#bytes.length - this.#at;
   }
 
-  *#need(count: number): Parser<void> {
+  *#requireBytes(count: number): Parser<void> {
     yield* this.#fill(count);
     if (this.#bytesLeft < count) throw new BadRdb('it is cut short, or a length in it is wrong; copy it again');
   }

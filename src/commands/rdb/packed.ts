@@ -43,8 +43,8 @@ class Cursor {
 
   /** Reads a length that is either one byte, or 254 followed by a u32. */
   shortLength(): number {
-    const first = this.unsigned();
-    return first === 254 ? this.unsigned(4) : first;
+    const firstByte = this.unsigned();
+    return firstByte === 254 ? this.unsigned(4) : firstByte;
   }
 
   get isAtEnd(): boolean {
@@ -63,13 +63,13 @@ export function* listpack(bytes: Buffer): ReturnType<Unpack> {
   const cursor = new Cursor(bytes, 'a listpack');
   cursor.check(cursor.unsigned(4) === bytes.length);
   const count = cursor.unsigned(2);
-  let found = 0;
-  for (; !cursor.isAtEnd; found++) {
+  let elementCount = 0;
+  for (; !cursor.isAtEnd; elementCount++) {
     const start = cursor.at;
     yield listpackElement(cursor);
     skipTrailer(cursor, cursor.at - start);
   }
-  cursor.check(count === found || count === unknownCount);
+  cursor.check(count === elementCount || count === unknownCount);
 }
 
 /**
@@ -83,14 +83,14 @@ function skipTrailer(cursor: Cursor, size: number): void {
 }
 
 function listpackElement(cursor: Cursor): string {
-  const first = cursor.unsigned();
-  if (first < 0x80) return String(first);
-  if (first < 0xc0) return cursor.text(first & 63);
-  if (first < 0xe0) return String((((first << 8) | cursor.unsigned()) << 19) >> 19);
-  if (first < 0xf0) return cursor.text(((first & 15) << 8) | cursor.unsigned());
-  if (first === 0xf0) return cursor.text(cursor.unsigned(4));
-  cursor.check(first <= 0xf4);
-  return cursor.integer(first === 0xf4 ? 8 : first - 0xef);
+  const firstByte = cursor.unsigned();
+  if (firstByte < 0x80) return String(firstByte);
+  if (firstByte < 0xc0) return cursor.text(firstByte & 63);
+  if (firstByte < 0xe0) return String((((firstByte << 8) | cursor.unsigned()) << 19) >> 19);
+  if (firstByte < 0xf0) return cursor.text(((firstByte & 15) << 8) | cursor.unsigned());
+  if (firstByte === 0xf0) return cursor.text(cursor.unsigned(4));
+  cursor.check(firstByte <= 0xf4);
+  return cursor.integer(firstByte === 0xf4 ? 8 : firstByte - 0xef);
 }
 
 const ziplistWidths: Readonly<Record<number, number>> = { 192: 2, 208: 4, 224: 8, 240: 3, 254: 1 };
@@ -104,20 +104,20 @@ export function* ziplist(bytes: Buffer): ReturnType<Unpack> {
   cursor.check(cursor.unsigned(4) === bytes.length);
   cursor.skip(4);
   const count = cursor.unsigned(2);
-  let found = 0;
-  for (; !cursor.isAtEnd; found++) {
+  let elementCount = 0;
+  for (; !cursor.isAtEnd; elementCount++) {
     cursor.shortLength();
-    const first = cursor.unsigned();
-    if (first < 0x40) yield cursor.text(first);
-    else if (first < 0x80) yield cursor.text(((first & 63) << 8) | cursor.unsigned());
-    else if (first < 0xc0) yield cursor.text(bytes.readUInt32BE(cursor.skip(4)));
-    else if (first > 0xf0 && first < 0xfe) yield String(first - 0xf1);
+    const firstByte = cursor.unsigned();
+    if (firstByte < 0x40) yield cursor.text(firstByte);
+    else if (firstByte < 0x80) yield cursor.text(((firstByte & 63) << 8) | cursor.unsigned());
+    else if (firstByte < 0xc0) yield cursor.text(bytes.readUInt32BE(cursor.skip(4)));
+    else if (firstByte > 0xf0 && firstByte < 0xfe) yield String(firstByte - 0xf1);
     else {
-      cursor.check(first in ziplistWidths);
-      yield cursor.integer(ziplistWidths[first]!);
+      cursor.check(firstByte in ziplistWidths);
+      yield cursor.integer(ziplistWidths[firstByte]!);
     }
   }
-  cursor.check(count === found || count === unknownCount);
+  cursor.check(count === elementCount || count === unknownCount);
 }
 
 /** Parses a zipmap: an unreliable count (u8), fields and values with their lengths and padding, and the end mark. */

@@ -43,24 +43,24 @@ function* readRawId(input: Input): Parser<string> {
 }
 
 export function* readStream(input: Input, revision: number): Parser<void, Element> {
-  let [count, firstId, topId] = [0n, 0n, 0n];
+  let [count, firstId, highestId] = [0n, 0n, 0n];
   for (let nodes = yield* input.length(); nodes > 0; nodes--) {
     const [base, node] = [yield* input.blob(), yield* input.blob()];
     if (input.hasSkipped) continue;
     for (const [id, row] of entriesIn(base, node)) {
-      check(id > topId && row.length > 1, 'entries');
+      check(id > highestId && row.length > 1, 'entries');
       firstId ||= id;
-      [count, topId] = [count + 1n, id];
+      [count, highestId] = [count + 1n, id];
       yield { section: 'value', row };
     }
   }
   // Ignore the stored length: old Redis releases saved wrong values, and later ones preserve them.
   yield* input.length();
   const lastId = yield* readId(input);
-  const [, deletedId, added] =
+  const [, deletedId, addedCount] =
     revision < 2 ? [0n, 0n, count] : [yield* readId(input), yield* readId(input), yield* input.u64()];
-  check(lastId >= topId && added < 2n ** 63n, 'counters');
-  yield { section: 'ids', row: [textOf(lastId), `${added > count ? added : count}`, textOf(deletedId)] };
+  check(lastId >= highestId && addedCount < 2n ** 63n, 'counters');
+  yield { section: 'ids', row: [textOf(lastId), `${addedCount > count ? addedCount : count}`, textOf(deletedId)] };
   const names = new Set<string>();
   for (let groups = yield* input.length(); groups > 0; groups--) {
     const name = yield* input.string();
@@ -97,7 +97,7 @@ function* entriesIn(base: Buffer, node: Buffer): Generator<readonly [id: bigint,
     const id = idOf(base.readBigUInt64BE() + integer(), base.readBigUInt64BE(8) + integer());
     const row = [textOf(id)];
     if (flags & EntryFlag.sameFields) for (const field of sharedFields) row.push(field, text());
-    else for (let left = fieldCount(); left > 0; left--) row.push(text(), text());
+    else for (let remainingCount = fieldCount(); remainingCount > 0; remainingCount--) row.push(text(), text());
     text();
     if (!(flags & EntryFlag.deleted)) yield [id, row];
   }
@@ -124,14 +124,14 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
   check(entriesRead >= -1n, 'groups');
   yield { section: 'groups', row: [group, textOf(lastId), `${entriesRead}`] };
   const unownedEntries = new Map<string, readonly [timeMs: number, deliveries: bigint]>();
-  for (let left = yield* input.length(); left > 0; left--) {
+  for (let remainingCount = yield* input.length(); remainingCount > 0; remainingCount--) {
     const id = yield* readRawId(input);
     check(!unownedEntries.has(id), 'pending entries');
     unownedEntries.set(id, [yield* input.time(), BigInt.asIntN(64, yield* input.u64())]);
   }
   function* readConsumer(consumer: string, seenMs: number, activeMs: number, count: number): Parser<void, Element> {
     yield { section: 'consumers', row: [group, consumer, timeText(seenMs), activeMs < 0 ? '-1' : timeText(activeMs)] };
-    for (let left = count; left > 0; left--) {
+    for (let remainingCount = count; remainingCount > 0; remainingCount--) {
       const id = yield* readRawId(input);
       const pending = unownedEntries.get(id);
       check(pending !== undefined, 'pending entries');
@@ -139,7 +139,7 @@ function* readGroup(input: Input, group: string, revision: number, extent: Exten
       yield { section: 'pending', row: [group, consumer, id, timeText(pending[0]), `${pending[1]}`] };
     }
   }
-  for (let left = yield* input.length(); left > 0; left--) {
+  for (let remainingCount = yield* input.length(); remainingCount > 0; remainingCount--) {
     const [name, seenMs] = [yield* input.string(), yield* input.time()];
     const activeMs = revision >= 3 ? yield* input.time() : seenMs;
     yield* readConsumer(name, seenMs, activeMs, yield* input.length());

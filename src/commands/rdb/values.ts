@@ -10,16 +10,16 @@ export type CollectionFormat = readonly [type: 'hash' | 'list' | 'set' | 'zset' 
 
 const element = (row: readonly string[], expiresMs?: number): Element => ({ section: 'value', row, expiresMs });
 
-function scored(member: string, score: number): Element {
+function scoredElement(member: string, score: number): Element {
   if (Number.isNaN(score)) throw corruptionError('a score is not a number');
   return element([member, String(score).replace('Infinity', 'inf')]);
 }
 
-const scoredByText = ([member, score]: readonly string[]): Element => scored(member!, scoreOf(score!));
+const scoredByText = ([member, score]: readonly string[]): Element => scoredElement(member!, scoreOf(score!));
 
 const repeated = (read: Read): Read =>
   function* (input) {
-    for (let left = yield* input.length(); left > 0; left--) yield* read(input);
+    for (let remainingCount = yield* input.length(); remainingCount > 0; remainingCount--) yield* read(input);
   };
 
 /** Reads one packed string and groups its elements into rows of `width`. */
@@ -36,28 +36,28 @@ const packed = (unpack: Unpack, width: number, convert: (row: readonly string[])
     if (row.length > 0) throw corruptionError('a packed collection lacks its last value');
   };
 
-function* single(input: Input): ReturnType<Read> {
+function* readSingle(input: Input): ReturnType<Read> {
   yield element([yield* input.string()]);
 }
 
-function* pair(input: Input): ReturnType<Read> {
+function* readPair(input: Input): ReturnType<Read> {
   yield element([yield* input.string(), yield* input.string()]);
 }
 
-function* withTextScore(input: Input): ReturnType<Read> {
+function* readTextScoredMember(input: Input): ReturnType<Read> {
   const [member, length] = [yield* input.string(), yield* input.byte()];
   const text = ['nan', 'inf', '-inf'][length - 253] ?? (yield* input.bytes(length)).toString('latin1');
   yield scoredByText([member, text]);
 }
 
-function* withBinaryScore(input: Input): ReturnType<Read> {
-  yield scored(yield* input.string(), (yield* input.bytes(8)).readDoubleLE());
+function* readBinaryScoredMember(input: Input): ReturnType<Read> {
+  yield scoredElement(yield* input.string(), (yield* input.bytes(8)).readDoubleLE());
 }
 
 const packedSingles = packed(listpack, 1);
 
 function* listNode(input: Input): ReturnType<Read> {
-  const read = [undefined, single, packedSingles][yield* input.length()];
+  const read = [undefined, readSingle, packedSingles][yield* input.length()];
   if (!read) throw corruptionError('a node of a list has an unknown form');
   yield* read(input);
 }
@@ -66,9 +66,12 @@ function* listNode(input: Input): ReturnType<Read> {
 
 function* expiringHash(input: Input): ReturnType<Read> {
   const earliestMs = yield* input.time();
-  for (let left = yield* input.length(); left > 0; left--) {
-    const later = yield* input.length();
-    yield element([yield* input.string(), yield* input.string()], later === 0 ? undefined : earliestMs + later - 1);
+  for (let remainingCount = yield* input.length(); remainingCount > 0; remainingCount--) {
+    const expiryOffset = yield* input.length();
+    yield element(
+      [yield* input.string(), yield* input.string()],
+      expiryOffset === 0 ? undefined : earliestMs + expiryOffset - 1,
+    );
   }
 }
 
@@ -89,11 +92,11 @@ const stream = (revision: number): CollectionFormat => ['stream', (input) => rea
 type Formats = Readonly<Record<number, CollectionFormat>>;
 
 const commonFormats: Formats = {
-  1: ['list', repeated(single)],
-  2: ['set', repeated(single)],
-  3: ['zset', repeated(withTextScore)],
-  4: ['hash', repeated(pair)],
-  5: ['zset', repeated(withBinaryScore)],
+  1: ['list', repeated(readSingle)],
+  2: ['set', repeated(readSingle)],
+  3: ['zset', repeated(readTextScoredMember)],
+  4: ['hash', repeated(readPair)],
+  5: ['zset', repeated(readBinaryScoredMember)],
   9: ['hash', packed(zipmap, 2)],
   10: ['list', packed(ziplist, 1)],
   11: ['set', packed(intset, 1)],

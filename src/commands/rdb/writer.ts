@@ -36,16 +36,16 @@ type EncodedValue = readonly [number, Iterable<string>];
 
 /** Encodes a key's value as RDB. The dialect matters only for streams, and for hashes with field TTLs. */
 export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect: Dialect): EncodedValue {
-  const each = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
+  const encodeElements = (show: (entry: TreeItem) => string) => elements(new Contents(keyspace, item.value), show);
   switch (item.type) {
     case ValueType.list:
-      return [Encoding.list, each(({ value }) => rdbString(value))];
+      return [Encoding.list, encodeElements(({ value }) => rdbString(value))];
     case ValueType.set:
-      return [Encoding.set, each((entry) => rdbString(entry.key))];
+      return [Encoding.set, encodeElements((entry) => rdbString(entry.key))];
     case ValueType.hash:
       return encodeHash(keyspace, new Contents(keyspace, item.value), dialect);
     case ValueType.zset:
-      return [Encoding.zset, each(scoredMember)];
+      return [Encoding.zset, encodeElements(scoredMember)];
     case ValueType.stream:
       return [
         dialect === 'redis-7.0' ? Encoding.stream : Encoding.streamWithActiveTimes,
@@ -60,7 +60,7 @@ export function encodeValue(keyspace: Keyspace, key: string, item: Item, dialect
 function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): EncodedValue {
   const { logTime } = keyspace;
   const count = rdbLength(hash.main.size - expiredCount(hash, logTime));
-  const each = (head: string, show: (pair: string, date: number | undefined) => string) => {
+  const encodeElements = (head: string, show: (pair: string, date: number | undefined) => string) => {
     const showLive = ({ key, value }: TreeItem): string => {
       const deadline = deadlineOfField(hash, key);
       if (deadline !== 0 && deadline <= logTime) return '';
@@ -68,13 +68,14 @@ function encodeHash(keyspace: Keyspace, hash: Contents, dialect: Dialect): Encod
     };
     return elements(hash, showLive, head);
   };
-  if (dialect === 'redis-7.0' || pendingCount(hash, logTime) === 0) return [Encoding.hash, each(count, (pair) => pair)];
+  if (dialect === 'redis-7.0' || pendingCount(hash, logTime) === 0)
+    return [Encoding.hash, encodeElements(count, (pair) => pair)];
   if (dialect === 'valkey-9')
-    return [Encoding.valkeyExpiringHash, each(count, (pair, date) => pair + littleEndian(date ?? -1))];
-  const earliest = dateOfDeadline(keyspace, earliestDeadline(hash));
+    return [Encoding.valkeyExpiringHash, encodeElements(count, (pair, date) => pair + littleEndian(date ?? -1))];
+  const earliestDate = dateOfDeadline(keyspace, earliestDeadline(hash));
   const show = (pair: string, date: number | undefined) =>
-    rdbLength(date === undefined ? 0 : date - earliest + 1) + pair;
-  return [Encoding.expiringHash, each(littleEndian(earliest) + count, show)];
+    rdbLength(date === undefined ? 0 : date - earliestDate + 1) + pair;
+  return [Encoding.expiringHash, encodeElements(littleEndian(earliestDate) + count, show)];
 }
 
 function* stringPieces(keyspace: Keyspace, item: Item): Generator<string> {
@@ -102,7 +103,7 @@ function scoredMember({ key }: TreeItem): string {
 // Streams (streams.ts has the layout)
 
 /** Redis' default limits for a stream node. */
-const [nodeEntries, nodeBytes] = [100, 4_096];
+const [maxNodeEntries, maxNodeBytes] = [100, 4_096];
 
 const rdbId = (id: Id): string => rdbLength(i64At(id, 0)) + rdbLength(i64At(id, 8));
 
@@ -130,7 +131,7 @@ function* nodesOf({ entries }: Stream): Generator<readonly TreeItem[]> {
   let node: TreeItem[] = [];
   let bytes = 0;
   for (const entry of entries.entries(0, entries.size)) {
-    if (node.length === nodeEntries || (node.length > 0 && bytes + entry.value.length > nodeBytes)) {
+    if (node.length === maxNodeEntries || (node.length > 0 && bytes + entry.value.length > maxNodeBytes)) {
       yield node;
       [node, bytes] = [[], 0];
     }
@@ -146,16 +147,20 @@ function packNode(node: readonly TreeItem[]): string {
   const base = node[0]!;
   const sharedFields = unpackFields(base.value).filter((_, i) => i % 2 === 0);
   const entries = node.flatMap(({ key, value }): Packable[] => {
-    const words = unpackFields(value);
-    const isSame = words.length === 2 * sharedFields.length && sharedFields.every((field, i) => field === words[2 * i]);
-    const rest = isSame ? words.filter((_, i) => i % 2 === 1) : [words.length / 2, ...words];
-    const distances = [0, 8].map((at) => i64At(key, at) - i64At(base.key, at));
-    return [isSame ? EntryFlag.sameFields : 0, ...distances, ...rest, rest.length + 3];
+    const fieldsAndValues = unpackFields(value);
+    const hasSharedFields =
+      fieldsAndValues.length === 2 * sharedFields.length &&
+      sharedFields.every((field, i) => field === fieldsAndValues[2 * i]);
+    const entryBody = hasSharedFields
+      ? fieldsAndValues.filter((_, i) => i % 2 === 1)
+      : [fieldsAndValues.length / 2, ...fieldsAndValues];
+    const idDeltas = [0, 8].map((at) => i64At(key, at) - i64At(base.key, at));
+    return [hasSharedFields ? EntryFlag.sameFields : 0, ...idDeltas, ...entryBody, entryBody.length + 3];
   });
-  const all = [node.length, 0, sharedFields.length, ...sharedFields, 0, ...entries];
-  addCost(4 * all.length);
-  const body = all.map(packElement).join('');
-  return `${littleEndian(body.length + 7, 4)}${littleEndian(Math.min(all.length, unknownCount), 2)}${body}\xff`;
+  const nodeElements = [node.length, 0, sharedFields.length, ...sharedFields, 0, ...entries];
+  addCost(4 * nodeElements.length);
+  const body = nodeElements.map(packElement).join('');
+  return `${littleEndian(body.length + 7, 4)}${littleEndian(Math.min(nodeElements.length, unknownCount), 2)}${body}\xff`;
 }
 
 function packElement(value: Packable): string {

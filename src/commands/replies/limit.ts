@@ -8,25 +8,25 @@ import { type Limits, replyRemedy } from '../limits.js';
 import { Failure, shortReplyBytes } from './reply.js';
 
 /** The reply size limit of a command outside a script or MULTI is never lower than this. */
-const minPlainBytes = 32 * 1024 ** 2;
+const minStandaloneReplyBytes = 32 * 1024 ** 2;
 
 let replyBytes = shortReplyBytes;
-let plainBytes = minPlainBytes;
+let standaloneReplyBytes = minStandaloneReplyBytes;
 let isOnNodeThread = false;
 
 /** Sets the reply limits at the start of a request. */
 export function limitReply(limits: Limits, hasOwnThread: boolean): void {
   replyBytes = limits.replyBytes;
   // The limit always allows reading one maximum-size value together with its key.
-  plainBytes = Math.max(replyBytes, minPlainBytes, limits.valueBytes + limits.inlineBytes);
+  standaloneReplyBytes = Math.max(replyBytes, minStandaloneReplyBytes, limits.valueBytes + limits.inlineBytes);
   isOnNodeThread = !hasOwnThread;
 }
 
 /** Whether a reply of this size is allowed. Throws Overrun if it must be built on a worker thread. */
-export function replyFits(bytes: number, isPlain = false): boolean {
+export function replyFits(bytes: number, isStandalone = false): boolean {
   if (bytes <= shortReplyBytes) return true;
   if (isOnNodeThread) throw new Overrun();
-  return bytes <= (isPlain ? plainBytes : replyBytes);
+  return bytes <= (isStandalone ? standaloneReplyBytes : replyBytes);
 }
 
 /** Whether the request may return a long reply. False for the line protocol, whose encoding can be much larger. */

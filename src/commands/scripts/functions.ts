@@ -72,9 +72,9 @@ export function libraryOf(source: string, budget: Budget): Library | Failure {
     main = compile(parts.code, machine, chunkName);
     machine.reset(loadBudget);
     machine.addChunk(chunkName);
-    const all = paidBy(loadBudget, () => runTopLevel(main!, machine));
+    const registrations = paidBy(loadBudget, () => runTopLevel(main!, machine));
     machine.chargeDeferredCost();
-    const functions = [...all.values()].map(({ callback: _, ...info }) => info);
+    const functions = [...registrations.values()].map(({ callback: _, ...info }) => info);
     return functions.length > 0 ? { ...parts, functions } : new Failure('ERR No functions registered');
   } catch (error) {
     if (error instanceof LuaError)

@@ -27,11 +27,11 @@ export function parseShebang(source: string): Shebang | Failure {
   if (end < 0) return new Failure('ERR Invalid script shebang');
   const [engine, ...options] = source.slice(0, end).split(' ').filter(Boolean);
   if (engine !== '#!lua') return new Failure(`ERR Unexpected engine in script shebang: ${engine}`);
-  const other = options.find((option) => !option.startsWith('flags='));
-  if (other !== undefined) return new Failure(`ERR Unknown lua shebang option: ${other}`);
+  const unknownOption = options.find((option) => !option.startsWith('flags='));
+  if (unknownOption !== undefined) return new Failure(`ERR Unknown lua shebang option: ${unknownOption}`);
   const givenFlags = options.flatMap((option) => option.slice('flags='.length).split(','));
-  const unknown = givenFlags.find((flag) => flag !== '' && !scriptFlags.includes(flag));
-  if (unknown !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknown}`);
+  const unknownFlag = givenFlags.find((flag) => flag !== '' && !scriptFlags.includes(flag));
+  if (unknownFlag !== undefined) return new Failure(`ERR Unexpected flag in script shebang: ${unknownFlag}`);
   return {
     code: source.slice(end),
     isReadOnly: givenFlags.includes('no-writes'),

@@ -43,25 +43,25 @@ export const MAX_LIBRARY_BYTES = 950 * 1024;
 
 type ReadSystemRecord = (key: string) => Uint8Array | undefined;
 
-const valueAt = (system: ReadSystemRecord, recordNumber: number): Uint8Array =>
-  system(scriptKey(recordNumber)) ?? new Uint8Array(0);
+const valueAt = (readSystemRecord: ReadSystemRecord, recordNumber: number): Uint8Array =>
+  readSystemRecord(scriptKey(recordNumber)) ?? new Uint8Array(0);
 
 /** Reads the library state from the records, reusing `cachedState` if it is still current. */
-export function libraryStateIn(system: ReadSystemRecord, cachedState = noLibraries): LibraryState {
-  const start = Buffer.from(valueAt(system, recordNumbers[0]!).subarray(0, 64)).toString('latin1');
-  if (start === '') return noLibraries;
-  if (start.startsWith(`{"generation":${cachedState.generation},"changes":[${cachedState.changes[0]}`))
+export function libraryStateIn(readSystemRecord: ReadSystemRecord, cachedState = noLibraries): LibraryState {
+  const jsonPrefix = Buffer.from(valueAt(readSystemRecord, recordNumbers[0]!).subarray(0, 64)).toString('latin1');
+  if (jsonPrefix === '') return noLibraries;
+  if (jsonPrefix.startsWith(`{"generation":${cachedState.generation},"changes":[${cachedState.changes[0]}`))
     return cachedState;
   return JSON.parse(
-    Buffer.concat(recordNumbers.map((recordNumber) => valueAt(system, recordNumber))).toString('latin1'),
+    Buffer.concat(recordNumbers.map((recordNumber) => valueAt(readSystemRecord, recordNumber))).toString('latin1'),
   ) as LibraryState;
 }
 
 /** Returns the records that must be rewritten to store this JSON. */
-export function changedRecords(system: ReadSystemRecord, json: string): ScriptRecord[] {
+export function changedRecords(readSystemRecord: ReadSystemRecord, json: string): ScriptRecord[] {
   return recordNumbers.flatMap((recordNumber, i) => {
     const value = Buffer.from(json.slice(i * MAX_MEMBERS_BYTES, (i + 1) * MAX_MEMBERS_BYTES), 'latin1');
-    return value.equals(valueAt(system, recordNumber)) ? [] : { place: recordNumber, value };
+    return value.equals(valueAt(readSystemRecord, recordNumber)) ? [] : { place: recordNumber, value };
   });
 }
 

@@ -22,8 +22,8 @@ export function splitLibrary(source: string): Omit<Library, 'functions'> | Failu
   if (end < 0) return new Failure('ERR Invalid library metadata');
   const head = source.slice(0, end);
   const [engine, ...options] = head.slice(2).trimEnd().split(/\s+/);
-  const other = options.find((option) => !/^name=/i.test(option));
-  if (other !== undefined) return new Failure(`ERR Invalid metadata value given: ${other}`);
+  const unknownOption = options.find((option) => !/^name=/i.test(option));
+  if (unknownOption !== undefined) return new Failure(`ERR Invalid metadata value given: ${unknownOption}`);
   if (options.length > 1) return new Failure('ERR Invalid metadata value, name argument was given multiple times');
   if (options.length === 0) return new Failure('ERR Library name was not given');
   const name = options[0]!.slice('name='.length).replace(/^(["'])(.*)\1$/, '$2');
@@ -32,29 +32,30 @@ export function splitLibrary(source: string): Omit<Library, 'functions'> | Failu
   return { name, head, code: source.slice(end) };
 }
 
-const register = 'redis.register_function';
+const registerApiName = 'redis.register_function';
 
 const textOf = (value: Value, argument: string): string =>
-  isText(value) ? toText(value) : refuse(`${argument} to ${register} must be a string`);
+  isText(value) ? toText(value) : refuse(`${argument} to ${registerApiName} must be a string`);
 
 const callbackOf = (value: Value, argument: string): LuaFunction =>
-  typeof value === 'function' ? value : refuse(`${argument} to ${register} must be a function`);
+  typeof value === 'function' ? value : refuse(`${argument} to ${registerApiName} must be a function`);
 
 function flagsOf(list: Value): readonly string[] {
-  if (!(list instanceof LuaTable)) refuse(`flags argument to ${register} must be a table representing function flags`);
+  if (!(list instanceof LuaTable))
+    refuse(`flags argument to ${registerApiName} must be a table representing function flags`);
   addCost(10 * list.length);
-  const given = new Set<string>();
+  const givenFlags = new Set<string>();
   for (let at = 1; at <= list.length; at++) {
     const flag = toText(list.get(at)).toLowerCase();
-    given.add(scriptFlags.includes(flag) ? flag : refuse('unknown flag given'));
+    givenFlags.add(scriptFlags.includes(flag) ? flag : refuse('unknown flag given'));
   }
-  return scriptFlags.filter((flag) => given.has(flag));
+  return scriptFlags.filter((flag) => givenFlags.has(flag));
 }
 
 function byNamedArguments(table: Value): Registration {
   if (!(table instanceof LuaTable))
     refuse(
-      `calling ${register} with a single argument is only applicable to Lua table (representing named arguments).`,
+      `calling ${registerApiName} with a single argument is only applicable to Lua table (representing named arguments).`,
     );
   let name: string | undefined;
   let callback: LuaFunction | undefined;
@@ -67,10 +68,10 @@ function byNamedArguments(table: Value): Registration {
     else if (key === 'description') description = textOf(value, 'description argument given');
     else if (key === 'callback') callback = callbackOf(value, 'callback argument given');
     else if (key === 'flags') flags = flagsOf(value);
-    else refuse(`unknown argument given to ${register}`);
+    else refuse(`unknown argument given to ${registerApiName}`);
   }
-  if (name === undefined) refuse(`${register} must get a function name argument`);
-  return { name, description, flags, callback: callback ?? refuse(`${register} must get a callback argument`) };
+  if (name === undefined) refuse(`${registerApiName} must get a function name argument`);
+  return { name, description, flags, callback: callback ?? refuse(`${registerApiName} must get a callback argument`) };
 }
 
 /** Implements `redis.register_function`. `registeredFunctions` is keyed by lower-case name. */
@@ -78,9 +79,9 @@ export function registerFunction(
   registeredFunctions: Map<string, Registration> | undefined,
   args: readonly Value[],
 ): void {
-  if (!registeredFunctions) refuse(`${register} can only be called on FUNCTION LOAD command`);
-  if (args.length < 1 || args.length > 2) refuse(`wrong number of arguments to ${register}`);
-  const one =
+  if (!registeredFunctions) refuse(`${registerApiName} can only be called on FUNCTION LOAD command`);
+  if (args.length < 1 || args.length > 2) refuse(`wrong number of arguments to ${registerApiName}`);
+  const registration =
     args.length === 1
       ? byNamedArguments(args[0])
       : {
@@ -89,9 +90,9 @@ export function registerFunction(
           flags: [],
           callback: callbackOf(args[1], 'second argument'),
         };
-  addCost(20 + one.name.length + (one.description?.length ?? 0));
-  if (!isName(one.name)) refuse(badName);
-  const key = one.name.toLowerCase();
+  addCost(20 + registration.name.length + (registration.description?.length ?? 0));
+  if (!isName(registration.name)) refuse(badName);
+  const key = registration.name.toLowerCase();
   if (registeredFunctions.has(key)) refuse('Function already exists in the library');
-  registeredFunctions.set(key, one);
+  registeredFunctions.set(key, registration);
 }

@@ -42,10 +42,10 @@ const interpreter = new Interpreter('user_script', ['KEYS', 'ARGV']);
 
 /** Checks that a script compiles. Returns the error or `overrun`, or undefined if it is valid. */
 export function compileError(source: string, budget: Budget): Failure | undefined {
-  const head = parseShebang(source);
-  if (head instanceof Failure) return head;
+  const shebang = parseShebang(source);
+  if (shebang instanceof Failure) return shebang;
   try {
-    interpreter.compile(head.code, budget);
+    interpreter.compile(shebang.code, budget);
     return undefined;
   } catch (error) {
     if (error instanceof LuaError) return syntaxFailure(error);
@@ -59,15 +59,15 @@ export function compileError(source: string, budget: Budget): Failure | undefine
  * JavaScript error (such as stack overflow) is thrown, and the caller then rolls back.
  */
 export function runLua(script: Script, host: ScriptHost, budget: Budget): Reply {
-  const head = parseShebang(script.source);
-  if (head instanceof Failure) return head;
-  if (script.isReadOnly && head.isReadOnly === false) return writeFlagError;
-  if (head.allowsOom) host.grant(Quarters.consumers);
+  const shebang = parseShebang(script.source);
+  if (shebang instanceof Failure) return shebang;
+  if (script.isReadOnly && shebang.isReadOnly === false) return writeFlagError;
+  if (shebang.allowsOom) host.grant(Quarters.consumers);
   const enter = (main: LuaFunction, { globals }: Machine) => {
     globals.set('KEYS', LuaTable.of(script.keys));
     globals.set('ARGV', LuaTable.of(script.args));
     return main([]);
   };
-  const isReadOnly = script.isReadOnly || head.isReadOnly === true;
-  return interpreter.run({ code: head.code, isReadOnly, enter, label: () => labelOf(script) }, host, budget);
+  const isReadOnly = script.isReadOnly || shebang.isReadOnly === true;
+  return interpreter.run({ code: shebang.code, isReadOnly, enter, label: () => labelOf(script) }, host, budget);
 }

@@ -20,7 +20,7 @@ import {
   VerbatimText,
 } from '../replies/reply.js';
 
-const tooDeep = new Failure('ERR reached lua stack limit');
+const nestingTooDeepError = new Failure('ERR reached lua stack limit');
 
 /** Converts a reply to a Lua value. `resp` is the RESP version that the script chose with redis.setresp. */
 export function toValue(result: Reply, resp = 2): Value {
@@ -59,9 +59,9 @@ export function toValue(result: Reply, resp = 2): Value {
 
 /** Flattens pairs, several times faster than `Array.prototype.flat`. */
 function flat(pairs: readonly (readonly Reply[])[]): Reply[] {
-  const all: Reply[] = [];
-  for (const pair of pairs) all.push(pair[0]!, pair[1]!);
-  return all;
+  const flatReplies: Reply[] = [];
+  for (const pair of pairs) flatReplies.push(pair[0]!, pair[1]!);
+  return flatReplies;
 }
 
 function typedValue(type: 'map' | 'set', entries: readonly (readonly Value[])[]): LuaTable {
@@ -98,9 +98,9 @@ function checkSize(bytes: number): void {
   if (!replyFits(bytes)) throw new ScriptEnd(replyExcess('nothing was done'));
 }
 
-function replyOf(value: Value, resp: number, depth: number, count: (value: Value) => void): Reply {
-  count(depth > 100 ? tooDeep.text : value);
-  if (depth > 100) return tooDeep;
+function replyOf(value: Value, resp: number, depth: number, chargeValue: (value: Value) => void): Reply {
+  chargeValue(depth > 100 ? nestingTooDeepError.text : value);
+  if (depth > 100) return nestingTooDeepError;
   if (typeof value === 'string') return value;
   if (typeof value === 'number') return Number.isSafeInteger(value) ? value : toInteger(value);
   if (typeof value === 'boolean' && resp === 3) return new Resp3Scalar('#', value ? 't' : 'f', value ? 1 : 0);
@@ -109,7 +109,7 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
   const [status, failure] = [value.get('ok'), value.get('err')];
   if (typeof failure === 'string') return new ScriptFailure(failure);
   if (typeof status === 'string') return status === 'OK' ? ok : new Status(status);
-  const inner = (one: Value) => replyOf(one, resp, depth + 1, count);
+  const inner = (one: Value) => replyOf(one, resp, depth + 1, chargeValue);
   const elements: Reply[] = [];
   for (let i = 1; value.get(i) !== undefined; i++) elements.push(inner(value.get(i)));
   return typedReply(value, inner) ?? elements;
@@ -118,15 +118,15 @@ function replyOf(value: Value, resp: number, depth: number, count: (value: Value
 /** Converts a table whose field names a RESP3 type, such as `{double = 1}`. */
 function typedReply(table: LuaTable, inner: (value: Value) => Reply): Reply | undefined {
   const [double, map, set] = [table.get('double'), table.get('map'), table.get('set')];
-  const [large, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
+  const [bigNumber, verbatim] = [table.get('big_number'), table.get('verbatim_string')];
   if (typeof double === 'number') {
     const text = showDouble(double);
     return new Resp3Scalar(',', text, text);
   }
   if (map instanceof LuaTable) return new Fields(map.keys().map((key) => [inner(key), inner(map.get(key))]));
   if (set instanceof LuaTable) return new Elements(set.keys().map(inner));
-  if (typeof large === 'string') {
-    const text = large.replace(/[\r\n]/g, ' ');
+  if (typeof bigNumber === 'string') {
+    const text = bigNumber.replace(/[\r\n]/g, ' ');
     return new Resp3Scalar('(', text, text);
   }
   if (!(verbatim instanceof LuaTable)) return undefined;

@@ -7,10 +7,10 @@ import { Failure } from '../replies/reply.js';
 export type Id = string;
 
 export const idBytes = 16;
-const zero = '\0'.repeat(8);
-const max = '\xff'.repeat(8);
-export const minId: Id = zero + zero;
-export const maxId: Id = max + max;
+const zeroU64 = '\0'.repeat(8);
+const maxU64 = '\xff'.repeat(8);
+export const minId: Id = zeroU64 + zeroU64;
+export const maxId: Id = maxU64 + maxU64;
 
 const u32 = (n: number): string => String.fromCharCode(n >>> 24, (n >>> 16) & 255, (n >>> 8) & 255, n & 255);
 
@@ -46,13 +46,13 @@ export function increment(bytes: string): string {
 
 export const idText = (id: Id): string => `${u64At(id, 0)}-${u64At(id, 8)}`;
 
-/** Generates an id for `time` (ms). It exceeds `last` even if the clock went back. `last` must not be `maxId`. */
-export function nextId(last: Id, time: number): Id {
-  return time > u64At(last, 0) ? u64(time) + zero : increment(last);
+/** Generates an id for `time` (ms). It exceeds `lastId` even if the clock went back. `lastId` must not be `maxId`. */
+export function nextId(lastId: Id, time: number): Id {
+  return time > u64At(lastId, 0) ? u64(time) + zeroU64 : increment(lastId);
 }
 
 /** Parses half of an id. Like `strtoull` in Redis, it accepts a sign and leading spaces and zeros. */
-function halfOf(text: string): string | undefined {
+function parseIdHalf(text: string): string | undefined {
   if (/^\d{1,15}$/.test(text)) return u64(Number(text));
   if (!/^[ \t-\r]*[+-]?\d+$/.test(text)) return undefined;
   const value = BigInt(text);
@@ -60,27 +60,27 @@ function halfOf(text: string): string | undefined {
   return isNegativeInteger || value >= 2n ** 64n || value <= -(2n ** 64n) ? undefined : u64(value);
 }
 
-const maxIdText = 127;
+const maxIdTextLength = 127;
 
 /** Parses `ms-sequence` or `ms` alone. Returns undefined if the text is invalid. */
-export function parseId(text: string, missingSequence = zero): Id | undefined {
-  if (text.length > maxIdText) return undefined;
-  const dash = text.indexOf('-');
-  const ms = halfOf(dash < 0 ? text : text.slice(0, dash));
-  const sequence = dash < 0 ? missingSequence : halfOf(text.slice(dash + 1));
+export function parseId(text: string, missingSequence = zeroU64): Id | undefined {
+  if (text.length > maxIdTextLength) return undefined;
+  const dashAt = text.indexOf('-');
+  const ms = parseIdHalf(dashAt < 0 ? text : text.slice(0, dashAt));
+  const sequence = dashAt < 0 ? missingSequence : parseIdHalf(text.slice(dashAt + 1));
   return ms && sequence && ms + sequence;
 }
 
 const invalidId = new Failure('ERR Invalid stream ID specified as stream command argument');
 
-export function idOf(text: string, missingSequence = zero): Id {
+export function idOf(text: string, missingSequence = zeroU64): Id {
   const id = parseId(text, missingSequence);
   if (id === undefined) throw invalidId;
   return id;
 }
 
 /** Parses a range bound: an id, `-` or `+`. */
-export function boundOf(text: string, missingSequence = zero): Id {
+export function boundOf(text: string, missingSequence = zeroU64): Id {
   return text === '-' ? minId : text === '+' ? maxId : idOf(text, missingSequence);
 }
 
@@ -97,8 +97,8 @@ export const after = (id: Id): string => `${id}\0`;
 
 /** Parses the end of a range into an exclusive upper bound. */
 export function endOf(text: string): string {
-  if (!text.startsWith('(')) return after(boundOf(text, max));
-  const id = idOf(text.slice(1), max);
+  if (!text.startsWith('(')) return after(boundOf(text, maxU64));
+  const id = idOf(text.slice(1), maxU64);
   if (id === minId) throw new Failure('ERR invalid end ID for the interval');
   return id;
 }

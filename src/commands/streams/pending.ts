@@ -63,11 +63,11 @@ interface Claim {
   readonly limit: ReplyLimit;
 }
 
-const invalid = (what: string, command = 'XCLAIM'): Failure =>
+const invalidArgError = (what: string, command = 'XCLAIM'): Failure =>
   new Failure(`ERR Invalid ${what} argument for ${command}`);
 
 function claimOf({ wallTime }: Keyspace, [name, , , consumer, idle]: readonly string[]): Claim {
-  const minIdle = integer(idle!, invalid('min-idle-time', name!.toUpperCase()));
+  const minIdle = integer(idle!, invalidArgError('min-idle-time', name!.toUpperCase()));
   return { consumer: consumer!, minIdle, time: wallTime, deliveries: -1n, isIdOnly: false, limit: replyLimit() };
 }
 
@@ -79,7 +79,7 @@ function parseClaimOptions(args: readonly string[], claim: Claim, now: number) {
   for (; i < args.length; i++) {
     const option = args[i]!.toUpperCase();
     const hasValue = i + 1 < args.length;
-    const value = () => exactInteger(args[++i]!, invalid(`${option} option`));
+    const value = () => exactInteger(args[++i]!, invalidArgError(`${option} option`));
     if (option === 'FORCE') forces = true;
     else if (option === 'JUSTID') claim.isIdOnly = true;
     else if (option === 'IDLE' && hasValue) claim.time = now - Number(value());
@@ -92,11 +92,16 @@ function parseClaimOptions(args: readonly string[], claim: Claim, now: number) {
   return { ids, forces, lastId };
 }
 
-/** Gives an entry to the claiming consumer. `old` is the count of its deliveries so far. */
-function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, old: bigint, claim: Claim): Reply {
+/** Gives an entry to the claiming consumer. `oldDeliveries` is the count of its deliveries so far. */
+function transfer(keyspace: Keyspace, group: Group, id: Id, value: string, oldDeliveries: bigint, claim: Claim): Reply {
   const { consumer, time, deliveries, isIdOnly, limit } = claim;
   group.touch(consumer, keyspace.wallTime, keyspace.wallTime);
-  group.assign({ id, consumer, time, deliveries: deliveries >= 0n ? deliveries : old + (isIdOnly ? 0n : 1n) });
+  group.assign({
+    id,
+    consumer,
+    time,
+    deliveries: deliveries >= 0n ? deliveries : oldDeliveries + (isIdOnly ? 0n : 1n),
+  });
   return isIdOnly ? limit.add(idText(id)) : entryReply({ key: id, value }, limit);
 }
 
@@ -140,22 +145,26 @@ function xautoclaim(keyspace: Keyspace, args: readonly string[]): Reply {
     } else return syntaxError;
   }
   const group = groupOf(keyspace, args);
-  const [claimed, deleted]: [Reply[], Reply[]] = [[], []];
+  const [claimedEntries, deletedIds]: [Reply[], Reply[]] = [[], []];
   let [pending] = group.pending(undefined, 1, start);
-  for (let left = count * attemptsPerClaim; pending && left > 0 && claimed.length + deleted.length < count; left--) {
+  for (
+    let remainingAttempts = count * attemptsPerClaim;
+    pending && remainingAttempts > 0 && claimedEntries.length + deletedIds.length < count;
+    remainingAttempts--
+  ) {
     const { id, deliveries } = pending;
     const value = group.stream.entries.get(id);
     if (value === undefined) {
       group.acknowledge(id);
-      deleted.push(claim.limit.add(idText(id)));
+      deletedIds.push(claim.limit.add(idText(id)));
     } else if (idleTime(keyspace, pending) >= claim.minIdle)
-      claimed.push(transfer(keyspace, group, id, value, deliveries, claim));
+      claimedEntries.push(transfer(keyspace, group, id, value, deliveries, claim));
     else group.correctFutureDelivery(pending);
     [pending] = group.pending(undefined, 1, after(id));
   }
-  if (claimed.length === 0) group.notePoll(claim.consumer);
+  if (claimedEntries.length === 0) group.notePoll(claim.consumer);
   group.save();
-  return [idText(pending?.id ?? minId), claimed, deleted];
+  return [idText(pending?.id ?? minId), claimedEntries, deletedIds];
 }
 
 export const pendingCommands: Family = { xack, xpending, xclaim, xautoclaim };

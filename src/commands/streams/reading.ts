@@ -28,16 +28,16 @@ function optionsOf(args: readonly string[], hasGroup: boolean): Options {
   const options: Options = { count: Infinity, consumer: '', needsAck: true, end: 0 };
   for (let i = 1; options.end === 0; i++) {
     const option = args[i]?.toUpperCase();
-    const left = args.length - i - 1;
-    if (option === 'BLOCK' && left > 0) {
+    const remainingArgs = args.length - i - 1;
+    if (option === 'BLOCK' && remainingArgs > 0) {
       options.timeoutMs = integer(args[++i]!, badTimeout);
       if (options.timeoutMs < 0) throw new Failure('ERR timeout is negative');
-    } else if (option === 'COUNT' && left > 0) options.count = Math.max(0, integer(args[++i]!)) || Infinity;
-    else if (option === 'STREAMS' && left > 0) {
-      if (left % 2 === 1)
+    } else if (option === 'COUNT' && remainingArgs > 0) options.count = Math.max(0, integer(args[++i]!)) || Infinity;
+    else if (option === 'STREAMS' && remainingArgs > 0) {
+      if (remainingArgs % 2 === 1)
         throw new Failure("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
       options.end = i;
-    } else if (option !== 'NOACK' && (option !== 'GROUP' || left < 2)) throw syntaxError;
+    } else if (option !== 'NOACK' && (option !== 'GROUP' || remainingArgs < 2)) throw syntaxError;
     else if (!hasGroup)
       throw new Failure(`ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`);
     else if (option === 'NOACK') options.needsAck = false;
@@ -47,7 +47,7 @@ function optionsOf(args: readonly string[], hasGroup: boolean): Options {
   return options;
 }
 
-const lastIdInGroup = (id: string) =>
+const meaninglessIdError = (id: string) =>
   new Failure(
     `ERR The ${id} ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by ` +
       `specifying a proper ID, or use the > ID to get new messages. The ${id} ID would just return an empty result set.`,
@@ -66,7 +66,7 @@ function positionOf(keyspace: Keyspace, key: string, text: string, { group }: Op
   }
   if (!Group.find(stream, group))
     throw new Failure(`NOGROUP No such key '${key}' or consumer group '${group}' in XREADGROUP with GROUP option`);
-  if (text === '$' || text === '+') throw lastIdInGroup(text);
+  if (text === '$' || text === '+') throw meaninglessIdError(text);
   return text === '>' ? maxId : idOf(text);
 }
 
@@ -152,9 +152,9 @@ function read(hasGroup: boolean): Command {
   return (keyspace, args) => {
     const options = optionsOf(args, hasGroup);
     const { end, count, timeoutMs } = options;
-    const firstId = (end + 1 + args.length) / 2;
-    const keys = args.slice(end + 1, firstId);
-    const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstId + i]!, options));
+    const firstIdAt = (end + 1 + args.length) / 2;
+    const keys = args.slice(end + 1, firstIdAt);
+    const ids = keys.map((key, i) => positionOf(keyspace, key, args[firstIdAt + i]!, options));
     const space = new ReplySpace(keys);
     // Atomic, so that a reply too long for the line protocol marks nothing as delivered.
     const found = keyspace.atomically(() =>
@@ -165,12 +165,12 @@ function read(hasGroup: boolean): Command {
     );
     if (found.length > 0) return new NestedFields(found);
     if (timeoutMs !== undefined) {
-      const counting = count === Infinity ? ['COUNT', String(countAfterWaiting)] : [];
-      const positions = hasGroup ? args.slice(firstId) : ids.map(idText);
+      const countArgs = count === Infinity ? ['COUNT', String(countAfterWaiting)] : [];
+      const positions = hasGroup ? args.slice(firstIdAt) : ids.map(idText);
       keyspace.block({
         keys,
         timeoutMs,
-        args: [...args.slice(0, end), ...counting, 'STREAMS', ...keys, ...positions],
+        args: [...args.slice(0, end), ...countArgs, 'STREAMS', ...keys, ...positions],
       });
     }
     return nullArray;
@@ -180,16 +180,16 @@ function read(hasGroup: boolean): Command {
 /** Returns a blocked call's group, and its normalized arguments up to STREAMS. */
 export function describeBlockedRead(args: readonly string[]): { group: string | undefined; head: readonly string[] } {
   const { count, group, consumer, needsAck } = optionsOf(args, args[0]!.toLowerCase() === 'xreadgroup');
-  const grouping = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
-  const counting = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
-  return { group, head: [args[0]!, ...grouping, ...counting, 'BLOCK', '0', 'STREAMS'] };
+  const groupArgs = group === undefined ? [] : ['GROUP', group, consumer, ...(needsAck ? [] : ['NOACK'])];
+  const countArgs = ['COUNT', String(Math.min(count, Number.MAX_SAFE_INTEGER))];
+  return { group, head: [args[0]!, ...groupArgs, ...countArgs, 'BLOCK', '0', 'STREAMS'] };
 }
 
 /** Whether a blocked read can return: there is an entry after `id` (or the group's position), or the group is gone. */
 export function isReadReady(stream: Stream, group: string | undefined, id: Id): boolean {
-  const last = group === undefined ? id : Group.find(stream, group)?.lastId;
-  if (last === undefined) return true;
-  return last < stream.lastId && stream.entries.rank(after(last)) < stream.entries.size;
+  const lastReadId = group === undefined ? id : Group.find(stream, group)?.lastId;
+  if (lastReadId === undefined) return true;
+  return lastReadId < stream.lastId && stream.entries.rank(after(lastReadId)) < stream.entries.size;
 }
 
 export const readingCommands: Family = { xread: read(false), xreadgroup: read(true) };

@@ -18,21 +18,21 @@ import { Failure, type Reply } from '../replies/reply.js';
 import { type Id, i64At, idBytes, idText, increment, minId, u64, u64At } from './ids.js';
 
 /** Extra space per entry, so that a maximum-size value fits with a short field name. */
-const extraBytes = 64;
+const entrySlackBytes = 64;
 /** Marks a long big-endian length: 3 bytes follow, or 3 zeros and then 4 bytes. Shorter lengths take one byte. */
-const longLength = 255;
+const longLengthMarker = 255;
 /** Approximate (`~`) trimming removes entries in blocks of this many, so most calls need not rewrite the first page. */
 export const runEntries = 100;
 
 /** Packs the fields and values from `args[from]` on. */
 export function packFields(args: readonly string[], from: number, limits = maxLimits): string {
-  const maxBytes = limits.valueBytes + extraBytes;
+  const maxBytes = limits.valueBytes + entrySlackBytes;
   let packed = '';
   for (let i = from; i < args.length; i++) {
     const { length } = args[i]!;
-    if (length < longLength) packed += String.fromCharCode(length);
+    if (length < longLengthMarker) packed += String.fromCharCode(length);
     else {
-      const mark = length < 2 ** 24 ? [longLength] : [longLength, 0, 0, 0, length >>> 24];
+      const mark = length < 2 ** 24 ? [longLengthMarker] : [longLengthMarker, 0, 0, 0, length >>> 24];
       packed += String.fromCharCode(...mark, (length >>> 16) & 255, (length >>> 8) & 255, length & 255);
     }
     packed += args[i];
@@ -47,7 +47,7 @@ export function unpackFields(packed: string): readonly string[] {
   const args: string[] = [];
   for (let at = 0; at < packed.length; ) {
     let length = packed.charCodeAt(at++);
-    if (length === longLength) {
+    if (length === longLengthMarker) {
       const end = at + (packed.startsWith('\0\0\0', at) ? 7 : 3);
       for (length = 0; at < end; ) length = (length << 8) | packed.charCodeAt(at++);
     }

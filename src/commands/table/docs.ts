@@ -19,7 +19,7 @@ export function docsOf(names: readonly string[]): Reply {
 
 function commandDocs(row: RedisCommand): Reply {
   const { summary, since, group, complexity, usage, history, successor, subcommands } = row;
-  const specs = row.keys.flatMap(({ place }, index) => (place.kind === 'patterns' ? [] : index));
+  const keySpecIndexes = row.keys.flatMap(({ place }, index) => (place.kind === 'patterns' ? [] : index));
   return fields({
     summary,
     since,
@@ -32,29 +32,36 @@ function commandDocs(row: RedisCommand): Reply {
       replaced_by: successor[1],
     }),
     history: history && new Elements(history),
-    arguments: argumentDocs(argumentsIn(usage), specs, []),
+    arguments: argumentDocs(argumentsIn(usage), keySpecIndexes, []),
     subcommands: subcommands.length > 0 ? docsOf(subcommands.map(({ name }) => name)) : undefined,
   });
 }
 
-/** Documents a command's arguments. The nth key argument (collected in `keys`) gets the nth or last of `specs`. */
-function argumentDocs(all: readonly Argument[], specs: readonly number[], keys: Argument[]): Reply | undefined {
-  if (all.length === 0) return undefined;
-  return all.map((one) => {
+/**
+ * Documents a command's arguments. The nth key argument (collected in `keys`) gets the nth or last of `keySpecIndexes`.
+ */
+function argumentDocs(
+  commandArguments: readonly Argument[],
+  keySpecIndexes: readonly number[],
+  keys: Argument[],
+): Reply | undefined {
+  if (commandArguments.length === 0) return undefined;
+  return commandArguments.map((argument) => {
     const flags = [
-      one.isOptional && 'optional',
-      one.repeats && 'multiple',
-      one.repeatsToken && 'multiple_token',
+      argument.isOptional && 'optional',
+      argument.repeats && 'multiple',
+      argument.repeatsToken && 'multiple_token',
     ].filter((flag) => flag !== false);
     return fields({
-      name: one.name,
-      type: one.type,
-      key_spec_index: one.type === 'key' ? (specs[keys.push(one) - 1] ?? specs.at(-1)) : undefined,
-      token: one.token,
-      since: one.since,
-      deprecated_since: one.deprecatedSince,
+      name: argument.name,
+      type: argument.type,
+      key_spec_index:
+        argument.type === 'key' ? (keySpecIndexes[keys.push(argument) - 1] ?? keySpecIndexes.at(-1)) : undefined,
+      token: argument.token,
+      since: argument.since,
+      deprecated_since: argument.deprecatedSince,
       flags: flags.length > 0 ? statusSet(flags) : undefined,
-      arguments: argumentDocs(one.parts, specs, keys),
+      arguments: argumentDocs(argument.parts, keySpecIndexes, keys),
     });
   });
 }

@@ -16,7 +16,7 @@ import { SlowLog } from './slow-log.js';
 import { commandOf, type LongReport, type Trace } from './trace.js';
 
 /** Long requests that finish faster than this are logged only at debug level, as there may be hundreds a second. */
-const notableMs = 1_000;
+const minInfoLogMs = 1_000;
 
 export type DenialContext = 'toplevel' | 'multi' | 'lua';
 
@@ -87,7 +87,7 @@ export class Activity {
     const text =
       `long request of user ${user} at ${remote}: ${command}${digest && ` ${digest}`}, keys: ${keys}; ` +
       `ran ${runningMs} ms, waited ${waitingMs} ms, held a reservation for ${reservedMs} ms`;
-    const isNotable = runningMs + waitingMs >= notableMs || reservedMs >= spikeMs;
+    const isNotable = runningMs + waitingMs >= minInfoLogMs || reservedMs >= spikeMs;
     this.#replica.options.log(isNotable ? 'info' : 'debug', text, { event: 'request.long', ...report });
   }
 }

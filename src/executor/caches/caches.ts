@@ -53,8 +53,10 @@ export class Caches {
     this.list = prefixes.map(
       (prefix) => this.list.find((old) => old.prefix === prefix) ?? { prefix, evictions: 0, hits: 0, misses: 0 },
     );
-    const outermost = prefixes.filter((prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix);
-    this.ranges = outermost.map((prefix) => [prefix, endOf(prefix)]);
+    const outermostPrefixes = prefixes.filter(
+      (prefix) => prefixes.find((other) => prefix.startsWith(other)) === prefix,
+    );
+    this.ranges = outermostPrefixes.map((prefix) => [prefix, endOf(prefix)]);
   }
 
   /** Returns the caches with up-to-date sizes. */
@@ -83,9 +85,14 @@ export class Caches {
   find(bytes: Uint8Array, start: number, end: number): Cache | undefined {
     for (let i = this.list.length - 1; i >= 0; i--) {
       const { prefix } = this.list[i]!;
-      let same = 0;
-      while (same < prefix.length && start + same < end && bytes[start + same] === prefix.charCodeAt(same)) same++;
-      if (same === prefix.length) return this.list[i];
+      let matchedLength = 0;
+      while (
+        matchedLength < prefix.length &&
+        start + matchedLength < end &&
+        bytes[start + matchedLength] === prefix.charCodeAt(matchedLength)
+      )
+        matchedLength++;
+      if (matchedLength === prefix.length) return this.list[i];
     }
     return undefined;
   }

@@ -18,7 +18,7 @@ const maxExpansion = 4;
 /** With this many free or evictable bytes, log entries of the default size fit. */
 const ampleBytes = maxExpansion * MIB;
 const minEntryBytes = 8 * 1024;
-const checkMs = 250;
+const checkIntervalMs = 250;
 /** The number of keys scanned per check. It is small, because every node runs these checks. */
 const maxScannedKeys = 1_024;
 
@@ -36,7 +36,7 @@ export class EntryLimit {
     const { caches, replica } = this.#executor;
     const { store } = replica;
     if ((caches.list.length === 0 && this.#checkedIndex === 0) || store.loading) return;
-    if (this.#checkedIndex === store.applied || replica.now() - this.#checkedAt < checkMs) return;
+    if (this.#checkedIndex === store.applied || replica.now() - this.#checkedAt < checkIntervalMs) return;
     [this.#checkedAt, this.#checkedIndex] = [replica.now(), caches.list.length === 0 ? 0 : store.applied];
     store.limitEntries?.(Math.max(this.#availableBytes() / maxExpansion, minEntryBytes));
   }

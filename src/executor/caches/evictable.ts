@@ -11,7 +11,7 @@ const keysPerPage = 64;
 const maxKeysPerRound = 8_192;
 const maxTrashHeads = 4_096;
 /** The assumed size of a trimmed collection's pages, which are not counted: about what one round frees. */
-const uncountedBytes = 1024 ** 2;
+const assumedPageBytes = 1024 ** 2;
 
 export const hasPages = ({ type, value }: LiveRecord): boolean =>
   type !== ValueType.string && !value.startsWith(noPages);
@@ -19,14 +19,14 @@ export const hasPages = ({ type, value }: LiveRecord): boolean =>
 /** The logical bytes that are freed once the trash has reclaimed the collection with this head. */
 export function trashBytesOf(head: string): number {
   const bytes = pageBytesOf(head);
-  return logicalSize(PAGE_KEY_BYTES, head.length) + (Number.isFinite(bytes) ? bytes : uncountedBytes);
+  return logicalSize(PAGE_KEY_BYTES, head.length) + (Number.isFinite(bytes) ? bytes : assumedPageBytes);
 }
 
 /** The logical bytes that emptying the trash will free. Only the first `maxTrashHeads` heads are counted. */
 export function trashBytesIn(store: Store): number {
-  let [bytes, heads] = [0, 0];
+  let [bytes, headCount] = [0, 0];
   for (const head of trashHeads(store)) {
-    if (++heads > maxTrashHeads) break;
+    if (++headCount > maxTrashHeads) break;
     bytes += trashBytesOf(head);
   }
   return bytes;
@@ -73,13 +73,13 @@ export class EvictableScan {
       if (this.#keysLeft <= 0) return undefined;
       const key = this.#keys.next().value;
       if (key === undefined) return false;
-      const found = this.#store.read(key, this.#store.logTime);
+      const record = this.#store.read(key, this.#store.logTime);
       // A large value uses more of the budget, because reading copies it.
-      this.#keysLeft -= (found?.value.length ?? 0) >> 11;
-      if (!found) continue;
-      const pageBytes = hasPages(found) ? pageBytesOf(found.value) : 0;
-      this.bytes += logicalSize(key.length, found.value.length) + pageBytes;
-      this.residentBytes += residentSize(key.length, found.value.length) + pageBytes;
+      this.#keysLeft -= (record?.value.length ?? 0) >> 11;
+      if (!record) continue;
+      const pageBytes = hasPages(record) ? pageBytesOf(record.value) : 0;
+      this.bytes += logicalSize(key.length, record.value.length) + pageBytes;
+      this.residentBytes += residentSize(key.length, record.value.length) + pageBytes;
     }
     return true;
   }

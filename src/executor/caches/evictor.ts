@@ -60,7 +60,7 @@ const maxRoundBytes = 32 * MIB;
 /** If the data exceeds the limit by more than this (the largest reserve), writes do not wait for eviction. */
 const maxExcessBytes = 32 * MIB;
 /** A claim expires if its write is not retried within this time. */
-const claimMs = 1_000;
+const claimTimeoutMs = 1_000;
 /** How long eviction pauses once the caches are empty. During the pause, only a waiting write triggers a round. */
 const pauseMs = 100;
 
@@ -92,14 +92,14 @@ interface RoundState {
 
 export class Evictor {
   readonly #executor: Dependencies;
-  readonly #growths = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
+  readonly #growthByEntry = new WeakMap<Proposal, ReturnType<typeof growthOf>>();
   /** The applied index at which the next four fields were measured. */
   #measuredIndex = -1;
   #usedBytes = 0;
   #levels = levelsOf(0);
   /** Added to resident bytes to make them comparable with the logical limit. */
   #residentOffset = 0;
-  #isResidentNearer = false;
+  #isResidentLimitNearer = false;
   /** Upper bound for the logical bytes once the whole log is applied. Valid only during `#term`. */
   #usedBytesBound = 0;
   #term = 0;
@@ -146,7 +146,7 @@ export class Evictor {
       this.#levels = { ...levelsOf(allowedBytes, residentLimitBytes), mark, target };
       this.#residentOffset = (nextLimit ?? limitBytes) - (residentLimitBytes || Number.POSITIVE_INFINITY);
       [this.#measuredIndex, this.#usedBytes] = [applied, this.#effectiveBytes(logicalBytes, residentBytes)];
-      this.#isResidentNearer = this.#usedBytes > logicalBytes;
+      this.#isResidentLimitNearer = this.#usedBytes > logicalBytes;
     }
     return this.#levels.limit > 0;
   }
@@ -188,12 +188,12 @@ export class Evictor {
     if (isApplied) this.#usedBytesBound = this.#usedBytes;
     // Invalidate the bound: an unapplied config entry may lower the memory limit for later entries.
     else if (replica.raft!.membership.index > replica.store.applied) this.#usedBytesBound = Number.POSITIVE_INFINITY;
-    if (this.#claim && replica.now() - this.#claim.askedAt > claimMs) this.#claim = undefined;
+    if (this.#claim && replica.now() - this.#claim.askedAt > claimTimeoutMs) this.#claim = undefined;
     this.#round = undefined;
     this.#expectedBytes = 0;
     for (const entry of entries) {
-      if (!this.#growths.has(entry)) this.#growths.set(entry, growthOf(entry.record));
-      this.#expectedBytes += this.#growths.get(entry)!.total;
+      if (!this.#growthByEntry.has(entry)) this.#growthByEntry.set(entry, growthOf(entry.record));
+      this.#expectedBytes += this.#growthByEntry.get(entry)!.total;
     }
   }
 
@@ -209,12 +209,12 @@ export class Evictor {
     const neededBytes =
       this.#usedBytes - round.trashBytes + (this.#claim ? this.#claim.bytes + this.#claim.otherBytes : 0);
     const wantedBytes = neededBytes > this.#levels.mark ? neededBytes - this.#levels.target : 0;
-    const chosen = this.#chooseVictims(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
-    if (chosen.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
+    const chosenVictims = this.#chooseVictims(round, Math.min(wantedBytes, maxRoundBytes), logTime, maxBytes);
+    if (chosenVictims.keys.length === 0 && this.#usedBytes > this.#levels.mark && round.trashBytes === 0)
       this.#pausedUntil = replica.now() + pauseMs;
     if (this.#claim) this.#claim.setAside = Math.min(this.#claim.setAside + round.evictedBytes / 2, this.#claim.bytes);
     this.#lowering?.onEvicted(round.evictedBytes);
-    return chosen;
+    return chosenVictims;
   }
 
   #chooseVictims(round: RoundState, wantedBytes: number, logTime: number, maxBytes: number) {
@@ -265,7 +265,7 @@ export class Evictor {
   /** Whether a plain entry may be appended now. */
   admits(entry: Proposal): boolean {
     if (!this.isActive) return true;
-    const growth = this.#growths.get(entry);
+    const growth = this.#growthByEntry.get(entry);
     assert(growth !== undefined, 'evictor: an entry was not expected');
     const { total, largest } = growth;
     const space = this.#levels.ceiling - this.#usedBytesBound - this.#setAsideFor(total);
@@ -288,8 +288,8 @@ export class Evictor {
     const growth = canFit ? total : total - largest;
     // If not all commands can fit, the entry still waits until the caches are empty.
     const missingBytes = Math.min(growth - space, this.#round.trashBytes + this.#round.addedBytes + 1);
-    const helps = growth > 0 && missingBytes > 0 && this.#canFree(missingBytes);
-    return this.#updateClaim(growth, helps);
+    const evictionHelps = growth > 0 && missingBytes > 0 && this.#canFree(missingBytes);
+    return this.#updateClaim(growth, evictionHelps);
   }
 
   /** Whether eviction and the trash can free `bytes` after this round. Undefined if that is not known yet. */
@@ -298,13 +298,13 @@ export class Evictor {
     const { trashBytes, evictedBytes, addedBytes, isExhausted } = this.#round!;
     if (this.#usedBytes > this.#levels.limit + maxExcessBytes) return false;
     // If nothing could be evicted for the claim, do not count new writes as evictable, or it could wait forever.
-    const rest = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
-    if (rest <= 0) return true;
+    const remainingBytes = bytes - trashBytes - (this.#claim && isExhausted && evictedBytes === 0 ? 0 : addedBytes);
+    if (remainingBytes <= 0) return true;
     // Skip the scan if an earlier scan has covered the claim. Without a claim, scan even if the round ran out of
     // victims, because reserved keys may still be evictable.
     if (this.#claim && (isExhausted || bytes <= this.#claim.bytes)) return !isExhausted;
     this.#scan ??= new EvictableScan(replica.store, caches.ranges);
-    return this.#scan.hasAtLeast(rest + evictedBytes, this.#isResidentNearer ? rest : 0);
+    return this.#scan.hasAtLeast(remainingBytes + evictedBytes, this.#isResidentLimitNearer ? remainingBytes : 0);
   }
 
   /**

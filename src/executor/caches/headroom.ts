@@ -14,21 +14,21 @@ interface Dependencies {
 }
 
 /** The bytes by which usage exceeds the memory warning threshold. */
-const surplus = (bytes: number, limit: number): number => (limit === 0 ? 0 : bytes - nearShare * limit);
+const bytesOverWarningLevel = (bytes: number, limit: number): number => (limit === 0 ? 0 : bytes - nearShare * limit);
 
 export class EvictionHeadroom {
   readonly #executor: Dependencies;
   #scan: EvictableScan | undefined;
   /** The applied index at which the last scan began. */
   #scannedIndex = 0;
-  #isTooSmall = false;
+  #hasTooFewEvictableBytes = false;
 
   constructor(executor: Dependencies) {
     this.#executor = executor;
   }
 
   get evictingHelps(): boolean {
-    return this.#executor.caches.list.length > 0 && !this.#isTooSmall;
+    return this.#executor.caches.list.length > 0 && !this.#hasTooFewEvictableBytes;
   }
 
   tick(): void {
@@ -38,10 +38,11 @@ export class EvictionHeadroom {
     if (!this.#scan?.resume())
       [this.#scan, this.#scannedIndex] = [new EvictableScan(store, caches.ranges), store.applied];
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = store.stats();
-    const isEnough = this.#scan.hasAtLeast(
-      surplus(logicalBytes, limitBytes),
-      surplus(residentBytes, residentLimitBytes),
+    const hasEnoughEvictable = this.#scan.hasAtLeast(
+      bytesOverWarningLevel(logicalBytes, limitBytes),
+      bytesOverWarningLevel(residentBytes, residentLimitBytes),
     );
-    if (isEnough !== undefined) [this.#isTooSmall, this.#scan] = [!isEnough, undefined];
+    if (hasEnoughEvictable !== undefined)
+      [this.#hasTooFewEvictableBytes, this.#scan] = [!hasEnoughEvictable, undefined];
   }
 }

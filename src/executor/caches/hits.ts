@@ -14,7 +14,7 @@ import type { OnLookup } from '../../store/store.js';
 import type { Caches } from './caches.js';
 import { hashOfBytes, hashOfText, Usage } from './usage.js';
 
-const reportMs = 10;
+const reportIntervalMs = 10;
 const maxBatchHashes = 4_096;
 
 export class Hits {
@@ -22,7 +22,7 @@ export class Hits {
   readonly #replica: ReplicaApi;
   readonly #caches: Caches;
   readonly #recordingSource: Required<Source>;
-  readonly #batch = new Set<number>();
+  readonly #pendingHashes = new Set<number>();
   readonly #lookups = new Map<string, { hits: number; misses: number }>();
   #reportedAt = Number.NEGATIVE_INFINITY;
 
@@ -32,16 +32,16 @@ export class Hits {
     this.#caches = caches;
     this.#recordingSource = {
       read: (key, timeMs) => {
-        const found = store.read(key, timeMs);
-        if (found && caches.cacheOf(key)) this.#recordHit(hashOfText(key));
-        return found;
+        const record = store.read(key, timeMs);
+        if (record && caches.cacheOf(key)) this.#recordHit(hashOfText(key));
+        return record;
       },
       noteLookup: (key, isFound) => this.#noteLookup(caches.cacheOf(key), isFound),
       revisionOf: (key, timeMs) => store.revisionOf(key, timeMs),
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
-      sampleKeys: (...given) => store.sampleKeys(...given),
+      sampleKeys: (...args) => store.sampleKeys(...args),
     };
     peers.on('hits', (report) => {
       this.#applyReport(report);
@@ -57,15 +57,15 @@ export class Hits {
   /** Sends the recent hits to the other nodes. Called at the end of each loop iteration. */
   report(): void {
     const replica = this.#replica;
-    if (this.#caches.list.length === 0 || replica.now() - this.#reportedAt < reportMs) return;
+    if (this.#caches.list.length === 0 || replica.now() - this.#reportedAt < reportIntervalMs) return;
     this.#reportedAt = replica.now();
     replica.store.takeHits?.(this.#onKernelLookup);
-    if (this.#batch.size === 0 && this.#lookups.size === 0) return;
-    const report: ArgsOf<'hits'> = [Buffer.from(Int32Array.from(this.#batch).buffer).toString('latin1')];
+    if (this.#pendingHashes.size === 0 && this.#lookups.size === 0) return;
+    const report: ArgsOf<'hits'> = [Buffer.from(Int32Array.from(this.#pendingHashes).buffer).toString('latin1')];
     for (const [prefix, { hits, misses }] of this.#lookups) report.push(prefix, String(hits), String(misses));
     this.#applyReport(report);
     void replica.peers.ask(['hits', ...report]);
-    this.#batch.clear();
+    this.#pendingHashes.clear();
     this.#lookups.clear();
   }
 
@@ -82,7 +82,7 @@ export class Hits {
   }
 
   #recordHit(hash: number): void {
-    if (this.#batch.size < maxBatchHashes) this.#batch.add(hash);
+    if (this.#pendingHashes.size < maxBatchHashes) this.#pendingHashes.add(hash);
   }
 
   #applyReport([text, ...lookups]: ArgsOf<'hits'>): void {

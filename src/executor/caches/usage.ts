@@ -38,38 +38,38 @@ export class Usage {
 
   /** Grows the table. It never shrinks, because evicting for a lower limit needs all the usage data. */
   #grow(limitBytes: number): void {
-    const old = this.#slots;
+    const oldSlots = this.#slots;
     const buckets = 2 ** Math.round(Math.log2(1 + limitBytes / dataBytesPerSlot / 4));
     const words = bucketWords * Math.min(buckets, maxBuckets);
-    if (words <= old.length) return;
+    if (words <= oldSlots.length) return;
     this.#slots = new Int32Array(words);
     // Repeat the old table, so that each hash finds its slot in one copy. The other copies age out.
-    for (let at = 0; old.length > 0 && at < words; at += old.length) this.#slots.set(old, at);
+    for (let at = 0; oldSlots.length > 0 && at < words; at += oldSlots.length) this.#slots.set(oldSlots, at);
   }
 
-  /** Notes one read of each hash at revision `now`. */
-  add(hashes: Iterable<number>, now: number, limitBytes: number): void {
+  /** Notes one read of each hash at revision `currentRevision`. */
+  add(hashes: Iterable<number>, currentRevision: number, limitBytes: number): void {
     this.#grow(limitBytes);
     for (const hash of hashes) {
       const existingSlot = this.#find(hash);
-      const at = existingSlot < 0 ? this.#slotToReplace(hash, now) : existingSlot;
+      const at = existingSlot < 0 ? this.#slotToReplace(hash, currentRevision) : existingSlot;
       this.#slots[at] = (hash << 3) | (existingSlot < 0 ? 1 : Math.min(this.#readsAt(at) + 1, maxReads));
-      this.#slots[at + 1] = now;
+      this.#slots[at + 1] = currentRevision;
     }
   }
 
   /** The idleness of a key that was last written at `revision`. */
-  idleness(key: string, revision: number, now: number): number {
+  idleness(key: string, revision: number, currentRevision: number): number {
     const at = this.#slots.length === 0 ? -1 : this.#find(hashOfText(key));
-    return at < 0 ? now - revision : this.#idlenessAt(at, now, now - revision);
+    return at < 0 ? currentRevision - revision : this.#idlenessAt(at, currentRevision, currentRevision - revision);
   }
 
   #readsAt(at: number): number {
     return this.#slots[at]! & maxReads;
   }
 
-  #idlenessAt(at: number, now: number, maxAge: number): number {
-    return Math.min((now - this.#slots[at + 1]!) >>> 0, maxAge) / (1 + weightPerRead * this.#readsAt(at));
+  #idlenessAt(at: number, currentRevision: number, maxAge: number): number {
+    return Math.min((currentRevision - this.#slots[at + 1]!) >>> 0, maxAge) / (1 + weightPerRead * this.#readsAt(at));
   }
 
   #bucketOf(hash: number): number {
@@ -77,20 +77,24 @@ export class Usage {
   }
 
   #find(hash: number): number {
-    const first = this.#bucketOf(hash);
-    for (let at = first; at < first + bucketWords && this.#slots[at] !== 0; at += 2)
+    const bucketStart = this.#bucketOf(hash);
+    for (let at = bucketStart; at < bucketStart + bucketWords && this.#slots[at] !== 0; at += 2)
       if (this.#slots[at]! >> 3 === hash) return at;
     return -1;
   }
 
   /** A free slot of the hash's bucket, or else the idlest one. */
-  #slotToReplace(hash: number, now: number): number {
-    const first = this.#bucketOf(hash);
-    let idlest = first;
-    for (let at = first; at < first + bucketWords; at += 2) {
+  #slotToReplace(hash: number, currentRevision: number): number {
+    const bucketStart = this.#bucketOf(hash);
+    let idlestSlot = bucketStart;
+    for (let at = bucketStart; at < bucketStart + bucketWords; at += 2) {
       if (this.#slots[at] === 0) return at;
-      if (this.#idlenessAt(at, now, now) > this.#idlenessAt(idlest, now, now)) idlest = at;
+      if (
+        this.#idlenessAt(at, currentRevision, currentRevision) >
+        this.#idlenessAt(idlestSlot, currentRevision, currentRevision)
+      )
+        idlestSlot = at;
     }
-    return idlest;
+    return idlestSlot;
   }
 }

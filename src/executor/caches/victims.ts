@@ -24,7 +24,7 @@ interface Dependencies {
 
 const sampleSize = 256;
 /** One in this many sampled keys is evicted. */
-const selectivity = 5;
+const samplesPerVictim = 5;
 
 export interface Victim {
   readonly key: string;
@@ -51,20 +51,20 @@ export interface Demand {
  */
 export function victims(executor: Dependencies, logTime: number, demand: Demand): Victim[] {
   const { replica, hits, reservations } = executor;
-  const now = replica.store.stats().revision;
+  const currentRevision = replica.store.stats().revision;
   const reservedKeys = reservations.keys;
   const chosenVictims = new Map<string, Victim>();
   let bytes = 0;
-  const isEnough = (): boolean => bytes >= demand.bytes || chosenVictims.size >= demand.maxKeys;
-  while (!isEnough()) {
+  const isDemandMet = (): boolean => bytes >= demand.bytes || chosenVictims.size >= demand.maxKeys;
+  while (!isDemandMet()) {
     const sample = sampleOf(executor, logTime, chosenVictims);
-    const free = reservedKeys ? sample.filter(({ key }) => !reservedKeys.hasKey(key)) : sample;
-    const candidates = free.length === 0 && demand.isUrgent ? sample : free;
+    const unreservedKeys = reservedKeys ? sample.filter(({ key }) => !reservedKeys.hasKey(key)) : sample;
+    const candidates = unreservedKeys.length === 0 && demand.isUrgent ? sample : unreservedKeys;
     if (candidates.length === 0) break;
-    const idleness = candidates.map(({ key, revision }) => hits.usage.idleness(key, revision, now));
-    for (const at of indexesOfHighest(idleness, Math.ceil(candidates.length / selectivity))) {
+    const idleness = candidates.map(({ key, revision }) => hits.usage.idleness(key, revision, currentRevision));
+    for (const at of indexesOfHighest(idleness, Math.ceil(candidates.length / samplesPerVictim))) {
       const { key } = candidates[at]!;
-      if (isEnough() || chosenVictims.has(key)) continue;
+      if (isDemandMet() || chosenVictims.has(key)) continue;
       const victim = victimOf(key, idleness[at]!, replica.store.read(key, logTime));
       chosenVictims.set(key, victim);
       bytes += victim.bytes;
@@ -73,10 +73,10 @@ export function victims(executor: Dependencies, logTime: number, demand: Demand)
   return [...chosenVictims.values()].sort((a, b) => b.idleness - a.idleness);
 }
 
-function victimOf(key: string, idleness: number, found: LiveRecord | undefined): Victim {
-  assert(found !== undefined, 'evictor: a victim does not exist');
-  const { length } = found.value;
-  if (hasPages(found)) return { key, idleness, bytes: trashBytesOf(found.value), residentBytes: undefined };
+function victimOf(key: string, idleness: number, record: LiveRecord | undefined): Victim {
+  assert(record !== undefined, 'evictor: a victim does not exist');
+  const { length } = record.value;
+  if (hasPages(record)) return { key, idleness, bytes: trashBytesOf(record.value), residentBytes: undefined };
   return { key, idleness, bytes: logicalSize(key.length, length), residentBytes: residentSize(key.length, length) };
 }
 

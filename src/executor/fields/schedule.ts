@@ -3,7 +3,7 @@ import { encodeTime, TIME_BYTES, timeAt } from '../../commands/fields/deadlines.
 import { SortedKeys } from '../../commands/listing/sorted-keys.js';
 
 /** Heap overhead per key. */
-const entryBytes = 140;
+const entryOverheadBytes = 140;
 
 export class Schedule {
   /** A lower bound for the times of all dropped keys. */
@@ -11,7 +11,7 @@ export class Schedule {
   readonly #maxBytes: number;
   /** Maps each key to its sort entry: the encoded time, followed by the key. */
   readonly #entries = new Map<string, string>();
-  readonly #order = new SortedKeys([]);
+  readonly #sortedEntries = new SortedKeys([]);
   #bytes = 0;
 
   constructor(maxBytes: number) {
@@ -23,12 +23,12 @@ export class Schedule {
   }
 
   get firstKey(): string | undefined {
-    return this.#order.first?.slice(TIME_BYTES);
+    return this.#sortedEntries.first?.slice(TIME_BYTES);
   }
 
   /** The earliest time, or infinity if the schedule is empty. */
   get firstTime(): number {
-    const { first } = this.#order;
+    const { first } = this.#sortedEntries;
     return first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0);
   }
 
@@ -43,10 +43,10 @@ export class Schedule {
     // Copy the string, because the key may be a slice that keeps a whole batch in memory.
     const entry = Buffer.from(text, 'latin1').toString('latin1');
     this.#entries.set(entry.slice(TIME_BYTES), entry);
-    this.#order.add(entry);
-    this.#bytes += entryBytes + key.length;
+    this.#sortedEntries.add(entry);
+    this.#bytes += entryOverheadBytes + key.length;
     while (this.#bytes > this.#maxBytes) {
-      const last = this.#order.last!;
+      const last = this.#sortedEntries.last!;
       this.horizon = Math.min(this.horizon, timeAt(last, 0));
       this.delete(last.slice(TIME_BYTES));
     }
@@ -56,7 +56,7 @@ export class Schedule {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     this.#entries.delete(key);
-    this.#order.delete(entry);
-    this.#bytes -= entryBytes + key.length;
+    this.#sortedEntries.delete(entry);
+    this.#bytes -= entryOverheadBytes + key.length;
   }
 }

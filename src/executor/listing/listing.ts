@@ -44,16 +44,16 @@ type Listing = (
   args: readonly string[],
   executor: Dependencies,
   permissions: Allowed,
-  timed?: (micros: number) => void,
+  recordDuration?: (micros: number) => void,
   database?: number,
 ) => Promise<Reply | undefined>;
 
 function listing(list: (args: readonly string[], context: ListingContext) => Promise<Reply | undefined>): Listing {
-  return async (args, executor, permissions, timed, database = 0) => {
+  return async (args, executor, permissions, recordDuration, database = 0) => {
     await executor.reading.behindBarrier(() => {}, false);
     const startedAt = executor.replica.now();
     const reply = await list(args, { executor, permissions, database });
-    if (reply !== undefined) timed?.(Math.round(1_000 * (executor.replica.now() - startedAt)));
+    if (reply !== undefined) recordDuration?.(Math.round(1_000 * (executor.replica.now() - startedAt)));
     return reply;
   };
 }
@@ -66,13 +66,13 @@ export const listings: Readonly<Record<string, Listing>> = {
 };
 
 /** The maximum number of keys read per page. */
-const pageKeys = 1_000;
+const keysPerPage = 1_000;
 /** A SCAN page with more key bytes than this does not continue into the client's next permitted prefix. */
 const maxPageBytes = 1024 ** 2;
 
-/** A page ends at this many key bytes. The size is checked after every `keysAtOnce` keys (a few MiB at most). */
+/** A page ends at this many key bytes. The size is checked after every `keysPerRead` keys (a few MiB at most). */
 const targetPageBytes = 4 * 1024 ** 2;
-const keysAtOnce = 100;
+const keysPerRead = 100;
 
 /**
  * Reads the first `limit` keys of a range, in order. They come from one consistent state, unless the read has to skip
@@ -84,27 +84,27 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
   let from = first;
   let bytes = 0;
   /** Adds keys to the page. Returns the page once it is complete, and undefined until then. */
-  const readSome = (): Page | undefined => {
-    const isMapped = executor.limits.databases !== 'off';
+  const fillPage = (): Page | undefined => {
+    const hasDatabases = executor.limits.databases !== 'off';
     while (keys.length < limit && bytes < targetPageBytes) {
-      const wantedKeys = Math.min(keysAtOnce, limit - keys.length);
+      const wantedKeys = Math.min(keysPerRead, limit - keys.length);
       let isPaused = false;
-      const [start, end] = isMapped ? storedRange(database, from, to) : [from, to];
-      const some = store.keys(start, end, wantedKeys, store.logTime, (next) => {
-        from = isMapped ? clientKey(next) : next;
+      const [start, end] = hasDatabases ? storedRange(database, from, to) : [from, to];
+      const storedKeys = store.keys(start, end, wantedKeys, store.logTime, (next) => {
+        from = hasDatabases ? clientKey(next) : next;
         isPaused = true;
         return true;
       });
-      for (const key of some) bytes += key.length;
-      keys.push(...(isMapped ? some.map(clientKey) : some));
+      for (const key of storedKeys) bytes += key.length;
+      keys.push(...(hasDatabases ? storedKeys.map(clientKey) : storedKeys));
       if (isPaused) return undefined;
-      if (some.length < wantedKeys) return { keys, isLast: true };
+      if (storedKeys.length < wantedKeys) return { keys, isLast: true };
       from = `${keys.at(-1)}\0`;
     }
     return { keys, isLast: false };
   };
   for (;;) {
-    const page = await executor.reading.again(readSome);
+    const page = await executor.reading.again(fillPage);
     if (page) return page;
   }
 }
@@ -112,7 +112,7 @@ async function nextKeys({ executor, database }: ListingContext, [first, to]: Key
 /** All keys of a range, page by page. */
 async function* allKeys(context: ListingContext, [start, end]: KeyRange): AsyncGenerator<readonly string[]> {
   for (let from = start; ; ) {
-    const page = await nextKeys(context, [from, end], pageKeys);
+    const page = await nextKeys(context, [from, end], keysPerPage);
     yield page.keys;
     if (page.isLast) return;
     from = `${page.keys.at(-1)}\0`;
@@ -127,16 +127,16 @@ async function* visibleKeys(context: ListingContext, prefix: string): AsyncGener
 async function keys([, pattern]: readonly string[], context: ListingContext): Promise<Reply | undefined> {
   const glob = compileGlob(pattern!, context.executor.matcher);
   if (glob instanceof Failure) return glob;
-  const found: string[] = [];
+  const matchingKeys: string[] = [];
   let bytes = 0;
   for await (const page of visibleKeys(context, glob.prefix)) {
     for (const key of await context.executor.matcher.matchingNames(glob, page)) {
       bytes += key.length;
-      found.push(key);
+      matchingKeys.push(key);
     }
     if (bytes > shortReplyBytes) return undefined;
   }
-  return found;
+  return matchingKeys;
 }
 
 /** DBSIZE for a client that may read only some keys. The kernel answers DBSIZE for unrestricted clients. */
@@ -196,15 +196,15 @@ function filterByType(
 }
 
 async function scan(args: readonly string[], context: ListingContext): Promise<Reply> {
-  const what = parseScanArgs(args, context.executor.matcher);
-  if (what instanceof Failure) return what;
-  const { cursor, count, glob, type } = what;
+  const scanOptions = parseScanArgs(args, context.executor.matcher);
+  if (scanOptions instanceof Failure) return scanOptions;
+  const { cursor, count, glob, type } = scanOptions;
   const scope = scopeName(context.permissions, context.database);
-  const after = cursor === undefined ? undefined : await context.executor.cursors.find(scope, cursor);
-  const from = after === undefined ? '' : `${after}\0`;
+  const lastKey = cursor === undefined ? undefined : await context.executor.cursors.find(scope, cursor);
+  const from = lastKey === undefined ? '' : `${lastKey}\0`;
   const page = await pageOf(context, visibleRanges(scopeOf(context.permissions), glob.prefix, from), count);
   const names = await context.executor.matcher.matchingNames(glob, page.keys);
-  const found = type === undefined ? names : await filterByType(context, names, type);
+  const matchingKeys = type === undefined ? names : await filterByType(context, names, type);
   const { cursors, replica } = context.executor;
-  return [page.isLast ? '0' : cursors.add(scope, page.keys.at(-1)!, replica.env.random), found];
+  return [page.isLast ? '0' : cursors.add(scope, page.keys.at(-1)!, replica.env.random), matchingKeys];
 }

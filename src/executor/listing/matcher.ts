@@ -42,11 +42,11 @@ export class Matcher implements Meter {
 
   /** The names that match a pattern. */
   async matchingNames(glob: Glob, candidates: readonly string[]): Promise<readonly string[]> {
-    const found: string[] = [];
+    const matchedNames: string[] = [];
     await this.each(candidates, (name) => {
-      if (glob.matches(name, this)) found.push(name);
+      if (glob.matches(name, this)) matchedNames.push(name);
     });
-    return found;
+    return matchedNames;
   }
 
   /** Calls `use` for each item; `use` must report its work to `spend`. Returns a promise only if it has to yield. */
@@ -114,25 +114,26 @@ export class Patterns {
   }
 
   /** Calls `each` for every pattern that matches `channel`. Returns `initial` plus the counts that `each` returns. */
-  sum(channel: string, initial: number, each: (pattern: string) => number): Count {
+  sum(channel: string, initial: number, onMatch: (pattern: string) => number): Count {
     let sum = initial;
-    const done = this.#matcher.each([...this.#globs.values()], (kept) => {
-      const glob = typeof kept === 'string' ? (compileGlob(kept, this.#matcher) as Glob) : kept;
-      const count = glob.matches(channel, this.#matcher) ? each(glob.pattern) : 0;
+    const pendingMatch = this.#matcher.each([...this.#globs.values()], (globOrPattern) => {
+      const glob =
+        typeof globOrPattern === 'string' ? (compileGlob(globOrPattern, this.#matcher) as Glob) : globOrPattern;
+      const count = glob.matches(channel, this.#matcher) ? onMatch(glob.pattern) : 0;
       if (count > 0) this.#matcher.spend(workPerMatch + count * workPerSubscriber);
       sum += count;
     });
-    return done?.then(() => sum) ?? sum;
+    return pendingMatch?.then(() => sum) ?? sum;
   }
 
   /** Runs a delivery when the earlier ones are complete, so that no message overtakes another. */
   inOrder(run: () => Count): Count {
     const result = this.#lastDelivery ? this.#lastDelivery.then(run) : run();
     if (!(result instanceof Promise)) return result;
-    const last = result.then(() => {
-      if (this.#lastDelivery === last) this.#lastDelivery = undefined;
+    const delivery = result.then(() => {
+      if (this.#lastDelivery === delivery) this.#lastDelivery = undefined;
     });
-    this.#lastDelivery = last;
+    this.#lastDelivery = delivery;
     return result;
   }
 }

@@ -65,9 +65,9 @@ export function joinReplies(replies: readonly Reply[], isResp3: boolean): string
   const writer = new Writer();
   writer.number(bytes);
   for (const reply of replies) {
-    const [two, three] = [encode(reply, false), encode(reply, true)];
-    writer.text(two);
-    writer.text(three === two ? '' : three);
+    const [resp2Text, resp3Text] = [encode(reply, false), encode(reply, true)];
+    writer.text(resp2Text);
+    writer.text(resp3Text === resp2Text ? '' : resp3Text);
   }
   return writer.content;
 }
@@ -75,36 +75,36 @@ export function joinReplies(replies: readonly Reply[], isResp3: boolean): string
 function joinLong(replies: readonly Reply[], isResp3: boolean): LongReply {
   const writer = new ChunkWriter();
   const lengths = Uint32Array.from(replies, (reply) => {
-    const before = writer.bytes;
+    const bytesBefore = writer.bytes;
     writer.reply(reply, isResp3);
-    return writer.bytes - before;
+    return writer.bytes - bytesBefore;
   });
   return writer.finish(lengths) as LongReply;
 }
 
 function* splitLong({ chunks, lengths }: LongReply): Generator<Reply, undefined> {
-  let [next, at] = [0, 0];
-  for (let left of lengths!) {
+  let [chunkIndex, at] = [0, 0];
+  for (let remainingBytes of lengths!) {
     const pieces: Uint8Array[] = [];
-    while (left > 0) {
-      const piece = chunks[next]!.subarray(at, at + left);
+    while (remainingBytes > 0) {
+      const piece = chunks[chunkIndex]!.subarray(at, at + remainingBytes);
       pieces.push(piece);
-      left -= piece.length;
+      remainingBytes -= piece.length;
       at += piece.length;
-      if (at === chunks[next]!.length) [next, at] = [next + 1, 0];
+      if (at === chunks[chunkIndex]!.length) [chunkIndex, at] = [chunkIndex + 1, 0];
     }
     yield new LongReply(pieces);
   }
 }
 
-export function splitReplies(joined: string | LongReply): Replies {
+export function splitReplies(joinedReplies: string | LongReply): Replies {
   // The worker thread has already checked the size.
-  if (joined instanceof LongReply) return { bytes: 0, each: splitLong(joined) };
-  const reader = new Reader(joined);
+  if (joinedReplies instanceof LongReply) return { bytes: 0, each: splitLong(joinedReplies) };
+  const reader = new Reader(joinedReplies);
   function* each(): Generator<Reply, undefined> {
     while (!reader.isDone) {
-      const two = reader.text();
-      yield new Ready(two, reader.text() || two);
+      const resp2Text = reader.text();
+      yield new Ready(resp2Text, reader.text() || resp2Text);
     }
   }
   return { bytes: reader.number(), each: each() };

@@ -56,9 +56,9 @@ export function hashOfKey(bytes: Uint8Array, start: number, end: number, seed: n
 function joinRanges(ranges: readonly Range[], pattern: string): Range[] {
   const merged: [string, string, string][] = [];
   for (const [from, to] of ranges.toSorted(([a], [b]) => (a < b ? -1 : Number(a > b)))) {
-    const last = merged.at(-1);
-    if (!last || (last[1] !== '' && last[1] < from)) merged.push([from, to, pattern]);
-    else if (last[1] !== '' && (to === '' || to > last[1])) last[1] = to;
+    const lastRange = merged.at(-1);
+    if (!lastRange || (lastRange[1] !== '' && lastRange[1] < from)) merged.push([from, to, pattern]);
+    else if (lastRange[1] !== '' && (to === '' || to > lastRange[1])) lastRange[1] = to;
   }
   return merged;
 }
@@ -73,35 +73,38 @@ export function mergedRanges(ranges: readonly Range[]): readonly Range[] {
       ranges.filter(([, , other]) => other === pattern),
       pattern,
     );
-  const exact = patterns.length <= maxPatterns ? patterns.flatMap(rangesOf) : undefined;
-  if (exact && areWithinLimits(exact)) return exact;
-  const wide = joinRanges(ranges, anyKey);
-  return areWithinLimits(wide) ? wide : [[wide[0]![0], wide.at(-1)![1], anyKey]];
+  const exactRanges = patterns.length <= maxPatterns ? patterns.flatMap(rangesOf) : undefined;
+  if (exactRanges && areWithinLimits(exactRanges)) return exactRanges;
+  const patternlessRanges = joinRanges(ranges, anyKey);
+  return areWithinLimits(patternlessRanges)
+    ? patternlessRanges
+    : [[patternlessRanges[0]![0], patternlessRanges.at(-1)![1], anyKey]];
 }
 
 /** Whether a stored key matches a client's pattern, either as it is or without its database prefix. */
 export const mayMatch = (glob: Glob, key: string): boolean =>
   glob.matches(key) || (hasDatabaseMark(key) && glob.matches(clientKey(key)));
 
-function testOf(pattern: string): (key: string) => boolean {
+function keyMatcherFor(pattern: string): (key: string) => boolean {
   if (pattern === anyButLocks) return (key) => !isLockKey(key);
   const glob = pattern === anyKey ? undefined : compileGlob(pattern);
   return glob instanceof Glob ? (key) => mayMatch(glob, key) : () => true;
 }
 
-function includes(sorted: Float64Array, hash: number): boolean {
+function includes(sortedHashes: Float64Array, hash: number): boolean {
   let low = 0;
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sortedHashes.length; low < high; ) {
     const middle = (low + high) >>> 1;
-    if (sorted[middle]! < hash) low = middle + 1;
+    if (sortedHashes[middle]! < hash) low = middle + 1;
     else high = middle;
   }
-  return sorted[low] === hash;
+  return sortedHashes[low] === hash;
 }
 
 /** Buffer for converting a key from text to bytes. The longest key fits. */
 const scratch = latin1View(new Uint8Array(MAX_STORED_KEY_BYTES));
-const passes = (test: KeyTest, key: string): boolean => test(scratch, 0, scratch.latin1Write(key, 0, scratch.length));
+const keyPassesTest = (test: KeyTest, key: string): boolean =>
+  test(scratch, 0, scratch.latin1Write(key, 0, scratch.length));
 
 /** The union of several footprints, with tests for whether a write touches it. A wipe always does. */
 export class KeySet {
@@ -112,7 +115,7 @@ export class KeySet {
   add(footprint: Footprint): void {
     this.footprints.push(footprint);
     for (const range of footprint.ranges)
-      this.#ranges.set(JSON.stringify(range), [range[0], range[1], testOf(range[2])]);
+      this.#ranges.set(JSON.stringify(range), [range[0], range[1], keyMatcherFor(range[2])]);
   }
 
   readonly #hasHash: KeyTest = (bytes, start, end) => {
@@ -139,12 +142,12 @@ export class KeySet {
   };
 
   hasKey(key: string): boolean {
-    return passes(this.has, key);
+    return keyPassesTest(this.has, key);
   }
 
   isTouchedByChanges({ wipes, effects, pages }: Changes): boolean {
     if (wipes || effects.some(({ key }) => this.hasKey(key))) return true;
-    return pages.some(({ key, value }) => value !== null && passes(this.#hasPage, key));
+    return pages.some(({ key, value }) => value !== null && keyPassesTest(this.#hasPage, key));
   }
 
   /** Whether any of these effects, encoded as in a round, writes one of the keys. */

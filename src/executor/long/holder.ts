@@ -21,9 +21,9 @@ interface Dependencies {
 }
 
 /** The maximum number of footprint hashes per message (1 MiB). */
-const hashesInPart = 131_072;
+const maxHashesPerMessage = 131_072;
 /** The most pieces that are uploaded at once. Pieces in flight delay other clients' writes on the link. */
-const piecesInFlight = 4;
+const maxPiecesInFlight = 4;
 /** The wait for a follower to accept a footprint is twice the leader's response time, plus this margin. */
 const followerTimeoutMs = 300;
 const retryMs = 20;
@@ -82,15 +82,15 @@ export class ReservationHolder {
     this.footprints.add(footprint);
     this.#trace.onReserved(footprint.hashes.length);
     const timeoutMs = 2 * (replica.now() - startedAt) + followerTimeoutMs;
-    let pending = 0;
+    let pendingFollowers = 0;
     for (const member of this.#members.filter((id) => id !== this.#leader)) {
-      pending++;
-      void this.#send(member, footprint).then((applied) => {
-        index = Math.max(index, applied);
-        if (--pending === 0) replica.wake();
+      pendingFollowers++;
+      void this.#send(member, footprint).then((appliedIndex) => {
+        index = Math.max(index, appliedIndex);
+        if (--pendingFollowers === 0) replica.wake();
       });
     }
-    await replica.conditions.until(() => pending === 0, timeoutMs);
+    await replica.conditions.until(() => pendingFollowers === 0, timeoutMs);
     const isApplied = () => replica.store.applied >= index || this.isLost;
     await replica.conditions.until(isApplied, replica.options.requestTimeoutMs);
     return true;
@@ -99,9 +99,9 @@ export class ReservationHolder {
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
     // Send the patterns as a last argument. Older members ignore it, and reserve the whole ranges.
     const args = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
-    for (let first = 0; ; first += hashesInPart) {
-      const isLast = first + hashesInPart >= hashes.length;
-      const part = textOf(hashes.subarray(first, first + hashesInPart));
+    for (let first = 0; ; first += maxHashesPerMessage) {
+      const isLast = first + maxHashesPerMessage >= hashes.length;
+      const part = textOf(hashes.subarray(first, first + maxHashesPerMessage));
       const bounds = isLast ? args : [];
       const answer = await this.#ask(member, 'keys', `${seed}`, `${hashes.length}`, `${first}`, part, ...bounds);
       if (isLast || answer === refusedCode) return answer;
@@ -116,16 +116,16 @@ export class ReservationHolder {
 
   /** Waits until the leader's log time has probably reached `heldTime`. */
   async reachTime(): Promise<void> {
-    const left = () => this.#heldTimeReachedAt - this.#replica.now();
-    while (left() > 0 && !this.isLost && !this.#reservations.isStopped)
-      await sleep(this.#replica, Math.min(left() + 1, renewMs));
+    const remainingMs = () => this.#heldTimeReachedAt - this.#replica.now();
+    while (remainingMs() > 0 && !this.isLost && !this.#reservations.isStopped)
+      await sleep(this.#replica, Math.min(remainingMs() + 1, renewMs));
   }
 
   /** Uploads the pieces of an attempt that read at log time `runTime`. Empties `pieces` as it goes, to free memory. */
   async upload(pieces: Piece[], runTime: number): Promise<boolean> {
     const inFlight: Promise<number>[] = [];
     for (let number = 0; pieces.length + inFlight.length > 0; ) {
-      const piece = inFlight.length < piecesInFlight ? pieces.shift() : undefined;
+      const piece = inFlight.length < maxPiecesInFlight ? pieces.shift() : undefined;
       if (piece)
         inFlight.push(this.#ask(this.#leader, 'piece', `${number++}`, `${runTime}`, piece.ttls, textOf(piece.record)));
       else if (!this.#checkAnswer(await inFlight.shift()!)) return false;

@@ -54,10 +54,10 @@ export class KeyLog {
     if (4 * ++this.size > mask) this.#rehash();
   }
 
-  /** Whether `holds` is true for every key. Keys are tested in insertion order. */
-  every(holds: (key: string, revision: number) => boolean): boolean {
+  /** Whether `predicate` is true for every key. Keys are tested in insertion order. */
+  every(predicate: (key: string, revision: number) => boolean): boolean {
     for (let at = 0; at < this.#end; at = this.#nextOffset(at))
-      if (!holds(this.#keyAt(at), this.#view.getFloat64(at + 8, true))) return false;
+      if (!predicate(this.#keyAt(at), this.#view.getFloat64(at + 8, true))) return false;
     return true;
   }
 
@@ -82,15 +82,15 @@ export class KeyLog {
   }
 
   #rehash(): void {
-    const old = this.#slots;
-    const slots = new Uint32Array(2 * old.length);
+    const oldSlots = this.#slots;
+    const slots = new Uint32Array(2 * oldSlots.length);
     const mask = slots.length - 1;
-    for (let from = 0; from < old.length; from += 2) {
-      if (old[from] === 0) continue;
-      let slot = (old[from + 1]! << 1) & mask;
+    for (let from = 0; from < oldSlots.length; from += 2) {
+      if (oldSlots[from] === 0) continue;
+      let slot = (oldSlots[from + 1]! << 1) & mask;
       while (slots[slot] !== 0) slot = (slot + 2) & mask;
-      slots[slot] = old[from]!;
-      slots[slot + 1] = old[from + 1]!;
+      slots[slot] = oldSlots[from]!;
+      slots[slot + 1] = oldSlots[from + 1]!;
     }
     this.#slots = slots;
   }

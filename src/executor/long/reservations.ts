@@ -40,7 +40,7 @@ const renewalTimeoutMs = 6 * renewMs;
 const minPauseMs = 5;
 const maxPauseMs = 250;
 /** After receiving a footprint, a member waits at most this long for its in-flight writes to be decided. */
-const maxSettleMs = 250;
+const maxWriteDrainMs = 250;
 /** The retry delay for a request that hit a reservation which this node does not know about. */
 const retryMs = 20;
 
@@ -68,7 +68,7 @@ interface Reservation extends Claim {
 
 export class Reservations {
   readonly #replica: ReplicaApi;
-  #current: Reservation | undefined;
+  #reservation: Reservation | undefined;
   #endWaiters: (() => void)[] = [];
   /** On the leader: the requests that wait for a reservation. */
   #queue: Claim[] = [];
@@ -82,12 +82,12 @@ export class Reservations {
 
   /** The keys that are reserved. */
   get keys(): KeySet | undefined {
-    return this.#current?.keys.footprints.length ? this.#current.keys : undefined;
+    return this.#reservation?.keys.footprints.length ? this.#reservation.keys : undefined;
   }
 
   /** How long this node has known the present reservation. */
   get ageMs(): number | undefined {
-    return this.#current && Math.round(this.#replica.now() - this.#current.since);
+    return this.#reservation && Math.round(this.#replica.now() - this.#reservation.since);
   }
 
   get isStopped(): boolean {
@@ -97,7 +97,7 @@ export class Reservations {
   /** Resolves when a request that was blocked by a reservation may be resent. Rejects with a Failure. */
   async waitForEnd(): Promise<void> {
     if (this.#isStopped) throw refusedFor('stopping');
-    if (this.#current) await new Promise<void>((resolve) => this.#endWaiters.push(resolve));
+    if (this.#reservation) await new Promise<void>((resolve) => this.#endWaiters.push(resolve));
     else await sleep(this.#replica, retryMs);
   }
 
@@ -107,33 +107,36 @@ export class Reservations {
    */
   piecesOf(chain: ChainReference, logTime: number): readonly Proposal[] | 'early' | undefined {
     assert(!this.#replica.applier.isBusy, 'reservation: a commit is checked before the watch has seen every entry');
-    const current = this.#current;
-    if (current?.id !== chain.reservation || current.term !== this.#replica.raft!.term) return undefined;
+    const reservation = this.#reservation;
+    if (reservation?.id !== chain.reservation || reservation.term !== this.#replica.raft!.term) return undefined;
     // Ignore the upload for a read-only attempt: it sends no pieces, so any upload is from an earlier attempt.
-    const upload = chain.pieces === 0 ? undefined : current.upload;
-    if (current.keys.footprints.length !== chain.footprints || (upload?.count ?? 0) !== chain.pieces) return undefined;
-    if (current.lastWriteIndex > chain.index || logTime >= chain.untilTime) return undefined;
+    const upload = chain.pieces === 0 ? undefined : reservation.upload;
+    if (reservation.keys.footprints.length !== chain.footprints || (upload?.count ?? 0) !== chain.pieces)
+      return undefined;
+    if (reservation.lastWriteIndex > chain.index || logTime >= chain.untilTime) return undefined;
     if (logTime < chain.fromTime) return 'early';
     return upload ? (upload.entriesAt(logTime) ?? 'early') : [];
   }
 
   /** Frees the uploaded pieces once they are in the log. */
   forgetPieces(): void {
-    this.#current!.upload = undefined;
+    this.#reservation!.upload = undefined;
   }
 
   /** Called for each applied entry. The leader records whether it wrote a reserved key. */
   applied(record: Uint8Array): void {
-    const current = this.#current;
-    if (current && this.#isLeader && current.keys.isTouchedByEntry(record)) current.lastWriteIndex = indexOf(record);
+    const reservation = this.#reservation;
+    if (reservation && this.#isLeader && reservation.keys.isTouchedByEntry(record))
+      reservation.lastWriteIndex = indexOf(record);
   }
 
   /** Ends reservations and claims from an earlier term or an unresponsive holder. */
   tick(): void {
     const renewalCutoff = this.#replica.now() - renewalTimeoutMs;
     this.#queue = this.#isLeader ? this.#queue.filter(({ renewedAt }) => renewedAt > renewalCutoff) : [];
-    const current = this.#current;
-    if (current && (current.renewedAt <= renewalCutoff || current.term !== this.#replica.raft?.term)) this.end();
+    const reservation = this.#reservation;
+    if (reservation && (reservation.renewedAt <= renewalCutoff || reservation.term !== this.#replica.raft?.term))
+      this.end();
   }
 
   stop(): void {
@@ -144,15 +147,15 @@ export class Reservations {
   }
 
   end(): void {
-    const current = this.#current;
-    if (!current) return;
+    const reservation = this.#reservation;
+    if (!reservation) return;
     const { store, consensus, env, guard, wake } = this.#replica;
-    this.#current = undefined;
+    this.#reservation = undefined;
     store.holdWrites?.(undefined);
-    consensus.logTime.holdAt(current.term, Number.POSITIVE_INFINITY);
+    consensus.logTime.holdAt(reservation.term, Number.POSITIVE_INFINITY);
     for (const resolve of this.#endWaiters.splice(0)) resolve();
     wake();
-    const pauseMs = Math.min(Math.max((this.#replica.now() - current.since) / 2, minPauseMs), maxPauseMs);
+    const pauseMs = Math.min(Math.max((this.#replica.now() - reservation.since) / 2, minPauseMs), maxPauseMs);
     this.#pauseTimer?.cancel();
     this.#pauseTimer = env.timers.after(pauseMs, () => {
       this.#pauseTimer = undefined;
@@ -174,28 +177,28 @@ export class Reservations {
     if (verb === 'take') return this.#isLeader ? this.#take(id) : refusedCode;
     if (verb === 'end') this.#queue = this.#queue.filter((claim) => claim.id !== id);
     // A follower can start the reservation here, because the leader always accepts a footprint first.
-    if (verb === 'keys' && !this.#isLeader && this.#current?.id !== id) this.#begin(id);
-    const current = this.#current;
-    if (current?.id !== id) return refusedCode;
-    current.renewedAt = this.#replica.now();
+    if (verb === 'keys' && !this.#isLeader && this.#reservation?.id !== id) this.#begin(id);
+    const reservation = this.#reservation;
+    if (reservation?.id !== id) return refusedCode;
+    reservation.renewedAt = this.#replica.now();
     if (this.#isLeader) this.#replica.options.observer?.reserved?.(verb);
-    if (request[0] === 'keys') return this.#addKeys(current, verbArgs(request));
+    if (request[0] === 'keys') return this.#addKeys(reservation, verbArgs(request));
     if (request[0] === 'time') return this.#holdTime(Number(request[3]));
-    if (request[0] === 'piece') return this.#addPiece(current, verbArgs(request));
+    if (request[0] === 'piece') return this.#addPiece(reservation, verbArgs(request));
     if (verb === 'end') this.end();
     return 0;
   }
 
   #begin(id: number): void {
-    assert(!this.#isLeader || !this.#current, 'reservation: the leader grants two at once');
+    assert(!this.#isLeader || !this.#reservation, 'reservation: the leader grants two at once');
     this.end();
     const [now, { term }] = [this.#replica.now(), this.#replica.raft!];
-    this.#current = { id, term, since: now, renewedAt: now, keys: new KeySet(), lastWriteIndex: 0 };
+    this.#reservation = { id, term, since: now, renewedAt: now, keys: new KeySet(), lastWriteIndex: 0 };
   }
 
   /** Requests the reservation. Resolves with 1 if granted, or 0 if the holder must ask again (keeping its place). */
   async #take(id: number): Promise<number> {
-    if (this.#current?.id === id) return 1;
+    if (this.#reservation?.id === id) return 1;
     const { env, options } = this.#replica;
     const claim = this.#queue.find((one) => one.id === id) ?? { id, renewedAt: 0 };
     if (!this.#queue.includes(claim)) this.#queue.push(claim);
@@ -208,25 +211,25 @@ export class Reservations {
       };
       this.#grantNext();
     });
-    return Number(this.#current?.id === id);
+    return Number(this.#reservation?.id === id);
   }
 
   #grantNext(): void {
-    const next = this.#current || this.#pauseTimer || !this.#isLeader ? undefined : this.#queue.shift();
-    if (!next) return;
-    this.#begin(next.id);
-    next.granted?.();
+    const nextClaim = this.#reservation || this.#pauseTimer || !this.#isLeader ? undefined : this.#queue.shift();
+    if (!nextClaim) return;
+    this.#begin(nextClaim.id);
+    nextClaim.granted?.();
   }
 
   /** Adds part of a footprint. The last part is answered with an applied index that covers earlier local writes. */
   #addKeys(
-    current: Reservation,
+    reservation: Reservation,
     [seed, count, first, text, ...bounds]: ReserveVerbs['keys'],
   ): number | Promise<number> {
     const { store } = this.#replica;
     const part = Buffer.from(text, 'latin1');
-    if (first === '0') current.incomingHashes = new Float64Array(Number(count));
-    const hashes = current.incomingHashes;
+    if (first === '0') reservation.incomingHashes = new Float64Array(Number(count));
+    const hashes = reservation.incomingHashes;
     const end = 8 * Number(first) + part.length;
     if (hashes?.length !== Number(count) || !(end <= hashes.byteLength)) return refusedCode;
     part.copy(new Uint8Array(hashes.buffer), end - part.length);
@@ -236,10 +239,10 @@ export class Reservations {
       { length: bounds.length >> 1 },
       (_, at): Range => [bounds[2 * at]!, bounds[2 * at + 1]!, patterns[at] ?? anyKey],
     );
-    current.keys.add({ seed: Number(seed), hashes, ranges });
-    current.incomingHashes = undefined;
-    current.lastWriteIndex = store.applied;
-    store.holdWrites?.(current.keys.has);
+    reservation.keys.add({ seed: Number(seed), hashes, ranges });
+    reservation.incomingHashes = undefined;
+    reservation.lastWriteIndex = store.applied;
+    store.holdWrites?.(reservation.keys.has);
     return this.#awaitEarlierWrites();
   }
 
@@ -247,26 +250,27 @@ export class Reservations {
   async #awaitEarlierWrites(): Promise<number> {
     const replica = this.#replica;
     const since = replica.now();
-    await replica.conditions.until(() => !replica.outbox.hasWritesSince(since), maxSettleMs);
+    await replica.conditions.until(() => !replica.outbox.hasWritesSince(since), maxWriteDrainMs);
     return replica.store.applied;
   }
 
   /** Pauses the log time `leadMs` from now until the reservation ends, and returns that log time. */
   #holdTime(leadMs: number): number {
     const { consensus } = this.#replica;
-    const leading = consensus.leading();
-    if (!leading) return refusedCode;
-    consensus.logTime.holdAt(leading.term, leading.logTime + leadMs);
-    return leading.logTime + leadMs;
+    const leaderState = consensus.leading();
+    if (!leaderState) return refusedCode;
+    consensus.logTime.holdAt(leaderState.term, leaderState.logTime + leadMs);
+    return leaderState.logTime + leadMs;
   }
 
   /** Stores an uploaded piece. Piece 0 begins a new chain. */
-  #addPiece(current: Reservation, [number, runTime, ttls, text]: ReserveVerbs['piece']): number {
+  #addPiece(reservation: Reservation, [number, runTime, ttls, text]: ReserveVerbs['piece']): number {
     const { store, consensus } = this.#replica;
-    if (number === '0') current.upload = new Upload(store.crc32c, Number(runTime));
+    if (number === '0') reservation.upload = new Upload(store.crc32c, Number(runTime));
     const record = Buffer.from(text, 'latin1');
-    if (!consensus.leading() || current.upload?.count !== Number(number) || !isWellFormed(record)) return refusedCode;
-    current.upload.add({ record, ttls });
+    if (!consensus.leading() || reservation.upload?.count !== Number(number) || !isWellFormed(record))
+      return refusedCode;
+    reservation.upload.add({ record, ttls });
     return 0;
   }
 }

@@ -77,8 +77,8 @@ class Stream {
   #bytes = 0;
   /** The number of keys written. Within a large string: the parts written and the bytes left. */
   #writtenKeys = 0;
-  #parts = 0;
-  #leftBytes = 0;
+  #writtenParts = 0;
+  #remainingStringBytes = 0;
 
   constructor(executor: Dependencies, client: Client, [name, ...keys]: readonly string[]) {
     this.#executor = executor;
@@ -128,17 +128,18 @@ class Stream {
   }
 
   #write(keyspace: Keyspace): boolean {
-    let [text, bytes, takesMore] = [this.#isMget && !this.hasBegun ? `*${this.#keys.length}\r\n` : '', 0, true];
-    while (!this.isDone && (this.#bytes <= shortReplyBytes || bytes < (takesMore ? maxTurnBytes : minTurnBytes))) {
+    let [text, bytes, socketHasSpace] = [this.#isMget && !this.hasBegun ? `*${this.#keys.length}\r\n` : '', 0, true];
+    while (!this.isDone && (this.#bytes <= shortReplyBytes || bytes < (socketHasSpace ? maxTurnBytes : minTurnBytes))) {
       const revision = this.#revisions[this.#writtenKeys];
       const item = revision === 0 ? undefined : keyspace.get(this.#keys[this.#writtenKeys]!);
       if (revisionOf(item) !== revision) return false;
-      const next = item?.type === ValueType.largeString ? this.#nextPart(keyspace, item) : this.#encodeWholeValue(item);
-      bytes += next.length;
-      if (typeof next === 'string') text += next;
-      if (typeof next === 'string' && text.length < minTurnBytes) continue;
-      takesMore = this.#send(text);
-      if (typeof next !== 'string') takesMore = this.#send(next);
+      const nextPart =
+        item?.type === ValueType.largeString ? this.#nextPart(keyspace, item) : this.#encodeWholeValue(item);
+      bytes += nextPart.length;
+      if (typeof nextPart === 'string') text += nextPart;
+      if (typeof nextPart === 'string' && text.length < minTurnBytes) continue;
+      socketHasSpace = this.#send(text);
+      if (typeof nextPart !== 'string') socketHasSpace = this.#send(nextPart);
       text = '';
     }
     this.#send(text);
@@ -152,18 +153,21 @@ class Stream {
 
   /** Returns the next part of a large string's reply: the length header, a page, or the final CRLF. */
   #nextPart(keyspace: Keyspace, item: Item): string | Uint8Array {
-    if (this.#parts++ === 0) {
-      this.#leftBytes = lengthOf(keyspace, item);
-      return `$${this.#leftBytes}\r\n`;
+    if (this.#writtenParts++ === 0) {
+      this.#remainingStringBytes = lengthOf(keyspace, item);
+      return `$${this.#remainingStringBytes}\r\n`;
     }
-    if (this.#leftBytes === 0) {
-      this.#parts = 0;
+    if (this.#remainingStringBytes === 0) {
+      this.#writtenParts = 0;
       this.#writtenKeys++;
       return '\r\n';
     }
-    const page = this.#pin!.viewOfPage(partKey(item, this.#parts - 2));
-    assert(page !== undefined && page.length <= this.#leftBytes, 'streamed read: a page does not fit its string');
-    this.#leftBytes -= page.length;
+    const page = this.#pin!.viewOfPage(partKey(item, this.#writtenParts - 2));
+    assert(
+      page !== undefined && page.length <= this.#remainingStringBytes,
+      'streamed read: a page does not fit its string',
+    );
+    this.#remainingStringBytes -= page.length;
     return page;
   }
 
@@ -177,7 +181,7 @@ class Stream {
   }
 
   get hasBegun(): boolean {
-    return this.#writtenKeys > 0 || this.#parts > 0;
+    return this.#writtenKeys > 0 || this.#writtenParts > 0;
   }
 
   release(): void {
@@ -206,16 +210,16 @@ export class StreamedReads {
     const { reading, server, activity } = this.#executor;
     await reading.behindBarrier(() => {}, false);
     const stream = new Stream(this.#executor, client, args);
-    const leave = await new Promise<() => void>(
-      (admitted) => void this.#readers.run(() => new Promise<void>(admitted)),
+    const releaseReaderSlot = await new Promise<() => void>(
+      (onAdmitted) => void this.#readers.run(() => new Promise<void>(onAdmitted)),
     );
     try {
-      await this.#serve(stream, client, leave);
+      await this.#serve(stream, client, releaseReaderSlot);
     } catch (error) {
       if (!(error instanceof Failure && stream.hasBegun))
         throw error instanceof ScriptEnd ? new Failure(`ERR ${error.message}`) : error;
     } finally {
-      leave();
+      releaseReaderSlot();
       stream.release();
     }
     if (stream.isDone) activity.recordCall(client, { program: args }, stream.cost);
@@ -223,31 +227,31 @@ export class StreamedReads {
     return stream.isDone;
   }
 
-  async #serve(stream: Stream, client: Client, leave: () => void): Promise<void> {
+  async #serve(stream: Stream, client: Client, releaseReaderSlot: () => void): Promise<void> {
     const { replica, reading, server } = this.#executor;
     const { connections } = server;
     const turn = (now: ExecutionContext): boolean => {
       const startedAt = replica.now();
-      const goesOn = !connections.isGone(client) && stream.turn(now);
+      const shouldContinue = !connections.isGone(client) && stream.turn(now);
       stream.cost.micros += Math.round(1_000 * (replica.now() - startedAt));
-      return goesOn;
+      return shouldContinue;
     };
     let lagMs = 0;
-    let wait: { readonly pool: ReplyPool; readonly since: number } | undefined;
+    let poolWait: { readonly pool: ReplyPool; readonly since: number } | undefined;
     do {
       for (let ms = 1, idleMs = 0; !connections.writeAhead(client, ''); ms = Math.min(2 * ms, maxPollMs)) {
         if (idleMs >= replica.options.transactionIdleMs) return;
-        if (lagMs >= maxLagMs) leave();
+        if (lagMs >= maxLagMs) releaseReaderSlot();
         await sleep(replica, ms);
-        wait = undefined;
+        poolWait = undefined;
         idleMs += ms;
         lagMs += ms;
       }
       const { pool } = stream;
-      if (wait?.pool !== pool) wait = { pool, since: pool.blockedMs };
+      if (poolWait?.pool !== pool) poolWait = { pool, since: pool.blockedMs };
       // Give up the reader slot while waiting for memory that slow clients hold, so that shorter replies can start.
-      if (!pool.hasSpace() && !stream.hasBegun) leave();
-      await pool.space(wait.since);
+      if (!pool.hasSpace() && !stream.hasBegun) releaseReaderSlot();
+      await pool.space(poolWait.since);
     } while ((await reading.again(turn)) && !stream.isDone);
   }
 }

@@ -11,20 +11,20 @@ import type { Store } from '../../store/store.js';
 import { delayTtls, type Piece } from './commit.js';
 
 /** A round sets the deadlines and checksums of at most this many pieces, which takes tens of milliseconds. */
-const piecesInRound = 32;
+const maxPiecesPerRound = 32;
 
 export class Upload {
   readonly #crc32c: Store['crc32c'];
   /** The log time from which the deadlines in the pieces were computed. */
-  readonly #runTime: number;
+  readonly #attemptLogTime: number;
   readonly #entries: { readonly record: Uint8Array; payloadCrc: number }[] = [];
   /** The entries whose TTLs have not started yet. They have no checksum. */
   readonly #entriesAwaitingTtls: { readonly number: number; readonly ttls: string }[] = [];
-  #startTime: number | undefined;
+  #ttlStartTime: number | undefined;
 
   constructor(crc32c: Store['crc32c'], runTime: number) {
     this.#crc32c = crc32c;
-    this.#runTime = runTime;
+    this.#attemptLogTime = runTime;
   }
 
   get count(): number {
@@ -39,9 +39,9 @@ export class Upload {
 
   /** Returns the entries for a round at `logTime`, or undefined if preparing them needs another round. */
   entriesAt(logTime: number): readonly Proposal[] | undefined {
-    this.#startTime ??= logTime;
-    for (const { number, ttls } of this.#entriesAwaitingTtls.splice(0, piecesInRound)) {
-      delayTtls(readRound(this.#entries[number]!.record)!.effects, ttls, this.#startTime - this.#runTime);
+    this.#ttlStartTime ??= logTime;
+    for (const { number, ttls } of this.#entriesAwaitingTtls.splice(0, maxPiecesPerRound)) {
+      delayTtls(readRound(this.#entries[number]!.record)!.effects, ttls, this.#ttlStartTime - this.#attemptLogTime);
       this.#seal(number);
     }
     return this.#entriesAwaitingTtls.length === 0 ? this.#entries : undefined;

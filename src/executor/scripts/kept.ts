@@ -37,21 +37,22 @@ export class KeptScripts {
   #sources = new Map<string, string>();
 
   /** Reloads the scripts from the replicated records. */
-  read(system: (key: string) => Uint8Array | undefined): void {
+  read(readSystemRecord: (key: string) => Uint8Array | undefined): void {
     for (let place = 0; place < ringSize; place++) {
-      const value = system(scriptKey(place));
-      const before = this.#records[place];
+      const value = readSystemRecord(scriptKey(place));
+      const cachedRecord = this.#records[place];
       if (!value) this.#records[place] = undefined;
-      else if (!before || Buffer.compare(before.value, value) !== 0) this.#records[place] = parseRecord(value);
+      else if (!cachedRecord || Buffer.compare(cachedRecord.value, value) !== 0)
+        this.#records[place] = parseRecord(value);
     }
     const { first } = this;
-    const current = this.#records.filter((found) => found && found.content.number >= first);
-    this.#sources = new Map(current.flatMap((found) => [...found!.sources]));
+    const validRecords = this.#records.filter((record) => record && record.content.number >= first);
+    this.#sources = new Map(validRecords.flatMap((record) => [...record!.sources]));
   }
 
   get #newestRecord(): Scripts {
     return this.#records.reduce(
-      (newest, found) => (found && found.content.number >= newest.number ? found.content : newest),
+      (newest, record) => (record && record.content.number >= newest.number ? record.content : newest),
       emptyRecord,
     );
   }

@@ -23,7 +23,9 @@ interface Dependencies {
   readonly server: Server;
 }
 
-const notKept = new Failure('CLUSTERDOWN no leader has kept the script within the time-out; send it again');
+const replicationTimeoutError = new Failure(
+  'CLUSTERDOWN no leader has kept the script within the time-out; send it again',
+);
 
 const maxSharedDigests = 10_000;
 
@@ -32,8 +34,8 @@ export class Scripts {
   readonly #localSources = new RecentTexts(10_000, 64 * 1024 ** 2);
   /** The source that was added last, so that a repeated script is not hashed again. */
   #lastSource: string | undefined;
-  readonly #kept = new KeptScripts();
-  /** The index of the config entry as of which `#kept` was read. */
+  readonly #keptScripts = new KeptScripts();
+  /** The index of the config entry as of which `#keptScripts` was read. */
   #cachedAtIndex = -1;
   /** The digests of the scripts that `share` has already sent to the leader. */
   readonly #sharedDigests = new Set<string>();
@@ -45,18 +47,18 @@ export class Scripts {
   /** The replicated scripts, as of the last applied entry. */
   get kept(): KeptScripts {
     this.#refresh();
-    return this.#kept;
+    return this.#keptScripts;
   }
 
   #refresh(): void {
     const { raft, store, snapshots } = this.#executor.replica;
     const index = raft?.membership.index ?? 0;
     if (index === this.#cachedAtIndex || snapshots.loading) return;
-    const { first } = this.#kept;
-    this.#kept.read((key) => store.system(key));
+    const { first } = this.#keptScripts;
+    this.#keptScripts.read((key) => store.system(key));
     if (store.applied >= index) this.#cachedAtIndex = index;
     // A SCRIPT FLUSH has run on some node.
-    if (this.#kept.first !== first) this.#clearLocalSources();
+    if (this.#keptScripts.first !== first) this.#clearLocalSources();
   }
 
   /** Remembers a source on this node alone. */
@@ -107,7 +109,7 @@ export class Scripts {
     const { requestTimeoutMs } = this.#executor.replica.options;
     const answer = await this.#executor.server.askLeader({ request: 'script', ...text }, requestTimeoutMs);
     const { again = false, index = 0 } = JSON.parse(answer) as { readonly again?: boolean; readonly index?: number };
-    if (again) throw notKept;
+    if (again) throw replicationTimeoutError;
     if (index > 0) await this.#executor.replica.users.waitUntilApplied(index);
     // Fall back to a local change. The leader rejects oversized scripts, and all changes while a member is outdated.
     else if (source === undefined) this.#clearLocalSources();

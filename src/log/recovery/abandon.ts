@@ -37,17 +37,17 @@ export function abandon(disk: Disk, directory: string): void {
  */
 export function quarantineAbandoned(disk: Disk, directory: string): string | undefined {
   if (!disk.exists(join(directory, ABANDONED_FILE))) return undefined;
-  let number = 1;
-  while (disk.exists(join(directory, `abandoned-${number}/${META_FILE}`))) number++;
-  const quarantine = join(directory, `abandoned-${number}`);
-  disk.mkdir(quarantine);
+  let suffixNumber = 1;
+  while (disk.exists(join(directory, `abandoned-${suffixNumber}/${META_FILE}`))) suffixNumber++;
+  const quarantinePath = join(directory, `abandoned-${suffixNumber}`);
+  disk.mkdir(quarantinePath);
   const move = (name: string, to = name): void => {
-    disk.rename(join(directory, name), join(quarantine, to));
-    disk.syncDir(quarantine);
+    disk.rename(join(directory, name), join(quarantinePath, to));
+    disk.syncDir(quarantinePath);
     disk.syncDir(directory);
   };
   for (const name of disk.list(directory)) if (belongsToIdentity(name)) move(name);
   // Move the marker file last, so that the next start resumes the moves after a crash.
   move(ABANDONED_FILE, META_FILE);
-  return quarantine;
+  return quarantinePath;
 }

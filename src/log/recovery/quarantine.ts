@@ -26,12 +26,12 @@ export function sizeOf(disk: Disk, path: string): number {
 
 /** Formats a number of bytes for messages: `3.2 MiB`. */
 export function readableSize(bytes: number): string {
-  const unit = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
-  const number = bytes / 1024 ** unit;
-  return `${number < 10 ? Number(number.toFixed(1)) : Math.round(number)} ${UNITS[unit]}`;
+  const unitIndex = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
+  const amount = bytes / 1024 ** unitIndex;
+  return `${amount < 10 ? Number(amount.toFixed(1)) : Math.round(amount)} ${UNITS[unitIndex]}`;
 }
 
-function sizeOfAll(disk: Disk, path: string): number {
+function sizeOfFileOrDirectory(disk: Disk, path: string): number {
   const isDirectory = !path.endsWith('.state');
   if (!isDirectory) return sizeOf(disk, path);
   return disk.list(path).reduce((sum, name) => sum + sizeOf(disk, join(path, name)), 0);
@@ -42,9 +42,11 @@ export function describeKeptFiles(disk: Disk, directory: string): string {
   try {
     const names = disk.list(directory).filter((name) => QUARANTINE_NAME_PATTERN.test(name));
     if (names.length === 0) return '';
-    const descriptions = names.map((name) => `${name} (${readableSize(sizeOfAll(disk, join(directory, name)))})`);
-    const what = `the quarantined files in ${directory}: ${descriptions.join(', ')}`;
-    return `. No node reads ${what}. Inspect them, then move them to another disk or delete them`;
+    const descriptions = names.map(
+      (name) => `${name} (${readableSize(sizeOfFileOrDirectory(disk, join(directory, name)))})`,
+    );
+    const filesText = `the quarantined files in ${directory}: ${descriptions.join(', ')}`;
+    return `. No node reads ${filesText}. Inspect them, then move them to another disk or delete them`;
   } catch (error) {
     if (error instanceof DiskError) return '';
     throw error;

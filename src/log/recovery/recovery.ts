@@ -141,21 +141,21 @@ interface SegmentListing {
 
 function listSegments({ disk, directory, identity, generation, stop }: ScanOptions): SegmentListing {
   const path = (segment: number): string => join(directory, segmentName(generation, segment));
-  const places: SegmentId[] = [];
+  const segmentIds: SegmentId[] = [];
   const obsoletePaths: string[] = [];
   for (const name of disk.list(directory)) {
-    const parsed = parseSegmentName(name);
-    if (parsed && parsed.generation < generation) obsoletePaths.push(join(directory, name));
-    else if (parsed) places.push({ identity, ...parsed });
+    const parsedName = parseSegmentName(name);
+    if (parsedName && parsedName.generation < generation) obsoletePaths.push(join(directory, name));
+    else if (parsedName) segmentIds.push({ identity, ...parsedName });
   }
   const end = stop ? stop.segment + (stop.offset > 0 ? 1 : 0) : Number.POSITIVE_INFINITY;
-  const ownSegments = places
-    .filter((place) => place.generation === generation && place.segment < end)
+  const ownSegments = segmentIds
+    .filter((segmentId) => segmentId.generation === generation && segmentId.segment < end)
     .sort((a, b) => a.segment - b.segment);
   let from = Math.max(0, ownSegments.length - 1);
   while (from > 0 && ownSegments[from - 1]!.segment === ownSegments[from]!.segment - 1) from--;
   obsoletePaths.push(...ownSegments.slice(0, from).map(({ segment }) => path(segment)));
-  const laterGenerations = stop ? [] : places.filter((place) => place.generation > generation);
+  const laterGenerations = stop ? [] : segmentIds.filter((segmentId) => segmentId.generation > generation);
   return { log: ownSegments.slice(from), olderSegments: ownSegments.slice(0, from), obsoletePaths, laterGenerations };
 }
 
@@ -167,16 +167,16 @@ interface ScannedSegment extends SegmentBytes {
 export class Scan {
   readonly #options: ScanOptions;
   /** Whether the log's first index is unknown, because compaction may have removed entries. */
-  #startUnknown = false;
+  #isStartUnknown = false;
   /** Number of the next batch; 0 if it is not known yet. */
   #nextBatch = 1;
-  #end: LogEnd | undefined;
+  #logEnd: LogEnd | undefined;
   #tornBatch: string | undefined;
   /** The scan has found the torn last batch, so no valid header may follow. */
-  #foundTorn = false;
+  #hasFoundTornBatch = false;
   #emptySegments: string[] = [];
-  #rows: LedgerRow[] = [];
-  readonly #configs = new Set<number>();
+  #ledgerRows: LedgerRow[] = [];
+  readonly #configIndexes = new Set<number>();
   /**
    * The current scan position, or undefined outside the log. If `run` throws, everything before this position is valid.
    */
@@ -190,21 +190,21 @@ export class Scan {
   run(): ScanResult {
     const { log, olderSegments, obsoletePaths, laterGenerations } = listSegments(this.#options);
     this.#checkStart(log[0], olderSegments);
-    for (const place of log) {
-      this.at = { segment: place.segment, offset: 0 };
-      this.#scanSegment(this.#read(place));
-      this.#options.onScan?.(this.#rows.length / log.length);
+    for (const segmentId of log) {
+      this.at = { segment: segmentId.segment, offset: 0 };
+      this.#scanSegment(this.#read(segmentId));
+      this.#options.onScan?.(this.#ledgerRows.length / log.length);
     }
     this.at = undefined;
     this.#checkSnapshot();
-    for (const place of laterGenerations) obsoletePaths.push(this.#checkEmpty(place));
+    for (const segmentId of laterGenerations) obsoletePaths.push(this.#checkEmpty(segmentId));
     return {
-      end: this.#end,
+      end: this.#logEnd,
       nextBatch: this.#nextBatch,
       emptyTailPaths: this.#emptySegments,
       obsoletePaths,
-      rows: this.#rows.slice(0, this.#rows.length - this.#emptySegments.length),
-      configs: [...this.#configs].sort((a, b) => a - b),
+      rows: this.#ledgerRows.slice(0, this.#ledgerRows.length - this.#emptySegments.length),
+      configs: [...this.#configIndexes].sort((a, b) => a - b),
       torn: this.#tornBatch,
     };
   }
@@ -219,7 +219,7 @@ export class Scan {
       throw corrupt(join(directory, segmentName(generation, segment)), 0, 'the segment is missing');
     }
     if (snapshot?.begins) table.reset(snapshot.index, snapshot.term);
-    else if (snapshot && (generation > FIRST_GENERATION || (first?.segment ?? 1) > 1)) this.#startUnknown = true;
+    else if (snapshot && (generation > FIRST_GENERATION || (first?.segment ?? 1) > 1)) this.#isStartUnknown = true;
     if (first && first.segment > 1) this.#nextBatch = 0;
   }
 
@@ -229,14 +229,14 @@ export class Scan {
     if (!snapshot) return;
     const { index, term } = snapshot;
     const first = join(directory, segmentName(this.#options.generation, 1));
-    if (!this.#end) throw corrupt(first, 0, 'the segment is missing');
-    const { path, offset } = this.#end;
+    if (!this.#logEnd) throw corrupt(first, 0, 'the segment is missing');
+    const { path, offset } = this.#logEnd;
     if (table.last < index || table.base > index)
       throw corrupt(path, offset, `the log has ${table.base + 1} to ${table.last}, the snapshot ends with ${index}`);
-    if (table.base < index || !this.#startUnknown) {
+    if (table.base < index || !this.#isStartUnknown) {
       const found = table.term(index);
       if (found !== term) throw corrupt(path, offset, `entry ${index} has term ${found}, in the snapshot ${term}`);
-      if (this.#startUnknown && table.base > 0) table.dropTo(table.base + 1);
+      if (this.#isStartUnknown && table.base > 0) table.dropTo(table.base + 1);
       return;
     }
     const fault = table.last > index && table.term(index + 1) < term;
@@ -245,35 +245,35 @@ export class Scan {
   }
 
   /** Checks that a segment of a generation without a snapshot is empty, and returns its path. Throws otherwise. */
-  #checkEmpty(place: SegmentId): string {
+  #checkEmpty(segmentId: SegmentId): string {
     const { disk, directory } = this.#options;
-    const path = join(directory, segmentName(place.generation, place.segment));
+    const path = join(directory, segmentName(segmentId.generation, segmentId.segment));
     const file = readWhole(disk, path) ?? new Uint8Array(0);
     for (let at = SEGMENT_HEADER_BYTES; at + BATCH_HEADER_BYTES <= file.length; at += SECTOR) {
-      if (readBatchHeader({ file, place }, at, this.#options.crc32c))
-        throw corrupt(path, at, `the snapshot that begins generation ${place.generation} of the log is missing`);
+      if (readBatchHeader({ file, place: segmentId }, at, this.#options.crc32c))
+        throw corrupt(path, at, `the snapshot that begins generation ${segmentId.generation} of the log is missing`);
     }
     return path;
   }
 
-  #read(place: SegmentId): ScannedSegment {
+  #read(segmentId: SegmentId): ScannedSegment {
     const { disk, directory, crc32c } = this.#options;
-    const path = join(directory, segmentName(place.generation, place.segment));
+    const path = join(directory, segmentName(segmentId.generation, segmentId.segment));
     const file = readWhole(disk, path) ?? new Uint8Array(0);
-    const fault = segmentFault(file, place, crc32c);
+    const fault = segmentFault(file, segmentId, crc32c);
     if (fault) throw corrupt(path, 0, fault);
-    return { place, path, file };
+    return { place: segmentId, path, file };
   }
 
   #scanSegment(segmentFile: ScannedSegment): void {
     const { path, place, file } = segmentFile;
     const size = file.length;
-    this.#rows.push({ segment: place.segment, path, size, highest: 0, end: SEGMENT_HEADER_BYTES });
-    const end = this.#foundTorn
+    this.#ledgerRows.push({ segment: place.segment, path, size, highest: 0, end: SEGMENT_HEADER_BYTES });
+    const end = this.#hasFoundTornBatch
       ? this.#checkNoBatchAfter(segmentFile, SEGMENT_HEADER_BYTES)
       : this.#readBatches(segmentFile);
     if (end) {
-      this.#end = end;
+      this.#logEnd = end;
       this.#emptySegments = [];
     } else this.#emptySegments.push(path);
   }
@@ -285,35 +285,38 @@ export class Scan {
   #readBatches(segmentFile: ScannedSegment): LogEnd | undefined {
     const { place, path, file } = segmentFile;
     let offset = SEGMENT_HEADER_BYTES;
-    let last: number | undefined;
+    let lastBatchOffset: number | undefined;
     const { stop } = this.#options;
     while (offset + BATCH_HEADER_BYTES <= file.length) {
       if (stop && stop.segment === place.segment && stop.offset <= offset) break;
       this.at = { segment: place.segment, offset };
-      const header = this.#header(segmentFile, offset);
+      const header = this.#readHeaderAt(segmentFile, offset);
       if (!header) {
         this.#checkNoBatchAfter(segmentFile, offset + SECTOR);
         break;
       }
       const end = offset + batchBytes(header.length);
       if (!verifyBody(segmentFile, header, offset, this.#options.crc32c)) {
-        this.#acceptTorn(segmentFile, offset, end);
+        this.#acceptTornBatch(segmentFile, offset, end);
         break;
       }
       this.#readRecords(segmentFile, offset, header);
       this.#nextBatch++;
-      last = offset;
+      lastBatchOffset = offset;
       offset = end;
     }
-    if (last === undefined && this.#end) return undefined;
-    const lastBatch = last === undefined ? undefined : { offset: last, bytes: file.slice(last, offset) };
+    if (lastBatchOffset === undefined && this.#logEnd) return undefined;
+    const lastBatch =
+      lastBatchOffset === undefined
+        ? undefined
+        : { offset: lastBatchOffset, bytes: file.slice(lastBatchOffset, offset) };
     return { place, path, size: file.length, offset, lastBatch };
   }
 
   /**
    * Reads the batch header at `offset`. Returns undefined if the sector is unwritten (still holds the fill pattern).
    */
-  #header(segmentFile: ScannedSegment, offset: number): BatchHeader | undefined {
+  #readHeaderAt(segmentFile: ScannedSegment, offset: number): BatchHeader | undefined {
     const { place, path, file } = segmentFile;
     const header = readBatchHeader(segmentFile, offset, this.#options.crc32c);
     if (!header) {
@@ -331,7 +334,7 @@ export class Scan {
   }
 
   /** Accepts a batch with an invalid body as the torn last one. Throws if it is corrupt. */
-  #acceptTorn(segmentFile: ScannedSegment, offset: number, end: number): void {
+  #acceptTornBatch(segmentFile: ScannedSegment, offset: number, end: number): void {
     let hasUnwrittenSector = false;
     for (let at = offset + BATCH_HEADER_BYTES; at < end; at += SECTOR) {
       hasUnwrittenSector ||= isPattern(segmentFile.place, segmentFile.file, at);
@@ -339,7 +342,7 @@ export class Scan {
     if (!hasUnwrittenSector)
       throw corrupt(segmentFile.path, offset, `batch ${this.#nextBatch} was written and has changed`);
     this.#checkNoBatchAfter(segmentFile, end);
-    this.#foundTorn = true;
+    this.#hasFoundTornBatch = true;
     this.#tornBatch = `batch ${this.#nextBatch} at offset ${offset} of ${segmentFile.path}`;
   }
 
@@ -355,7 +358,7 @@ export class Scan {
   #readRecords(segmentFile: ScannedSegment, offset: number, header: BatchHeader): void {
     const { path, file, place } = segmentFile;
     const { table, crc32c } = this.#options;
-    const row = this.#rows.at(-1)!;
+    const row = this.#ledgerRows.at(-1)!;
     const end = offset + BATCH_HEADER_BYTES + header.length;
     const body = file.subarray(0, end);
     const verify = payloadCrcsMatch(segmentFile, header, offset, crc32c) ? verifyHeader : verifyRecord;
@@ -364,13 +367,13 @@ export class Scan {
     for (; at < end; count++) {
       const record = verify(body, at, crc32c);
       if (!record) throw corrupt(path, at, 'a record in a valid batch is damaged');
-      if (this.#startUnknown && (table.last === 0 || record.index <= table.base)) table.reset(record.index - 1, 0);
+      if (this.#isStartUnknown && (table.last === 0 || record.index <= table.base)) table.reset(record.index - 1, 0);
       const fault = table.fault(record.index, record.term);
       if (fault) throw corrupt(path, at, fault);
       const length = RECORD_HEADER_BYTES + record.payloadLength;
       table.put(record.index, record.term, length);
       table.place(record.index, place.segment, at);
-      if (record.type === this.#options.configType) this.#configs.add(record.index);
+      if (record.type === this.#options.configType) this.#configIndexes.add(record.index);
       at += length;
       row.highest = Math.max(row.highest, record.index);
       row.end = at;

@@ -30,23 +30,23 @@ export function contentOf(disk: Disk, directory: string): string[] {
 
 /** Whether a replacement is committed but its files are not all in place yet. */
 export function isBeingReplaced(disk: Disk, directory: string): boolean {
-  return [REPLACING_FILE, INSTALLING_FILE].some((mark) => disk.exists(join(directory, mark)));
+  return [REPLACING_FILE, INSTALLING_FILE].some((markerFile) => disk.exists(join(directory, markerFile)));
 }
 
 /** Removes the staging directory and its contents. No committed replacement may be pending. */
 export function clearStaging(disk: Disk, directory: string): void {
-  const staging = stagingOf(directory);
-  if (!disk.exists(staging)) return;
-  for (const name of disk.list(staging)) disk.unlink(join(staging, name));
-  disk.syncDir(staging);
-  disk.rmdir(staging);
+  const stagingPath = stagingOf(directory);
+  if (!disk.exists(stagingPath)) return;
+  for (const name of disk.list(stagingPath)) disk.unlink(join(stagingPath, name));
+  disk.syncDir(stagingPath);
+  disk.rmdir(stagingPath);
 }
 
 /** Commits the staged content, which must be durable. Returns the path to which any old files will be moved. */
 export function commitReplacement(disk: Disk, directory: string): string {
-  let number = 1;
-  while (disk.exists(join(directory, `before-recovery-${number}`))) number++;
-  const backupName = `before-recovery-${number}`;
+  let suffixNumber = 1;
+  while (disk.exists(join(directory, `before-recovery-${suffixNumber}`))) suffixNumber++;
+  const backupName = `before-recovery-${suffixNumber}`;
   writeAtomically(disk, directory, REPLACING_FILE, Buffer.from(backupName));
   return join(directory, backupName);
 }
@@ -62,8 +62,8 @@ export function finishReplacement(disk: Disk, directory: string): void {
     disk.syncDir(directory);
   }
   if (!disk.exists(join(directory, INSTALLING_FILE))) return;
-  const staging = stagingOf(directory);
-  if (disk.exists(staging)) move(disk, metaFirst(contentOf(disk, staging)).reverse(), staging, directory);
+  const stagingPath = stagingOf(directory);
+  if (disk.exists(stagingPath)) move(disk, metaFirst(contentOf(disk, stagingPath)).reverse(), stagingPath, directory);
   clearStaging(disk, directory);
   disk.unlink(join(directory, INSTALLING_FILE));
   disk.syncDir(directory);

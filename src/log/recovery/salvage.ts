@@ -81,8 +81,8 @@ export function markForgotten(disk: Disk, directory: string, why: string): void 
 }
 
 export function isMarkedForgotten(disk: Disk, directory: string): boolean {
-  const mark = readWhole(disk, join(directory, DAMAGED_FILE));
-  return mark !== undefined && new TextDecoder().decode(mark).startsWith(FORGOTTEN_PREFIX);
+  const markerBytes = readWhole(disk, join(directory, DAMAGED_FILE));
+  return markerBytes !== undefined && new TextDecoder().decode(markerBytes).startsWith(FORGOTTEN_PREFIX);
 }
 
 /** Durably removes the `damaged` marker file. Throws DiskError. */
@@ -133,8 +133,8 @@ export class QuarantineDirectory {
     const { disk, directory, onWarning } = this.#options;
     const numbers = directoryNumbers(disk, directory);
     const number = (numbers.at(-1) ?? 0) + 1;
-    for (const old of numbers.slice(0, Math.max(0, numbers.length - KEPT_DIRECTORIES + 1))) {
-      const dir = join(directory, `damaged-${old}`);
+    for (const oldNumber of numbers.slice(0, Math.max(0, numbers.length - KEPT_DIRECTORIES + 1))) {
+      const dir = join(directory, `damaged-${oldNumber}`);
       onWarning(`removing ${dir}: only the newest ${KEPT_DIRECTORIES} folders of damaged files are kept`, {
         event: 'quarantine.removed',
         path: dir,
@@ -177,10 +177,12 @@ export class Salvage {
       await this.#replaceLog(newest);
       return newest?.info.term ?? 0;
     }
-    for (const { name, generation: of, segment } of this.#segments()) {
+    for (const { name, generation: segmentGeneration, segment } of this.#segments()) {
       const isAfterStop =
-        stop && of === generation && (segment > stop.segment || (segment === stop.segment && stop.offset === 0));
-      if (of > generation || isAfterStop) this.#quarantine.move(name);
+        stop &&
+        segmentGeneration === generation &&
+        (segment > stop.segment || (segment === stop.segment && stop.offset === 0));
+      if (segmentGeneration > generation || isAfterStop) this.#quarantine.move(name);
     }
     if (stop && stop.offset > 0) await this.#truncateSegment(generation, stop);
     return table.term(table.last);
@@ -192,10 +194,14 @@ export class Salvage {
    */
   #findFirstInvalid(
     generation: number,
-    newest: StoredSnapshot | undefined,
+    newestSnapshot: StoredSnapshot | undefined,
     table: EntryTable,
   ): ScanPosition | 'nothing' | undefined {
-    const snapshot = newest && { index: newest.info.index, term: newest.info.term, begins: newest.begins };
+    const snapshot = newestSnapshot && {
+      index: newestSnapshot.info.index,
+      term: newestSnapshot.info.term,
+      begins: newestSnapshot.begins,
+    };
     let stop: ScanPosition | undefined;
     for (;;) {
       table.reset(0, 0);
@@ -229,16 +235,16 @@ export class Salvage {
   }
 
   /** Quarantines all segments and creates an empty log. If a snapshot exists, the new log starts a new generation. */
-  async #replaceLog(newest: StoredSnapshot | undefined): Promise<void> {
+  async #replaceLog(newestSnapshot: StoredSnapshot | undefined): Promise<void> {
     const { identity, segmentBytes } = this.#options;
     const segments = this.#segments();
     for (const { name } of segments) this.#quarantine.move(name);
-    const highestGeneration = Math.max(0, newest?.generation ?? 0, ...segments.map((each) => each.generation));
-    const generation = newest ? highestGeneration + 1 : FIRST_GENERATION;
+    const highestGeneration = Math.max(0, newestSnapshot?.generation ?? 0, ...segments.map((each) => each.generation));
+    const generation = newestSnapshot ? highestGeneration + 1 : FIRST_GENERATION;
     const size = Math.min(segmentBytes, FIRST_SEGMENT_BYTES);
-    const place = { identity, generation, segment: 1 };
-    await makeSegment({ ...this.#options, place, size, background: false });
-    if (newest) this.#beginGeneration(newest, generation);
+    const segmentId = { identity, generation, segment: 1 };
+    await makeSegment({ ...this.#options, place: segmentId, size, background: false });
+    if (newestSnapshot) this.#beginGeneration(newestSnapshot, generation);
   }
 
   /** Copies the snapshot with a new header that makes it the start of log generation `generation`. */
@@ -250,26 +256,26 @@ export class Salvage {
     const header = encodeSnapshotHeader({ info, generation, begins: true }, identity, crc32c);
     to.writeSync(header, 0);
     const bytes = new Uint8Array(COPY_BYTES);
-    for (let at = header.length, read = 1; read > 0; at += read) {
-      read = from.readSync(bytes, at);
-      to.writeSync(bytes.subarray(0, read), at);
+    for (let at = header.length, bytesRead = 1; bytesRead > 0; at += bytesRead) {
+      bytesRead = from.readSync(bytes, at);
+      to.writeSync(bytes.subarray(0, bytesRead), at);
     }
     to.syncSync();
     to.close();
     from.close();
     disk.rename(join(directory, `${name}.tmp`), join(directory, name));
     disk.syncDir(directory);
-    for (const other of disk.list(directory))
-      if (parseSnapshotName(other) && other !== name) disk.unlink(join(directory, other));
+    for (const otherName of disk.list(directory))
+      if (parseSnapshotName(otherName) && otherName !== name) disk.unlink(join(directory, otherName));
   }
 
   /** Writes valid copies of term and vote, which also say whether there is a bootstrap record. */
   #salvageVotes(term: number, bootstrapped: boolean): void {
     const { disk, directory, identity, crc32c, onWarning } = this.#options;
-    const found = unlessCorrupt(() => readVotes(this.#options));
-    if (found && found.newest.bootstrapped === bootstrapped) return;
+    const foundVotes = unlessCorrupt(() => readVotes(this.#options));
+    if (foundVotes && foundVotes.newest.bootstrapped === bootstrapped) return;
     let copy: VoteCopy;
-    if (found) copy = { ...found.newest, generation: found.newest.generation + 1, bootstrapped };
+    if (foundVotes) copy = { ...foundVotes.newest, generation: foundVotes.newest.generation + 1, bootstrapped };
     else {
       const starts = LOST_STARTS + this.#quarantine.number * STARTS_PER_LOSS;
       copy = { generation: 1, term, vote: 0, starts, bootstrapped, nonce: 0 };
@@ -277,7 +283,7 @@ export class Salvage {
     }
     const bytes = encodeVote(copy, identity, crc32c);
     for (const name of VOTE_FILES) {
-      if (!found) this.#quarantine.move(name);
+      if (!foundVotes) this.#quarantine.move(name);
       writeAtomically(disk, directory, name, bytes);
     }
   }
@@ -285,8 +291,8 @@ export class Salvage {
   #segments(): { name: string; generation: number; segment: number }[] {
     const { disk, directory } = this.#options;
     return disk.list(directory).flatMap((name) => {
-      const parsed = parseSegmentName(name);
-      return parsed ? [{ name, ...parsed }] : [];
+      const parsedName = parseSegmentName(name);
+      return parsedName ? [{ name, ...parsedName }] : [];
     });
   }
 }

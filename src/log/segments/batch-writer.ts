@@ -42,16 +42,17 @@ interface WriterOptions {
 
 export class BatchWriter {
   readonly #options: WriterOptions;
-  #current: OpenSegment;
+  #currentSegment: OpenSegment;
   #offset: number;
   #nextBatchNumber: number;
-  #staging = new Uint8Array(INITIAL_STAGING_BYTES);
+  #stagingBuffer = new Uint8Array(INITIAL_STAGING_BYTES);
   /** The callback of the current write; undefined when there is none. */
   #onBatchDone: ((error?: DiskError) => void) | undefined;
   readonly #finish = (error?: DiskError): void => {
     const done = this.#onBatchDone!;
     this.#onBatchDone = undefined;
-    if (this.#staging.length > MAX_KEPT_STAGING_BYTES) this.#staging = new Uint8Array(INITIAL_STAGING_BYTES);
+    if (this.#stagingBuffer.length > MAX_KEPT_STAGING_BYTES)
+      this.#stagingBuffer = new Uint8Array(INITIAL_STAGING_BYTES);
     done(error);
   };
   readonly #onWritten = (error?: DiskError): void => {
@@ -59,36 +60,36 @@ export class BatchWriter {
     this.#options.times.end();
     this.#writing = false;
     const diskFullError = error?.code === 'full' ? error : undefined;
-    const changed = this.#diskWasFull || diskFullError !== undefined;
+    const shouldReportSpace = this.#diskWasFull || diskFullError !== undefined;
     this.#diskWasFull = diskFullError !== undefined;
-    if (changed) this.#options.onDiskFull(diskFullError);
+    if (shouldReportSpace) this.#options.onDiskFull(diskFullError);
     if (!diskFullError) this.#finish(error);
   };
   #waitingForSegment = false;
   /** The current batch as it is written, and its offset in the current segment. */
-  #bytes: Uint8Array = this.#staging;
+  #stagedBatch: Uint8Array = this.#stagingBuffer;
   #batchOffset = 0;
   #writing = false;
   #diskWasFull = false;
 
   constructor(options: WriterOptions) {
     this.#options = options;
-    this.#current = options.current;
+    this.#currentSegment = options.current;
     this.#offset = options.offset;
     this.#nextBatchNumber = options.number;
   }
 
   get segment(): number {
-    return this.#current.place.segment;
+    return this.#currentSegment.place.segment;
   }
 
   /** Unused bytes at the end of the current segment. */
   get unusedBytes(): number {
-    return this.#current.size - this.#offset;
+    return this.#currentSegment.size - this.#offset;
   }
 
   get segmentBytes(): number {
-    return this.#current.size;
+    return this.#currentSegment.size;
   }
 
   /**
@@ -110,47 +111,53 @@ export class BatchWriter {
     assert(this.#onBatchDone === undefined, 'log: two writes in flight');
     assert(!this.#diskWasFull, 'log: a batch overtakes one that waits for disk space');
     this.#onBatchDone = done;
-    let length = 0;
-    for (let i = 0; i < entries.length; i++) length += entries[i]!.bytes.length;
-    if (this.#offset + batchBytes(length) <= this.#current.size) this.#writeHere(entries, length);
-    else this.#writeToNext(entries, length);
+    let recordBytes = 0;
+    for (let i = 0; i < entries.length; i++) recordBytes += entries[i]!.bytes.length;
+    if (this.#offset + batchBytes(recordBytes) <= this.#currentSegment.size)
+      this.#writeToCurrentSegment(entries, recordBytes);
+    else this.#writeToNextSegment(entries, recordBytes);
   }
 
-  #writeToNext(entries: readonly Entry[], length: number): void {
+  #writeToNextSegment(entries: readonly Entry[], recordBytes: number): void {
     this.#waitingForSegment = true;
-    this.#options.supply.take(length, (error, segment) => {
+    this.#options.supply.take(recordBytes, (error, segment) => {
       this.#waitingForSegment = false;
       if (segment) {
         this.#moveTo(segment);
-        this.#writeHere(entries, length);
+        this.#writeToCurrentSegment(entries, recordBytes);
         this.#options.supply.prepare();
       } else this.#finish(error);
     });
   }
 
   close(): void {
-    this.#current.file.close();
+    this.#currentSegment.file.close();
   }
 
   #moveTo(segment: OpenSegment): void {
     assert(segment.place.segment === this.segment + 1, 'log: the numbers of the segments have a gap');
-    this.#current.file.close();
-    this.#current = segment;
+    this.#currentSegment.file.close();
+    this.#currentSegment = segment;
     this.#offset = SEGMENT_HEADER_BYTES;
   }
 
-  #writeHere(entries: readonly Entry[], length: number): void {
-    const { place } = this.#current;
+  #writeToCurrentSegment(entries: readonly Entry[], recordBytes: number): void {
+    const { place } = this.#currentSegment;
     const offset = this.#offset;
-    const bytes = this.#stage(entries, length, place.segment, offset);
+    const bytes = this.#stage(entries, recordBytes, place.segment, offset);
     assert(offset % SECTOR === 0, 'log: a batch does not begin at a sector');
-    assert(offset + bytes.length <= this.#current.size, 'log: a batch does not fit in its segment');
-    const fields = { number: this.#nextBatchNumber, length, count: entries.length, firstIndex: entries[0]!.index };
+    assert(offset + bytes.length <= this.#currentSegment.size, 'log: a batch does not fit in its segment');
+    const fields = {
+      number: this.#nextBatchNumber,
+      length: recordBytes,
+      count: entries.length,
+      firstIndex: entries[0]!.index,
+    };
     assert(entries[fields.count - 1]!.index === fields.firstIndex + fields.count - 1, 'log: a batch has a gap');
     writeBatchHeader(bytes, fields, place, offset, this.#options.crc32c);
     this.#nextBatchNumber++;
     this.#offset += bytes.length;
-    this.#bytes = bytes;
+    this.#stagedBatch = bytes;
     this.#batchOffset = offset;
     this.#submit();
   }
@@ -158,19 +165,20 @@ export class BatchWriter {
   #submit(): void {
     this.#writing = true;
     this.#options.times.begin();
-    this.#current.file.write(this.#bytes, this.#batchOffset, this.#onWritten);
+    this.#currentSegment.file.write(this.#stagedBatch, this.#batchOffset, this.#onWritten);
   }
 
-  #stage(entries: readonly Entry[], length: number, segment: number, offset: number): Uint8Array {
-    const total = batchBytes(length);
-    if (this.#staging.length < total) this.#staging = new Uint8Array(Math.max(total, this.#staging.length * 2));
+  #stage(entries: readonly Entry[], recordBytes: number, segment: number, offset: number): Uint8Array {
+    const totalBytes = batchBytes(recordBytes);
+    if (this.#stagingBuffer.length < totalBytes)
+      this.#stagingBuffer = new Uint8Array(Math.max(totalBytes, this.#stagingBuffer.length * 2));
     let at = BATCH_HEADER_BYTES;
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
-      this.#staging.set(entry.bytes, at);
+      this.#stagingBuffer.set(entry.bytes, at);
       this.#options.onPlaced(entry, segment, offset + at);
       at += entry.bytes.length;
     }
-    return this.#staging.subarray(0, total);
+    return this.#stagingBuffer.subarray(0, totalBytes);
   }
 }

@@ -70,12 +70,12 @@ export function batchBytes(length: number): number {
 export function writeBatchHeader(
   bytes: Uint8Array,
   fields: Omit<BatchHeader, 'bodyCrc'>,
-  place: SegmentId,
+  segmentId: SegmentId,
   offset: number,
   crc32c: Crc32c,
 ): void {
   assert(bytes.length === batchBytes(fields.length), 'log: the batch and its records differ in length');
-  const seed = placeSeed(place, offset, crc32c);
+  const seed = placeSeed(segmentId, offset, crc32c);
   bytes.fill(0, 0, BATCH_HEADER_BYTES);
   bytes.fill(0, BATCH_HEADER_BYTES + fields.length);
   putU64(bytes, BatchOffset.number, 'log: batch number', fields.number);
@@ -88,8 +88,8 @@ export function writeBatchHeader(
 }
 
 /** Reads the batch header at `offset`. Returns undefined if it is invalid or was written for another location. */
-export function readBatchHeader(from: SegmentBytes, offset: number, crc32c: Crc32c): BatchHeader | undefined {
-  const { file, place } = from;
+export function readBatchHeader(segment: SegmentBytes, offset: number, crc32c: Crc32c): BatchHeader | undefined {
+  const { file, place } = segment;
   if (getU32(file, offset + BatchOffset.magic) !== BATCH_MAGIC) return undefined;
   const crc = crc32c(file, placeSeed(place, offset, crc32c), offset + 8, offset + BATCH_HEADER_BYTES) >>> 0;
   if (crc !== getU32(file, offset + BatchOffset.headerCrc)) return undefined;
@@ -103,8 +103,8 @@ export function readBatchHeader(from: SegmentBytes, offset: number, crc32c: Crc3
 }
 
 /** Whether the sectors after the header match its checksum. The whole batch must lie within `file`. */
-export function verifyBody(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
-  const { file, place } = from;
+export function verifyBody(segment: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
+  const { file, place } = segment;
   const body = file.subarray(offset + BATCH_HEADER_BYTES, offset + batchBytes(header.length));
   return crc32c(body, placeSeed(place, offset, crc32c)) >>> 0 === header.bodyCrc;
 }
@@ -113,8 +113,8 @@ export function verifyBody(from: SegmentBytes, header: BatchHeader, offset: numb
  * Whether the records' stored CRCs combine to the already verified body CRC, in which case the payloads need no
  * separate check. Always false for short records.
  */
-export function payloadCrcsMatch(from: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
-  const { file, place } = from;
+export function payloadCrcsMatch(segment: SegmentBytes, header: BatchHeader, offset: number, crc32c: Crc32c): boolean {
+  const { file, place } = segment;
   if (header.length < LONG_RECORD_BYTES * header.count) return false;
   const end = offset + BATCH_HEADER_BYTES + header.length;
   let crc = placeSeed(place, offset, crc32c);
@@ -122,9 +122,9 @@ export function payloadCrcsMatch(from: SegmentBytes, header: BatchHeader, offset
   while (at < end) {
     const record = verifyHeader(file, at, crc32c);
     if (!record) return false;
-    const payload = at + RECORD_HEADER_BYTES;
-    crc = joinedCrc(crc32c(file, crc, at, payload), record.payloadCrc, record.payloadLength);
-    at = payload + record.payloadLength;
+    const payloadOffset = at + RECORD_HEADER_BYTES;
+    crc = joinedCrc(crc32c(file, crc, at, payloadOffset), record.payloadCrc, record.payloadLength);
+    at = payloadOffset + record.payloadLength;
   }
   return at === end && crc32c(file, crc, end, offset + batchBytes(header.length)) >>> 0 === header.bodyCrc;
 }

@@ -36,27 +36,32 @@ export class EntryReader {
    * LogError `corrupt` or DiskError.
    */
   read(from: number, to: number): Entry[] {
-    const first = this.#table.location(from);
-    assert(first.segment !== 0, 'log: an entry is neither in the cache nor on disk');
-    let last = from;
-    let end = first.offset + first.length;
-    while (last < to) {
-      const next = this.#table.location(last + 1);
-      if (next.segment !== first.segment || next.offset < end || next.offset - end > MAX_GAP_BYTES) break;
-      end = next.offset + next.length;
-      last++;
+    const firstLocation = this.#table.location(from);
+    assert(firstLocation.segment !== 0, 'log: an entry is neither in the cache nor on disk');
+    let lastIndex = from;
+    let end = firstLocation.offset + firstLocation.length;
+    while (lastIndex < to) {
+      const nextLocation = this.#table.location(lastIndex + 1);
+      if (
+        nextLocation.segment !== firstLocation.segment ||
+        nextLocation.offset < end ||
+        nextLocation.offset - end > MAX_GAP_BYTES
+      )
+        break;
+      end = nextLocation.offset + nextLocation.length;
+      lastIndex++;
     }
-    const bytes = new Uint8Array(end - first.offset);
-    const read = this.#file(first.segment).readSync(bytes, first.offset);
-    return this.#split(bytes.subarray(0, read), from, last);
+    const bytes = new Uint8Array(end - firstLocation.offset);
+    const bytesRead = this.#file(firstLocation.segment).readSync(bytes, firstLocation.offset);
+    return this.#split(bytes.subarray(0, bytesRead), from, lastIndex);
   }
 
   /** Closes the segments up to and including `segment`, because the log is removing them. */
   forget(segment: number): void {
-    for (const [number, file] of this.#files) {
-      if (number > segment) continue;
+    for (const [segmentNumber, file] of this.#files) {
+      if (segmentNumber > segment) continue;
       file.close();
-      this.#files.delete(number);
+      this.#files.delete(segmentNumber);
     }
   }
 
@@ -65,12 +70,12 @@ export class EntryReader {
     this.#files.clear();
   }
 
-  #split(bytes: Uint8Array, from: number, last: number): Entry[] {
-    const base = this.#table.location(from).offset;
+  #split(bytes: Uint8Array, from: number, lastIndex: number): Entry[] {
+    const baseOffset = this.#table.location(from).offset;
     const entries: Entry[] = [];
-    for (let index = from; index <= last; index++) {
+    for (let index = from; index <= lastIndex; index++) {
       const { segment, offset, length } = this.#table.location(index);
-      const at = offset - base;
+      const at = offset - baseOffset;
       const record = bytes.subarray(at, at + length);
       const header = verifyRecord(record, 0, this.#dataDir.crc32c);
       const term = this.#table.term(index);
@@ -91,9 +96,9 @@ export class EntryReader {
     this.#files.delete(segment);
     this.#files.set(segment, file);
     if (this.#files.size > OPEN_FILES) {
-      const [oldest, unused] = this.#files.entries().next().value!;
-      this.#files.delete(oldest);
-      unused.close();
+      const [oldestSegment, oldestFile] = this.#files.entries().next().value!;
+      this.#files.delete(oldestSegment);
+      oldestFile.close();
     }
     return file;
   }

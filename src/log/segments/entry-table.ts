@@ -72,8 +72,8 @@ export class EntryTable {
   /** The reason why `put` would reject entry `index` of `term`; undefined if there is none. */
   fault(index: number, term: number): string | undefined {
     if (index <= this.base || index > this.last + 1) return `entry ${index} does not follow entry ${this.last}`;
-    const before = this.term(index - 1);
-    if (term < before) return `entry ${index} has term ${term}, the one before it ${before}`;
+    const previousTerm = this.term(index - 1);
+    if (term < previousTerm) return `entry ${index} has term ${term}, the one before it ${previousTerm}`;
     return undefined;
   }
 
@@ -102,12 +102,12 @@ export class EntryTable {
   /** Removes the entries up to and including `base`, which must be in the table, and frees their memory. */
   dropTo(base: number): void {
     const term = this.term(base);
-    const from = base - this.base;
-    this.#count -= from;
+    const droppedCount = base - this.base;
+    this.#count -= droppedCount;
     this.base = base;
     this.#baseTerm = term;
-    this.#pages.splice(0, (this.#firstRow + from) >>> PAGE_BITS);
-    this.#firstRow = (this.#firstRow + from) % PAGE_ROWS;
+    this.#pages.splice(0, (this.#firstRow + droppedCount) >>> PAGE_BITS);
+    this.#firstRow = (this.#firstRow + droppedCount) % PAGE_ROWS;
   }
 
   /** Binary-searches for the last entry stored in `segment` or an earlier segment. Returns `base` if there is none. */
@@ -116,8 +116,8 @@ export class EntryTable {
     let high = this.#count;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const at = this.location(this.base + 1 + middle).segment;
-      if (at !== 0 && at <= segment) low = middle + 1;
+      const middleSegment = this.location(this.base + 1 + middle).segment;
+      if (middleSegment !== 0 && middleSegment <= segment) low = middle + 1;
       else high = middle;
     }
     return this.base + low;

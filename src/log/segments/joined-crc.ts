@@ -29,8 +29,9 @@ function makePowers(): number[] {
 }
 
 /** Combines the CRCs of two adjacent byte ranges. `length` is the size of the second range, below 2^32. */
-export function joinedCrc(first: number, second: number, length: number): number {
-  let crc = first;
-  for (let left = length, i = 0; left !== 0; left >>>= 1, i++) if (left & 1) crc = multiply(powers[i]!, crc);
-  return (crc ^ second) >>> 0;
+export function joinedCrc(firstCrc: number, secondCrc: number, length: number): number {
+  let crc = firstCrc;
+  for (let lengthBits = length, i = 0; lengthBits !== 0; lengthBits >>>= 1, i++)
+    if (lengthBits & 1) crc = multiply(powers[i]!, crc);
+  return (crc ^ secondCrc) >>> 0;
 }

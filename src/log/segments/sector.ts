@@ -42,25 +42,26 @@ export function padToSector(bytes: number): number {
   return Math.ceil(bytes / SECTOR) * SECTOR;
 }
 
-const scratch = new Uint8Array(SECTOR);
+const expectedSector = new Uint8Array(SECTOR);
 
 /** Fills `into` (whole sectors) with the pattern of the sectors from `offset` of the file on. */
-export function fillPattern(place: SegmentId, offset: number, into: Uint8Array): void {
+export function fillPattern(segmentId: SegmentId, offset: number, into: Uint8Array): void {
   putU32(into, PatternOffset.magic, PATTERN_MAGIC);
-  putU32(into, PatternOffset.generation, place.generation);
-  putU32(into, PatternOffset.segment, place.segment);
-  into.set(place.identity, PatternOffset.identity);
-  for (let done = PATTERN_BLOCK_BYTES; done < into.length; done *= 2) into.copyWithin(done, 0, done);
+  putU32(into, PatternOffset.generation, segmentId.generation);
+  putU32(into, PatternOffset.segment, segmentId.segment);
+  into.set(segmentId.identity, PatternOffset.identity);
+  for (let filledBytes = PATTERN_BLOCK_BYTES; filledBytes < into.length; filledBytes *= 2)
+    into.copyWithin(filledBytes, 0, filledBytes);
   for (let at = 0; at < into.length; at += PATTERN_BLOCK_BYTES) {
     putU32(into, at + PatternOffset.sector, Math.floor((offset + at) / SECTOR));
   }
 }
 
 /** Whether the sector at `offset` still holds its pattern. `file` is the whole file, or its beginning. */
-export function isPattern(place: SegmentId, file: Uint8Array, offset: number): boolean {
+export function isPattern(segmentId: SegmentId, file: Uint8Array, offset: number): boolean {
   if (getU32(file, offset) !== PATTERN_MAGIC) return false;
-  fillPattern(place, offset, scratch);
-  for (let i = 0; i < SECTOR; i++) if (file[offset + i] !== scratch[i]) return false;
+  fillPattern(segmentId, offset, expectedSector);
+  for (let i = 0; i < SECTOR; i++) if (file[offset + i] !== expectedSector[i]) return false;
   return true;
 }
 
@@ -69,10 +70,10 @@ const seedBytes = new Uint8Array(32);
 /**
  * The CRC of a place in the log: identity, generation, segment and offset. It seeds the CRCs of the data at that place.
  */
-export function placeSeed(place: SegmentId, offset: number, crc32c: Crc32c): number {
-  seedBytes.set(place.identity);
-  putU32(seedBytes, 16, place.generation);
-  putU32(seedBytes, 20, place.segment);
+export function placeSeed(segmentId: SegmentId, offset: number, crc32c: Crc32c): number {
+  seedBytes.set(segmentId.identity);
+  putU32(seedBytes, 16, segmentId.generation);
+  putU32(seedBytes, 20, segmentId.segment);
   putU32(seedBytes, 24, offset);
   return crc32c(seedBytes, 0, 0, 28) >>> 0;
 }

@@ -36,9 +36,9 @@ interface SupplyOptions extends DataDir {
   readonly hasSegment: (bytes: number) => boolean;
   /**
    * Called when a spare segment is created or handed out, or when its creation fails on a full disk. In the last case
-   * `full` is set, `written` is the number of bytes that fitted, and the owner must call `retry` later.
+   * `full` is set, `writtenBytes` is the number of bytes that fitted, and the owner must call `retry` later.
    */
-  readonly onChange: (full: DiskError | undefined, written: number) => void;
+  readonly onChange: (full: DiskError | undefined, writtenBytes: number) => void;
   /** Called when a batch must wait for disk space. The owner must call `retry` later. */
   readonly onWait: () => void;
   /** Called when the disk has failed, which is fatal. */
@@ -67,9 +67,9 @@ export class SegmentSupply {
    * after the first error: the real free space is still unknown, and a smaller segment could take the space that a
    * snapshot needs.
    */
-  #maxBytes = Number.POSITIVE_INFINITY;
+  #maxSegmentBytes = Number.POSITIVE_INFINITY;
   /** Whether the last attempt to create a segment failed because the disk was full. */
-  #wasFull = false;
+  #wasDiskFull = false;
   closed = false;
 
   constructor(options: SupplyOptions) {
@@ -125,7 +125,7 @@ export class SegmentSupply {
 
   #createForWaiter(): void {
     const { segmentBytes, minBytes, hasSegment, onWait } = this.#options;
-    const bytes = Math.max(this.#waiterBytes, Math.min(segmentBytes(), Math.max(this.#maxBytes, minBytes)));
+    const bytes = Math.max(this.#waiterBytes, Math.min(segmentBytes(), Math.max(this.#maxSegmentBytes, minBytes)));
     if (hasSegment(bytes)) this.#create(bytes);
     else onWait();
   }
@@ -157,11 +157,11 @@ export class SegmentSupply {
 
   #create(size: number): void {
     const { identity, generation } = this.#options;
-    const place = { identity, generation, segment: this.#nextSegment };
+    const segmentId = { identity, generation, segment: this.#nextSegment };
     this.#creationBytes = size;
     const error = catchDiskError(() => {
       this.release();
-      const spec = { ...this.#options, place, size, background: true };
+      const spec = { ...this.#options, place: segmentId, size, background: true };
       this.#creation = new SegmentCreation(spec, (error) => this.#onCreated(error));
       if (this.#waiter) this.#creation.hurry();
     });
@@ -169,16 +169,16 @@ export class SegmentSupply {
   }
 
   #onCreated(error: DiskError | undefined): void {
-    const written = this.bytes;
+    const writtenBytes = this.bytes;
     this.#creation = undefined;
-    const wasFull = this.#wasFull;
-    this.#wasFull = error?.code === 'full';
+    const wasFull = this.#wasDiskFull;
+    this.#wasDiskFull = error?.code === 'full';
     if (error?.code === 'full') {
-      if (wasFull) this.#maxBytes = Math.floor(this.#creationBytes / 2 / SECTOR) * SECTOR;
-      this.#options.onChange(error, written);
+      if (wasFull) this.#maxSegmentBytes = Math.floor(this.#creationBytes / 2 / SECTOR) * SECTOR;
+      this.#options.onChange(error, writtenBytes);
       return;
     }
-    this.#maxBytes *= 2;
+    this.#maxSegmentBytes *= 2;
     const waiter = this.#waiter;
     this.#waiter = undefined;
     if (!error) this.spareBytes = this.#creationBytes;
@@ -191,7 +191,7 @@ export class SegmentSupply {
 
   #handOut(onSegment: SegmentCallback): void {
     const { disk, directory, identity, generation } = this.#options;
-    const place = { identity, generation, segment: this.#nextSegment };
+    const segmentId = { identity, generation, segment: this.#nextSegment };
     let file: DiskFile;
     try {
       file = disk.open(join(directory, segmentName(generation, this.#nextSegment)), { dsync: true });
@@ -204,6 +204,6 @@ export class SegmentSupply {
     this.spareBytes = 0;
     this.#nextSegment++;
     this.#options.onChange(undefined, 0);
-    onSegment(undefined, { place, size, file });
+    onSegment(undefined, { place: segmentId, size, file });
   }
 }

@@ -68,14 +68,14 @@ export function parseSegmentName(name: string): { generation: number; segment: n
   return match ? { generation: Number(match[1]), segment: Number(match[2]) } : undefined;
 }
 
-export function encodeSegmentHeader(place: SegmentId, size: number, crc32c: Crc32c): Uint8Array {
+export function encodeSegmentHeader(segmentId: SegmentId, size: number, crc32c: Crc32c): Uint8Array {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   putU32(bytes, SegmentOffset.magic, SEGMENT_MAGIC);
   putU32(bytes, SegmentOffset.format, SEGMENT_FORMAT);
-  putU32(bytes, SegmentOffset.generation, place.generation);
-  putU32(bytes, SegmentOffset.segment, place.segment);
+  putU32(bytes, SegmentOffset.generation, segmentId.generation);
+  putU32(bytes, SegmentOffset.segment, segmentId.segment);
   putU64(bytes, SegmentOffset.size, 'log: size of the segment', size);
-  bytes.set(place.identity, SegmentOffset.identity);
+  bytes.set(segmentId.identity, SegmentOffset.identity);
   putU32(bytes, SegmentOffset.crc, crc32c(bytes.subarray(8)));
   return bytes;
 }
@@ -83,17 +83,17 @@ export function encodeSegmentHeader(place: SegmentId, size: number, crc32c: Crc3
 /**
  * Validates a segment's header against `place`. `file` is the whole file. Returns the problem, or undefined if valid.
  */
-export function segmentFault(file: Uint8Array, place: SegmentId, crc32c: Crc32c): string | undefined {
+export function segmentFault(file: Uint8Array, segmentId: SegmentId, crc32c: Crc32c): string | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return 'the segment is cut short';
   if (getU32(file, SegmentOffset.magic) !== SEGMENT_MAGIC) return 'the segment does not begin with DLS1';
   const crc = crc32c(file.subarray(8, SEGMENT_HEADER_BYTES)) >>> 0;
   if (crc !== getU32(file, SegmentOffset.crc)) return 'wrong CRC of the segment header';
   if (getU32(file, SegmentOffset.format) !== SEGMENT_FORMAT) return 'unknown format of the segment';
-  const identity = file.subarray(SegmentOffset.identity, SegmentOffset.identity + place.identity.length);
-  if (!equalBytes(identity, place.identity)) return 'the segment belongs to another directory';
+  const identity = file.subarray(SegmentOffset.identity, SegmentOffset.identity + segmentId.identity.length);
+  if (!equalBytes(identity, segmentId.identity)) return 'the segment belongs to another directory';
   const generation = getU32(file, SegmentOffset.generation);
   const segment = getU32(file, SegmentOffset.segment);
-  if (generation !== place.generation || segment !== place.segment) {
+  if (generation !== segmentId.generation || segment !== segmentId.segment) {
     return `the segment is number ${segment} of generation ${generation}, but its name does not match`;
   }
   const size = getU64(file, SegmentOffset.size);
@@ -118,7 +118,7 @@ interface FillOptions {
 function fillFile(file: DiskFile, fillOptions: FillOptions, done: (error?: DiskError) => void): void {
   const { place, to } = fillOptions;
   let chunk = new Uint8Array(0);
-  const next = (at: number): void => {
+  const writeChunkAt = (at: number): void => {
     const size = fillOptions.isUrgent() ? URGENT_CHUNK_BYTES : CHUNK_BYTES;
     const length = Math.min(size - (at % size), to - at);
     if (chunk.length < length) chunk = new Uint8Array(length);
@@ -127,22 +127,22 @@ function fillFile(file: DiskFile, fillOptions: FillOptions, done: (error?: DiskE
     file.write(part, at, (error) => {
       const end = at + part.length;
       if (error || fillOptions.stopped(end) || end >= to) done(error);
-      else next(end);
+      else writeChunkAt(end);
     });
   };
-  next(fillOptions.from);
+  writeChunkAt(fillOptions.from);
 }
 
 /**
  * Durably overwrites the file between `from` and `to` with the fill pattern (sector.ts), so that no old data can come
  * back. Rejects with DiskError.
  */
-export async function refill(disk: Disk, path: string, place: SegmentId, from: number, to: number): Promise<void> {
+export async function refill(disk: Disk, path: string, segmentId: SegmentId, from: number, to: number): Promise<void> {
   if (from >= to) return;
   const file = disk.open(path);
   try {
     await new Promise<void>((resolve, reject) => {
-      fillFile(file, { place, from, to, stopped: () => false, isUrgent: () => false }, (error) =>
+      fillFile(file, { place: segmentId, from, to, stopped: () => false, isUrgent: () => false }, (error) =>
         error ? reject(error) : resolve(),
       );
     });

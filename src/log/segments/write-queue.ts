@@ -42,10 +42,10 @@ export class WriteQueue {
   readonly #host: WriteQueueHost;
   #files: WriteFiles;
   /** The index of the first entry not yet included in a write, or the last index + 1 if all are. */
-  #firstUnwritten: number;
-  /** First index and last entry of the write in flight. `#inFlightLast` is undefined if there is none. */
-  #inFlightFirst = 0;
-  #inFlightLast: Entry | undefined;
+  #firstUnwrittenIndex: number;
+  /** First index and last entry of the write in flight. `#inFlightLastEntry` is undefined if there is none. */
+  #inFlightFirstIndex = 0;
+  #inFlightLastEntry: Entry | undefined;
   #inFlightBytes = 0;
   /** Bytes of entries that are not yet durable. Includes overwritten entries until the queue has drained. */
   pendingBytes = 0;
@@ -61,40 +61,40 @@ export class WriteQueue {
   constructor(host: WriteQueueHost, files: WriteFiles) {
     this.#host = host;
     this.#files = files;
-    this.#firstUnwritten = host.table.last + 1;
+    this.#firstUnwrittenIndex = host.table.last + 1;
   }
 
   /** Queues the newly appended entry at `index`. */
   add(index: number): void {
     assert(index === this.#host.table.last, 'log: a new entry is not the last one');
-    this.#firstUnwritten = Math.min(this.#firstUnwritten, index);
+    this.#firstUnwrittenIndex = Math.min(this.#firstUnwrittenIndex, index);
     this.pendingBytes += this.#host.table.length(index);
   }
 
   /** Whether the entry at `index` is not part of any write. */
   isUnwritten(index: number): boolean {
-    return index >= this.#firstUnwritten;
+    return index >= this.#firstUnwrittenIndex;
   }
 
   /** Writes all entries, now or after the write in flight. */
   flush(): void {
-    if (this.#firstUnwritten > this.#host.table.last) return;
+    if (this.#firstUnwrittenIndex > this.#host.table.last) return;
     this.#flushRequested = true;
-    if (!this.#inFlightLast) this.#start();
+    if (!this.#inFlightLastEntry) this.#start();
   }
 
   /** Starts the next write if one was requested. The caller makes sure that no write is in flight. */
   #start(): void {
     if (!this.#flushRequested || this.#host.hasFailed()) return;
-    assert(this.#inFlightLast === undefined, 'log: a write begins before the last one has ended');
+    assert(this.#inFlightLastEntry === undefined, 'log: a write begins before the last one has ended');
     const batch = this.#nextBatch();
-    const last = batch[batch.length - 1]!;
-    this.#inFlightFirst = batch[0]!.index;
-    this.#inFlightLast = last;
+    const lastEntry = batch[batch.length - 1]!;
+    this.#inFlightFirstIndex = batch[0]!.index;
+    this.#inFlightLastEntry = lastEntry;
     this.#inFlightBytes = 0;
     for (let i = 0; i < batch.length; i++) this.#inFlightBytes += batch[i]!.bytes.length;
-    this.#firstUnwritten = last.index + 1;
-    this.#flushRequested = this.#firstUnwritten <= this.#host.table.last;
+    this.#firstUnwrittenIndex = lastEntry.index + 1;
+    this.#flushRequested = this.#firstUnwrittenIndex <= this.#host.table.last;
     const { writer, supply } = this.#files;
     writer.write(batch, this.#onWriteEnded);
     // Prepares the spare segment at the first write rather than in `openLog`: only then has the host set `onFailed`.
@@ -105,13 +105,13 @@ export class WriteQueue {
   #nextBatch(): Entry[] {
     const { table, options } = this.#host;
     const { cache } = this.#files;
-    const first = cache.get(this.#firstUnwritten);
+    const first = cache.get(this.#firstUnwrittenIndex);
     assert(first !== undefined, 'log: an unwritten entry is not in the cache');
     const batch = [first];
     let bytes = first.bytes.length;
     // On a small disk, segments are small; a batch should fit in one.
     const maxBytes = Math.min(options.batchBytes, this.#host.segmentBytes() - SEGMENT_HEADER_BYTES - 2 * SECTOR);
-    for (let index = this.#firstUnwritten + 1; index <= table.last; index++) {
+    for (let index = this.#firstUnwrittenIndex + 1; index <= table.last; index++) {
       bytes += table.length(index);
       if (bytes > maxBytes) break;
       batch.push(cache.get(index)!);
@@ -120,28 +120,30 @@ export class WriteQueue {
   }
 
   readonly #onWriteEnded = (error: DiskError | undefined): void => {
-    const last = this.#inFlightLast!;
-    this.#inFlightLast = undefined;
-    this.pendingBytes = this.#firstUnwritten > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
+    const lastEntry = this.#inFlightLastEntry!;
+    this.#inFlightLastEntry = undefined;
+    this.pendingBytes = this.#firstUnwrittenIndex > this.#host.table.last ? 0 : this.pendingBytes - this.#inFlightBytes;
     this.#host.written(error);
     this.#start();
     if (!this.#host.hasFailed()) {
       assert(this.pendingBytes >= 0, 'log: wrote more bytes than were appended');
       this.#isFirstWrite = false;
-      this.#files.cache.evict(this.#host.options.cacheBytes, this.#firstPinned);
-      this.#host.persisted(last.index, last.term);
+      this.#files.cache.evict(this.#host.options.cacheBytes, this.#firstPinnedIndex);
+      this.#host.persisted(lastEntry.index, lastEntry.term);
       this.#wake(this.lastDurable);
     }
-    if (!this.#inFlightLast) this.#onIdle?.();
+    if (!this.#inFlightLastEntry) this.#onIdle?.();
   };
 
   /** First entry that must stay in memory. All entries before it are durable. */
-  get #firstPinned(): number {
-    return this.#inFlightLast ? Math.min(this.#inFlightFirst, this.#firstUnwritten) : this.#firstUnwritten;
+  get #firstPinnedIndex(): number {
+    return this.#inFlightLastEntry
+      ? Math.min(this.#inFlightFirstIndex, this.#firstUnwrittenIndex)
+      : this.#firstUnwrittenIndex;
   }
 
   get lastDurable(): number {
-    return this.#firstPinned - 1;
+    return this.#firstPinnedIndex - 1;
   }
 
   /**
@@ -160,11 +162,11 @@ export class WriteQueue {
     this.#wake(Number.POSITIVE_INFINITY);
   }
 
-  #wake(durable: number): void {
+  #wake(durableIndex: number): void {
     if (this.#waiters.length === 0) return;
-    const ready = this.#waiters.filter(({ index }) => index <= durable);
-    this.#waiters = this.#waiters.filter(({ index }) => index > durable);
-    for (const { resolve } of ready) resolve();
+    const readyWaiters = this.#waiters.filter(({ index }) => index <= durableIndex);
+    this.#waiters = this.#waiters.filter(({ index }) => index > durableIndex);
+    for (const { resolve } of readyWaiters) resolve();
   }
 
   /** Called when the write in flight has to wait for disk space. */
@@ -179,16 +181,16 @@ export class WriteQueue {
 
   /** Resolves when no write is in flight. Abandons a write that waits for disk space. */
   async idle(): Promise<void> {
-    while (this.#inFlightLast && !this.#files.writer.stalled)
+    while (this.#inFlightLastEntry && !this.#files.writer.stalled)
       await new Promise<void>((resolve) => (this.#onIdle = resolve));
-    this.#inFlightLast = undefined;
+    this.#inFlightLastEntry = undefined;
   }
 
   /** Starts a new generation whose first entry has index `first`. */
   restart(files: WriteFiles, first: number): void {
-    assert(this.#inFlightLast === undefined, 'log: a generation begins during a write');
+    assert(this.#inFlightLastEntry === undefined, 'log: a generation begins during a write');
     this.#files = files;
-    this.#firstUnwritten = first;
+    this.#firstUnwrittenIndex = first;
     this.pendingBytes = 0;
     this.#isFirstWrite = true;
     this.release();

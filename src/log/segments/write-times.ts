@@ -12,7 +12,7 @@ export class WriteTimes {
   /** Ring buffers: the end time and the duration of the last writes, in milliseconds. */
   readonly #endTimes = new Float64Array(MAX_SAMPLES).fill(Number.NEGATIVE_INFINITY);
   readonly #durations = new Float64Array(MAX_SAMPLES);
-  #next = 0;
+  #nextSample = 0;
   /** Start time of the current write. */
   #startedAt: number | undefined;
 
@@ -27,10 +27,10 @@ export class WriteTimes {
 
   end(): void {
     const now = this.#clock.monotonic();
-    this.#endTimes[this.#next] = now;
-    this.#durations[this.#next] = now - (this.#startedAt ?? now);
-    this.#onWritten(this.#durations[this.#next]!);
-    this.#next = (this.#next + 1) % MAX_SAMPLES;
+    this.#endTimes[this.#nextSample] = now;
+    this.#durations[this.#nextSample] = now - (this.#startedAt ?? now);
+    this.#onWritten(this.#durations[this.#nextSample]!);
+    this.#nextSample = (this.#nextSample + 1) % MAX_SAMPLES;
     this.#startedAt = undefined;
   }
 

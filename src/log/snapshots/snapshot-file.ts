@@ -153,10 +153,10 @@ export function encodeSnapshotHeader(header: SnapshotHeader, identity: Uint8Arra
 }
 
 /** Reads the size of the header from its first sector. Returns undefined if that is not the start of a snapshot. */
-function headerLength(first: Uint8Array): number | undefined {
-  if (first.length < SECTOR) return undefined;
-  const length = getU32(first, SnapshotOffset.metaLength);
-  if (getU32(first, SnapshotOffset.magic) !== SNAPSHOT_MAGIC || length > MAX_META_BYTES) return undefined;
+function headerLength(firstSector: Uint8Array): number | undefined {
+  if (firstSector.length < SECTOR) return undefined;
+  const length = getU32(firstSector, SnapshotOffset.metaLength);
+  if (getU32(firstSector, SnapshotOffset.magic) !== SNAPSHOT_MAGIC || length > MAX_META_BYTES) return undefined;
   return padToSector(SnapshotOffset.meta + length);
 }
 
@@ -188,20 +188,26 @@ export function blockBytes(length: number): number {
 }
 
 /** Fills in the header and the padding of a block. `block` is the whole block, with the content from byte 16 on. */
-export function sealBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): void {
+export function sealBlock(block: Uint8Array, blockNumber: number, length: number, seed: number, crc32c: Crc32c): void {
   block.fill(0, BLOCK_HEADER_BYTES + length);
   putU32(block, BlockOffset.magic, BLOCK_MAGIC);
-  putU32(block, BlockOffset.number, number);
+  putU32(block, BlockOffset.number, blockNumber);
   putU32(block, BlockOffset.length, length);
   putU32(block, BlockOffset.crc, crc32c(block.subarray(BlockOffset.number), seed));
 }
 
 /** Whether `block` is valid, and is block `number` of the snapshot with `length` bytes of content. */
-export function verifyBlock(block: Uint8Array, number: number, length: number, seed: number, crc32c: Crc32c): boolean {
+export function verifyBlock(
+  block: Uint8Array,
+  blockNumber: number,
+  length: number,
+  seed: number,
+  crc32c: Crc32c,
+): boolean {
   if (block.length !== blockBytes(length)) return false;
   return (
     getU32(block, BlockOffset.magic) === BLOCK_MAGIC &&
-    getU32(block, BlockOffset.number) === number &&
+    getU32(block, BlockOffset.number) === blockNumber &&
     getU32(block, BlockOffset.length) === length &&
     getU32(block, BlockOffset.crc) === crc32c(block.subarray(BlockOffset.number), seed) >>> 0
   );
@@ -212,14 +218,14 @@ function blockCount(size: number): number {
 }
 
 /** Bytes of content in block `number` of a snapshot with `size` bytes of content. */
-export function blockContentBytes(size: number, number: number): number {
-  return Math.min(BLOCK_CONTENT, size - number * BLOCK_CONTENT);
+export function blockContentBytes(size: number, blockNumber: number): number {
+  return Math.min(BLOCK_CONTENT, size - blockNumber * BLOCK_CONTENT);
 }
 
 /** Size on disk of all blocks that hold `size` bytes of content. */
 export function bodyBytes(size: number): number {
-  const last = blockCount(size) - 1;
-  return last < 0 ? 0 : last * BLOCK_BYTES + blockBytes(blockContentBytes(size, last));
+  const lastBlock = blockCount(size) - 1;
+  return lastBlock < 0 ? 0 : lastBlock * BLOCK_BYTES + blockBytes(blockContentBytes(size, lastBlock));
 }
 
 export function encodeTrailer(trailer: Trailer, seed: number, crc32c: Crc32c): Uint8Array {
@@ -284,7 +290,7 @@ export class SnapshotBody {
   readonly #dataDir: DataDir;
   readonly #seed: number;
   /** Offset of the first block. */
-  readonly #firstBlock: number;
+  readonly #firstBlockOffset: number;
   /** The write buffer, which grows to the size of the largest write. */
   #buffer = new Uint8Array(BLOCK_BYTES);
   /** Number of complete but unwritten blocks at the start of the buffer. Always 0 between calls. */
@@ -304,7 +310,7 @@ export class SnapshotBody {
     this.#file = file;
     this.#dataDir = dataDir;
     this.#seed = snapshotSeed(dataDir.identity, info, dataDir.crc32c);
-    this.#firstBlock = headerBytes(info.meta);
+    this.#firstBlockOffset = headerBytes(info.meta);
     this.#blockNumber = Math.ceil(existingBytes / BLOCK_CONTENT);
     this.size = existingBytes;
   }
@@ -331,7 +337,7 @@ export class SnapshotBody {
     return this.#exclusively(async () => {
       if (this.#filledBytes > 0) await this.#flush(this.#seal());
       const trailer = encodeTrailer({ size: this.size, count, stateHash }, this.#seed, this.#dataDir.crc32c);
-      await write(this.#file, trailer, this.#firstBlock + bodyBytes(this.size));
+      await write(this.#file, trailer, this.#firstBlockOffset + bodyBytes(this.size));
     });
   }
 
@@ -370,7 +376,7 @@ export class SnapshotBody {
   }
 
   async #flush(end: number): Promise<void> {
-    const position = this.#firstBlock + (this.#blockNumber - this.#sealedBlocks) * BLOCK_BYTES;
+    const position = this.#firstBlockOffset + (this.#blockNumber - this.#sealedBlocks) * BLOCK_BYTES;
     await write(this.#file, this.#buffer.subarray(0, end), position);
     this.#sealedBlocks = 0;
   }
@@ -415,14 +421,20 @@ export class SnapshotFile implements SnapshotReader {
   #validBlocks = 0;
   closed = false;
 
-  private constructor(file: DiskFile, header: SnapshotHeader, body: number, identity: Uint8Array, crc32c: Crc32c) {
+  private constructor(
+    file: DiskFile,
+    header: SnapshotHeader,
+    bodyOffset: number,
+    identity: Uint8Array,
+    crc32c: Crc32c,
+  ) {
     this.#file = file;
     this.#crc32c = crc32c;
-    this.#bodyOffset = body;
+    this.#bodyOffset = bodyOffset;
     this.#seed = snapshotSeed(identity, header.info, crc32c);
     this.generation = header.generation;
     this.begins = header.begins;
-    const { size, count } = this.#trailer(header);
+    const { size, count } = this.#readTrailer(header);
     this.info = { ...header.info, size, count };
   }
 
@@ -430,13 +442,13 @@ export class SnapshotFile implements SnapshotReader {
   static open({ disk, identity, crc32c }: DataDir, path: string): SnapshotFile {
     const file = disk.open(path);
     try {
-      const body = headerLength(readAt(file, 0, SECTOR));
-      if (body === undefined) throw corrupt(path, 0, 'it does not begin like a snapshot');
-      const bytes = readAt(file, 0, body);
-      if (bytes.length < body) throw corrupt(path, bytes.length, 'it is cut short');
+      const bodyOffset = headerLength(readAt(file, 0, SECTOR));
+      if (bodyOffset === undefined) throw corrupt(path, 0, 'it does not begin like a snapshot');
+      const bytes = readAt(file, 0, bodyOffset);
+      if (bytes.length < bodyOffset) throw corrupt(path, bytes.length, 'it is cut short');
       const header = decodeSnapshotHeader(bytes, identity, crc32c);
       if (typeof header === 'string') throw corrupt(path, 0, header);
-      return new SnapshotFile(file, header, body, identity, crc32c);
+      return new SnapshotFile(file, header, bodyOffset, identity, crc32c);
     } catch (error) {
       file.close();
       throw error;
@@ -455,9 +467,9 @@ export class SnapshotFile implements SnapshotReader {
     if (this.closed) throw supersededError(this.path);
     const end = Math.min(offset + into.length, this.size);
     for (let at = offset; at < end; ) {
-      const number = Math.floor(at / BLOCK_CONTENT);
-      const from = at - number * BLOCK_CONTENT;
-      const part = this.#contentOrLogError(number).subarray(from, from + end - at);
+      const blockNumber = Math.floor(at / BLOCK_CONTENT);
+      const from = at - blockNumber * BLOCK_CONTENT;
+      const part = this.#contentOrLogError(blockNumber).subarray(from, from + end - at);
       into.set(part, at - offset);
       at += part.length;
     }
@@ -471,7 +483,7 @@ export class SnapshotFile implements SnapshotReader {
 
   /** Verifies every block. Throws LogError `corrupt` or DiskError. */
   verify(): void {
-    for (let number = 0; number < blockCount(this.size); number++) this.#content(number);
+    for (let blockNumber = 0; blockNumber < blockCount(this.size); blockNumber++) this.#readBlockContent(blockNumber);
   }
 
   close(): void {
@@ -479,30 +491,30 @@ export class SnapshotFile implements SnapshotReader {
     this.#file.close();
   }
 
-  #contentOrLogError(number: number): Uint8Array {
+  #contentOrLogError(blockNumber: number): Uint8Array {
     try {
-      return this.#content(number);
+      return this.#readBlockContent(blockNumber);
     } catch (error) {
       throw asLogError(error);
     }
   }
 
-  #content(number: number): Uint8Array {
-    const length = blockContentBytes(this.size, number);
-    if (this.#blockNumber !== number) {
-      const position = this.#bodyOffset + number * BLOCK_BYTES;
+  #readBlockContent(blockNumber: number): Uint8Array {
+    const length = blockContentBytes(this.size, blockNumber);
+    if (this.#blockNumber !== blockNumber) {
+      const position = this.#bodyOffset + blockNumber * BLOCK_BYTES;
       this.#blockNumber = -1;
       if (this.#block.length !== blockBytes(length)) this.#block = new Uint8Array(blockBytes(length));
       const block = this.#block.subarray(0, this.#file.readSync(this.#block, position));
-      if (!verifyBlock(block, number, length, this.#seed, this.#crc32c))
-        throw corrupt(this.path, position, `block ${number} of the snapshot has changed`);
-      this.#blockNumber = number;
-      if (number === this.#validBlocks) this.#validBlocks++;
+      if (!verifyBlock(block, blockNumber, length, this.#seed, this.#crc32c))
+        throw corrupt(this.path, position, `block ${blockNumber} of the snapshot has changed`);
+      this.#blockNumber = blockNumber;
+      if (blockNumber === this.#validBlocks) this.#validBlocks++;
     }
     return this.#block.subarray(BLOCK_HEADER_BYTES, BLOCK_HEADER_BYTES + length);
   }
 
-  #trailer({ info }: SnapshotHeader): { size: number; count: number } {
+  #readTrailer({ info }: SnapshotHeader): { size: number; count: number } {
     const end = this.#file.size();
     const at = Math.max(0, end - TRAILER_BYTES);
     const trailer = decodeTrailer(readAt(this.#file, at, TRAILER_BYTES), this.#seed, this.#crc32c);
@@ -543,13 +555,13 @@ export async function verifiedBytes(
   pause: () => Promise<void>,
   isStopped: () => boolean,
 ): Promise<number> {
-  const body = headerBytes(meta);
-  for (let number = 0; number < blockCount(size); number++) {
-    const length = blockContentBytes(size, number);
-    const position = body + number * BLOCK_BYTES;
+  const bodyOffset = headerBytes(meta);
+  for (let blockNumber = 0; blockNumber < blockCount(size); blockNumber++) {
+    const length = blockContentBytes(size, blockNumber);
+    const position = bodyOffset + blockNumber * BLOCK_BYTES;
     const block = tryReadAt(file, position, blockBytes(length));
-    if (!block || !verifyBlock(block, number, length, seed, crc32c)) return number * BLOCK_CONTENT;
-    if (number * BLOCK_CONTENT + length > durableBytes) await write(file, block, position);
+    if (!block || !verifyBlock(block, blockNumber, length, seed, crc32c)) return blockNumber * BLOCK_CONTENT;
+    if (blockNumber * BLOCK_CONTENT + length > durableBytes) await write(file, block, position);
     await pause();
     if (isStopped()) return 0;
   }

@@ -71,26 +71,26 @@ interface SpaceHost {
 
 export class DiskFreeSpace {
   readonly #host: SpaceHost;
-  #reserve: number;
+  #snapshotReserveBytes: number;
   /** Free bytes as the disk reports them. */
   #reportedFreeBytes = 0;
-  /** Free bytes, capped by `#limit`. */
+  /** Free bytes, capped by `#inferredLimitBytes`. */
   #freeBytes = 0;
   /** The result of the last measurement. */
   space: Space;
   /** The directory's size limit in bytes, inferred from writes that failed with a full disk. */
-  #limit = Number.POSITIVE_INFINITY;
+  #inferredLimitBytes = Number.POSITIVE_INFINITY;
   /** Size of the file passed to `expectFile`, if it does not fit on the disk; otherwise 0. */
   #expectedBytes = 0;
   /**
    * The result of the last write that needed new disk space. `doubtful` means a first disk-full error while the disk
    * reported plenty of space.
    */
-  #lastWrite: 'stored' | 'doubtful' | 'full' = 'stored';
-  /** Number of `check` calls since `#limit` was set or last probed. */
+  #lastWriteResult: 'stored' | 'doubtful' | 'full' = 'stored';
+  /** Number of `check` calls since `#inferredLimitBytes` was set or last probed. */
   #checksWithLimit = 0;
-  /** Whether a spare segment is being created to test if `#limit` still applies. */
-  #isTrial = false;
+  /** Whether a spare segment is being created to test if `#inferredLimitBytes` still applies. */
+  #isProbingLimit = false;
   /** Size in bytes of the segment that a waiting log write last requested. */
   #requestedSegmentBytes = 0;
   /** Number of consecutive `check` calls that found a log write waiting for disk space. */
@@ -107,7 +107,7 @@ export class DiskFreeSpace {
   /** `reserve` is the size in bytes of one more snapshot. */
   constructor(host: SpaceHost, reserve: number) {
     this.#host = host;
-    this.#reserve = reserve;
+    this.#snapshotReserveBytes = reserve;
     this.space = this.#measure();
     this.#setLimits();
   }
@@ -129,24 +129,25 @@ export class DiskFreeSpace {
 
   get #lacksSpace(): boolean {
     const { batchWaits, lacksSpare } = this.#host;
-    return this.#lastWrite === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#freeBytes;
+    return this.#lastWriteResult === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#freeBytes;
   }
 
   /** Describes for the operator why there is no space for client data. */
   describe(): string {
     const reserve = this.#remainingReserve;
     const waitingBytes = this.#host.batchWaits() ? this.#requestedSegmentBytes : 0;
-    const forLog = Math.max(this.space.neededBytes - reserve, waitingBytes);
-    const missingBytes = reserve + forLog - this.#freeBytes;
+    const bytesForLog = Math.max(this.space.neededBytes - reserve, waitingBytes);
+    const missingBytes = reserve + bytesForLog - this.#freeBytes;
     if (missingBytes <= 0 || this.#freeBytes < this.#reportedFreeBytes)
       return `a write found no space, although the disk reports ${readableSize(this.#reportedFreeBytes)} free`;
-    const snapshot = reserve > 0 ? [`${readableSize(reserve)} for the next snapshot`] : [];
-    const uses = forLog > 0 ? [...snapshot, `${readableSize(forLog)} for the log`] : snapshot;
-    return `${readableSize(this.#freeBytes)} are free, and ${readableSize(missingBytes)} more are needed: ${uses.join(' and ')}`;
+    const snapshotPurpose = reserve > 0 ? [`${readableSize(reserve)} for the next snapshot`] : [];
+    const purposes =
+      bytesForLog > 0 ? [...snapshotPurpose, `${readableSize(bytesForLog)} for the log`] : snapshotPurpose;
+    return `${readableSize(this.#freeBytes)} are free, and ${readableSize(missingBytes)} more are needed: ${purposes.join(' and ')}`;
   }
 
   reserve(bytes: number): void {
-    this.#reserve = bytes;
+    this.#snapshotReserveBytes = bytes;
     this.update();
   }
 
@@ -164,8 +165,8 @@ export class DiskFreeSpace {
     if (this.space.entryBytes > 0 || this.#checksWithLimit < CHECKS_BETWEEN_TRIALS) return 0;
     this.#checksWithLimit = 0;
     const { spareBytes, segmentBytes } = this.#spaceWith(this.#reportedFreeBytes);
-    this.#isTrial = this.#reportedFreeBytes >= spareBytes;
-    return this.#isTrial ? segmentBytes : 0;
+    this.#isProbingLimit = this.#reportedFreeBytes >= spareBytes;
+    return this.#isProbingLimit ? segmentBytes : 0;
   }
 
   /**
@@ -176,34 +177,34 @@ export class DiskFreeSpace {
   hasSegment(bytes: number): boolean {
     this.space = this.#measure();
     this.#requestedSegmentBytes = bytes;
-    this.#isTrial = false;
+    this.#isProbingLimit = false;
     if (this.#freeBytes >= bytes + this.#remainingReserve) return true;
     const isDeadlocked = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS && this.#host.hasAppliedNothing();
     return isDeadlocked || this.space.entryBytes === 0 || !this.#host.canShorten();
   }
 
   /** Reports whether the disk had space for a new segment. The parameters are those of `reportWrite`. */
-  reportSegment(hadSpace: boolean, written: number): void {
-    const isTrial = this.#isTrial;
-    this.#isTrial = false;
-    if (isTrial && hadSpace) this.#limit = Number.POSITIVE_INFINITY;
+  reportSegment(hadSpace: boolean, writtenBytes: number): void {
+    const isTrial = this.#isProbingLimit;
+    this.#isProbingLimit = false;
+    if (isTrial && hadSpace) this.#inferredLimitBytes = Number.POSITIVE_INFINITY;
     if (isTrial && !hadSpace) this.update();
-    else this.reportWrite(hadSpace, written);
+    else this.reportWrite(hadSpace, writtenBytes);
   }
 
   /**
-   * Records whether a write that needed new disk space succeeded. After a failure, `written` is the number of bytes
-   * that fitted; they have been freed again.
+   * Records whether a write that needed new disk space succeeded. After a failure, `writtenBytes` is the number of
+   * bytes that fitted; they have been freed again.
    */
-  reportWrite(hadSpace: boolean, written = 0): void {
+  reportWrite(hadSpace: boolean, writtenBytes = 0): void {
     this.space = this.#measure();
     const isContradictory = !hadSpace && this.#freeBytes >= this.space.spareBytes;
     if (hadSpace) this.#checksWithWaitingBatch = 0;
-    if (isContradictory && this.#lastWrite === 'doubtful') {
-      this.#limit = this.#usedBytes + written;
+    if (isContradictory && this.#lastWriteResult === 'doubtful') {
+      this.#inferredLimitBytes = this.#usedBytes + writtenBytes;
       this.#checksWithLimit = 0;
-      this.#lastWrite = 'full';
-    } else this.#lastWrite = hadSpace ? 'stored' : isContradictory ? 'doubtful' : 'full';
+      this.#lastWriteResult = 'full';
+    } else this.#lastWriteResult = hadSpace ? 'stored' : isContradictory ? 'doubtful' : 'full';
     this.update();
   }
 
@@ -214,9 +215,9 @@ export class DiskFreeSpace {
 
   /** Updates the wait counters and measures the free space. The owner calls this about once a second. */
   check(): void {
-    const waits = this.#lastWrite !== 'stored' || this.#host.batchWaits();
-    this.#checksWithWaitingBatch = waits ? this.#checksWithWaitingBatch + 1 : 0;
-    if (this.#limit !== Number.POSITIVE_INFINITY) this.#checksWithLimit++;
+    const isWriteWaiting = this.#lastWriteResult !== 'stored' || this.#host.batchWaits();
+    this.#checksWithWaitingBatch = isWriteWaiting ? this.#checksWithWaitingBatch + 1 : 0;
+    if (this.#inferredLimitBytes !== Number.POSITIVE_INFINITY) this.#checksWithLimit++;
     this.update();
   }
 
@@ -224,10 +225,11 @@ export class DiskFreeSpace {
   update(): void {
     const [entryBytes, deletionBytes, pressed] = [this.entryBytes, this.deletionBytes, this.#neededSnapshot];
     this.space = this.#measure();
-    if ((this.#host.batchWaits() || this.#lastWrite === 'full') && this.#host.reclaim()) this.space = this.#measure();
+    if ((this.#host.batchWaits() || this.#lastWriteResult === 'full') && this.#host.reclaim())
+      this.space = this.#measure();
     this.#setLimits();
-    const isSame = entryBytes === this.entryBytes && deletionBytes === this.deletionBytes;
-    if (!isSame || pressed !== this.#neededSnapshot) this.#host.onChange();
+    const areLimitsUnchanged = entryBytes === this.entryBytes && deletionBytes === this.deletionBytes;
+    if (!areLimitsUnchanged || pressed !== this.#neededSnapshot) this.#host.onChange();
   }
 
   get #usedBytes(): number {
@@ -235,17 +237,18 @@ export class DiskFreeSpace {
   }
 
   get #remainingReserve(): number {
-    return Math.max(0, this.#reserve - this.#host.snapshotWritten());
+    return Math.max(0, this.#snapshotReserveBytes - this.#host.snapshotWritten());
   }
 
   #setLimits(): void {
     const { canShorten, unusedSegmentBytes, segmentBytes } = this.#host;
-    const isFull = this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWrite === 'full' && !canShorten());
+    const isFull =
+      this.#checksWithWaitingBatch >= MAX_WAITING_CHECKS || (this.#lastWriteResult === 'full' && !canShorten());
     this.entryBytes = isFull ? 0 : floorToPowerOfTwo(this.space.entryBytes);
     // Reserve some disk space for no-op entries: a new leader must append one before it can commit anything.
     const reservedBytes = Math.min(MIN_SEGMENT, segmentBytes);
     this.deletionBytes = floorToPowerOfTwo(
-      unusedSegmentBytes() + (this.#lastWrite === 'full' ? 0 : this.#freeBytes) - reservedBytes,
+      unusedSegmentBytes() + (this.#lastWriteResult === 'full' ? 0 : this.#freeBytes) - reservedBytes,
     );
     this.#neededSnapshot = this.pressed;
   }
@@ -254,9 +257,13 @@ export class DiskFreeSpace {
     const { disk, directory, removalBytes } = this.#host;
     const error = catchDiskError(() => {
       const usedBytes = this.#usedBytes;
-      if (this.#limit !== Number.POSITIVE_INFINITY) this.#limit = Math.max(this.#limit, usedBytes);
+      if (this.#inferredLimitBytes !== Number.POSITIVE_INFINITY)
+        this.#inferredLimitBytes = Math.max(this.#inferredLimitBytes, usedBytes);
       this.#reportedFreeBytes = disk.free(directory) + removalBytes();
-      this.#freeBytes = Math.max(0, Math.min(this.#reportedFreeBytes, this.#limit * LIMIT_GROWTH_FACTOR - usedBytes));
+      this.#freeBytes = Math.max(
+        0,
+        Math.min(this.#reportedFreeBytes, this.#inferredLimitBytes * LIMIT_GROWTH_FACTOR - usedBytes),
+      );
     });
     if (error) {
       this.#reportedFreeBytes = 0;

@@ -71,21 +71,23 @@ export class SegmentLedger {
   /**
    * Removes the segments that are obsolete, and returns them, oldest first.
    *
-   * A snapshot must hold all entries up to `index`, and `mark` is the position of the snapshot's last entry. `tail`
-   * bytes before that position stay for slow followers. Segments from number `durableSegment` on always stay.
+   * A snapshot must hold all entries up to `index`, and `snapshotEnd` is the position of the snapshot's last entry.
+   * `tailBytes` bytes before that position stay for slow followers. Segments from number `durableSegment` on always
+   * stay.
    */
-  drop(index: number, mark: Position, tail: number, durableSegment: number): LedgerRow[] {
-    const bytesBeforeMark = this.bytesFrom(this.start) - this.bytesFrom(mark);
+  drop(index: number, snapshotEnd: Position, tailBytes: number, durableSegment: number): LedgerRow[] {
+    const bytesBeforeSnapshotEnd = this.bytesFrom(this.start) - this.bytesFrom(snapshotEnd);
     let droppedBytes = 0;
-    let count = 0;
+    let dropCount = 0;
     for (const [i, row] of this.rows.entries()) {
       droppedBytes += row.end - SEGMENT_HEADER_BYTES;
-      if (row.segment >= durableSegment || row.highest > index || bytesBeforeMark - droppedBytes < tail) break;
+      if (row.segment >= durableSegment || row.highest > index || bytesBeforeSnapshotEnd - droppedBytes < tailBytes)
+        break;
       // An empty segment is dropped only together with a later segment that holds records. A generation that an
       // installed snapshot began keeps its first segment until then, because recovery expects it.
-      if (row.highest > 0) count = i + 1;
+      if (row.highest > 0) dropCount = i + 1;
     }
-    assert(count < this.rows.length, 'log: the last segment would be dropped');
-    return this.rows.splice(0, count);
+    assert(dropCount < this.rows.length, 'log: the last segment would be dropped');
+    return this.rows.splice(0, dropCount);
   }
 }

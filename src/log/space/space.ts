@@ -61,19 +61,22 @@ export interface Space {
   readonly spareBytes: number;
 }
 
-export function spaceOf({ free, held, reserve, segmentBytes: maxSegment }: SpaceMeasurement): Space {
-  const total = Math.max(0, free + held - reserve);
-  const share = Math.min(total / TARGET_SEGMENT_COUNT, maxSegment);
-  const segmentBytes = Math.max(Math.floor(share / SECTOR) * SECTOR, Math.min(MIN_SEGMENT, maxSegment));
-  const minBytes = Math.max(minSpace(maxSegment), reserve * MIN_SHARE);
+export function spaceOf({ free, held, reserve, segmentBytes: maxSegmentBytes }: SpaceMeasurement): Space {
+  const logSpaceBytes = Math.max(0, free + held - reserve);
+  const targetSegmentBytes = Math.min(logSpaceBytes / TARGET_SEGMENT_COUNT, maxSegmentBytes);
+  const segmentBytes = Math.max(
+    Math.floor(targetSegmentBytes / SECTOR) * SECTOR,
+    Math.min(MIN_SEGMENT, maxSegmentBytes),
+  );
+  const minBytes = Math.max(minSpace(maxSegmentBytes), reserve * MIN_SHARE);
   // Without space for a snapshot, the log can never drop any of its segments.
   const neededBytes = reserve + Math.max(0, minBytes - held);
-  const entryBytes = free < neededBytes ? 0 : Math.min(total / 2, total - minBytes);
+  const entryBytes = free < neededBytes ? 0 : Math.min(logSpaceBytes / 2, logSpaceBytes - minBytes);
   const spareBytes = reserve + (1 + SEGMENTS_FREE) * segmentBytes;
   // `logBytes` has a lower bound so that deletions, which a full log still accepts, do not each trigger a snapshot.
   return {
     segmentBytes,
-    logBytes: Math.max(total / 2, minSpace(maxSegment) / 16),
+    logBytes: Math.max(logSpaceBytes / 2, minSpace(maxSegmentBytes) / 16),
     entryBytes,
     neededBytes,
     spareBytes,

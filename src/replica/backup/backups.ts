@@ -63,12 +63,13 @@ export class Backups {
     this.#start(this.#feeds, (onClosed) => new Feed(this.#replica, receiver, onClosed, request));
   }
 
-  #start<T extends FrameSender>(open: Set<T>, create: (onClosed: () => void) => T): void {
-    if (open.size >= maxTransfers) [...open].sort((a, b) => a.lastProgressAt - b.lastProgressAt)[0]!.close();
-    const sending: T = create(() => void open.delete(sending));
-    open.add(sending);
-    sending.start();
-    if (this.#isStopped) sending.close();
+  #start<T extends FrameSender>(openSenders: Set<T>, create: (onClosed: () => void) => T): void {
+    if (openSenders.size >= maxTransfers)
+      [...openSenders].sort((a, b) => a.lastProgressAt - b.lastProgressAt)[0]!.close();
+    const sender: T = create(() => void openSenders.delete(sender));
+    openSenders.add(sender);
+    sender.start();
+    if (this.#isStopped) sender.close();
   }
 
   /** The log should keep all entries after this index, for the feeds. */
@@ -85,7 +86,7 @@ export class Backups {
 
   stop(): void {
     this.#isStopped = true;
-    for (const sending of [...this.#transfers, ...this.#feeds]) sending.close();
+    for (const sender of [...this.#transfers, ...this.#feeds]) sender.close();
   }
 }
 
@@ -130,13 +131,13 @@ class Transfer extends FrameSender {
   *#awaitState(index: number): Steps {
     const { replica } = this;
     const { log, snapshots, store, env, options } = replica;
-    let hasTried = false;
+    let hasTriedSnapshot = false;
     while ((log.snapshot?.index ?? 0) < Math.max(index, 1)) {
       // Take a snapshot only if it surely fits, or it could use up the disk space that the log needs.
-      const mayBegin = !hasTried && !snapshots.isTaking && log.hasSpace;
+      const mayBegin = !hasTriedSnapshot && !snapshots.isTaking && log.hasSpace;
       if (mayBegin && env.disk.free(options.dataDir) >= store.stats().logicalBytes) {
         snapshots.take();
-        hasTried = snapshots.isTaking;
+        hasTriedSnapshot = snapshots.isTaking;
       }
       const isStuck = snapshots.stalledMs > snapshotTimeoutMs;
       if (!snapshots.isTaking || isStuck) this.#pinnedState = snapshots.pin();
@@ -168,15 +169,15 @@ class Transfer extends FrameSender {
       yield this.encoder.frame(FrameKind.records, block.subarray(0, reader.read(offset, block)));
   }
 
-  *#fromMemory(pinned: PinnedState, barrier: Barrier): Steps {
+  *#fromMemory(pinnedState: PinnedState, barrier: Barrier): Steps {
     const { options, store } = this.replica;
     const { client } = this.receiver;
     options.log('info', `cannot write a snapshot, so ${client} gets its backup from memory`, {
       event: 'backup.from-memory',
       client,
     });
-    yield this.#header(pinned.state, versionIn(store), barrier);
-    for (let chunk = pinned.next(BLOCK_CONTENT); chunk; chunk = pinned.next(BLOCK_CONTENT))
+    yield this.#header(pinnedState.state, versionIn(store), barrier);
+    for (let chunk = pinnedState.next(BLOCK_CONTENT); chunk; chunk = pinnedState.next(BLOCK_CONTENT))
       yield this.encoder.frame(FrameKind.records, chunk);
   }
 }

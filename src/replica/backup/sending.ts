@@ -68,11 +68,11 @@ export abstract class FrameSender {
   #timer: Timer | undefined;
   #awaitsDrain = false;
 
-  constructor(replica: Replica, receiver: Receiver, closed: () => void) {
+  constructor(replica: Replica, receiver: Receiver, onClosed: () => void) {
     this.replica = replica;
     this.receiver = receiver;
     this.encoder = new FrameEncoder(replica.store.crc32c);
-    this.#onClosed = closed;
+    this.#onClosed = onClosed;
     this.lastProgressAt = replica.now();
   }
 
@@ -90,11 +90,11 @@ export abstract class FrameSender {
     socket.on({
       data: (bytes) => this.onData(bytes),
       end: () => this.close(),
-      drain: () => (this.#awaitsDrain ? this.#next() : undefined),
+      drain: () => (this.#awaitsDrain ? this.#runNextStep() : undefined),
       close: () => this.close(),
     });
     socket.resume();
-    this.replica.env.timers.defer(this.#next);
+    this.replica.env.timers.defer(this.#runNextStep);
   }
 
   onReadIndex(id: number, index: number, logTime: number | undefined): void {
@@ -114,9 +114,9 @@ export abstract class FrameSender {
   }
 
   /** Returns the reply line that accepts the request, and switches to sending frames. */
-  protected accept(facts: object): Uint8Array {
+  protected accept(answerFields: object): Uint8Array {
     this.phase = 'frames';
-    return lineOf({ done: true, ...facts });
+    return lineOf({ done: true, ...answerFields });
   }
 
   /** Requests a read index, and waits until `hasReached` returns true for it. */
@@ -148,7 +148,7 @@ export abstract class FrameSender {
     if (this.#readId !== undefined) this.replica.raft?.cancelRead(this.#readId);
   }
 
-  readonly #next = (): void => {
+  readonly #runNextStep = (): void => {
     this.#awaitsDrain = false;
     if (this.phase === 'barrier' || this.phase === 'frames') this.replica.guard(() => this.#step());
   };
@@ -164,7 +164,7 @@ export abstract class FrameSender {
       const { done, value } = this.#steps.next();
       if (done) this.#end('sent');
       else if (typeof value === 'object') this.#send(value);
-      else this.#timer = this.replica.env.timers.after(value ?? pollMs, this.#next);
+      else this.#timer = this.replica.env.timers.after(value ?? pollMs, this.#runNextStep);
     } catch (error) {
       if (!(error instanceof NodeError || error instanceof LogError)) throw error;
       // Take a new snapshot, so that a retry does not read the same corrupt file.
@@ -179,7 +179,7 @@ export abstract class FrameSender {
     this.lastProgressAt = this.replica.now();
     socket.write(bytes);
     this.#awaitsDrain = socket.queued > 0;
-    if (!this.#awaitsDrain) this.replica.env.timers.defer(this.#next);
+    if (!this.#awaitsDrain) this.replica.env.timers.defer(this.#runNextStep);
   }
 
   /** Reports an error to the client. `again` means that a retry, or another node, may succeed. */

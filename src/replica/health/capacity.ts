@@ -48,8 +48,11 @@ import { arenaLimit, inMiB } from './memory.js';
 /** The leader lowers the memory limit once the data reaches this share of the smallest voter's capacity. */
 const lowerLimitAtShare = 0.9;
 /** The memory limit may exceed the capacity by this factor before the leader lowers it, because estimates fluctuate. */
-const tolerance = 1.05;
-/** Replaces `tolerance` for the resident limit. It is smaller, because new values also need the heap's spare memory. */
+const limitTolerance = 1.05;
+/**
+ * Replaces `limitTolerance` for the resident limit. It is smaller, because new values also need the heap's spare
+ * memory.
+ */
 const residentTolerance = 1.01;
 /** How long a member's report stays valid. */
 const reportValidMs = 5_000;
@@ -65,7 +68,7 @@ export class Capacity {
   /** The limit that this node has already reported as too high for its memory. */
   #warnedLimitBytes = 0;
   /** Whether a settings change is in progress. */
-  #isChanging = false;
+  #isChangingSettings = false;
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -130,13 +133,13 @@ export class Capacity {
   }
 
   #warn(limitBytes: number): void {
-    if (!isAbove(limitBytes, this.ownCapacityBytes)) this.#warnedLimitBytes = 0;
+    if (!exceedsCapacity(limitBytes, this.ownCapacityBytes)) this.#warnedLimitBytes = 0;
     else if (this.#warnedLimitBytes !== limitBytes) {
       this.#warnedLimitBytes = limitBytes;
-      const what = `this node has memory for about ${inMiB(this.ownCapacityBytes)} of such data, less than the cluster's memory limit`;
+      const warningText = `this node has memory for about ${inMiB(this.ownCapacityBytes)} of such data, less than the cluster's memory limit`;
       this.#replica.options.log(
         'warn',
-        `${what}: give it more, or the limit will be lowered when the data comes close to that`,
+        `${warningText}: give it more, or the limit will be lowered when the data comes close to that`,
         { event: 'memory.below-limit', capacityBytes: this.ownCapacityBytes, limitBytes },
       );
     }
@@ -146,18 +149,18 @@ export class Capacity {
   #adjustLimit(logicalBytes: number, limitBytes: number): void {
     const { options, store, raft } = this.#replica;
     const { voters } = raft!.membership.membership;
-    if (this.#isChanging || this.#adjustResidentLimit()) return;
+    if (this.#isChangingSettings || this.#adjustResidentLimit()) return;
     const { id, bytes } = [options.id, ...voters]
       .map((id) => ({ id, bytes: this.#capacityOf(id) || Number.POSITIVE_INFINITY }))
       .reduce((smallest, other) => (other.bytes < smallest.bytes ? other : smallest));
-    if (!isAbove(limitBytes, bytes) || logicalBytes < lowerLimitAtShare * bytes) {
+    if (!exceedsCapacity(limitBytes, bytes) || logicalBytes < lowerLimitAtShare * bytes) {
       if (pendingExcess(store) !== undefined) this.#change(excessGoal(store));
       return;
     }
-    const raise = 'once it has more, raise the limit with: distributed cluster memory-limit SIZE';
+    const raiseHint = 'once it has more, raise the limit with: distributed cluster memory-limit SIZE';
     options.log(
       'warn',
-      `node ${id} has memory for ${inMiB(bytes)} of data: the memory limit is lowered to that; ${raise}`,
+      `node ${id} has memory for ${inMiB(bytes)} of data: the memory limit is lowered to that; ${raiseHint}`,
       { event: 'memory.limit-lowered', peer: id, limitBytes: bytes },
     );
     const limit = Math.max(MIB, Math.floor(bytes / MIB) * MIB);
@@ -171,36 +174,36 @@ export class Capacity {
   #capacityOf(id: NodeId): number {
     const report = this.#reports.get(id);
     const reportedBytes = report && this.#now - report.at < reportValidMs ? report.bytes : 0;
-    const holds = id === this.#replica.id ? this.ownCapacityBytes : reportedBytes;
-    const withArenas = this.#arenaLimitOf(id);
-    if (withArenas === undefined || this.#replica.store.stats().residentLimitBytes === 0) return holds;
-    return withArenas || holds || HEAP_LIMIT_BYTES;
+    const capacityBytes = id === this.#replica.id ? this.ownCapacityBytes : reportedBytes;
+    const memberArenaLimit = this.#arenaLimitOf(id);
+    if (memberArenaLimit === undefined || this.#replica.store.stats().residentLimitBytes === 0) return capacityBytes;
+    return memberArenaLimit || capacityBytes || HEAP_LIMIT_BYTES;
   }
 
   /** Adapts the resident limit, never below current usage, so the reserve stays usable. Returns true on a change. */
   #adjustResidentLimit(): boolean {
     const { store } = this.#replica;
     const { limitBytes, residentBytes, residentLimitBytes } = store.stats();
-    let next = lacksResidentLimit(store, limitBytes) ? HEAP_LIMIT_BYTES : 0;
+    let nextResidentLimit = lacksResidentLimit(store, limitBytes) ? HEAP_LIMIT_BYTES : 0;
     const capacity = residentLimitBytes > 0 && this.arenaLimit > 0 ? Math.floor(store.capacity(true)) : 0;
     if (capacity > 0 && residentBytes > Math.min(capacity, residentLimitBytes) / 2) {
       const targetLimit = Math.min(Math.max(capacity, residentBytes), HEAP_LIMIT_BYTES);
-      const isTooLow = Math.min(capacity, HEAP_LIMIT_BYTES) > tolerance * residentLimitBytes;
-      if (isTooLow || residentLimitBytes > residentTolerance * targetLimit) next = targetLimit;
+      const isTooLow = Math.min(capacity, HEAP_LIMIT_BYTES) > limitTolerance * residentLimitBytes;
+      if (isTooLow || residentLimitBytes > residentTolerance * targetLimit) nextResidentLimit = targetLimit;
     }
-    if (next > 0) this.#change(residentLimitGoal(store, next));
-    return next > 0;
+    if (nextResidentLimit > 0) this.#change(residentLimitGoal(store, nextResidentLimit));
+    return nextResidentLimit > 0;
   }
 
   #change(goal: Goal): void {
-    this.#isChanging = true;
+    this.#isChangingSettings = true;
     this.#replica.changes.add(goal, () => {
-      this.#isChanging = false;
+      this.#isChangingSettings = false;
     });
   }
 }
 
 /** Whether the limit clearly exceeds the capacity. A limit of 0 means unlimited. */
-function isAbove(limitBytes: number, capacity: number): boolean {
-  return limitBytes === 0 || limitBytes > tolerance * capacity;
+function exceedsCapacity(limitBytes: number, capacity: number): boolean {
+  return limitBytes === 0 || limitBytes > limitTolerance * capacity;
 }

@@ -26,14 +26,18 @@ export class CertificateExpiry {
     const { clock, network } = this.#env;
     if (!network.tls) return;
     const { expires, expiringAuthority } = network.tls;
-    const left = expires - clock.wall();
-    if (left > warningPeriodMs || clock.monotonic() - this.#warnedAtMs < dayMs) return;
+    const remainingMs = expires - clock.wall();
+    if (remainingMs > warningPeriodMs || clock.monotonic() - this.#warnedAtMs < dayMs) return;
     this.#warnedAtMs = clock.monotonic();
-    const when = `${left > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
+    const expiryText = `${remainingMs > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
     const holder = expiringAuthority === undefined ? 'this node' : `${expiringAuthority}, a CA of this node,`;
-    this.#log('warn', `the certificate of ${holder} ${when}; replace its files, which the node reads again by itself`, {
-      event: 'certificate.expiring',
-      expires: dateText(expires),
-    });
+    this.#log(
+      'warn',
+      `the certificate of ${holder} ${expiryText}; replace its files, which the node reads again by itself`,
+      {
+        event: 'certificate.expiring',
+        expires: dateText(expires),
+      },
+    );
   }
 }

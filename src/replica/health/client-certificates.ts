@@ -40,15 +40,18 @@ export class ClientCertificates {
     // Warn only in the last quarter of the validity period, because renewal usually happens when a third is left.
     if (leftMs > Math.min(warningPeriodMs, (expires - begins) / 4) || uris.some((uri) => uri.startsWith(NODE_PREFIX)))
       return;
-    const [name, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];
-    const known = this.#expiringCertificates.get(name);
-    if (!known && this.#expiringCertificates.size >= maxCertificates) return;
-    const isWarned = known !== undefined && seenMs - known.warnedMs < dayMs;
-    this.#expiringCertificates.set(name, { warnedMs: isWarned ? known.warnedMs : seenMs, seenMs });
-    if (isWarned) return;
-    const when = `${leftMs > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
+    const [certificateKey, seenMs] = [`${expires} ${holder}`, this.#clock.monotonic()];
+    const trackedCertificate = this.#expiringCertificates.get(certificateKey);
+    if (!trackedCertificate && this.#expiringCertificates.size >= maxCertificates) return;
+    const wasWarnedRecently = trackedCertificate !== undefined && seenMs - trackedCertificate.warnedMs < dayMs;
+    this.#expiringCertificates.set(certificateKey, {
+      warnedMs: wasWarnedRecently ? trackedCertificate.warnedMs : seenMs,
+      seenMs,
+    });
+    if (wasWarnedRecently) return;
+    const expiryText = `${leftMs > 0 ? 'expires' : 'expired'} on ${dateText(expires)}`;
     const remedy = 'give the client a new one, or it cannot connect afterwards';
-    this.#log('warn', `the certificate ${JSON.stringify(holder)} of the client at ${remote} ${when}; ${remedy}`, {
+    this.#log('warn', `the certificate ${JSON.stringify(holder)} of the client at ${remote} ${expiryText}; ${remedy}`, {
       event: 'certificate.client-expiring',
       holder,
       remote,
@@ -61,8 +64,8 @@ export class ClientCertificates {
     const now = this.#clock.monotonic();
     if (now - this.#scannedAtMs < scanEveryMs) return;
     this.#scannedAtMs = now;
-    for (const [name, { seenMs }] of this.#expiringCertificates)
-      if (now - seenMs > dayMs) this.#expiringCertificates.delete(name);
+    for (const [certificateKey, { seenMs }] of this.#expiringCertificates)
+      if (now - seenMs > dayMs) this.#expiringCertificates.delete(certificateKey);
     for (const { socket } of connections) this.check(socket);
   }
 }

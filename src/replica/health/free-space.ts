@@ -34,8 +34,8 @@ import type { EntrySpace, SpaceNotice } from '../../transport/types.js';
 import type { Replica } from '../replica.js';
 
 /** Size of the largest chain, which counts as one entry here. */
-const maxBytes = 1024 ** 3;
-const unlimitedSpace: EntrySpace = { entryBytes: maxBytes, deletionBytes: maxBytes };
+const maxChainBytes = 1024 ** 3;
+const unlimitedSpace: EntrySpace = { entryBytes: maxChainBytes, deletionBytes: maxChainBytes };
 const noSpace: EntrySpace = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with free space after its own disk has been full for this long. */
@@ -61,7 +61,7 @@ export class ClusterSpace {
   /** The last applied index that `#checkCutOff` saw, and when it last advanced. */
   #lastAppliedIndex = 0;
   #lastProgressAt = 0;
-  #ownFullSince: number | undefined;
+  #ownDiskFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica) {
@@ -110,7 +110,7 @@ export class ClusterSpace {
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#leaderReport = unlimitedSpace;
-      this.#ownFullSince = undefined;
+      this.#ownDiskFullSince = undefined;
       if (leader === this.#replica.id) this.#endCutOff('this node leads now, and accepts writes');
       this.reportToLeader();
     }
@@ -141,12 +141,12 @@ export class ClusterSpace {
   /** Repeats reports, and checks for a full disk. To be called every second. */
   tick(now: number): void {
     const { id, consensus, log } = this.#replica;
-    const hasOwn = this.#hasOwnSpace;
-    const isShort = Math.min(this.#acceptedSizes.entryBytes, log.freeSpace.entryBytes) < maxBytes;
-    if (isShort) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
+    const hasOwnSpace = this.#hasOwnSpace;
+    const isShortOfSpace = Math.min(this.#acceptedSizes.entryBytes, log.freeSpace.entryBytes) < maxChainBytes;
+    if (isShortOfSpace) for (const peer of memberIds(consensus.membership)) this.#sendReport(peer);
     this.#checkCutOff(now);
-    this.#ownFullSince = this.#leader === id && !hasOwn ? (this.#ownFullSince ?? now) : undefined;
-    if (this.#ownFullSince !== undefined && now - this.#ownFullSince >= handOverAfterMs) this.#handOver(now);
+    this.#ownDiskFullSince = this.#leader === id && !hasOwnSpace ? (this.#ownDiskFullSince ?? now) : undefined;
+    if (this.#ownDiskFullSince !== undefined && now - this.#ownDiskFullSince >= handOverAfterMs) this.#handOver(now);
   }
 
   /**
@@ -171,12 +171,12 @@ export class ClusterSpace {
       this.#lastProgressAt = now;
       this.#endCutOff('this node receives new entries again, and accepts writes');
     }
-    const since = outbox.since ?? reads.behindSince;
+    const waitingSince = outbox.since ?? reads.behindSince;
     if (
       this.isCutOff ||
       this.#hasOwnSpace ||
-      since === undefined ||
-      now - Math.max(since, this.#lastProgressAt) < cutOffAfterMs
+      waitingSince === undefined ||
+      now - Math.max(waitingSince, this.#lastProgressAt) < cutOffAfterMs
     )
       return;
     if (this.#leader === 0 || this.#leader === id) return;
@@ -219,8 +219,9 @@ export class ClusterSpace {
   #update(): void {
     const isLeader = this.#leader === this.#replica.id;
     const freeSpace = isLeader ? this.#majoritySpace() : this.#leaderReport;
-    const before = this.#acceptedSizes;
-    if (freeSpace.entryBytes === before.entryBytes && freeSpace.deletionBytes === before.deletionBytes) return;
+    const previousSizes = this.#acceptedSizes;
+    if (freeSpace.entryBytes === previousSizes.entryBytes && freeSpace.deletionBytes === previousSizes.deletionBytes)
+      return;
     this.#acceptedSizes = freeSpace;
     if (isLeader) for (const peer of memberIds(this.#replica.consensus.membership)) this.#sendReport(peer);
     this.#onAcceptanceChanged();
@@ -232,11 +233,11 @@ export class ClusterSpace {
 
   #majoritySpace(): EntrySpace {
     const { voters = [], outgoing = [] } = this.#replica.consensus.membership ?? {};
-    const largest = (of: (freeSpace: EntrySpace) => number): number =>
-      Math.min(this.#majorityBytes(voters, of), this.#majorityBytes(outgoing, of));
+    const majorityBytesOf = (bytesOf: (freeSpace: EntrySpace) => number): number =>
+      Math.min(this.#majorityBytes(voters, bytesOf), this.#majorityBytes(outgoing, bytesOf));
     return {
-      entryBytes: largest((freeSpace) => freeSpace.entryBytes),
-      deletionBytes: largest((freeSpace) => freeSpace.deletionBytes),
+      entryBytes: majorityBytesOf((freeSpace) => freeSpace.entryBytes),
+      deletionBytes: majorityBytesOf((freeSpace) => freeSpace.deletionBytes),
     };
   }
 
@@ -244,9 +245,9 @@ export class ClusterSpace {
    * The largest entry that a majority has space for. A disconnected member counts as full, unless all voters last
    * reported free space.
    */
-  #majorityBytes(voters: readonly NodeId[], of: (freeSpace: EntrySpace) => number): number {
-    const all = Math.min(maxBytes, ...voters.map((voter) => of(this.#spaceOf(voter))));
-    const up = voters.filter((voter) => !this.#downPeers.has(voter)).map((voter) => of(this.#spaceOf(voter)));
-    return Math.max(all, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
+  #majorityBytes(voters: readonly NodeId[], bytesOf: (freeSpace: EntrySpace) => number): number {
+    const smallestVoterBytes = Math.min(maxChainBytes, ...voters.map((voter) => bytesOf(this.#spaceOf(voter))));
+    const up = voters.filter((voter) => !this.#downPeers.has(voter)).map((voter) => bytesOf(this.#spaceOf(voter)));
+    return Math.max(smallestVoterBytes, up.sort((a, b) => b - a)[Math.floor(voters.length / 2)] ?? 0);
   }
 }

@@ -39,8 +39,8 @@ export class LeaderlessWarning {
     const isReachable = (id: NodeId): boolean => id === ownId || isUp(id);
     if (!this.#hasAdvised && now - this.#leaderlessSince >= adviseAfterMs && lacksMajority(raft, isReachable)) {
       this.#hasAdvised = true;
-      const how = 'stop this node, and run: distributed recover --data-dir FOLDER';
-      this.#log('warn', `no majority for a minute; if most data directories are lost for good, ${how}`, {
+      const recoveryHint = 'stop this node, and run: distributed recover --data-dir FOLDER';
+      this.#log('warn', `no majority for a minute; if most data directories are lost for good, ${recoveryHint}`, {
         event: 'leader.no-majority',
         unavailable: true,
       });
@@ -62,18 +62,18 @@ function lacksMajority(raft: Follower, isReachable: (id: NodeId) => boolean): bo
 function explainNoLeader(raft: Follower, isReachable: (id: NodeId) => boolean): string {
   const { voters: incoming, outgoing } = raft.membership.membership;
   // A joint change also needs a majority of the voters from before it.
-  const isShort = outgoing.length > 0 && outgoing.filter(isReachable).length < majorityOf(outgoing);
-  const voters = isShort ? outgoing : incoming;
+  const lacksOutgoingMajority = outgoing.length > 0 && outgoing.filter(isReachable).length < majorityOf(outgoing);
+  const voters = lacksOutgoingMajority ? outgoing : incoming;
   const reachableCount = voters.filter(isReachable).length;
-  const away = voters.filter((id) => !isReachable(id));
+  const unreachableVoters = voters.filter((id) => !isReachable(id));
   const quorumSize = majorityOf(voters);
   if (reachableCount < quorumSize)
-    return `${reachableCount} of ${voters.length} voters are reachable, and ${quorumSize} are needed; unreachable: node ${away.join(', ')}`;
+    return `${reachableCount} of ${voters.length} voters are reachable, and ${quorumSize} are needed; unreachable: node ${unreachableVoters.join(', ')}`;
   if (raft.abstaining) return 'this node repairs its log, and does not vote until that is done';
-  if (away.length === 0)
+  if (unreachableVoters.length === 0)
     return `all ${voters.length} voters are reachable, but none has won an election; one that repairs its log does not vote`;
-  const which = away.length === 1 ? 'which' : 'one of which';
-  return `this node has no link to node ${away.join(', ')}, ${which} may lead the other voters`;
+  const pronoun = unreachableVoters.length === 1 ? 'which' : 'one of which';
+  return `this node has no link to node ${unreachableVoters.join(', ')}, ${pronoun} may lead the other voters`;
 }
 
 function majorityOf(ids: readonly NodeId[]): number {

@@ -67,7 +67,7 @@ export function arenaBytes(memoryBytes = 0): number {
 type MemoryOptions = Pick<NodeOptions, 'memoryBytes'>;
 
 /** Returns `share` of the process's memory in bytes, clamped between `minMiB` and `maxMiB`. */
-function shareOf(
+function clampedMemoryShare(
   { memoryBytes = Number.POSITIVE_INFINITY }: MemoryOptions,
   share: number,
   minMiB: number,
@@ -77,34 +77,38 @@ function shareOf(
 }
 
 /** The size of the change feed's ring buffer. The default is part of `overheadBytes`, and fits the largest change. */
-export const ringBytes = (options: NodeOptions): number => options.changeRingBytes ?? shareOf(options, 1 / 128, 2, 32);
+export const ringBytes = (options: NodeOptions): number =>
+  options.changeRingBytes ?? clampedMemoryShare(options, 1 / 128, 2, 32);
 
 /** Bytes of entries that the log keeps in memory after they are written. */
-export const logCacheBytes = (options: MemoryOptions): number => shareOf(options, 1 / 64, 8, 32);
+export const logCacheBytes = (options: MemoryOptions): number => clampedMemoryShare(options, 1 / 64, 8, 32);
 
 /** The limit of each pool of client memory (src/server/clients/memory/client-memory.ts). */
 export function clientPoolBytes(options: MemoryOptions) {
   const { memoryBytes = Number.POSITIVE_INFINITY } = options;
   // Subtract the memory of the program and one worker thread first, because the allocator retains their peak usage.
-  const longBytes = Math.floor(Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8);
+  const longPoolBytes = Math.floor(
+    Math.min(Math.max(memoryBytes - 384 * MIB, 128 * MIB), memoryBytes, 2_048 * MIB) / 8,
+  );
   return {
-    http_bodies: shareOf(options, 1 / 64, 4, 128),
-    large_http_bodies: shareOf(options, 1 / 64, 8, 256),
-    backlogs: Math.min(48 * MIB + shareOf(options, overheadShare, 16, 208), Math.floor(memoryBytes / 8)),
-    requests: shareOf(options, 1 / 64, 4, 64),
+    http_bodies: clampedMemoryShare(options, 1 / 64, 4, 128),
+    large_http_bodies: clampedMemoryShare(options, 1 / 64, 8, 256),
+    backlogs: Math.min(48 * MIB + clampedMemoryShare(options, overheadShare, 16, 208), Math.floor(memoryBytes / 8)),
+    requests: clampedMemoryShare(options, 1 / 64, 4, 64),
     // A large request is copied several times on its way into the log.
-    large_requests: Math.floor(Math.max(longBytes / 4, longBytes / 2 - 4 * MIB)),
+    large_requests: Math.floor(Math.max(longPoolBytes / 4, longPoolBytes / 2 - 4 * MIB)),
     messages: 4 * MIB,
-    long_messages: longBytes,
-    long_replies: longBytes,
+    long_messages: longPoolBytes,
+    long_replies: longPoolBytes,
     // One client can hold up to 5 MiB of medium replies, so the pool must be larger than that.
-    medium_replies: shareOf(options, 1 / 64, 8, 64),
-    replies: shareOf(options, 1 / 20, 24, 128),
+    medium_replies: clampedMemoryShare(options, 1 / 64, 8, 64),
+    replies: clampedMemoryShare(options, 1 / 20, 24, 128),
   };
 }
 
 /** The number of worker threads for long requests: one per 256 MiB of memory, from 1 to 4. */
-export const threadCount = (options: MemoryOptions): number => Math.floor(shareOf(options, 1 / 256, 1, 4) / MIB);
+export const threadCount = (options: MemoryOptions): number =>
+  Math.floor(clampedMemoryShare(options, 1 / 256, 1, 4) / MIB);
 
 /** Whether there is memory for one more worker thread. Each needs about 80 MiB, even for a modest request. */
 export const fitsAnotherThread = (
@@ -113,7 +117,7 @@ export const fitsAnotherThread = (
 ): boolean => memoryBytes - residentBytes >= 192 * MIB;
 
 /** The bytes of objects and buffers that may be allocated between two full garbage collections. */
-export const garbageBytes = (options: MemoryOptions): number => shareOf(options, 1 / 20, 24, 64);
+export const garbageBytes = (options: MemoryOptions): number => clampedMemoryShare(options, 1 / 20, 24, 64);
 
 /** A memory limit that is safe for any data in `memoryBytes`. Undefined if that memory allows a maximum-size heap. */
 export function fittingLimit(memoryBytes: number | undefined): number | undefined {
@@ -125,12 +129,18 @@ export function fittingLimit(memoryBytes: number | undefined): number | undefine
 export function bootstrapLimit({ memoryBytes, memoryLimitBytes, log }: NodeOptions, maxBytes: number): number {
   const fittingBytes = fittingLimit(memoryBytes) ?? maxBytes;
   if (fittingBytes >= memoryLimitBytes) return memoryLimitBytes;
-  const isSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fittingBytes;
-  const has = isSmall ? `this process may use ${inMiB(memoryBytes)}` : 'an initial member cannot address more memory';
-  log('warn', `the memory limit of the new cluster is ${inMiB(fittingBytes)}, not ${inMiB(memoryLimitBytes)}: ${has}`, {
-    event: 'memory.founding-limit-lowered',
-    limitBytes: fittingBytes,
-  });
+  const isMemoryTooSmall = memoryBytes !== undefined && arenaLimit(arenaBytes(memoryBytes)) <= fittingBytes;
+  const reason = isMemoryTooSmall
+    ? `this process may use ${inMiB(memoryBytes)}`
+    : 'an initial member cannot address more memory';
+  log(
+    'warn',
+    `the memory limit of the new cluster is ${inMiB(fittingBytes)}, not ${inMiB(memoryLimitBytes)}: ${reason}`,
+    {
+      event: 'memory.founding-limit-lowered',
+      limitBytes: fittingBytes,
+    },
+  );
   return fittingBytes;
 }
 

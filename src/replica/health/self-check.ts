@@ -17,7 +17,7 @@ import type { Replica } from '../replica.js';
 /** The number of log entries between two state hash comparisons. */
 const checkpointInterval = 1_024;
 /** The number of checkpoints whose hashes are kept, so that lagging nodes can still be compared. */
-const maxIndexes = 64;
+const maxCheckpoints = 64;
 
 export class SelfCheck {
   readonly #replica: Replica;
@@ -52,11 +52,11 @@ export class SelfCheck {
     if (hashes === undefined) {
       hashes = new Map();
       this.#hashes.set(index, hashes);
-      if (this.#hashes.size > maxIndexes) this.#forget(Math.min(...this.#hashes.keys()));
+      if (this.#hashes.size > maxCheckpoints) this.#forget(Math.min(...this.#hashes.keys()));
     }
-    const differed = this.#differs(hashes);
+    const hadMismatch = this.#hasMismatch(hashes);
     hashes.set(from, hash);
-    if (!differed && this.#differs(hashes)) this.#replica.meters.hashMismatches++;
+    if (!hadMismatch && this.#hasMismatch(hashes)) this.#replica.meters.hashMismatches++;
     this.#compareHashes(index, hashes);
   }
 
@@ -66,7 +66,7 @@ export class SelfCheck {
     for (const hashes of this.#hashes.values()) hashes.delete(this.#replica.id);
   }
 
-  #differs(hashes: Map<NodeId, string>): boolean {
+  #hasMismatch(hashes: Map<NodeId, string>): boolean {
     return hashes.has(this.#replica.id) && new Set(hashes.values()).size > 1;
   }
 
@@ -77,21 +77,21 @@ export class SelfCheck {
 
   #compareHashes(index: number, hashes: Map<NodeId, string>): void {
     const voters = this.#replica.consensus.membership?.voters ?? [];
-    const own = hashes.get(this.#replica.id);
+    const ownHash = hashes.get(this.#replica.id);
     // A diverged node stops applying, so it has no new hash. It uses its peers' hashes to pick a snapshot source.
     const hasDiverged = this.#replica.snapshots.hasDiverged;
-    if (!hasDiverged && !this.#differs(hashes)) return;
+    if (!hasDiverged && !this.#hasMismatch(hashes)) return;
     const votersWith = (hash: string): NodeId[] => voters.filter((voter) => hashes.get(voter) === hash);
     const majority = [...new Set(hashes.values())].map(votersWith).find((ids) => ids.length > voters.length / 2);
-    if (majority && hashes.get(majority[0]!) !== own) {
+    if (majority && hashes.get(majority[0]!) !== ownHash) {
       this.#replica.snapshots.diverged(index, majority);
       return;
     }
     if (hasDiverged || this.#reportedIndexes.has(index)) return;
     this.#reportedIndexes.add(index);
-    const each = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
-    const then = majority ? 'a majority agrees with this node' : 'there is no majority';
-    const what = `the state after entry ${index} is not the same everywhere: ${each.join(', ')}; ${then}`;
-    this.#replica.options.log('error', what, { event: 'state.mismatch', index });
+    const hashDescriptions = [...hashes].sort(([a], [b]) => a - b).map(([id, hash]) => `node ${id} ${hash}`);
+    const majorityText = majority ? 'a majority agrees with this node' : 'there is no majority';
+    const message = `the state after entry ${index} is not the same everywhere: ${hashDescriptions.join(', ')}; ${majorityText}`;
+    this.#replica.options.log('error', message, { event: 'state.mismatch', index });
   }
 }

@@ -13,10 +13,10 @@ import { nearerLimit } from '../../store/resident.js';
 import type { Replica } from '../replica.js';
 
 /** A shortage lasts this long after a rejected write, unless space is freed (for memory, `freedShare` of the limit). */
-const refusalMs = 60_000;
+const refusalWindowMs = 60_000;
 const freedShare = 0.01;
 /** With this much free space any entry fits, so an error has another cause, such as the node's buffers. */
-const ampleBytes = 32 * MIB;
+const ampleFreeBytes = 32 * MIB;
 const levels: readonly MemoryLevel[] = ['ok', 'near', 'full'];
 
 /** Tracks the count of one kind of write error, to detect recent rejections. */
@@ -31,8 +31,8 @@ class Refusals {
     if (count > this.#count) this.#lastRefusal = { atMs: now, freeBytes: Math.min(freeBytes, this.#freeBytes) };
     this.#count = count;
     this.#freeBytes = freeBytes;
-    if (!this.#lastRefusal || now - this.#lastRefusal.atMs >= refusalMs) return false;
-    return freeBytes < ampleBytes && freeBytes <= this.#lastRefusal.freeBytes + slackBytes;
+    if (!this.#lastRefusal || now - this.#lastRefusal.atMs >= refusalWindowMs) return false;
+    return freeBytes < ampleFreeBytes && freeBytes <= this.#lastRefusal.freeBytes + slackBytes;
   }
 }
 
@@ -56,11 +56,16 @@ export class Shortages {
     const count = (kind: string): number => (errors?.[kind] ?? 0) + (meters.errors.get(kind) ?? 0);
     const { bytes, limitBytes } = nearerLimit(store.stats());
     const { entryBytes } = freeSpace.accepted;
-    const left = limitBytes - bytes;
-    const lacksMemory = this.#memory.refusals.areOngoing(count('out-of-memory'), left, freedShare * limitBytes, now);
+    const freeMemoryBytes = limitBytes - bytes;
+    const lacksMemory = this.#memory.refusals.areOngoing(
+      count('out-of-memory'),
+      freeMemoryBytes,
+      freedShare * limitBytes,
+      now,
+    );
     const lacksDisk = this.#disks.refusals.areOngoing(count('disk-full'), entryBytes, 0, now) && !freeSpace.isCutOff;
     // Ignore rejections while half the limit is free: one oversized write does not indicate a shortage.
-    const isFull = lacksMemory && limitBytes > 0 && left < limitBytes / 2;
+    const isFull = lacksMemory && limitBytes > 0 && freeMemoryBytes < limitBytes / 2;
     return {
       memory: this.#replica.application.evictingHelps ? 'ok' : isFull ? 'full' : memoryLevelOf(bytes, limitBytes),
       disk: {
@@ -82,11 +87,11 @@ export class Shortages {
     const { logicalBytes, limitBytes, residentBytes, residentLimitBytes } = this.#replica.store.stats();
     const fields = { logicalBytes, limitBytes };
     if (level === 'ok') {
-      const what = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
+      const description = `${formatBytes(logicalBytes)} of ${formatBytes(limitBytes)}`;
       const why = this.#replica.application.evictingHelps
         ? 'caches can make space for other data'
         : 'the data is well below the memory limit';
-      log('info', `${why} again: ${what}`, { event: 'memory.freed', ...fields });
+      log('info', `${why} again: ${description}`, { event: 'memory.freed', ...fields });
       return;
     }
     const sizes = {
@@ -101,10 +106,10 @@ export class Shortages {
   }
 
   #logDisks(full: boolean): void {
-    const what = full
+    const description = full
       ? `of a majority are full, and writes that do not fit are refused; ${diskRemedy}`
       : 'have free space again: writes are accepted';
     const event = { event: 'disk.majority-changed', full, unavailable: full || undefined } as const;
-    this.#replica.options.log(full ? 'warn' : 'info', `the disks ${what}`, event);
+    this.#replica.options.log(full ? 'warn' : 'info', `the disks ${description}`, event);
   }
 }

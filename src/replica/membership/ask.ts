@@ -36,7 +36,7 @@ export function askNode(
   done: (answer: Answer) => void,
 ): () => void {
   const { host, port } = parseAddress(address);
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let length = 0;
   let isFinished = false;
   const close = (): void => {
@@ -59,10 +59,10 @@ export function askNode(
   });
   socket.on({
     data: (bytes) => {
-      pieces.push(bytes);
+      chunks.push(bytes);
       length += bytes.length;
       if (length > CLUSTER_REPLY_BYTES) fail('the answer is too long');
-      else if (bytes.includes(0x0a)) finish(parseAnswer(address, Buffer.concat(pieces).toString()));
+      else if (bytes.includes(0x0a)) finish(parseAnswer(address, Buffer.concat(chunks).toString()));
     },
     end: () => fail(whyClosed(undefined)),
     drain: () => {},
@@ -95,7 +95,7 @@ function parseAnswer(address: string, text: string): Answer {
   } catch (error) {
     if (!(error instanceof ClusterFormatError)) throw error;
     // A node of another version, or one that cannot serve this connection, sends an error line of the client protocol.
-    const what = line.startsWith('ERR ') ? line : `not a node of Distributed (${error.message})`;
-    return { kind: 'unreachable', reason: `${address}: ${what}` };
+    const problemText = line.startsWith('ERR ') ? line : `not a node of Distributed (${error.message})`;
+    return { kind: 'unreachable', reason: `${address}: ${problemText}` };
   }
 }

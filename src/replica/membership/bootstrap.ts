@@ -53,8 +53,9 @@ export class FirstStart {
   }
 
   #recordIncarnation({ identity, starts, nonce }: Hello): void {
-    const seen = this.#incarnations.get(toHex(identity));
-    if (seen?.starts !== starts || seen.nonce !== nonce) this.#incarnations.set(toHex(identity), { starts, nonce });
+    const knownIncarnation = this.#incarnations.get(toHex(identity));
+    if (knownIncarnation?.starts !== starts || knownIncarnation.nonce !== nonce)
+      this.#incarnations.set(toHex(identity), { starts, nonce });
   }
 
   #validateIncarnation(hello: Hello): Refusal | undefined {
@@ -66,19 +67,24 @@ export class FirstStart {
     );
   }
 
-  #refuseIfOlder(hello: Hello, seen: Incarnation | undefined): Refusal | undefined {
-    if (!seen || hello.starts > seen.starts || (hello.starts === seen.starts && hello.nonce === seen.nonce))
+  #refuseIfOlder(hello: Hello, knownIncarnation: Incarnation | undefined): Refusal | undefined {
+    if (
+      !knownIncarnation ||
+      hello.starts > knownIncarnation.starts ||
+      (hello.starts === knownIncarnation.starts && hello.nonce === knownIncarnation.nonce)
+    )
       return undefined;
-    const right = 'start it with the newest copy or, if the others serve, with an empty directory';
+    const remedy = 'start it with the newest copy or, if the others serve, with an empty directory';
     return refuse(
-      `node ${hello.id} was started ${seen.starts} times, and this one says ${hello.starts}: an old copy of its directory, or a second process with a copy of it; ${right}`,
+      `node ${hello.id} was started ${knownIncarnation.starts} times, and this one says ${hello.starts}: an old copy of its directory, or a second process with a copy of it; ${remedy}`,
     );
   }
 
   #validateMembership(hello: Hello): Refusal | undefined {
     if (this.#host.log.bootstrap) {
-      const isForeign = hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, this.#host.log.bootstrap.clusterId);
-      if (isForeign) this.#choice.clusterDiscovery.foreign(hello.address);
+      const isInOtherCluster =
+        hello.bootstrap && !equalBytes(hello.bootstrap.clusterId, this.#host.log.bootstrap.clusterId);
+      if (isInOtherCluster) this.#choice.clusterDiscovery.foreign(hello.address);
       return this.#host.roster.validateHello(hello);
     }
     if (this.#choice.joining) {

@@ -36,12 +36,13 @@ function certificateProblem({ certificate, fault }: Encryption, uri: string, add
   if (certificate === undefined) return fault ? `the certificate of ${node} ${fault}` : `${node} shows no certificate`;
   if (!certificate.isOfNodes) return `the certificate of ${certificate.holder} is not signed by a CA for nodes`;
   const { host } = parseAddress(address);
-  const nodeUris = certificate.uris.filter((found) => found.startsWith(NODE_PREFIX));
-  const isRight = nodeUris.length > 0 ? nodeUris.some((found) => matchesUri(found, uri)) : certificate.isFor(host);
-  if (isRight) return undefined;
+  const nodeUris = certificate.uris.filter((certificateUri) => certificateUri.startsWith(NODE_PREFIX));
+  const isExpectedHolder =
+    nodeUris.length > 0 ? nodeUris.some((certificateUri) => matchesUri(certificateUri, uri)) : certificate.isFor(host);
+  if (isExpectedHolder) return undefined;
   const expectedHolder = uri === NODE_PREFIX ? 'a node' : node;
   return `the certificate of ${certificate.holder} is not for ${expectedHolder} at ${host}`;
 }
 
-const matchesUri = (found: string, uri: string): boolean =>
-  uri === NODE_PREFIX ? found.startsWith(uri) : found === uri;
+const matchesUri = (certificateUri: string, uri: string): boolean =>
+  uri === NODE_PREFIX ? certificateUri.startsWith(uri) : certificateUri === uri;

@@ -52,7 +52,7 @@ const newClusterPeriodMs = 600_000;
  */
 const implicitJoinAfterMs = 700;
 /** The node gives up if the default first node has not answered after this time. */
-const implicitJoinMs = 10_000;
+const implicitJoinTimeoutMs = 10_000;
 
 export class ClusterChoice {
   /** Resolves when a cluster has admitted this node, or immediately if the node is not joining. */
@@ -128,18 +128,18 @@ export class ClusterChoice {
 
   #waitForInitialMembers(peers: readonly PeerAddress[]): void {
     const { id, log } = this.#host.options;
-    const others = peers.filter((peer) => peer.id !== id);
+    const otherPeers = peers.filter((peer) => peer.id !== id);
     if (peers.length === 2)
       log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one', {
         event: 'cluster.of-two',
       });
     // Advise against --join: a joining node would wait for this node to bootstrap, while this node waits for the
     // joining node.
-    const how = 'start each with the same --peers, and none with --join';
-    log('info', `waits for all of ${formatPeers(others)} before the cluster begins; ${how}`, {
+    const startHint = 'start each with the same --peers, and none with --join';
+    log('info', `waits for all of ${formatPeers(otherPeers)} before the cluster begins; ${startHint}`, {
       event: 'cluster.awaiting-founders',
     });
-    this.#host.links.dialInitialMembers(others);
+    this.#host.links.dialInitialMembers(otherPeers);
   }
 
   #bootstrapAlone(): void {
@@ -163,7 +163,7 @@ export class ClusterChoice {
         event: 'join.by-default',
       },
     );
-    this.join(defaultAddresses, undefined, implicitJoinMs);
+    this.join(defaultAddresses, undefined, implicitJoinTimeoutMs);
   }
 
   /** Asks these members of a cluster to admit this node. For `cluster` and `giveUpMs` see JoinOptions. */
@@ -186,8 +186,8 @@ export class ClusterChoice {
   #refusedToJoin(reason: string, code: NodeErrorCode, byDefault: boolean): void {
     const { dataDir } = this.#host.options;
     this.claim.write([]);
-    const ways = `pass --join with the address of a member, or --peers with all (the data directory ${dataDir} is empty)`;
-    this.fail(new NodeError(byDefault ? `${reason}; ${ways}` : reason, code));
+    const joinHint = `pass --join with the address of a member, or --peers with all (the data directory ${dataDir} is empty)`;
+    this.fail(new NodeError(byDefault ? `${reason}; ${joinHint}` : reason, code));
   }
 
   /** Called once the bootstrap record is durable, so that the data directory belongs to a cluster. */
@@ -250,11 +250,11 @@ export class ClusterChoice {
       this.#giveUpOwnCluster(conflictText, address, cluster);
       return;
     }
-    const isNew = this.#beganNote.read().length > 0;
+    const isNewCluster = this.#beganNote.read().length > 0;
     // With other nodes in `--peers`, the operator did not want a cluster of one.
-    if (!isIntentional && (isNew || (isAlone && peers && peers.length > 1))) {
-      const back = `to go back to that cluster, start node ${id} with the directory that it had there, or with a new --data-dir if that is lost`;
-      const reason = `${conflictText}. What was written since this one began alone is in ${dataDir}: ${back}`;
+    if (!isIntentional && (isNewCluster || (isAlone && peers && peers.length > 1))) {
+      const rejoinHint = `to go back to that cluster, start node ${id} with the directory that it had there, or with a new --data-dir if that is lost`;
+      const reason = `${conflictText}. What was written since this one began alone is in ${dataDir}: ${rejoinHint}`;
       this.fail(new NodeError(writeStray(env.disk, dataDir, [cluster], reason, 'to keep this one,')));
     } else if (!this.#warnedOfStray) {
       const own = toHex(log.bootstrap!.clusterId);
@@ -275,13 +275,15 @@ export class ClusterChoice {
       this.fail(error as Error);
       return;
     }
-    const then = 'it gives up its own cluster, and asks to join that one';
-    this.fail(new StrayClusterError(`${conflictText}, and nothing was written to this one: ${then}`));
+    const consequenceText = 'it gives up its own cluster, and asks to join that one';
+    this.fail(new StrayClusterError(`${conflictText}, and nothing was written to this one: ${consequenceText}`));
   }
 
-  /** Stops this node after `source` reported its removal. `taken` is true if another data directory replaced it. */
-  onRemoved(taken: boolean, source: string): void {
-    this.fail(notMemberError(this.#host.options, taken, source));
+  /**
+   * Stops this node after `source` reported its removal. `isReplaced` is true if another data directory replaced it.
+   */
+  onRemoved(isReplaced: boolean, source: string): void {
+    this.fail(notMemberError(this.#host.options, isReplaced, source));
   }
 
   /** Stops the node with this error. */

@@ -50,7 +50,7 @@ interface DiscoveryActions {
   readonly claim: RetriedNote;
   join(addresses: readonly string[], cluster?: string): void;
   onListedElsewhere(address: string, cluster: string): void;
-  onRemoved(taken: boolean, source: string): void;
+  onRemoved(isReplaced: boolean, source: string): void;
   fail(error: Error): void;
 }
 
@@ -106,8 +106,10 @@ export class ClusterDiscovery {
       if (!this.#hasNoCluster) return;
       const claim = status && this.#claimOf(status);
       if (claim === 'member') {
-        const rest = status!.members.filter(({ id, kind }) => id !== this.#host.options.id && kind !== 'removed');
-        this.claimed(address, [address, ...rest.map((member) => member.address)], status!.cluster!);
+        const otherMembers = status!.members.filter(
+          ({ id, kind }) => id !== this.#host.options.id && kind !== 'removed',
+        );
+        this.claimed(address, [address, ...otherMembers.map((member) => member.address)], status!.cluster!);
         return;
       }
       if (!status && !hasWarned) {
@@ -151,12 +153,12 @@ export class ClusterDiscovery {
   #failForOtherAddress(address: string, known: string): void {
     const { id, dataDir } = this.#host.options;
     const { host, port } = parseAddress(known);
-    const ways = [
+    const remedies = [
       `to take its place, start this one with --port ${port} ${hostFlags(host, this.#host.env.network.tls?.isRequired)}`,
       `if it is another node, start it with another --id`,
     ];
-    const fact = `node ${id} is a member at ${known}, as the node at ${address} says, whose cluster has no member at ${this.#host.address}`;
-    this.#choice.fail(new NodeError(`${fact}; ${dataDir} is empty: ${ways.join('; ')}`));
+    const problemText = `node ${id} is a member at ${known}, as the node at ${address} says, whose cluster has no member at ${this.#host.address}`;
+    this.#choice.fail(new NodeError(`${problemText}; ${dataDir} is empty: ${remedies.join('; ')}`));
   }
 
   /**
@@ -214,8 +216,8 @@ export class ClusterDiscovery {
    */
   onHello({ address, bootstrap, members }: Pick<Hello, 'address' | 'bootstrap' | 'members'>): void {
     const { log, roster } = this.#host;
-    const isOurs = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);
-    if (isOurs && members > roster.asOf && roster.isSoleVoter) this.#investigateRefusalOnce(address);
+    const isSameCluster = bootstrap && log.bootstrap && equalBytes(bootstrap.clusterId, log.bootstrap.clusterId);
+    if (isSameCluster && members > roster.asOf && roster.isSoleVoter) this.#investigateRefusalOnce(address);
   }
 
   #investigateRefusalOnce(address: string): void {
@@ -229,36 +231,36 @@ export class ClusterDiscovery {
     this.#ask(address, (status) => {
       if (this.#host.stopping) return;
       const { log, roster, env } = this.#host;
-      const isOther = status?.cluster && status.cluster !== toHex(log.bootstrap!.clusterId);
+      const isOtherCluster = status?.cluster && status.cluster !== toHex(log.bootstrap!.clusterId);
       if (status && this.#stopsForSuccessor(address, status)) return;
-      if (status && !isOther && this.#isOldCopy(status)) {
+      if (status && !isOtherCluster && this.#isOldCopy(status)) {
         this.#stopOldCopy(address, status.members);
         return;
       }
       // Keep asking if the peer's member list is uncommitted or older than ours, because it proves nothing yet.
-      const isOpen = !isOther && (!status?.committed || status.asOf < roster.asOf);
+      const isInconclusive = !isOtherCluster && (!status?.committed || status.asOf < roster.asOf);
       // Keep asking: another cluster at a member's address may yet turn out to be this cluster's successor.
-      if (isOpen || (isOther && roster.peers.some((peer) => peer.address === address))) {
+      if (isInconclusive || (isOtherCluster && roster.peers.some((peer) => peer.address === address))) {
         env.timers.after(queryIntervalMs, () => this.#investigateRefusal(address));
         return;
       }
       this.#refusingPeers.delete(address);
-      if (!isOther && (roster.own || roster.isRemoved)) this.#checkRemoved(address, status!);
+      if (!isOtherCluster && (roster.own || roster.isRemoved)) this.#checkRemoved(address, status!);
     });
   }
 
   /** Stops this node if the node at `address` is a voter in a cluster that was restored from this node's cluster. */
-  #stopsForSuccessor(address: string, { id: other, cluster, members, tentative }: ClusterStatus): boolean {
+  #stopsForSuccessor(address: string, { id: peerId, cluster, members, tentative }: ClusterStatus): boolean {
     const { env, options, log } = this.#host;
     const { id, dataDir } = options;
     if (!cluster || !isSuccessorOf(cluster, toHex(log.bootstrap!.clusterId))) return false;
     // Trust only voters, because a learner does not know whether its cluster is still tentative.
-    if (tentative || !members.some((member) => member.id === other && member.kind === 'voter')) return false;
+    if (tentative || !members.some((member) => member.id === peerId && member.kind === 'voter')) return false;
     if (ignoredConflicts(env.disk, dataDir).includes(cluster)) return false;
-    const fact = `the cluster of the node at ${address} (${cluster}) was restored or recovered from this one`;
-    const back = `${dataDir} is unchanged, and may hold writes that are not there; to join, start it with a new --data-dir`;
+    const problemText = `the cluster of the node at ${address} (${cluster}) was restored or recovered from this one`;
+    const rejoinHint = `${dataDir} is unchanged, and may hold writes that are not there; to join, start it with a new --data-dir`;
     const goOn = 'to keep the old cluster instead, stop the new one for good,';
-    const reason = writeStray(env.disk, dataDir, [cluster], `node ${id} stops: ${fact}; ${back}`, goOn);
+    const reason = writeStray(env.disk, dataDir, [cluster], `node ${id} stops: ${problemText}; ${rejoinHint}`, goOn);
     this.#choice.fail(new NodeError(reason, 'no-place'));
     return true;
   }
@@ -272,8 +274,8 @@ export class ClusterDiscovery {
   #isOldCopy({ asOf, committed, members }: ClusterStatus): boolean {
     const { log, roster, options, env } = this.#host;
     if (log.damaged || !roster.isSoleVoter || asOf <= roster.asOf) return false;
-    const left = ignoredConflicts(env.disk, options.dataDir);
-    const voters = this.#otherVoters(members).filter(({ identity }) => !left.includes(identity));
+    const ignoredIdentities = ignoredConflicts(env.disk, options.dataDir);
+    const voters = this.#otherVoters(members).filter(({ identity }) => !ignoredIdentities.includes(identity));
     return voters.some(({ id }) => committed || (listsAllFormer(roster.members) && !findMember(roster.members, id)));
   }
 
@@ -285,11 +287,11 @@ export class ClusterDiscovery {
     const { env, options } = this.#host;
     const { id, dataDir } = options;
     const why = `${dataDir} is an old copy, from before others joined the cluster, as the node at ${address} says`;
-    const back = `to go back to them, start it with the newest copy of its directory, or with a new --data-dir`;
+    const rejoinHint = `to go back to them, start it with the newest copy of its directory, or with a new --data-dir`;
     const goOn = 'to go on with this copy and without them, stop them for good,';
-    const others = this.#otherVoters(members).map(({ identity }) => identity);
-    const reason = `node ${id} stops: ${why}; ${back}`;
-    this.#choice.fail(new NodeError(writeStray(env.disk, dataDir, others, reason, goOn), 'no-place'));
+    const otherVoterIdentities = this.#otherVoters(members).map(({ identity }) => identity);
+    const reason = `node ${id} stops: ${why}; ${rejoinHint}`;
+    this.#choice.fail(new NodeError(writeStray(env.disk, dataDir, otherVoterIdentities, reason, goOn), 'no-place'));
   }
 
   #checkRemoved(address: string, { members }: ClusterStatus): void {
@@ -299,13 +301,14 @@ export class ClusterDiscovery {
     if (takesPart && listedMember.identity === this.#identity) {
       const { options, roster } = this.#host;
       if (options.moved || [this.#host.address, roster.own?.address].includes(listedMember.address)) return;
-      const fact = `it has moved to ${listedMember.address}, as the node at ${address} says, so ${options.dataDir} is an old copy`;
+      const problemText = `it has moved to ${listedMember.address}, as the node at ${address} says, so ${options.dataDir} is an old copy`;
       const advice = 'if that process is gone, start this one with --moved';
-      this.#choice.fail(new NodeError(`node ${id} stops: ${fact}; ${advice}`, 'no-place'));
+      this.#choice.fail(new NodeError(`node ${id} stops: ${problemText}; ${advice}`, 'no-place'));
       return;
     }
-    const back = listedMember?.kind === 'invited' ? '; it is invited to come back with an empty data directory' : '';
-    this.#choice.onRemoved(takesPart, `, as the node at ${address} says${back}`);
+    const rejoinHint =
+      listedMember?.kind === 'invited' ? '; it is invited to come back with an empty data directory' : '';
+    this.#choice.onRemoved(takesPart, `, as the node at ${address} says${rejoinHint}`);
   }
 
   /**
@@ -317,13 +320,13 @@ export class ClusterDiscovery {
     const peers = moves.locate(roster.peers);
     const cluster = toHex(log.bootstrap!.clusterId);
     let unansweredCount = peers.length;
-    let newest: ClusterStatus | undefined;
+    let newestStatus: ClusterStatus | undefined;
     if (unansweredCount === 0) done(0);
     for (const { address } of peers)
       this.#ask(address, (status) => {
-        const counts = status?.cluster === cluster && status.leader && status.committed;
-        if (counts && status.asOf >= (newest?.asOf ?? 0)) newest = status;
-        if (--unansweredCount === 0) done(newest?.members.filter(({ kind }) => kind === 'voter').length ?? 0);
+        const isAuthoritative = status?.cluster === cluster && status.leader && status.committed;
+        if (isAuthoritative && status.asOf >= (newestStatus?.asOf ?? 0)) newestStatus = status;
+        if (--unansweredCount === 0) done(newestStatus?.members.filter(({ kind }) => kind === 'voter').length ?? 0);
       });
   }
 

@@ -48,9 +48,9 @@ export class Incarnations {
   /** Records an incarnation. It is durable when this returns, unless the disk fails. */
   set(identity: string, incarnation: Incarnation): void {
     this.#incarnationByIdentity.set(identity, incarnation);
-    for (const first of this.#incarnationByIdentity.keys()) {
+    for (const oldestIdentity of this.#incarnationByIdentity.keys()) {
       if (this.#incarnationByIdentity.size <= maxDataDirs) break;
-      this.#incarnationByIdentity.delete(first);
+      this.#incarnationByIdentity.delete(oldestIdentity);
     }
     this.#warnOnDiskError(() => this.#write());
   }
@@ -60,8 +60,8 @@ export class Incarnations {
     const path = `${options.dataDir}/${FILE}`;
     const bytes = readWhole(env.disk, path);
     if (bytes === undefined) return;
-    const [sum, ...lines] = new TextDecoder().decode(bytes).split('\n');
-    if (sum !== checksumOf(lines)) {
+    const [checksum, ...lines] = new TextDecoder().decode(bytes).split('\n');
+    if (checksum !== checksumOf(lines)) {
       const effect = 'this node may not recognise an old copy of a disk';
       options.log('warn', `${path} is damaged, and starts again empty: ${effect}`, {
         event: 'incarnations.damaged',
@@ -85,12 +85,13 @@ export class Incarnations {
 
   #warnOnDiskError(work: () => void): void {
     const error = catchDiskError(work);
-    const what = 'cannot read or write the list of known data directories';
-    if (error) this.#host.options.log('warn', `${what}: ${error.message}`, { event: 'incarnations.disk-failed' });
+    const problemText = 'cannot read or write the list of known data directories';
+    if (error)
+      this.#host.options.log('warn', `${problemText}: ${error.message}`, { event: 'incarnations.disk-failed' });
   }
 }
 
 function checksumOf(lines: readonly string[]): string {
-  const sum = crc32c(new TextEncoder().encode(lines.join('\n'))) >>> 0;
-  return sum.toString(16).padStart(8, '0');
+  const checksum = crc32c(new TextEncoder().encode(lines.join('\n'))) >>> 0;
+  return checksum.toString(16).padStart(8, '0');
 }

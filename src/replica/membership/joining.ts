@@ -20,7 +20,7 @@ import { type Answer, askNode, askStatus } from './ask.js';
 import { isSuccessorOf } from './lineage.js';
 
 /** The pause before trying all addresses again, when none has admitted this node. */
-const roundMs = 300;
+const retryPauseMs = 300;
 /** How long a leader may take to answer: it may have to finish another change first. */
 const joinTimeoutMs = 15_000;
 /** The timeout for the status request that asks a node for its cluster id. */
@@ -101,12 +101,12 @@ export class Joining {
   #pause(): void {
     const { env } = this.#host;
     const { giveUpMs, refused } = this.#joinOptions;
-    const late = giveUpMs !== undefined && env.clock.monotonic() - this.#startedAt >= giveUpMs;
-    if (late && !this.#hasAnyAnswer) {
+    const isPastDeadline = giveUpMs !== undefined && env.clock.monotonic() - this.#startedAt >= giveUpMs;
+    if (isPastDeadline && !this.#hasAnyAnswer) {
       refused(this.#lastReason, 'other');
       return;
     }
-    const timer = env.timers.after(roundMs, () => {
+    const timer = env.timers.after(retryPauseMs, () => {
       this.#remainingAddresses = [...this.#addresses];
       this.#redirects = 0;
       this.#askNext();
@@ -132,8 +132,8 @@ export class Joining {
         return;
       }
       const other = peerCluster ? `another cluster, ${peerCluster}` : 'no cluster yet';
-      const what = `the node there belongs to ${other}, and this one to ${cluster}; to join another, pass --join`;
-      this.#warnOnce(status ? `${address}: ${what}` : failure);
+      const mismatchText = `the node there belongs to ${other}, and this one to ${cluster}; to join another, pass --join`;
+      this.#warnOnce(status ? `${address}: ${mismatchText}` : failure);
       this.#askNext();
     });
   }
@@ -150,8 +150,13 @@ export class Joining {
   }
 
   #askToJoin(address: string): void {
-    const { env, options, address: own, log } = this.#host;
-    const request = { request: 'join', id: options.id, address: own, identity: toHex(log.dataDir.identity) } as const;
+    const { env, options, address: ownAddress, log } = this.#host;
+    const request = {
+      request: 'join',
+      id: options.id,
+      address: ownAddress,
+      identity: toHex(log.dataDir.identity),
+    } as const;
     this.#cancel = askNode(env, address, request, joinTimeoutMs, (answer) => this.#onAnswer(answer));
   }
 
@@ -194,8 +199,8 @@ export class Joining {
       this.#askNext();
       return;
     }
-    const bytes = (hex: string) => Uint8Array.from(Buffer.from(hex, 'hex'));
-    const members = answer.founding.map(({ id, address, identity }) => ({ id, address, identity: bytes(identity) }));
-    this.#joinOptions.joined({ clusterId: bytes(answer.cluster), members }, answer.members);
+    const fromHex = (hex: string) => Uint8Array.from(Buffer.from(hex, 'hex'));
+    const members = answer.founding.map(({ id, address, identity }) => ({ id, address, identity: fromHex(identity) }));
+    this.#joinOptions.joined({ clusterId: fromHex(answer.cluster), members }, answer.members);
   }
 }

@@ -125,8 +125,13 @@ export function parseMembers(bytes: Uint8Array): Members {
     const id = view.getUint16(at + MemberOffset.id, true);
     const kind = view.getUint8(at + MemberOffset.kind);
     const addressEnd = end + view.getUint16(at + MemberOffset.addressLength, true);
-    const last = members.at(-1)?.id ?? 0;
-    if (id <= last || !kinds.has(kind) || view.getUint8(at + MemberOffset.reserved) !== 0 || addressEnd > bytes.length)
+    const previousId = members.at(-1)?.id ?? 0;
+    if (
+      id <= previousId ||
+      !kinds.has(kind) ||
+      view.getUint8(at + MemberOffset.reserved) !== 0 ||
+      addressEnd > bytes.length
+    )
       throw new Error(`member ${i + 1} of the record of the members is malformed`);
     members.push({
       id,
@@ -152,11 +157,11 @@ export function membershipOf(members: Members): Membership {
  * no other is left, a stand-in id that is not this node's takes its place, so that this node never elects itself.
  */
 export function membershipFor(members: Members, id: number, identity: Uint8Array): Membership {
-  const others = members.filter((member) => member.id !== id || equalBytes(member.identity, identity));
-  const membership = membershipOf(others);
+  const effectiveMembers = members.filter((member) => member.id !== id || equalBytes(member.identity, identity));
+  const membership = membershipOf(effectiveMembers);
   if (membership.voters.length > 0) return membership;
-  const standIn = others.find((member) => member.id !== id)?.id ?? (id === 1 ? 2 : 1);
-  return { voters: [standIn], outgoing: [], learners: [] };
+  const standInId = effectiveMembers.find((member) => member.id !== id)?.id ?? (id === 1 ? 2 : 1);
+  return { voters: [standInId], outgoing: [], learners: [] };
 }
 
 /** Voters and learners, as the node's log messages list them. */
@@ -196,9 +201,9 @@ export function withAddresses(members: Members, moves: readonly PeerAddress[]): 
     const move = moves.find(({ id }) => id === member.id);
     return move ? { ...member, address: move.address } : member;
   });
-  const isFree = ({ id, address }: PeerAddress): boolean =>
+  const isAddressFree = ({ id, address }: PeerAddress): boolean =>
     next.every((other) => other.id === id || other.kind === Kind.removed || other.address !== address);
-  return moves.every(isFree) ? next : withAddresses(members, moves.filter(isFree));
+  return moves.every(isAddressFree) ? next : withAddresses(members, moves.filter(isAddressFree));
 }
 
 /** Promotes learners to voters. The result is a joint membership, until a second entry ends it (`afterJointChange`). */
@@ -209,16 +214,16 @@ export function withPromoted(members: Members, ids: readonly number[]): Members 
   });
 }
 
-/** Removes a member, whose final kind is `then`. If the member is a voter, the result is a joint membership. */
-export function withoutMember(members: Members, id: number, then: 'removed' | 'invited'): Members {
+/** Removes a member, whose final kind is `finalKind`. If the member is a voter, the result is a joint membership. */
+export function withoutMember(members: Members, id: number, finalKind: 'removed' | 'invited'): Members {
   const member = findMember(members, id);
   if (member === undefined) return members;
   if (!isVoter(member)) {
-    if (then === 'removed') return withMember(members, { ...member, kind: Kind.removed });
+    if (finalKind === 'removed') return withMember(members, { ...member, kind: Kind.removed });
     return withInvited(members, id, member.address);
   }
   return members.map((one) => {
-    if (one.id === id) return { ...one, kind: then === 'removed' ? Kind.outgoing : Kind.replaced };
+    if (one.id === id) return { ...one, kind: finalKind === 'removed' ? Kind.outgoing : Kind.replaced };
     return isVoter(one) ? { ...one, kind: Kind.stayingVoter } : one;
   });
 }
@@ -245,14 +250,14 @@ export function afterJointChange(members: Members): Members {
  * first.
  */
 export function trimmedToFit(members: Members, recentRemovals: readonly number[]): Members {
-  let excess = formatMembers(members).length - maxRecordBytes;
-  if (excess <= 0) return members;
-  const removed = members.filter(({ kind }) => kind === Kind.removed);
+  let excessBytes = formatMembers(members).length - maxRecordBytes;
+  if (excessBytes <= 0) return members;
+  const removedMembers = members.filter(({ kind }) => kind === Kind.removed);
   const droppedMembers = new Set<Member>();
-  for (const member of removed.sort((a, b) => recentRemovals.indexOf(a.id) - recentRemovals.indexOf(b.id))) {
-    if (excess <= 0) break;
+  for (const member of removedMembers.sort((a, b) => recentRemovals.indexOf(a.id) - recentRemovals.indexOf(b.id))) {
+    if (excessBytes <= 0) break;
     droppedMembers.add(member);
-    excess -= MemberOffset.address + Buffer.byteLength(member.address);
+    excessBytes -= MemberOffset.address + Buffer.byteLength(member.address);
   }
   return members.filter((member) => !droppedMembers.has(member));
 }

@@ -75,14 +75,14 @@ export class Moves {
       const advice = 'if that process is gone, start this one with --moved';
       if (address !== member.address && hello.members <= roster.asOf)
         return refuse(`the cluster knows node ${id} at ${member.address}, not at ${address}; ${advice}`);
-      const left = this.#formerAddresses.get(toHex(identity));
-      if (left?.address === address && movedAt < left.movedAt)
+      const formerAddress = this.#formerAddresses.get(toHex(identity));
+      if (formerAddress?.address === address && movedAt < formerAddress.movedAt)
         return refuse(`node ${id} has moved away from ${address}; ${advice}`);
     }
-    const present = links.up.find((peer) => peer.id === id && equalBytes(peer.identity, identity));
-    if (present === undefined || present.starts >= starts) return undefined;
+    const linkedPeer = links.up.find((peer) => peer.id === id && equalBytes(peer.identity, identity));
+    if (linkedPeer === undefined || linkedPeer.starts >= starts) return undefined;
     return refuseForNow(
-      `node ${id} still answers at ${present.address}; a copy of its directory cannot take its place`,
+      `node ${id} still answers at ${linkedPeer.address}; a copy of its directory cannot take its place`,
     );
   }
 
@@ -111,9 +111,9 @@ export class Moves {
   /** Records that a member answers at this address. */
   recordSighting({ id, address }: PeerAddress): void {
     const recorded = findMember(this.#host.roster.members, id)?.address;
-    const before = this.#sightings.get(id);
+    const previousSighting = this.#sightings.get(id);
     this.#sightings.set(id, { address, recorded });
-    if (before?.address !== address || before.recorded !== recorded) this.#host.links.connectSoon();
+    if (previousSighting?.address !== address || previousSighting.recorded !== recorded) this.#host.links.connectSoon();
   }
 
   hasFound(id: number): boolean {
@@ -122,12 +122,12 @@ export class Moves {
 
   /** Returns the addresses at which to dial these peers. Omits a peer whose address another member has taken over. */
   locate(peers: readonly PeerAddress[]): PeerAddress[] {
-    const { options, roster, address: own } = this.#host;
+    const { options, roster, address: ownAddress } = this.#host;
     const sightedAddresses = new Map<number, string>();
     for (const [id, { address, recorded }] of this.#sightings)
       if (recorded === findMember(roster.members, id)?.address) sightedAddresses.set(id, address);
     const takenAddresses = new Set([
-      ...(options.moved ? [own] : []),
+      ...(options.moved ? [ownAddress] : []),
       ...peers.map(({ id }) => sightedAddresses.get(id)),
     ]);
     return peers.flatMap(({ id, address }) => {

@@ -54,7 +54,7 @@ export function isRequest({ type }: PeerMessage): boolean {
 /** The number of removals whose order is remembered. It exceeds the capacity of the members record. */
 const maxRemovals = 2_500;
 /** How long a removed member stays linked, so that it can learn of its removal. */
-const leaveMs = 3_000;
+const leaverLinkMs = 3_000;
 
 /** An entry of the log that sets the members. */
 interface MembersEntry {
@@ -220,9 +220,10 @@ export class Roster {
 
   /** Attaches the Raft membership to each received entry that changes the members. */
   withMemberships(entries: readonly Entry[]): readonly Entry[] {
-    let last = entries.length - 1;
-    while (last >= 0 && entries[last]!.bytes[RecordOffset.type] !== EntryType.config) last--;
-    if (last < 0) return entries;
+    let lastConfigIndex = entries.length - 1;
+    while (lastConfigIndex >= 0 && entries[lastConfigIndex]!.bytes[RecordOffset.type] !== EntryType.config)
+      lastConfigIndex--;
+    if (lastConfigIndex < 0) return entries;
     return entries.map((entry) => {
       const members = membersOf(entry);
       return members ? { ...entry, membership: this.#membershipOf(members) } : entry;
@@ -263,12 +264,12 @@ export class Roster {
   }
 
   #setMembers(index: number, members: Members): void {
-    const gone = this.members.filter((member) => takesPart(member) && !listsNode(members, member));
+    const departedMembers = this.members.filter((member) => takesPart(member) && !listsNode(members, member));
     this.members = members;
     this.index = index;
     this.hasLearners = members.some(({ kind }) => kind === Kind.learner);
     this.#wasMember ||= this.#listsSelf(members);
-    for (const member of gone) {
+    for (const member of departedMembers) {
       this.removals = [...this.removals.filter((id) => id !== member.id), member.id].slice(-maxRemovals);
       this.#keepLinkedForAWhile(member);
     }
@@ -279,7 +280,7 @@ export class Roster {
   }
 
   #keepLinkedForAWhile(member: Member): void {
-    const timer = this.#host.env.timers.after(leaveMs, () => {
+    const timer = this.#host.env.timers.after(leaverLinkMs, () => {
       this.#leavers.delete(member);
       this.#host.links.review();
       this.#host.links.connectSoon();
@@ -289,12 +290,12 @@ export class Roster {
 
   /** The peers that this node connects to. */
   get peers(): PeerAddress[] {
-    const byId = new Map<number, string>();
-    for (const { id, address } of this.#leavers.keys()) byId.set(id, address);
-    for (const member of this.members) if (takesPart(member)) byId.set(member.id, member.address);
-    for (const [id, { address }] of [...this.#strangers, ...this.#movedMembers]) byId.set(id, address);
-    byId.delete(this.#host.options.id);
-    return [...byId].flatMap(([id, address]) => (address === pendingAddress ? [] : { id, address }));
+    const addressById = new Map<number, string>();
+    for (const { id, address } of this.#leavers.keys()) addressById.set(id, address);
+    for (const member of this.members) if (takesPart(member)) addressById.set(member.id, member.address);
+    for (const [id, { address }] of [...this.#strangers, ...this.#movedMembers]) addressById.set(id, address);
+    addressById.delete(this.#host.options.id);
+    return [...addressById].flatMap(([id, address]) => (address === pendingAddress ? [] : { id, address }));
   }
 
   /** Whether this node accepts only requests from the peer. */

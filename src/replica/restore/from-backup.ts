@@ -78,14 +78,14 @@ function isRestoreOf(disk: Disk, { dataDir, id }: RestoreOptions, { state }: Bac
 /** Loads the backup into a store, which verifies every record and the state hash, and that the data fits in memory. */
 async function load(env: Env, options: RestoreOptions): Promise<{ header: BackupHeader; store: Store }> {
   const { memoryBytes } = options;
-  const { header, chunks, name, share, store: filled } = await options.open();
+  const { header, chunks, name, share, store: preloadedStore } = await options.open();
   const { state } = header;
-  const heap = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
+  const maxHeapBytes = heapBytes(memoryBytes) ?? Number.POSITIVE_INFINITY;
   firstRevision(env.clock.wall(), state.revision, header.dateMs);
   const refusal = tooLarge(name, state.logicalBytes, memoryBytes, 'restore');
-  if (state.logicalBytes > Math.min(heap, memoryBytes ?? heap)) throw refusal;
-  if (filled && filled.stats().usedBytes > heap) throw refusal;
-  if (filled) return { header, store: filled };
+  if (state.logicalBytes > Math.min(maxHeapBytes, memoryBytes ?? maxHeapBytes)) throw refusal;
+  if (preloadedStore && preloadedStore.stats().usedBytes > maxHeapBytes) throw refusal;
+  if (preloadedStore) return { header, store: preloadedStore };
   const store = emptyStore(env, options);
   store.loadBegin(state);
   const progress = new LoadProgress(env.clock, options.log);
@@ -94,7 +94,7 @@ async function load(env: Env, options: RestoreOptions): Promise<{ header: Backup
     if (share) progress.report('backup', share());
   }
   const outcome = store.loadEnd(state);
-  if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > heap)) throw refusal;
+  if (outcome === 'no-memory' || (outcome === 'ok' && store.stats().usedBytes > maxHeapBytes)) throw refusal;
   if (outcome !== 'ok' || state.applied === 0)
     throw new NodeError(`${name} is damaged: its records do not match its header (${outcome}); use another backup`);
   return { header, store };

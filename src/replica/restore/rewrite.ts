@@ -40,21 +40,21 @@ interface RewrittenSnapshot {
 /** Returns the store's snapshot with `changes` applied. The store must not change until `chunks` has been read. */
 export function rewrite(store: Store, changes: Changes): RewrittenSnapshot {
   const { revision, logTimeMs, limitBytes } = changes;
-  const old = store.snapshotBegin();
+  const oldState = store.snapshotBegin();
   store.snapshotEnd();
   const addedEntries = changes.adds.map((record) => entryOf(record, revision));
-  let [hash, logicalBytes, keys, size] = [BigInt(`0x${old.stateHash}`), old.logicalBytes, 0, 0];
-  const count = (entry: Uint8Array, sign: 1 | -1): void => {
+  let [hash, logicalBytes, keys, size] = [BigInt(`0x${oldState.stateHash}`), oldState.logicalBytes, 0, 0];
+  const adjustTotals = (entry: Uint8Array, sign: 1 | -1): void => {
     hash += BigInt(sign) * hashOf(entry);
     logicalBytes += sign * logicalSize(keyLengthAt(entry, 0), getU32(entry, SnapshotEntry.valueLength));
   };
-  for (const entry of addedEntries) count(entry, 1);
-  for (const chunk of chunksOf(store, changes, addedEntries, (entry) => count(entry, -1))) {
+  for (const entry of addedEntries) adjustTotals(entry, 1);
+  for (const chunk of chunksOf(store, changes, addedEntries, (entry) => adjustTotals(entry, -1))) {
     size += chunk.length;
     keys += liveKeys(chunk, logTimeMs);
   }
   const stateHash = BigInt.asUintN(64, hash).toString(16).padStart(16, '0');
-  const state = { ...old, revision, logTimeMs, limitBytes, stateHash, logicalBytes, keys };
+  const state = { ...oldState, revision, logTimeMs, limitBytes, stateHash, logicalBytes, keys };
   return { state, size, chunks: chunksOf(store, changes, addedEntries, () => {}) };
 }
 
@@ -62,7 +62,7 @@ function* chunksOf(
   store: Store,
   changes: Changes,
   addedEntries: readonly Uint8Array[],
-  dropped: (entry: Uint8Array) => void,
+  onDropped: (entry: Uint8Array) => void,
 ) {
   yield* addedEntries;
   store.snapshotBegin();
@@ -73,7 +73,7 @@ function* chunksOf(
         if (kindAt(chunk, at) !== Kind.system || !changes.drops(keyAt(chunk, at))) continue;
         if (at > from) yield chunk.subarray(from, at);
         from = endOf(chunk, at);
-        dropped(chunk.subarray(at, from));
+        onDropped(chunk.subarray(at, from));
       }
       if (from < chunk.length) yield chunk.subarray(from);
     }
@@ -84,7 +84,7 @@ function* chunksOf(
 
 const kindAt = (chunk: Uint8Array, at: number): number => kindIn(getU32(chunk, at + SnapshotEntry.keyLength));
 const keyLengthAt = (chunk: Uint8Array, at: number): number => keyLengthIn(getU32(chunk, at + SnapshotEntry.keyLength));
-const entryBytes = (keyAndValue: number): number => SnapshotEntry.data + pad4(keyAndValue);
+const entryBytes = (keyAndValueBytes: number): number => SnapshotEntry.data + pad4(keyAndValueBytes);
 
 function endOf(chunk: Uint8Array, at: number): number {
   return at + entryBytes(keyLengthAt(chunk, at) + getU32(chunk, at + SnapshotEntry.valueLength));

@@ -119,9 +119,9 @@ export const inUse = (dataDir: string): NodeError =>
   new NodeError(`${dataDir} is in use by another process; stop its node first`);
 
 export function tooLarge(path: string, dataBytes: number, memoryBytes: number | undefined, verb: string): NodeError {
-  const has = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
-  const fact = `${path} does not fit in memory: it holds ${inMiB(dataBytes)} of data${has}`;
-  return new NodeError(`${fact}; ${verb} it on a machine with more`);
+  const memoryText = memoryBytes === undefined ? '' : `, and this process may use ${inMiB(memoryBytes)} in all`;
+  const problemText = `${path} does not fit in memory: it holds ${inMiB(dataBytes)} of data${memoryText}`;
+  return new NodeError(`${problemText}; ${verb} it on a machine with more`);
 }
 
 /** Converts log and disk errors to a NodeError for the user. */
@@ -134,14 +134,14 @@ export async function makeSuccessor(env: Env, options: SuccessorOptions, source:
   const { disk } = env;
   const { dataDir } = options;
   clearStaging(disk, dataDir);
-  const made = await build(env, options, source).catch((error: unknown) => {
+  const newCluster = await build(env, options, source).catch((error: unknown) => {
     catchDiskError(() => clearStaging(disk, dataDir));
     const isFull = (error instanceof LogError || error instanceof DiskError) && error.code === 'full';
     throw isFull ? new NodeError(`the disk is too full: ${error.message}; free some space, and try again`) : error;
   });
   const kept = commitReplacement(disk, dataDir);
   finishReplacement(disk, dataDir);
-  return { ...made, kept };
+  return { ...newCluster, kept };
 }
 
 async function build(env: Env, options: SuccessorOptions, source: Source) {
@@ -168,11 +168,11 @@ async function writeSnapshot({ clock, random }: Env, log: Log, source: Source, p
   const { store, dateMs, limitBytes, start } = source;
   const { identity } = log.dataDir;
   const members = toInitialMembers(log.bootstrap!.members);
-  const old = store.stats();
+  const oldStats = store.stats();
   const nowMs = clock.wall();
-  const limit = limitBytes ?? old.limitBytes;
+  const limit = limitBytes ?? oldStats.limitBytes;
   const { size, chunks, ...rewritten } = rewrite(store, {
-    revision: start?.revision ?? firstRevision(nowMs, old.revision, dateMs),
+    revision: start?.revision ?? firstRevision(nowMs, oldStats.revision, dateMs),
     logTimeMs: store.logTime + (nowMs - dateMs),
     limitBytes: limit,
     drops: (key) => key === MEMBERS_KEY || key === LIMIT_KEY || key.startsWith(originKey(new Uint8Array(0))),

@@ -33,19 +33,19 @@ export class Backlog {
       return;
     }
     this.#progress ??= new LoadProgress(env.clock, options.log);
-    const isLong = restore
+    const isLoadSlow = restore
       ? this.#progress.report('snapshot', restore.share)
       : this.#progress.report(
           'replay',
           (store.applied - this.#replayStartIndex) / (this.#replayEndIndex - this.#replayStartIndex),
         );
-    if (!isLong || raft?.role !== 'leader' || now < this.#coolDownUntil) return;
-    const to = raft.chooseSuccessor();
-    if (to === 0 || consensus.transfer(to) !== undefined) return;
+    if (!isLoadSlow || raft?.role !== 'leader' || now < this.#coolDownUntil) return;
+    const successorId = raft.chooseSuccessor();
+    if (successorId === 0 || consensus.transfer(successorId) !== undefined) return;
     this.#coolDownUntil = now + coolDownMs;
-    options.log('info', `still loading its data: transferring leadership to node ${to}`, {
+    options.log('info', `still loading its data: transferring leadership to node ${successorId}`, {
       event: 'leader.loading',
-      peer: to,
+      peer: successorId,
     });
     this.#replica.wake();
   }

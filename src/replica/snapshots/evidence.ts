@@ -13,7 +13,7 @@ import { write } from '../../log/files.js';
 import type { Replica } from '../replica.js';
 
 const chunkBytes = 65_536;
-const keptFiles = 2;
+const maxKeptFiles = 2;
 
 const indexOf = (name: string): number => Number(/^diverged-(\d+)\.state$/.exec(name)?.[1] ?? 0);
 
@@ -31,7 +31,7 @@ export async function saveState({ env, store, options }: Replica, isStopped: () 
     // Require space for both the evidence file and the repair snapshot. Each takes at most about the logical bytes.
     if (disk.free(directory) < 2 * state.logicalBytes)
       throw new DiskError('full', `${directory} has no space for it beside the snapshot that repairs the state`);
-    removeOlder(disk, directory);
+    removeOlderFiles(disk, directory);
     if (disk.exists(path)) disk.unlink(path);
     file = disk.open(path, { create: true });
     let position = 0;
@@ -55,8 +55,8 @@ export async function saveState({ env, store, options }: Replica, isStopped: () 
   }
 }
 
-function removeOlder(disk: Disk, directory: string): void {
-  const older = disk.list(directory).filter((name) => indexOf(name) > 0);
-  older.sort((a, b) => indexOf(b) - indexOf(a));
-  for (const name of older.slice(keptFiles - 1)) disk.unlink(`${directory}/${name}`);
+function removeOlderFiles(disk: Disk, directory: string): void {
+  const olderFiles = disk.list(directory).filter((name) => indexOf(name) > 0);
+  olderFiles.sort((a, b) => indexOf(b) - indexOf(a));
+  for (const name of olderFiles.slice(maxKeptFiles - 1)) disk.unlink(`${directory}/${name}`);
 }

@@ -3,7 +3,7 @@
 import type { NodeLog } from '../../config/options.js';
 import type { Clock } from '../../env/env.js';
 
-const everyMs = 5_000;
+const logIntervalMs = 5_000;
 
 const texts = {
   snapshot: 'loading the snapshot',
@@ -16,12 +16,12 @@ const texts = {
 export class LoadProgress {
   readonly #clock: Clock;
   readonly #log: NodeLog | undefined;
-  #dueAt: number;
+  #nextLogAt: number;
 
   constructor(clock: Clock, log: NodeLog | undefined) {
     this.#clock = clock;
     this.#log = log;
-    this.#dueAt = clock.monotonic() + everyMs;
+    this.#nextLogAt = clock.monotonic() + logIntervalMs;
   }
 
   /**
@@ -30,8 +30,8 @@ export class LoadProgress {
    */
   report(step: keyof typeof texts, share: number): boolean {
     const now = this.#clock.monotonic();
-    if (now < this.#dueAt) return false;
-    this.#dueAt = now + everyMs;
+    if (now < this.#nextLogAt) return false;
+    this.#nextLogAt = now + logIntervalMs;
     const percent = Math.floor(100 * share);
     this.#log?.('info', `${texts[step]}: ${percent} %`, { event: 'node.loading', step, percent, unavailable: true });
     return true;

@@ -43,9 +43,9 @@ export class Rebuild {
   /** The newest entry after which a majority agreed on a state that is not this node's. */
   #majorityIndex = 0;
   /** The progress of saving the diverged state. A failed attempt also counts as `saved`. */
-  #evidence: 'due' | 'being saved' | 'saved' = 'due';
+  #evidenceState: 'due' | 'being saved' | 'saved' = 'due';
   #stopped = false;
-  #askAt = 0;
+  #nextRequestAt = 0;
   #transferAttempts = 0;
   readonly #rebuildTimes: number[] = [];
 
@@ -60,7 +60,7 @@ export class Rebuild {
 
   /** Whether the diverged state must be kept, because it is not saved as evidence yet. */
   get isEvidencePending(): boolean {
-    return this.inProgress && this.#evidence !== 'saved';
+    return this.inProgress && this.#evidenceState !== 'saved';
   }
 
   /** Resumes a rebuild after a restart. Returns true if the state had diverged when the node stopped. */
@@ -74,26 +74,26 @@ export class Rebuild {
    * correct state. Throws if the node has diverged too often.
    */
   begin(index: number, majority: readonly NodeId[], now: number): boolean {
-    const isNew = this.#majority === undefined;
-    if (!isNew && index < this.#majorityIndex) return false;
+    const isNewRebuild = this.#majority === undefined;
+    if (!isNewRebuild && index < this.#majorityIndex) return false;
     this.#majority = majority;
     this.#majorityIndex = index;
-    if (!isNew) return false;
+    if (!isNewRebuild) return false;
     this.#writeMark({ index, majority });
     while (this.#rebuildTimes[0] !== undefined && now - this.#rebuildTimes[0] > hourMs) this.#rebuildTimes.shift();
     this.#rebuildTimes.push(now);
-    const what = `the state after entry ${index} is not that of nodes ${majority.join(', ')}`;
+    const divergenceText = `the state after entry ${index} is not that of nodes ${majority.join(', ')}`;
     if (this.#rebuildTimes.length > maxRebuilds)
       throw new Error(
-        `${what}, for the ${this.#rebuildTimes.length}th time in an hour: memory or processor may be broken`,
+        `${divergenceText}, for the ${this.#rebuildTimes.length}th time in an hour: memory or processor may be broken`,
       );
     this.#replica.options.log(
       'error',
-      `${what}, a majority: this node stops serving, and replaces its state with a copy from one of them`,
+      `${divergenceText}, a majority: this node stops serving, and replaces its state with a copy from one of them`,
       { event: 'state.diverged', index },
     );
-    this.#evidence = 'due';
-    this.#askAt = 0;
+    this.#evidenceState = 'due';
+    this.#nextRequestAt = 0;
     return true;
   }
 
@@ -130,14 +130,14 @@ export class Rebuild {
   /** Takes the next step. To be called in each loop iteration and with each tick. */
   proceed(now: number): void {
     if (this.#majority === undefined || this.#replica.applier.isBusy) return;
-    if (this.#evidence === 'due') void this.#saveEvidence();
-    else if (this.#evidence === 'being saved') return;
-    else if (now >= this.#askAt) this.#ask(this.#majority, now);
+    if (this.#evidenceState === 'due') void this.#saveEvidence();
+    else if (this.#evidenceState === 'being saved') return;
+    else if (now >= this.#nextRequestAt) this.#ask(this.#majority, now);
   }
 
   async #saveEvidence(): Promise<void> {
     const { options, guard, wake } = this.#replica;
-    this.#evidence = 'being saved';
+    this.#evidenceState = 'being saved';
     let outcome: string;
     try {
       outcome = `keeps its state as evidence in ${await saveState(this.#replica, () => this.#stopped)}`;
@@ -149,13 +149,13 @@ export class Rebuild {
       outcome = `cannot keep its state as evidence: ${(error as Error).message}`;
     }
     if (this.#stopped) return;
-    this.#evidence = 'saved';
+    this.#evidenceState = 'saved';
     options.log('warn', outcome, { event: 'state.evidence' });
     wake();
   }
 
   #ask(majority: readonly NodeId[], now: number): void {
-    this.#askAt = now + askAgainMs;
+    this.#nextRequestAt = now + askAgainMs;
     const { id, store, log, consensus } = this.#replica;
     const { leader } = consensus;
     if (leader !== 0 && leader !== id && (majority.length === 0 || majority.includes(leader))) {

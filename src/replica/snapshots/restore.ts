@@ -84,11 +84,12 @@ export class Restore {
       // The chunk was rejected. `loadEnd` returns the reason.
       throw loadError(this.index, this.#store.loadEnd(this.#state));
     }
-    const left = this.#filledBytes - completeBytes;
-    const nextBuffer = left + sliceBytes > this.#bytes.length ? new Uint8Array(2 * (left + sliceBytes)) : this.#bytes;
+    const leftoverBytes = this.#filledBytes - completeBytes;
+    const nextBuffer =
+      leftoverBytes + sliceBytes > this.#bytes.length ? new Uint8Array(2 * (leftoverBytes + sliceBytes)) : this.#bytes;
     nextBuffer.set(this.#bytes.subarray(completeBytes, this.#filledBytes));
     this.#bytes = nextBuffer;
-    this.#filledBytes = left;
+    this.#filledBytes = leftoverBytes;
   }
 }
 

@@ -85,7 +85,7 @@ export class SnapshotReceiving {
     this.#owner = owner;
   }
 
-  #follows(from: NodeId, term: number): boolean {
+  #followsLeader(from: NodeId, term: number): boolean {
     const { raft } = this.#replica.consensus;
     return raft !== undefined && raft.leader === from && raft.term === term && raft.role !== 'leader';
   }
@@ -98,7 +98,7 @@ export class SnapshotReceiving {
 
   offer(message: SnapshotOffer): void {
     const { from, term, key, info } = message;
-    if (this.installing || this.#owner.isBeingLoaded || !this.#follows(from, term)) return;
+    if (this.installing || this.#owner.isBeingLoaded || !this.#followsLeader(from, term)) return;
     if (info.index <= this.#coveredIndex) {
       this.#sendDone(message, true);
       return;
@@ -154,11 +154,11 @@ export class SnapshotReceiving {
     incoming.receivedBytes = verified;
     incoming.writtenBytes = verified;
     const { info, from } = incoming;
-    const begins = verified > 0 ? `resumes at byte ${verified} of` : 'gets';
+    const actionText = verified > 0 ? `resumes at byte ${verified} of` : 'gets';
     const level = incoming.key === this.#lastFailedKey ? 'debug' : 'info';
     this.#replica.options.log(
       level,
-      `${begins} the snapshot of entry ${info.index} from node ${from}: ${info.size} bytes`,
+      `${actionText} the snapshot of entry ${info.index} from node ${from}: ${info.size} bytes`,
       { event: 'snapshot.receiving', peer: from, index: info.index, bytes: info.size },
     );
     this.#advanceTransfer(incoming);
@@ -247,7 +247,7 @@ export class SnapshotReceiving {
     const { from, term, info, contents, receiver } = incoming;
     this.#replica.settle();
     if (this.#incoming !== incoming) return;
-    if (!this.#follows(from, term) || info.index <= this.#coveredIndex) {
+    if (!this.#followsLeader(from, term) || info.index <= this.#coveredIndex) {
       if (info.index <= this.#coveredIndex) this.#sendDone(incoming, true);
       this.stop();
       return;

@@ -95,11 +95,12 @@ export class SnapshotSending {
    */
   get retainAfterIndex(): number {
     const now = this.#replica.now();
-    let oldest = Number.POSITIVE_INFINITY;
+    let oldestIndex = Number.POSITIVE_INFINITY;
     for (const { openSnapshot } of this.#transfers.values())
-      oldest = Math.min(oldest, openSnapshot?.info.index ?? oldest);
-    for (const { index, until } of this.#catchingUpMembers.values()) if (now < until) oldest = Math.min(oldest, index);
-    return oldest;
+      oldestIndex = Math.min(oldestIndex, openSnapshot?.info.index ?? oldestIndex);
+    for (const { index, until } of this.#catchingUpMembers.values())
+      if (now < until) oldestIndex = Math.min(oldestIndex, index);
+    return oldestIndex;
   }
 
   /** Sets the term in which this node leads (0 if it does not), and drops the transfers of earlier terms. */
@@ -141,12 +142,12 @@ export class SnapshotSending {
 
   #trackCatchUp(now: number): void {
     const peers = this.#replica.raft?.peers();
-    for (const [to, arrived] of this.#catchingUpMembers) {
+    for (const [to, catchingUpMember] of this.#catchingUpMembers) {
       const match = peers?.find(({ id }) => id === to)?.match ?? 0;
-      if (now >= arrived.until) this.#catchingUpMembers.delete(to);
-      else if (match > arrived.index) {
-        arrived.index = match;
-        arrived.until = Math.min(now + retainLogMs, arrived.deadline);
+      if (now >= catchingUpMember.until) this.#catchingUpMembers.delete(to);
+      else if (match > catchingUpMember.index) {
+        catchingUpMember.index = match;
+        catchingUpMember.until = Math.min(now + retainLogMs, catchingUpMember.deadline);
       }
     }
   }
@@ -173,8 +174,8 @@ export class SnapshotSending {
   #open(transfer: OutgoingTransfer): boolean {
     const { log, store, options } = this.#replica;
     if (this.#snapshots.hasDiverged) return false;
-    const newest = log.snapshot?.index ?? 0;
-    if (newest < Math.max(1, transfer.least)) {
+    const newestSnapshotIndex = log.snapshot?.index ?? 0;
+    if (newestSnapshotIndex < Math.max(1, transfer.least)) {
       this.#snapshots.take();
       return false;
     }
@@ -195,7 +196,7 @@ export class SnapshotSending {
 
   /** Answers a member's request for a chunk. */
   onChunkRequest(message: SnapshotRequest): void {
-    const transfer = this.#sendingFor(message);
+    const transfer = this.#transferFor(message);
     if (!transfer) return;
     const { offset } = message;
     const { info, key, reader } = transfer.openSnapshot!;
@@ -221,7 +222,7 @@ export class SnapshotSending {
 
   /** Handles a member's report that it has the snapshot, or cannot take it. */
   done(message: SnapshotDone): void {
-    const transfer = this.#sendingFor(message);
+    const transfer = this.#transferFor(message);
     if (transfer) this.#finishTransfer(transfer, message.ok);
   }
 
@@ -241,7 +242,7 @@ export class SnapshotSending {
     for (const to of [...this.#transfers.keys()]) this.#drop(to);
   }
 
-  #sendingFor({ from, index, key }: SnapshotRequest | SnapshotDone): OutgoingTransfer | undefined {
+  #transferFor({ from, index, key }: SnapshotRequest | SnapshotDone): OutgoingTransfer | undefined {
     const transfer = this.#transfers.get(from);
     return transfer?.openSnapshot?.key === key && transfer.openSnapshot.info.index === index ? transfer : undefined;
   }

@@ -241,10 +241,10 @@ export class Snapshots {
     if (!this.isBeingLoaded || this.#rebuild.isEvidencePending || this.#restore || this.#replica.applier.isBusy) return;
     const { store, log } = this.#replica;
     this.#restore = new Restore(store, log.openSnapshot()!);
-    this.#next(this.#restore);
+    this.#scheduleLoadStep(this.#restore);
   }
 
-  #next(restore: Restore): void {
+  #scheduleLoadStep(restore: Restore): void {
     this.#replica.env.timers.defer(() => {
       if (this.#restore === restore) this.#replica.guard(() => this.#step(restore));
     });
@@ -253,7 +253,7 @@ export class Snapshots {
   #step(restore: Restore): void {
     assert(this.loading && !this.#replica.applier.isBusy, 'snapshots: the store is in use while it loads');
     if (!restore.step()) {
-      this.#next(restore);
+      this.#scheduleLoadStep(restore);
       return;
     }
     this.#restore = undefined;

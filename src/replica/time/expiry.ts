@@ -11,7 +11,7 @@ import type { Timer } from '../../env/env.js';
 import type { Replica } from '../replica.js';
 
 /** The maximum timer delay, because a deadline may be centuries away. */
-const longestMs = 3_600_000;
+const maxTimerMs = 3_600_000;
 
 export class ExpiryClock {
   readonly #replica: Replica;
@@ -29,13 +29,13 @@ export class ExpiryClock {
   tick(): void {
     const { store, consensus } = this.#replica;
     const deadline = store.earliestDeadline;
-    const leading = deadline === undefined ? undefined : consensus.leading();
-    if (deadline === undefined || leading === undefined) return;
-    if (deadline > leading.logTime) {
-      this.#wait(deadline, deadline - leading.logTime);
+    const leaderState = deadline === undefined ? undefined : consensus.leading();
+    if (deadline === undefined || leaderState === undefined) return;
+    if (deadline > leaderState.logTime) {
+      this.#wait(deadline, deadline - leaderState.logTime);
       return;
     }
-    const { term } = leading;
+    const { term } = leaderState;
     if (this.#entryInFlight?.term === term && store.applied < this.#entryInFlight.index) return;
     const index = consensus.proposeEmpty();
     this.#entryInFlight = index === undefined ? undefined : { term, index };
@@ -45,7 +45,7 @@ export class ExpiryClock {
   #wait(deadline: number, ms: number): void {
     if (this.#timer !== undefined && this.#timer.deadline <= deadline) return;
     this.stop();
-    const handle = this.#replica.env.timers.after(Math.min(ms, longestMs), () => {
+    const handle = this.#replica.env.timers.after(Math.min(ms, maxTimerMs), () => {
       this.#timer = undefined;
       this.#replica.wake();
     });

@@ -22,10 +22,10 @@ export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => numb
   let wallOffsetMs = clock.wall() - clock.monotonic();
   return () => {
     const monotonic = clock.monotonic();
-    const now = clock.wall() - monotonic;
-    if (now > wallOffsetMs + clockNoiseMs) sleptMs += now - wallOffsetMs;
+    const currentOffsetMs = clock.wall() - monotonic;
+    if (currentOffsetMs > wallOffsetMs + clockNoiseMs) sleptMs += currentOffsetMs - wallOffsetMs;
     // A small gain leaves `wallOffsetMs` as it is, so that several of them add up and count.
-    if (now > wallOffsetMs + clockNoiseMs || now < wallOffsetMs) wallOffsetMs = now;
+    if (currentOffsetMs > wallOffsetMs + clockNoiseMs || currentOffsetMs < wallOffsetMs) wallOffsetMs = currentOffsetMs;
     return monotonic + sleptMs;
   };
 }

@@ -28,14 +28,14 @@ export class LogTime {
   #offset = 0;
   #now = 0;
   /** The log time pauses when it reaches this value. */
-  #heldAt = Number.POSITIVE_INFINITY;
+  #holdLogTime = Number.POSITIVE_INFINITY;
   /** Log time of the last entry. */
   #lastStamp = 0;
   #previousStamp = 0;
   /** Wall clock minus log time in the last entry, ms. */
   #wallOffset = 0;
   /** The real wall clock at the last stamp. */
-  #realWall = 0;
+  #realWallMs = 0;
   /**
    * The index and term of the log's last entry at the latest leader contact, when that entry was first seen (`since`),
    * and the time of that contact (`heardAt`).
@@ -54,7 +54,7 @@ export class LogTime {
   now(term: number): number {
     if (term !== this.#term) this.#begin(term);
     const monotonicMs = this.#clock.monotonic();
-    this.#offset = Math.min(this.#offset, this.#heldAt - monotonicMs + 0.5);
+    this.#offset = Math.min(this.#offset, this.#holdLogTime - monotonicMs + 0.5);
     this.#now = Math.max(this.#now, Math.floor(monotonicMs + this.#offset));
     return this.#now;
   }
@@ -62,13 +62,13 @@ export class LogTime {
   /** Pauses the log time of `term` once it reaches `logTime`. Pass Infinity to remove the hold. */
   holdAt(term: number, logTime: number): void {
     if (term === this.#term) this.now(term);
-    this.#heldAt = logTime;
+    this.#holdLogTime = logTime;
   }
 
   /** Jumps ahead to `logTime`, or returns false if a hold prevents it. This breaks the invariant: test servers only. */
   skipTo(term: number, logTime: number): boolean {
     const now = this.now(term);
-    if (logTime > this.#heldAt) return false;
+    if (logTime > this.#holdLogTime) return false;
     this.#offset += Math.max(0, logTime - now);
     return true;
   }
@@ -80,7 +80,7 @@ export class LogTime {
     const now = this.now(term);
     this.#previousStamp = this.#lastStamp;
     this.#lastStamp = now;
-    this.#realWall = wall;
+    this.#realWallMs = wall;
     const aheadMs = this.#lastStamp + this.#wallOffset - wall;
     // Add 1 ms of slack, because the two clocks tick at different moments.
     if (aheadMs < 0 || aheadMs > wallJitterMs) this.#wallOffset = wall - this.#lastStamp + 1;
@@ -103,7 +103,7 @@ export class LogTime {
 
   /** By how many ms `wall` is ahead of the real wall clock at the last stamp: 0 to `wallJitterMs`. */
   wallLead(): number {
-    return this.wall() - this.#realWall;
+    return this.wall() - this.#realWallMs;
   }
 
   /**
@@ -153,18 +153,18 @@ export class LogTime {
   }
 
   #begin(term: number): void {
-    const last = this.#lastOfLog();
-    this.#lastStamp = last.logTime;
-    this.#wallOffset = last.wall - last.logTime;
+    const lastEntry = this.#lastEntryTimes();
+    this.#lastStamp = lastEntry.logTime;
+    this.#wallOffset = lastEntry.wall - lastEntry.logTime;
     this.#now = this.#lastStamp;
     if (this.#isLogUnchanged()) this.#now += Math.floor(this.#leaderContact.heardAt - this.#leaderContact.since);
     this.#offset = this.#now - this.#clock.monotonic();
     this.#term = term;
-    this.#heldAt = Number.POSITIVE_INFINITY;
+    this.#holdLogTime = Number.POSITIVE_INFINITY;
   }
 
   /** Log time and wall clock of the last entry. If that is the last one of a snapshot, its wall clock is not known. */
-  #lastOfLog(): { readonly logTime: number; readonly wall: number } {
+  #lastEntryTimes(): { readonly logTime: number; readonly wall: number } {
     return this.#headerAt(this.#log.lastIndex()) ?? { logTime: this.#log.snapshot?.logTime ?? 0, wall: 0 };
   }
 

@@ -10,7 +10,7 @@ import type { Role } from '../../raft/types.js';
 /** Raft's ticks in one heartbeat interval. */
 export const ticksPerHeartbeat = 2;
 /** A tick is late if more than this many intervals have passed since the one before. */
-const lateTicks = 2;
+const lateAfterIntervals = 2;
 
 export class Ticker {
   readonly #timers: Timers;
@@ -40,9 +40,9 @@ export class Ticker {
   deliverTicks(raft: Raft | undefined, now: number): number {
     const delayMs = Math.max(0, now - this.#dueAt);
     this.#dueAt = now + this.#tickMs * this.#ticksPerCall;
-    const late = now - this.#tickedAt > lateTicks * this.#tickMs * this.#ticksPerCall;
+    const isTickLate = now - this.#tickedAt > lateAfterIntervals * this.#tickMs * this.#ticksPerCall;
     this.#tickedAt = now;
-    for (let i = 0; i < this.#ticksPerCall; i++) raft?.tick(late);
+    for (let i = 0; i < this.#ticksPerCall; i++) raft?.tick(isTickLate);
     return delayMs;
   }
 

@@ -44,15 +44,15 @@ export interface LoggedUsers {
   readonly value: Uint8Array;
 }
 
-const textOf = ({ categories, rules, exactRules, commands }: User): string =>
+const permissionsKeyOf = ({ categories, rules, exactRules, commands }: User): string =>
   JSON.stringify([categories, rules, exactRules, commands]);
 
 export class Users {
   readonly #replica: Replica;
   /** The users record found in the log at startup. Undefined once the store has passed its entry. */
-  #loggedUsers: LoggedUsers | undefined;
+  #usersRecordInLog: LoggedUsers | undefined;
   #isStale = false;
-  #wasUnknown: boolean;
+  #wereUsersUnknown: boolean;
   #applyWaiters: { readonly index: number; readonly resolve: () => void }[] = [];
   #recordBytes: Uint8Array | undefined;
   #list: UserList = [];
@@ -61,11 +61,11 @@ export class Users {
   /** Permissions cached by user, because every executor request looks them up. */
   #permissionsByUser = new WeakMap<User, Permissions | 'all'>();
 
-  constructor(replica: Replica, loggedUsers: LoggedUsers | undefined) {
+  constructor(replica: Replica, usersRecordInLog: LoggedUsers | undefined) {
     this.#replica = replica;
-    this.#loggedUsers = loggedUsers;
+    this.#usersRecordInLog = usersRecordInLog;
     this.#read();
-    this.#wasUnknown = this.#isUnknown;
+    this.#wereUsersUnknown = this.#areUsersUnknown;
   }
 
   /** All users of the record, as of the last applied entry. */
@@ -81,9 +81,9 @@ export class Users {
 
   /** Called when the store has applied all staged entries. */
   applied(): void {
-    if (this.#isStale || this.#hasPassedLogged) this.refresh();
-    if (this.#wasUnknown && !this.#isUnknown) {
-      this.#wasUnknown = false;
+    if (this.#isStale || this.#hasPassedUsersEntry) this.refresh();
+    if (this.#wereUsersUnknown && !this.#areUsersUnknown) {
+      this.#wereUsersUnknown = false;
       this.#replica.application.connections.authorizeAll();
     }
     if (this.#applyWaiters.length === 0) return;
@@ -106,40 +106,40 @@ export class Users {
   }
 
   /**
-   * Whether the entry of `#loggedUsers` has been applied, or never will be because an entry of a later term was
+   * Whether the entry of `#usersRecordInLog` has been applied, or never will be because an entry of a later term was
    * applied.
    */
-  get #hasPassedLogged(): boolean {
-    if (!this.#loggedUsers) return false;
+  get #hasPassedUsersEntry(): boolean {
+    if (!this.#usersRecordInLog) return false;
     const { store, log } = this.#replica;
     const { applied } = store;
     // The applied index may be outside the log, because a snapshot replaces the log before the store loads it.
     const isInLog = applied >= log.firstIndex() - 1 && applied <= log.lastIndex();
-    return applied >= this.#loggedUsers.index || (isInLog && log.term(applied) > this.#loggedUsers.term);
+    return applied >= this.#usersRecordInLog.index || (isInLog && log.term(applied) > this.#usersRecordInLog.term);
   }
 
   /** Reads the users record. Returns whether it has changed. */
   #read(): boolean {
     const { store } = this.#replica;
-    if (this.#hasPassedLogged) this.#loggedUsers = undefined;
-    const value = this.#loggedUsers?.value ?? store.system(USERS_KEY);
-    const isSame =
+    if (this.#hasPassedUsersEntry) this.#usersRecordInLog = undefined;
+    const value = this.#usersRecordInLog?.value ?? store.system(USERS_KEY);
+    const isRecordUnchanged =
       this.#recordBytes === undefined ? value === undefined : value && Buffer.compare(value, this.#recordBytes) === 0;
     this.#recordBytes = value;
-    if (isSame) return false;
+    if (isRecordUnchanged) return false;
     this.#list = value ? parseUsers(value) : [];
-    const before = this.#permissions;
+    const oldPermissions = this.#permissions;
     this.#permissions = new Map();
     this.#permissionsByUser = new WeakMap();
     for (const user of this.all) {
-      const text = textOf(user);
-      this.#permissions.set(text, before.get(text) ?? permissionsOf(user));
+      const text = permissionsKeyOf(user);
+      this.#permissions.set(text, oldPermissions.get(text) ?? permissionsOf(user));
     }
     return true;
   }
 
   /** Whether a node that authenticates clients does not know its users yet, and so cannot assume open access. */
-  get #isUnknown(): boolean {
+  get #areUsersUnknown(): boolean {
     const { env, store, log } = this.#replica;
     return (
       this.#recordBytes === undefined &&
@@ -149,7 +149,7 @@ export class Users {
   }
 
   find(name: string): User | undefined {
-    return findUser(this.#isUnknown ? closedUsers : this.#list, name);
+    return findUser(this.#areUsersUnknown ? closedUsers : this.#list, name);
   }
 
   get all(): UserList {
@@ -162,7 +162,7 @@ export class Users {
     const user = this.find(name);
     if (!user?.isOn || !(isProved || user.isOpen)) return 'none';
     if (!this.#permissionsByUser.has(user))
-      this.#permissionsByUser.set(user, this.#permissions.get(textOf(user)) ?? permissionsOf(user));
+      this.#permissionsByUser.set(user, this.#permissions.get(permissionsKeyOf(user)) ?? permissionsOf(user));
     return this.#permissionsByUser.get(user)!;
   }
 

@@ -21,7 +21,7 @@ export class Backlog {
   /** Seconds in which the client read nothing. Counted in `checkStall` calls, so a pause of the node does not count. */
   stallSeconds = 0;
   readonly #lease: Lease;
-  readonly #replies: Pool;
+  readonly #replyPool: Pool;
   #blocks: Buffer[] = [];
   /** The number of bytes used in the last block. */
   #lastBlockBytes = blockBytes;
@@ -30,7 +30,7 @@ export class Backlog {
 
   constructor({ pools }: ClientMemory) {
     this.#lease = new Lease(pools.backlogs);
-    this.#replies = pools.replies;
+    this.#replyPool = pools.replies;
   }
 
   get bytes(): number {
@@ -40,7 +40,7 @@ export class Backlog {
   /** Whether the node has to stop reading. */
   get isFull(): boolean {
     const { limitBytes, bytes } = this.#lease.pool;
-    return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replies.bytes;
+    return !this.hasFin && this.bytes >= limitBytes - bytes - this.#replyPool.bytes;
   }
 
   /**

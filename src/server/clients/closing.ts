@@ -89,9 +89,9 @@ export class Closing {
   }
 
   endKilled(): void {
-    for (const killed of this.killed) {
-      const other = this.#node.connections.byClient.get(killed);
-      if (other && !other.isEnded) this.end(other);
+    for (const killedClient of this.killed) {
+      const connection = this.#node.connections.byClient.get(killedClient);
+      if (connection && !connection.isEnded) this.end(connection);
     }
     this.killed.clear();
   }
@@ -108,12 +108,12 @@ export class Closing {
     this.#node.connections.input.dropBacklog(connection);
     this.finish(connection);
     if (!connection.isEnded) connection.state = 'closing';
-    const watch = (): void => {
+    const scheduleClogCheck = (): void => {
       connection.lingerTimer = this.#node.env.timers.after(lingerMs, () =>
-        connection.clogged ? this.abort(connection) : watch(),
+        connection.clogged ? this.abort(connection) : scheduleClogCheck(),
       );
     };
-    watch();
+    scheduleClogCheck();
   }
 
   /** Accepts no more input, sends what was written, and then FIN. */

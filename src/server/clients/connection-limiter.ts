@@ -12,18 +12,18 @@ const inMiB = (bytes: number): string => `${Math.ceil(bytes / 1_048_576)} MiB`;
 
 /** Counts clients with the same problem. */
 class EventCounter {
-  #clients = 0;
+  #clientCount = 0;
   #reportedAt = Number.NEGATIVE_INFINITY;
 
   add(): void {
-    this.#clients++;
+    this.#clientCount++;
   }
 
   /** The number of clients to report now; 0 for no message. */
   takeCountToLog(now: number): number {
-    if (this.#clients === 0 || now - this.#reportedAt < logIntervalMs) return 0;
-    const clients = this.#clients;
-    this.#clients = 0;
+    if (this.#clientCount === 0 || now - this.#reportedAt < logIntervalMs) return 0;
+    const clients = this.#clientCount;
+    this.#clientCount = 0;
     this.#reportedAt = now;
     return clients;
   }
@@ -84,15 +84,15 @@ export class ConnectionLimiter {
   /** Logs the pending warnings. To be called every second. */
   tick(now: number): void {
     const { maxFiles, log } = this.#options;
-    const turnedAway = this.#rejectionCounter.takeCountToLog(now);
-    if (turnedAway > 0) {
+    const rejectedCount = this.#rejectionCounter.takeCountToLog(now);
+    if (rejectedCount > 0) {
       const advice =
         maxFiles === undefined
           ? 'use the other nodes too'
           : `the system lets it open ${maxFiles} files, which a higher 'ulimit -n' changes (systemd: LimitNOFILE=)`;
-      log('warn', `clients turned away: ${turnedAway}; this node serves ${this.maxConnections} at once; ${advice}`, {
+      log('warn', `clients turned away: ${rejectedCount}; this node serves ${this.maxConnections} at once; ${advice}`, {
         event: 'client.turned-away',
-        count: turnedAway,
+        count: rejectedCount,
       });
     }
     const subscribers = this.#subscriberCutOffCounter.takeCountToLog(now);
@@ -102,12 +102,12 @@ export class ConnectionLimiter {
         `subscribers closed: ${subscribers}; they did not read their messages; each may leave 32 MiB unread`,
         { event: 'client.subscribers-closed', count: subscribers },
       );
-    const cutOff = this.#cutOffCounter.takeCountToLog(now);
-    if (cutOff === 0) return;
+    const cutOffCount = this.#cutOffCounter.takeCountToLog(now);
+    if (cutOffCount === 0) return;
     const cause = 'their clients did not read replies fast enough while other requests waited for that memory';
-    log('warn', `connections closed: ${cutOff}; ${cause}`, {
+    log('warn', `connections closed: ${cutOffCount}; ${cause}`, {
       event: 'client.unread-replies',
-      count: cutOff,
+      count: cutOffCount,
     });
   }
 }

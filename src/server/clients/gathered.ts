@@ -6,7 +6,7 @@ import { ArgBlocks } from '../../store/packed-args.js';
 /**
  * The most chunks that are buffered before an argument's block is allocated, in case it arrives a few bytes at a time.
  */
-const maxPieces = 1_024;
+const maxBufferedChunks = 1_024;
 
 export class LargeInputBuffer {
   args: ArgBlocks;
@@ -19,8 +19,8 @@ export class LargeInputBuffer {
   /** Bytes still to come of the current argument, including its CRLF. */
   remainingArgBytes = 0;
   /** The current argument's length and received chunks, kept here until its block is allocated. */
-  #unplacedLength: number | undefined;
-  #pieces: Buffer[] = [];
+  #unallocatedArgLength: number | undefined;
+  #bufferedChunks: Buffer[] = [];
 
   constructor(args: ArgBlocks) {
     this.args = args;
@@ -28,7 +28,7 @@ export class LargeInputBuffer {
 
   begin(length: number): void {
     this.remainingArgBytes = length + 2;
-    this.#unplacedLength = length;
+    this.#unallocatedArgLength = length;
   }
 
   /**
@@ -38,23 +38,24 @@ export class LargeInputBuffer {
   write(bytes: Buffer, start: number, end: number, mayAllocate: boolean): void {
     const argEnd = Math.max(start, Math.min(end, start + this.remainingArgBytes - 2));
     this.remainingArgBytes -= end - start;
-    if (mayAllocate || this.remainingArgBytes <= 2 || this.#pieces.length === maxPieces) this.#allocateBlock();
-    if (this.#unplacedLength === undefined) this.args.write(bytes, start, argEnd);
-    else this.#pieces.push(Buffer.from(bytes.subarray(start, argEnd)));
+    if (mayAllocate || this.remainingArgBytes <= 2 || this.#bufferedChunks.length === maxBufferedChunks)
+      this.#allocateBlock();
+    if (this.#unallocatedArgLength === undefined) this.args.write(bytes, start, argEnd);
+    else this.#bufferedChunks.push(Buffer.from(bytes.subarray(start, argEnd)));
   }
 
   #allocateBlock(): void {
-    if (this.#unplacedLength === undefined) return;
-    this.args.begin(this.#unplacedLength);
-    this.#unplacedLength = undefined;
-    for (const piece of this.#pieces) this.args.write(piece, 0, piece.length);
-    this.#pieces.length = 0;
+    if (this.#unallocatedArgLength === undefined) return;
+    this.args.begin(this.#unallocatedArgLength);
+    this.#unallocatedArgLength = undefined;
+    for (const piece of this.#bufferedChunks) this.args.write(piece, 0, piece.length);
+    this.#bufferedChunks.length = 0;
   }
 
   refuse(refusal: Failure): void {
     this.refusal = refusal;
     this.bytes = 0;
     this.args = new ArgBlocks();
-    this.#pieces = [];
+    this.#bufferedChunks = [];
   }
 }

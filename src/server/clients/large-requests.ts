@@ -35,7 +35,7 @@ const { maxKey, maxValue, maxLine, maxTransaction } = defaultLimits;
 /** The memory overhead of one argument on the thread that runs the request. */
 const argOverheadBytes = 64;
 /** The bytes reserved in advance for arguments whose length is not known yet: the size of one socket read. */
-const aheadBytes = 65_536;
+const reserveAheadBytes = 65_536;
 
 const tooSlowFailure = new Failure('TRYAGAIN this large request came too slowly while others waited; nothing was done');
 const queuedReply = new Status('QUEUED');
@@ -66,11 +66,11 @@ export class LargeRequests {
   }
 
   /** Takes large input from the store. Returns a result once a request is complete. */
-  take(connection: Connection, what: LargeInput, bytes: Buffer): LargeRequestResult | undefined {
-    if (what === LargeInput.piece) this.#appendToRequest(connection, bytes);
-    else if (what === LargeInput.queue) this.#appendToQueue(connection, bytes);
-    else if (what === LargeInput.discard) this.discard(connection, false);
-    else return this.#end(connection, what === LargeInput.endQueued);
+  take(connection: Connection, inputKind: LargeInput, bytes: Buffer): LargeRequestResult | undefined {
+    if (inputKind === LargeInput.piece) this.#appendToRequest(connection, bytes);
+    else if (inputKind === LargeInput.queue) this.#appendToQueue(connection, bytes);
+    else if (inputKind === LargeInput.discard) this.discard(connection, false);
+    else return this.#end(connection, inputKind === LargeInput.endQueued);
     return undefined;
   }
 
@@ -100,7 +100,7 @@ export class LargeRequests {
   #beginArg(connection: Connection, request: LargeInputBuffer, length: number): void {
     const { limits } = this.#executor;
     if (length > limits.valueBytes) this.#refuse(connection, valueTooLarge(length, limits));
-    else if (this.#admits(connection, length, 1)) {
+    else if (this.#checkRequestSize(connection, length, 1)) {
       if (request.args.count === 1) request.secondArgBytes = length;
       request.begin(length);
       request.longestArgBytes = Math.max(request.longestArgBytes, length);
@@ -112,13 +112,13 @@ export class LargeRequests {
     connection.largeQueue ??= this.#begin(connection);
     const queue = connection.largeQueue;
     const count = new PackedArgs([bytes]).skip(Number.POSITIVE_INFINITY);
-    if (!queue.refusal && this.#admits(connection, bytes.length, count)) queue.args.copy(bytes, count);
+    if (!queue.refusal && this.#checkRequestSize(connection, bytes.length, count)) queue.args.copy(bytes, count);
     if (!queue.refusal) queue.bytes += bytes.length;
     this.#reserve(connection);
   }
 
   /** Whether more arguments fit within the request size limit. If not, refuses the request. */
-  #admits(connection: Connection, moreBytes: number, moreArgs: number): boolean {
+  #checkRequestSize(connection: Connection, moreBytes: number, moreArgs: number): boolean {
     const { limits } = this.#executor;
     const { largeRequest, largeQueue } = connection;
     const bytes = moreBytes + (largeRequest?.args.bytes ?? 0) + (largeQueue?.args.bytes ?? 0);
@@ -171,9 +171,9 @@ export class LargeRequests {
   }
 
   /** Drops a connection's large MULTI queue. With `all`, also drops its incomplete large request. */
-  discard(connection: Connection, all = true): void {
+  discard(connection: Connection, includesRequest = true): void {
     connection.largeQueue = undefined;
-    if (all) connection.largeRequest = undefined;
+    if (includesRequest) connection.largeRequest = undefined;
     this.#reserve(connection);
   }
 
@@ -189,17 +189,17 @@ export class LargeRequests {
     if (incompleteInputs.length === 0) return void this.#detach(connection)?.release();
     const lease = this.#leases.get(connection) ?? this.#newLease(connection);
     const receivedBytes = incompleteInputs.reduce((sum, { bytes }) => sum + bytes, 0);
-    const wantedBytes = receivedBytes + (incompleteInputs[0]!.remainingArgBytes || aheadBytes);
+    const wantedBytes = receivedBytes + (incompleteInputs[0]!.remainingArgBytes || reserveAheadBytes);
     lease.resize(Math.max(lease.bytes, receivedBytes));
     const onGranted = (): void => this.#setWaiting(connection, false);
     this.#setWaiting(connection, !this.#pool.reserve(lease, wantedBytes, onGranted));
   }
 
   #newLease(connection: Connection): Lease {
-    const isRead = () =>
+    const isBeingRead = () =>
       !connection.awaitsMemory && !this.#input.isHolding && (!connection.isSlotHeld || connection.clogged);
     const lease: Lease = new Lease(this.#pool, {
-      isAwaited: () => this.#leases.get(connection) === lease && isRead(),
+      isAwaited: () => this.#leases.get(connection) === lease && isBeingRead(),
       transferredBytes: () => connection.inputBytes,
       evict: () => this.#refuse(connection, tooSlowFailure),
     });
@@ -229,13 +229,14 @@ const incompleteInputOf = ({ largeRequest, largeQueue }: Connection): LargeInput
   [largeRequest, largeQueue].filter((one): one is LargeInputBuffer => one !== undefined && !one.refusal);
 
 /** Whether a command accepts large arguments, because it stores, processes or publishes them. */
-function takesLarge(row: RedisCommand): boolean {
+function acceptsLargeArgs(row: RedisCommand): boolean {
   if (row.runs === 'node') return row.needs === 'publish';
   if (row.flags.includes('blocking') || Object.hasOwn(listings, row.name)) return false;
   return isExecutable(row) || hasFunction(row.name);
 }
 
-const longValue = (bytes: number): Failure => new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
+const valueTooLongError = (bytes: number): Failure =>
+  new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
 /** Applies the kernel's validation to a large request. The executor checks permissions for later arguments. */
 function refusalOf(
@@ -248,14 +249,14 @@ function refusalOf(
   const { blocks, count } = argBlocks.packed;
   const args = new PackedArgs(blocks).take(firstArgs, maxKey + 1);
   const row = commandNamed(args[0]!);
-  if (!row || !takesLarge(row) || isSubscriber(client!))
+  if (!row || !acceptsLargeArgs(row) || isSubscriber(client!))
     return longestArgBytes > maxValue
-      ? longValue(longestArgBytes)
+      ? valueTooLongError(longestArgBytes)
       : new Failure(`ERR request of more than ${maxLine} bytes; it was skipped`);
   if (!fitsArity(row, { length: count })) return wrongArgCount(row.name);
   // Script sources and channel names keep the normal size limit, because the main thread processes them.
   if ((row.needs === 'script' || row.needs === 'publish') && secondArgBytes > maxValue)
-    return longValue(secondArgBytes);
+    return valueTooLongError(secondArgBytes);
   if (permissions === 'all') return undefined;
   const user = permissions === 'none' ? undefined : permissions;
   const denial = denialOfResp(user, redisCommands.indexOf(row), argsOf(args));

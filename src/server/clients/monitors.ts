@@ -29,7 +29,7 @@ const quoted = (arg: string): string =>
   `"${arg.replace(/[^ !#-[\]-~]/g, (byte) => escapeByByte[byte.charCodeAt(0)]!)}"`;
 
 /** The number of leading arguments that are safe to show, even if the command is malformed. */
-function publicArgs(args: readonly string[]): number {
+function countPublicArgs(args: readonly string[]): number {
   switch (args[0]!.toLowerCase()) {
     case 'auth':
     // A SEQ prefix is still present only if it is malformed.
@@ -47,7 +47,7 @@ function publicArgs(args: readonly string[]): number {
 }
 
 function textOf(args: readonly string[]): string {
-  const publicArgCount = publicArgs(args);
+  const publicArgCount = countPublicArgs(args);
   return args.map((arg, at) => (at < publicArgCount ? quoted(arg) : '"(redacted)"')).join(' ');
 }
 
@@ -102,8 +102,8 @@ export class Monitors {
 
   send(): void {
     if (this.#lines.length === 0) return;
-    const start = `+${(this.#replica.env.clock.wall() / 1_000).toFixed(3)}000 `;
-    const bytes = `${start}${this.#lines.join(`\r\n${start}`)}\r\n`;
+    const linePrefix = `+${(this.#replica.env.clock.wall() / 1_000).toFixed(3)}000 `;
+    const bytes = `${linePrefix}${this.#lines.join(`\r\n${linePrefix}`)}\r\n`;
     this.#lines = [];
     for (const client of this.#monitorClients) this.#clients.push(client, bytes);
   }

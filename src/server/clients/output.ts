@@ -34,15 +34,15 @@ interface Dependencies {
   readonly replica: ReplicaApi;
 }
 
-const cloggedBytes = 1024 ** 2;
+const clogThresholdBytes = 1024 ** 2;
 /** A subscriber with more unread output than this loses its connection, as in Redis. */
 const maxPushedBytes = 32 * 1024 ** 2;
 /**
  * When the `replies` pool exceeds this multiple of its limit, the slowest subscribers are disconnected. Subscribers
- * with at most `harmlessBytes` unread are spared.
+ * with at most `toleratedUnreadBytes` unread are spared.
  */
-const maxPushedLevel = 2;
-const harmlessBytes = 65_536;
+const maxPoolUsageRatio = 2;
+const toleratedUnreadBytes = 65_536;
 
 export class Output {
   readonly messages: MessageQueue;
@@ -57,8 +57,8 @@ export class Output {
    * The pool's `blockedMs` when the store's reads, and its writes, began to wait. The pool sees each group as one
    * waiter.
    */
-  #readsSince = 0;
-  #writesSince = 0;
+  #readsWaitingSince = 0;
+  #writesWaitingSince = 0;
 
   constructor(node: Dependencies, memory: ClientMemory) {
     this.#node = node;
@@ -108,9 +108,9 @@ export class Output {
       this.#node.connections.closing.abort(connection);
     }
     const pool = this.#pool;
-    while (queued > harmlessBytes && !connection.isEnded && pool.bytes > maxPushedLevel * pool.limitBytes) {
-      const [slowest] = pool.subscribers;
-      (slowest && slowest.bytes > queued ? slowest.holder : connection.unread)!.evict();
+    while (queued > toleratedUnreadBytes && !connection.isEnded && pool.bytes > maxPoolUsageRatio * pool.limitBytes) {
+      const [slowestLease] = pool.subscribers;
+      (slowestLease && slowestLease.bytes > queued ? slowestLease.holder : connection.unread)!.evict();
     }
   }
 
@@ -143,7 +143,7 @@ export class Output {
     const { queued } = connection.socket;
     if ((queued === 0 && !connection.unread) || connection.isEnded) return;
     this.#unreadOf(connection).count();
-    const maxBytes = this.#pool.bytes > this.#pool.limitBytes / 2 ? 0 : cloggedBytes;
+    const maxBytes = this.#pool.bytes > this.#pool.limitBytes / 2 ? 0 : clogThresholdBytes;
     if (queued > maxBytes || connection.paced?.isBusy) this.#setClogged(connection, true);
   }
 
@@ -197,11 +197,11 @@ export class Output {
   /** Whether the store may answer deferred reads. If not, wakes the node's loop once the `replies` pool has space. */
   admitsReads(): boolean {
     const hasReads = this.#replica.store.deferredConnections > 0;
-    if (!hasReads) this.#readsSince = this.#pool.blockedMs;
+    if (!hasReads) this.#readsWaitingSince = this.#pool.blockedMs;
     if (this.#pool.hasSpace()) return true;
     if (this.#holdsReads || !hasReads) return false;
     this.#holdsReads = true;
-    void this.#pool.space(this.#readsSince).then(() => {
+    void this.#pool.space(this.#readsWaitingSince).then(() => {
       this.#holdsReads = false;
       this.#replica.wake();
     });
@@ -210,10 +210,12 @@ export class Output {
 
   /** Tells the store whether commands that may return stored data have to wait. To be called after each drain. */
   gateWrites(): void {
-    if (this.#pool.bytes < this.#pool.limitBytes / 2) this.#writesSince = this.#pool.blockedMs;
+    if (this.#pool.bytes < this.#pool.limitBytes / 2) this.#writesWaitingSince = this.#pool.blockedMs;
     if (this.#holdsWrites || this.#pool.hasSpace('write')) return;
     this.#holdWrites(true);
-    void this.#pool.space(this.#writesSince, 'write').then(() => this.#replica.guard(() => this.#holdWrites(false)));
+    void this.#pool
+      .space(this.#writesWaitingSince, 'write')
+      .then(() => this.#replica.guard(() => this.#holdWrites(false)));
   }
 
   #holdWrites(on: boolean): void {

@@ -3,7 +3,7 @@
 import type { Socket, SocketHandlers } from '../../env/env.js';
 import type { Lease } from './memory/pool.js';
 
-const pieceBytes = 128 * 1024;
+const maxWriteBytes = 128 * 1024;
 /** After writing this many bytes to one client, the node yields to other clients. */
 const bytesPerSlice = 4 * 1024 ** 2;
 
@@ -15,7 +15,7 @@ interface PendingChunk {
 
 export class PacedSocket implements Socket {
   readonly #socket: Socket;
-  #shortBytes = 0;
+  #shortOutputBytes = 0;
   /**
    * The chunks by sequence number, starting at `#firstChunkNumber`. `#writtenBytes` bytes of the first chunk are
    * written.
@@ -39,7 +39,7 @@ export class PacedSocket implements Socket {
 
   /** The queued bytes, excluding pending long chunks. */
   get queued(): number {
-    return this.#socket.queued + this.#shortBytes;
+    return this.#socket.queued + this.#shortOutputBytes;
   }
 
   get inFlight(): number | undefined {
@@ -63,7 +63,7 @@ export class PacedSocket implements Socket {
   add(bytes: Uint8Array, lease?: Lease): void {
     this.#pendingChunks.set(this.#firstChunkNumber + this.#pendingChunks.size, { bytes, lease });
     if (lease) lease.pool.share(lease, bytes, 1);
-    else this.#shortBytes += bytes.length;
+    else this.#shortOutputBytes += bytes.length;
   }
 
   write(bytes: Uint8Array): void {
@@ -83,13 +83,13 @@ export class PacedSocket implements Socket {
 
   /** Writes as much as the socket takes. Returns false if it stopped early, in which case no `drain` will follow. */
   pump(): boolean {
-    for (let written = 0; this.isBusy && !this.isBlocked; ) {
-      if (written >= bytesPerSlice) return false;
+    for (let sliceBytes = 0; this.isBusy && !this.isBlocked; ) {
+      if (sliceBytes >= bytesPerSlice) return false;
       const { bytes } = this.#pendingChunks.get(this.#firstChunkNumber)!;
-      const piece = bytes.subarray(this.#writtenBytes, this.#writtenBytes + pieceBytes);
+      const piece = bytes.subarray(this.#writtenBytes, this.#writtenBytes + maxWriteBytes);
       this.#socket.write(piece);
       this.#writtenBytes += piece.length;
-      written += piece.length + 1_024;
+      sliceBytes += piece.length + 1_024;
       if (this.#writtenBytes === bytes.length) this.#shift();
     }
     if (this.#isEnded && !this.isBusy) this.#socket.end();
@@ -101,7 +101,7 @@ export class PacedSocket implements Socket {
     this.#pendingChunks.delete(this.#firstChunkNumber++);
     this.#writtenBytes = 0;
     if (lease) lease.pool.share(lease, bytes, -1);
-    else this.#shortBytes -= bytes.length;
+    else this.#shortOutputBytes -= bytes.length;
   }
 
   clear(): void {

@@ -5,7 +5,7 @@ import type { StoreEvent } from '../../store/store.js';
 export class StoreEvents {
   readonly #handle: (kind: StoreEvent, slot: number, arg: number) => void;
   /** The kind, slot and argument of each event, flattened. The array never shrinks, to avoid allocations. */
-  readonly #numbers: number[] = [];
+  readonly #eventFields: number[] = [];
   #length = 0;
 
   constructor(handle: (kind: StoreEvent, slot: number, arg: number) => void) {
@@ -13,14 +13,15 @@ export class StoreEvents {
   }
 
   add(kind: StoreEvent, slot: number, arg: number): void {
-    this.#numbers[this.#length++] = kind;
-    this.#numbers[this.#length++] = slot;
-    this.#numbers[this.#length++] = arg;
+    this.#eventFields[this.#length++] = kind;
+    this.#eventFields[this.#length++] = slot;
+    this.#eventFields[this.#length++] = arg;
   }
 
   handleAll(): void {
-    const numbers = this.#numbers;
-    for (let i = 0; i < this.#length; i += 3) this.#handle(numbers[i] as StoreEvent, numbers[i + 1]!, numbers[i + 2]!);
+    const eventFields = this.#eventFields;
+    for (let i = 0; i < this.#length; i += 3)
+      this.#handle(eventFields[i] as StoreEvent, eventFields[i + 1]!, eventFields[i + 2]!);
     this.#length = 0;
   }
 }

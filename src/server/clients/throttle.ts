@@ -40,7 +40,7 @@ const maxIdleMs = 500;
 /** The maximum lag added per loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
 /** The name of a command in either protocol, after any SEQ prefix. A wrong guess changes only the order of senders. */
-const commandHead = /^(?:\*\d+\r\n\$\d+\r\n|SEQ \d+ (?:FROM \d+ )?(?:ORDERED )?)?([a-z_]+)[ \r]/i;
+const commandNamePattern = /^(?:\*\d+\r\n\$\d+\r\n|SEQ \d+ (?:FROM \d+ )?(?:ORDERED )?)?([a-z_]+)[ \r]/i;
 const headBytes = 80;
 
 interface Sender {
@@ -69,7 +69,7 @@ export class Throttle {
   readonly #plainConnections = new WeakSet<Connection>();
   #iterationBytes = 0;
   /** The senders had used up the budget at the last `admit`. */
-  #isFull = false;
+  #isBudgetUsedUp = false;
   /** Whether senders are crowded. It stays set until they fit the budget, or waiting senders would flood in at once. */
   #isCrowded = false;
   #checkedAt = 0;
@@ -93,7 +93,7 @@ export class Throttle {
    */
   defers(connection: Connection, chunk: Uint8Array): boolean {
     if (chunk.length < fullChunkBytes || connection.largeRequest || this.#senders.has(connection)) return false;
-    if (!this.#isFull && this.#iterationBytes < iterationBytes) return false;
+    if (!this.#isBudgetUsedUp && this.#iterationBytes < iterationBytes) return false;
     this.onFed(connection, chunk);
     this.#replica.wake();
     return true;
@@ -101,7 +101,7 @@ export class Throttle {
 
   /** Accounts for a chunk that was fed to the store. */
   onFed(connection: Connection, chunk: Uint8Array): void {
-    if (this.#isFull && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
+    if (this.#isBudgetUsedUp && !this.#senders.has(connection)) this.#noteCommand(connection, chunk);
     connection.uncountedBytes += chunk.length;
     const bytes = connection.uncountedBytes;
     if (chunk.length < longChunkBytes && bytes < fullChunkBytes) return;
@@ -118,18 +118,18 @@ export class Throttle {
       idleMs: 0,
       inputBytes: 0,
     };
-    const hasNoPlace = this.#isFull && sender.bytes === 0;
+    const isNewWhileFull = this.#isBudgetUsedUp && sender.bytes === 0;
     this.#senders.set(connection, sender);
     sender.bytes += bytes;
     if (!connection.largeQueue) extendTurn(sender, now);
     sender.lagMs = Math.max(sender.lagMs - bytes / minBytesPerMs, 0);
     this.#iterationBytes += bytes;
-    if (hasNoPlace || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
+    if (isNewWhileFull || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
   }
 
   /** Records whether a chunk starts a plain command. Short chunks count, as some clients send the value separately. */
   #noteCommand(connection: Connection, chunk: Uint8Array): void {
-    const name = commandHead.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
+    const name = commandNamePattern.exec(String.fromCharCode(...chunk.subarray(0, headBytes)))?.[1];
     if (name === undefined) return;
     const row = commandNamed(name);
     if (row?.group === 'scripting' || row?.name === 'multi') this.#plainConnections.delete(connection);
@@ -171,7 +171,7 @@ export class Throttle {
   /** Chooses the senders that the node reads from in the next loop iteration. */
   admit(): void {
     this.#iterationBytes = 0;
-    this.#isFull = false;
+    this.#isBudgetUsedUp = false;
     this.#lease.resize(0);
     if (this.#senders.size === 0) return;
     const { env, store, wake } = this.#replica;
@@ -181,20 +181,20 @@ export class Throttle {
     const { pool } = this.#lease;
     const exceedsBudget = this.#update(now, elapsedMs) > pool.limitBytes;
     this.#isCrowded = exceedsBudget && (this.#isCrowded || (store.isClientMemoryLow?.() ?? false));
-    let passing: Connection | undefined;
+    let exemptConnection: Connection | undefined;
     for (const [connection, sender] of this.#senders) {
       const { largeRequest, largeQueue } = connection;
-      const mayPass = !yields(sender, this.#isCrowded && !pool.hasSpace());
-      if (mayPass && this.#plainConnections.has(connection)) passing ??= connection;
-      const waits = !pool.hasSpace() && connection !== passing && !largeRequest && !largeQueue;
+      const mayBeExempt = !yields(sender, this.#isCrowded && !pool.hasSpace());
+      if (mayBeExempt && this.#plainConnections.has(connection)) exemptConnection ??= connection;
+      const waits = !pool.hasSpace() && connection !== exemptConnection && !largeRequest && !largeQueue;
       if (waits) sender.admittedAt = now;
       if (waits) store.keepTransactionAlive?.(connection.slot);
       this.#setWaiting(connection, sender, waits);
       const charge = waits ? sender.bytes : chargeOf(sender, this.#maxSenderBytes, this.#isCrowded);
       this.#lease.resize(pool.bytes + Math.ceil(charge));
     }
-    this.#isFull = !pool.hasSpace();
-    if (!this.#isFull || this.#timer) return;
+    this.#isBudgetUsedUp = !pool.hasSpace();
+    if (!this.#isBudgetUsedUp || this.#timer) return;
     this.#timer = env.timers.after(tickMs, () => {
       this.#timer = undefined;
       wake();
@@ -209,10 +209,10 @@ export class Throttle {
     let totalBytes = 0;
     for (const [connection, sender] of this.#senders) {
       const { isEnded, isSlotHeld, awaitsMemory, largeRequest, inputBytes } = connection;
-      const isAwaited = !sender.waits && !sender.isSubmitted && !isSlotHeld && !awaitsMemory;
-      if (isAwaited) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
+      const awaitsClientInput = !sender.waits && !sender.isSubmitted && !isSlotHeld && !awaitsMemory;
+      if (awaitsClientInput) sender.lagMs = Math.min(sender.lagMs + elapsedMs, 2 * maxLagMs);
       if (inputBytes !== sender.inputBytes) sender.idleMs = 0;
-      else if (isAwaited) sender.idleMs += elapsedMs;
+      else if (awaitsClientInput) sender.idleMs += elapsedMs;
       sender.inputBytes = inputBytes;
       if ((largeRequest || sender.hasReply) && !isEnded) sender.bytes = this.#uncommittedBytes(connection);
       sender.hasReply = false;

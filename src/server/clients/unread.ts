@@ -30,11 +30,11 @@ export class UnreadOutput implements Holder {
   readonly #connection: Traffic;
   /** The socket's queued bytes when last measured, and the estimated number of queued writes. */
   #lastUnsentBytes = 0;
-  #writes = 0;
+  #queuedWriteCount = 0;
   /**
    * The bytes sent so far from unfinished long writes. A socket counts a write as fully queued until it is complete.
    */
-  #partialBytes = 0;
+  #partlySentBytes = 0;
   #lastInFlightBytes = 0;
 
   constructor(connection: Traffic, { pools }: ClientMemory, evict: () => void) {
@@ -61,10 +61,11 @@ export class UnreadOutput implements Holder {
 
   count(): void {
     const { queued } = this.#connection.socket;
-    if (queued > this.#lastUnsentBytes) this.#writes++;
-    else if (queued < this.#lastUnsentBytes) this.#writes = Math.ceil((this.#writes * queued) / this.#lastUnsentBytes);
+    if (queued > this.#lastUnsentBytes) this.#queuedWriteCount++;
+    else if (queued < this.#lastUnsentBytes)
+      this.#queuedWriteCount = Math.ceil((this.#queuedWriteCount * queued) / this.#lastUnsentBytes);
     this.#lastUnsentBytes = queued;
-    this.short.resize(queued + this.#writes * writeOverheadBytes);
+    this.short.resize(queued + this.#queuedWriteCount * writeOverheadBytes);
   }
 
   isAwaited(): boolean {
@@ -76,10 +77,10 @@ export class UnreadOutput implements Holder {
   transferredBytes(): number {
     const { socket, paced, inputBytes, outputBytes } = this.#connection;
     const inFlight = socket.inFlight ?? 0;
-    this.#partialBytes += Math.max(this.#lastInFlightBytes - inFlight, 0);
+    this.#partlySentBytes += Math.max(this.#lastInFlightBytes - inFlight, 0);
     this.#lastInFlightBytes = inFlight;
     this.count();
-    return inputBytes + outputBytes - this.bytes + (paced?.startedBytes ?? 0) + this.#partialBytes;
+    return inputBytes + outputBytes - this.bytes + (paced?.startedBytes ?? 0) + this.#partlySentBytes;
   }
 
   isSubscriber(): boolean {

@@ -10,13 +10,13 @@ import type { CommandHost, Request, Subcommands } from './handler.js';
 /**
  * The most long requests listed per node. The oldest are listed, because they are the ones running on worker threads.
  */
-const maxRunning = 100;
+const maxListedRequests = 100;
 
 type RunningRequest = Readonly<Record<string, string | number>>;
 
 /** This node's long requests as JSON, with Latin-1 strings. */
 export function localLongRequests({ executor, replica }: CommandHost): string {
-  const running = [...executor.activity.longRequests].slice(0, maxRunning).map((trace): RunningRequest => {
+  const running = [...executor.activity.longRequests].slice(0, maxListedRequests).map((trace): RunningRequest => {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
     return {
       node: replica.id,

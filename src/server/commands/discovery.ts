@@ -35,7 +35,7 @@ const noLeader = new Failure('CLUSTERDOWN no leader is known here now; nothing w
 /** Lists the members, leader first. Returns undefined if no leader is known. */
 function memberInfos(node: CommandHost): readonly MemberInfo[] | undefined {
   const leader = node.replica.consensus.leader;
-  const found = members(node).map(({ id, address }) => {
+  const listedMembers = members(node).map(({ id, address }) => {
     const colon = address.lastIndexOf(':');
     const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
     return {
@@ -47,8 +47,8 @@ function memberInfos(node: CommandHost): readonly MemberInfo[] | undefined {
       isUp: id === node.replica.id || node.replica.links.isUp(id),
     };
   });
-  return found.some(({ isMaster }) => isMaster)
-    ? found.sort((a, b) => Number(b.isMaster) - Number(a.isMaster))
+  return listedMembers.some(({ isMaster }) => isMaster)
+    ? listedMembers.sort((a, b) => Number(b.isMaster) - Number(a.isMaster))
     : undefined;
 }
 
@@ -59,12 +59,12 @@ const pollMs = 10;
 const maxElections = 3;
 
 /** Each node's current poll for a leader. It is shared, because thousands of clients may wait during an election. */
-const polls = new WeakMap<CommandHost, Promise<void>>();
+const leaderPolls = new WeakMap<CommandHost, Promise<void>>();
 
 /** Resolves when this node can reach a leader, or after `maxElections` election timeouts. */
 function waitForLeader(node: CommandHost): Promise<void> {
-  const poll = polls.get(node) ?? pollForLeader(node).finally(() => polls.delete(node));
-  polls.set(node, poll);
+  const poll = leaderPolls.get(node) ?? pollForLeader(node).finally(() => leaderPolls.delete(node));
+  leaderPolls.set(node, poll);
   return poll;
 }
 
@@ -79,25 +79,25 @@ async function pollForLeader(node: CommandHost): Promise<void> {
 
 /** Makes a handler that waits for a leader, and then builds its reply from the member list. */
 function withMembers(
-  buildReply: (all: readonly MemberInfo[], request: Request) => Reply,
-  leaderless: Reply = noLeader,
+  buildReply: (allMembers: readonly MemberInfo[], request: Request) => Reply,
+  noLeaderReply: Reply = noLeader,
 ): Handler {
   return async (request) => {
     await waitForLeader(request.node);
-    const all = memberInfos(request.node);
-    return all ? buildReply(all, request) : leaderless;
+    const allMembers = memberInfos(request.node);
+    return allMembers ? buildReply(allMembers, request) : noLeaderReply;
   };
 }
 
 // CLUSTER
 
-function slots(all: readonly MemberInfo[]): Reply {
-  const found = all.filter(({ isMaster, isUp }) => isMaster || isUp);
-  return [[0, SLOTS - 1, ...found.map(({ host, port, id }) => [host, port, id, []])]];
+function slots(allMembers: readonly MemberInfo[]): Reply {
+  const listedMembers = allMembers.filter(({ isMaster, isUp }) => isMaster || isUp);
+  return [[0, SLOTS - 1, ...listedMembers.map(({ host, port, id }) => [host, port, id, []])]];
 }
 
-function shards(all: readonly MemberInfo[]): Reply {
-  const nodes = all.map(
+function shards(allMembers: readonly MemberInfo[]): Reply {
+  const nodes = allMembers.map(
     ({ id, host, port, isMaster, isUp }) =>
       new Fields([
         ['id', id],
@@ -117,9 +117,9 @@ function shards(all: readonly MemberInfo[]): Reply {
   ];
 }
 
-function nodes(all: readonly MemberInfo[]): Reply {
-  const master = all[0]!.id;
-  const lines = all.map(({ id, host, port, isMaster, isSelf, isUp }) => {
+function nodes(allMembers: readonly MemberInfo[]): Reply {
+  const master = allMembers[0]!.id;
+  const lines = allMembers.map(({ id, host, port, isMaster, isSelf, isUp }) => {
     const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}${isUp ? '' : ',fail'}`;
     const range = isMaster ? ` 0-${SLOTS - 1}` : '';
     return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master} 0 0 1 ${isUp ? '' : 'dis'}connected${range}\n`;
@@ -128,13 +128,13 @@ function nodes(all: readonly MemberInfo[]): Reply {
 }
 
 function clusterInfo({ node }: Request): Reply {
-  const all = memberInfos(node);
+  const allMembers = memberInfos(node);
   const lines = [
-    `cluster_state:${all ? 'ok' : 'fail'}`,
+    `cluster_state:${allMembers ? 'ok' : 'fail'}`,
     `cluster_slots_assigned:${SLOTS}`,
-    `cluster_slots_ok:${all ? SLOTS : 0}`,
+    `cluster_slots_ok:${allMembers ? SLOTS : 0}`,
     'cluster_slots_pfail:0',
-    `cluster_slots_fail:${all ? 0 : SLOTS}`,
+    `cluster_slots_fail:${allMembers ? 0 : SLOTS}`,
     `cluster_known_nodes:${members(node).length}`,
     'cluster_size:1',
     `cluster_current_epoch:${node.replica.raft?.term ?? 0}`,
@@ -161,7 +161,7 @@ function sentinelFields(
   { host, port, id, isUp }: MemberInfo,
   name: string,
   kind: string,
-  more: readonly Field[] = [],
+  extraFields: readonly Field[] = [],
 ): Reply {
   return new Fields([
     ['name', name],
@@ -171,13 +171,13 @@ function sentinelFields(
     ['flags', isUp ? kind : `${kind},s_down,disconnected`],
     ['link-pending-commands', '0'],
     ['link-refcount', '1'],
-    ...more,
+    ...extraFields,
   ]);
 }
 
-function master(all: readonly MemberInfo[], name: string): Reply {
-  const others = String(all.length - 1);
-  return sentinelFields(all[0]!, name, 'master', [
+function master(allMembers: readonly MemberInfo[], name: string): Reply {
+  const others = String(allMembers.length - 1);
+  return sentinelFields(allMembers[0]!, name, 'master', [
     ['quorum', '1'],
     ['num-slaves', others],
     ['num-other-sentinels', others],
@@ -193,21 +193,21 @@ function masterAddress([leader]: readonly MemberInfo[], { client, args }: Reques
   return [leader!.host, String(leader!.port)];
 }
 
-function replicas(all: readonly MemberInfo[]): Reply {
-  return all
+function replicas(allMembers: readonly MemberInfo[]): Reply {
+  return allMembers
     .filter(({ isMaster }) => !isMaster)
-    .map((place) => sentinelFields(place, `${place.host}:${place.port}`, 'slave'));
+    .map((member) => sentinelFields(member, `${member.host}:${member.port}`, 'slave'));
 }
 
-function sentinels(all: readonly MemberInfo[]): Reply {
-  return all.filter(({ isSelf }) => !isSelf).map((place) => sentinelFields(place, place.id, 'sentinel'));
+function sentinels(allMembers: readonly MemberInfo[]): Reply {
+  return allMembers.filter(({ isSelf }) => !isSelf).map((member) => sentinelFields(member, member.id, 'sentinel'));
 }
 
 export const sentinelCommands: Subcommands = {
   'get-master-addr-by-name': withMembers(masterAddress),
-  master: withMembers((all, { args }) => master(all, args[2]!)),
+  master: withMembers((allMembers, { args }) => master(allMembers, args[2]!)),
   // Without a leader, reply with an empty list: redis-py then tries the next sentinel, unlike after an error.
-  masters: withMembers((all, { node }) => [master(all, node.options.masterName)], []),
+  masters: withMembers((allMembers, { node }) => [master(allMembers, node.options.masterName)], []),
   replicas: withMembers(replicas),
   slaves: withMembers(replicas),
   sentinels: withMembers(sentinels),
@@ -236,20 +236,25 @@ export class LeaderAnnouncer {
    */
   tick(): void {
     const node = this.#node;
-    const [old, leader] = [this.#leader, memberInfos(node)?.[0]];
+    const [oldLeader, leader] = [this.#leader, memberInfos(node)?.[0]];
     if (!leader) return;
     this.#leader = leader;
-    if (!old || (old.host === leader.host && old.port === leader.port)) return;
+    if (!oldLeader || (oldLeader.host === leader.host && oldLeader.port === leader.port)) return;
     this.#timer?.cancel();
-    this.#timer = node.env.timers.after(announceAfterMs, () => node.replica.guard(() => this.#announce(old, leader)));
+    this.#timer = node.env.timers.after(announceAfterMs, () =>
+      node.replica.guard(() => this.#announce(oldLeader, leader)),
+    );
   }
 
-  #announce(old: MemberInfo, leader: MemberInfo): void {
+  #announce(oldLeader: MemberInfo, leader: MemberInfo): void {
     const { pubsub, options } = this.#node;
     const nameFor = ({ masterName }: Client): string => masterName ?? options.masterName;
-    const [from, to] = [old, leader].map(({ host, port }) => `${host} ${port}`);
+    const [from, to] = [oldLeader, leader].map(({ host, port }) => `${host} ${port}`);
     pubsub.announce(SWITCH_MASTER, (client) => `${nameFor(client)} ${from} ${to}`);
-    pubsub.announce(NEW_REPLICA, (client) => `slave ${old.host}:${old.port} ${from} @ ${nameFor(client)} ${to}`);
+    pubsub.announce(
+      NEW_REPLICA,
+      (client) => `slave ${oldLeader.host}:${oldLeader.port} ${from} @ ${nameFor(client)} ${to}`,
+    );
   }
 }
 

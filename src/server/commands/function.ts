@@ -24,9 +24,12 @@ async function compileLibraries({ executor, replica }: CommandHost, sources: rea
   for (const source of sources) {
     if (source.length > MAX_LIBRARY_BYTES) throw librariesTooLarge;
     await pause(replica);
-    const same = librariesByHeadLine.get(source.slice(0, source.indexOf('\n')));
-    const early = same && sourceOf(same) === source ? same : libraryOf(source, shortBudget(replica.workClock));
-    const library = early === overrun ? await executor.longRequests.libraryOf(source) : early;
+    const existingLibrary = librariesByHeadLine.get(source.slice(0, source.indexOf('\n')));
+    const mainThreadResult =
+      existingLibrary && sourceOf(existingLibrary) === source
+        ? existingLibrary
+        : libraryOf(source, shortBudget(replica.workClock));
+    const library = mainThreadResult === overrun ? await executor.longRequests.libraryOf(source) : mainThreadResult;
     if (library instanceof Failure) throw library;
     libraries.push(library);
   }
@@ -35,12 +38,12 @@ async function compileLibraries({ executor, replica }: CommandHost, sources: rea
 
 /** Merges libraries; a replaced one keeps its position. `quote` surrounds the name in the error, as in Redis. */
 function mergeLibraries(
-  old: readonly Library[],
+  oldLibraries: readonly Library[],
   addedLibraries: readonly Library[],
   replaces: boolean,
   quote = "'",
 ): Library[] {
-  const byName = new Map(old.map((library) => [library.name, library]));
+  const byName = new Map(oldLibraries.map((library) => [library.name, library]));
   for (const library of addedLibraries) {
     if (!replaces && byName.has(library.name))
       throw new Failure(`ERR Library ${quote}${library.name}${quote} already exists`);
@@ -55,10 +58,10 @@ async function change(request: Request, edit: Edit): Promise<void> {
 
 async function load(request: Request): Promise<Reply> {
   const { node, args } = request;
-  const unknown = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
-  if (unknown !== undefined) throw new Failure(`ERR Unknown option given: ${unknown}`);
+  const unknownOption = args.slice(2, -1).find((option) => !/^replace$/i.test(option));
+  if (unknownOption !== undefined) throw new Failure(`ERR Unknown option given: ${unknownOption}`);
   const addedLibraries = await compileLibraries(node, args.slice(-1));
-  await change(request, (old) => mergeLibraries(old, addedLibraries, args.length > 3));
+  await change(request, (oldLibraries) => mergeLibraries(oldLibraries, addedLibraries, args.length > 3));
   return addedLibraries[0]!.name;
 }
 
@@ -71,17 +74,17 @@ async function restore(request: Request): Promise<Reply> {
   const sources = sourcesIn(args[2]!);
   if (!sources) throw librariesTooLarge;
   const addedLibraries = mergeLibraries([], await compileLibraries(node, sources), false);
-  await change(request, (old) =>
-    mergeLibraries(policy === 'flush' ? [] : old, addedLibraries, policy === 'replace', ''),
+  await change(request, (oldLibraries) =>
+    mergeLibraries(policy === 'flush' ? [] : oldLibraries, addedLibraries, policy === 'replace', ''),
   );
   return ok;
 }
 
 async function remove(request: Request): Promise<Reply> {
   const { args } = request;
-  await change(request, (old) => {
-    if (!old.some(({ name }) => name === args[2])) throw new Failure('ERR Library not found');
-    return old.filter(({ name }) => name !== args[2]);
+  await change(request, (oldLibraries) => {
+    if (!oldLibraries.some(({ name }) => name === args[2])) throw new Failure('ERR Library not found');
+    return oldLibraries.filter(({ name }) => name !== args[2]);
   });
   return ok;
 }
@@ -116,16 +119,16 @@ async function list({ node, args }: Request): Promise<Reply> {
   if (glob instanceof Failure) throw glob;
   const { libraries } = await node.executor.libraries.read();
   const names = libraries.map(({ name }) => name.toLowerCase());
-  const matching = new Set(await node.executor.matcher.matchingNames(glob, names));
-  return libraries.filter((_, i) => matching.has(names[i]!)).map((library) => describeLibrary(library, withCode));
+  const matchingNames = new Set(await node.executor.matcher.matchingNames(glob, names));
+  return libraries.filter((_, i) => matchingNames.has(names[i]!)).map((library) => describeLibrary(library, withCode));
 }
 
 async function stats({ node: { executor } }: Request): Promise<Reply> {
   const { libraries } = await executor.libraries.read();
   const count = libraries.reduce((sum, { functions }) => sum + functions.length, 0);
-  const running = executor.longRequests.scripts.runningFunction();
+  const runningFunction = executor.longRequests.scripts.runningFunction();
   return fields({
-    running_script: running ? fields(running) : null,
+    running_script: runningFunction ? fields(runningFunction) : null,
     engines: fields({ LUA: fields({ libraries_count: libraries.length, functions_count: count }) }),
   });
 }

@@ -27,24 +27,24 @@ function subcommandsOf({ name, subcommands }: RedisCommand): readonly RedisComma
 
 const categoriesOf = (row: RedisCommand): readonly string[] => redisCategoriesOf(row).map((name) => `@${name}`);
 
-const search = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
+const keySearchSpec = (type: string, spec: Readonly<Record<string, Reply>> = {}): Reply =>
   fields({ type, spec: fields(spec) });
 
 /** Builds the `begin_search` and `find_keys` fields of a key specification. */
 function searchesOf({ kind, first, last, step }: KeyPlace): readonly [begin: Reply, find: Reply] {
-  const index = search('index', { index: first });
+  const index = keySearchSpec('index', { index: first });
   if (kind === 'range')
-    return [index, search('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
-  if (kind === 'counted') return [index, search('keynum', { keynumidx: 0, firstkey: 1, keystep: step })];
+    return [index, keySearchSpec('range', { lastkey: last < 0 ? last : last - first, keystep: step, limit: 0 })];
+  if (kind === 'counted') return [index, keySearchSpec('keynum', { keynumidx: 0, firstkey: 1, keystep: step })];
   if (kind === 'STORE' || kind === 'STOREDIST')
     return [
-      search('keyword', { keyword: kind, startfrom: first }),
-      search('range', { lastkey: 0, keystep: 1, limit: 0 }),
+      keySearchSpec('keyword', { keyword: kind, startfrom: first }),
+      keySearchSpec('range', { lastkey: 0, keystep: 1, limit: 0 }),
     ];
-  if (kind !== 'streams') return [search('unknown'), search('unknown')];
+  if (kind !== 'streams') return [keySearchSpec('unknown'), keySearchSpec('unknown')];
   return [
-    search('keyword', { keyword: 'STREAMS', startfrom: first }),
-    search('range', { lastkey: -1, keystep: 1, limit: 2 }),
+    keySearchSpec('keyword', { keyword: 'STREAMS', startfrom: first }),
+    keySearchSpec('range', { lastkey: -1, keystep: 1, limit: 2 }),
   ];
 }
 
@@ -61,9 +61,16 @@ function rangeOf(keys: readonly KeySpec[]): readonly number[] {
 
 function describe(one: RedisCommand): Reply {
   const { name, arity, flags, keys, tips } = one;
-  const subs = subcommandsOf(one).map(describe);
+  const subcommandReplies = subcommandsOf(one).map(describe);
   const traits = [statusSet(categoriesOf(one)), new Elements(tips), new Elements(keys.map(describeKeys))];
-  return [name, arity, statusSet(flags), ...rangeOf(keys), ...traits, subs.length > 0 ? subs : new Elements([])];
+  return [
+    name,
+    arity,
+    statusSet(flags),
+    ...rangeOf(keys),
+    ...traits,
+    subcommandReplies.length > 0 ? subcommandReplies : new Elements([]),
+  ];
 }
 
 /** The maximum number of descriptions per reply, because a request may repeat one command name many times. */
@@ -73,23 +80,23 @@ const tooManyCommands = new Failure(
 );
 
 function infoOf(names: readonly string[]): Reply {
-  const found = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
+  const matchedCommands = names.length === 0 ? commands : names.map((name) => byName.get(name.toLowerCase()));
   let count = 0;
-  const isTooLong = found.some((one) => {
+  const isTooLong = matchedCommands.some((one) => {
     if (one) count += 1 + one.subcommands.length;
     return count > maxDescriptions;
   });
-  return isTooLong ? tooManyCommands : found.map((one) => (one ? describe(one) : null));
+  return isTooLong ? tooManyCommands : matchedCommands.map((one) => (one ? describe(one) : null));
 }
 
 function commandsMatching(pattern: string): readonly RedisCommand[] | Failure {
   const glob = compileGlob(pattern);
-  return glob instanceof Failure ? glob : withSubcommands.filter(({ name }) => glob.matches(name));
+  return glob instanceof Failure ? glob : commandsAndSubcommands.filter(({ name }) => glob.matches(name));
 }
 
 const filters = new Map<string, (arg: string) => readonly RedisCommand[] | Failure>([
   ['module', () => []],
-  ['aclcat', (arg) => withSubcommands.filter((one) => categoriesOf(one).includes(`@${arg}`))],
+  ['aclcat', (arg) => commandsAndSubcommands.filter((one) => categoriesOf(one).includes(`@${arg}`))],
   ['pattern', commandsMatching],
 ]);
 
@@ -98,21 +105,23 @@ function list({ args }: Request): Reply {
   const [, , option, kind, arg] = args.map((one) => one.toLowerCase());
   const filter = args.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
   if (!filter && args.length > 2) return new Failure('ERR syntax error');
-  const found = filter?.(arg!) ?? withSubcommands;
-  return found instanceof Failure ? found : found.map(({ name }) => name);
+  const matchedCommands = filter?.(arg!) ?? commandsAndSubcommands;
+  return matchedCommands instanceof Failure ? matchedCommands : matchedCommands.map(({ name }) => name);
 }
 
 function getKeys({ args }: Request): Reply {
   const commandArgs = args.slice(2);
   const parent = commandNamed(commandArgs[0]!);
-  const known = parent?.subcommands.length ? redisRows.get(`${parent.name}|${commandArgs[1]!.toLowerCase()}`) : parent;
-  if (!known) return new Failure('ERR Invalid command specified');
-  if (known.keys.length === 0 || known.flags.includes('pubsub'))
+  const commandRow = parent?.subcommands.length
+    ? redisRows.get(`${parent.name}|${commandArgs[1]!.toLowerCase()}`)
+    : parent;
+  if (!commandRow) return new Failure('ERR Invalid command specified');
+  if (commandRow.keys.length === 0 || commandRow.flags.includes('pubsub'))
     return new Failure('ERR The command has no key arguments');
-  if (!fitsArity(known, commandArgs)) return new Failure('ERR Invalid number of arguments specified for command');
-  const keys = keysIn(known.keys, commandArgs);
-  const mayHaveNone = known.flags.includes('no_mandatory_keys');
-  return keys.length > 0 || mayHaveNone ? keys : new Failure('ERR Invalid arguments specified for command');
+  if (!fitsArity(commandRow, commandArgs)) return new Failure('ERR Invalid number of arguments specified for command');
+  const keys = keysIn(commandRow.keys, commandArgs);
+  const mayHaveNoKeys = commandRow.flags.includes('no_mandatory_keys');
+  return keys.length > 0 || mayHaveNoKeys ? keys : new Failure('ERR Invalid arguments specified for command');
 }
 
 function docs({ args }: Request): Reply {
@@ -155,5 +164,5 @@ export const subcommandTables: Readonly<Record<string, Readonly<Record<string, o
 const commands: readonly RedisCommand[] = redisCommands.map((one) =>
   one.subcommands.length > 0 && one.arity < -1 ? { ...one, flags: [], categories: [], keys: [] } : one,
 );
-const withSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
-const byName = new Map(withSubcommands.map((one) => [one.name, one]));
+const commandsAndSubcommands = commands.flatMap((one) => [one, ...subcommandsOf(one)]);
+const byName = new Map(commandsAndSubcommands.map((one) => [one.name, one]));

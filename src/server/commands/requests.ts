@@ -60,8 +60,8 @@ const handlers: Readonly<Record<string, Handler>> = {
   ),
   command,
   // These commands do not affect routing, because every node serves every key.
-  readonly: ({ client }) => readOnly(client, true),
-  readwrite: ({ client }) => readOnly(client, false),
+  readonly: ({ client }) => setReadOnly(client, true),
+  readwrite: ({ client }) => setReadOnly(client, false),
   asking: () => ok,
   // Only for the line protocol. On RESP, the kernel answers ECHO.
   echo: ({ args }) => args[1]!,
@@ -81,11 +81,12 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
   // Outside subscriber mode, `MULTI command…` is how the kernel asks the node to validate a queued command.
   const subscriberReply = isSubscriber(client) ? subscriberModeReply(request) : undefined;
   const reply = subscriberReply ?? (name === 'multi' ? queueCommand(request) : execute(request));
-  const finish = (known: Reply): string | Promise<string> => {
+  const finish = (resolvedReply: Reply): string | Promise<string> => {
     const commandName = name === 'multi' && !subscriberReply ? args[1]! : name;
-    if (known instanceof Failure) node.replica.store.failedCalls?.addReply(commandName, encodeFor(client, known));
-    else if (isPushed) writeAhead(encodeFor(client, known));
-    return encodeInSlices(request, known);
+    if (resolvedReply instanceof Failure)
+      node.replica.store.failedCalls?.addReply(commandName, encodeFor(client, resolvedReply));
+    else if (isPushed) writeAhead(encodeFor(client, resolvedReply));
+    return encodeInSlices(request, resolvedReply);
   };
   return reply instanceof Promise ? reply.then(finish) : finish(reply);
 }
@@ -94,8 +95,8 @@ export function redisReply(node: CommandHost, client: Client, args: readonly str
 function encodeInSlices({ node, client }: Request, reply: Reply): string | Promise<string> {
   if (client.protocol === 'line' || !Array.isArray(reply) || reply.length <= itemsPerSlice)
     return encodeFor(client, reply);
-  const encoding = inSlices(node, reply, (some) => [encodeFor(client, new MultipleReplies(some))]);
-  return encoding.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
+  const encodedSlices = inSlices(node, reply, (replySlice) => [encodeFor(client, new MultipleReplies(replySlice))]);
+  return encodedSlices.then((texts) => `*${reply.length}\r\n${texts.join('')}`);
 }
 
 export function registerPeerHandlers(node: CommandHost): void {
@@ -137,8 +138,8 @@ function subscriberModeReply({ args }: Request): Reply | undefined {
   );
 }
 
-function readOnly(client: Client, is: boolean): Reply {
-  client.isReadOnly = is;
+function setReadOnly(client: Client, isReadOnly: boolean): Reply {
+  client.isReadOnly = isReadOnly;
   return ok;
 }
 

@@ -12,8 +12,8 @@ export const notBusy = new Failure('NOTBUSY No scripts in execution right now.')
 async function exists({ node, args }: Request): Promise<Reply> {
   const { scripts } = node.executor;
   await scripts.catchUp();
-  const count = (digest: string) => (scripts.source(digest.toLowerCase()) === undefined ? 0 : 1);
-  return inSlices(node, args.slice(2), (some) => some.map(count));
+  const existsFlag = (digest: string) => (scripts.source(digest.toLowerCase()) === undefined ? 0 : 1);
+  return inSlices(node, args.slice(2), (digests) => digests.map(existsFlag));
 }
 
 async function show({ node, args }: Request): Promise<Reply> {
@@ -25,8 +25,8 @@ async function show({ node, args }: Request): Promise<Reply> {
 async function load({ node, args }: Request): Promise<Reply> {
   const { scripts, longRequests } = node.executor;
   const source = args[2]!;
-  const early = compileError(source, shortBudget(node.replica.workClock));
-  const problem = early === overrun ? await longRequests.problemOf(source) : early;
+  const mainThreadResult = compileError(source, shortBudget(node.replica.workClock));
+  const problem = mainThreadResult === overrun ? await longRequests.problemOf(source) : mainThreadResult;
   if (problem) return problem;
   await scripts.keep(source);
   return sha1(source);

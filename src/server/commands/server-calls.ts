@@ -35,13 +35,15 @@ const tooManyServerCalls = new Failure(
 /** Bytes of server calls that are resolved together. The node serves other clients between such groups. */
 const groupBytes = 1_000;
 
-/** Answers these server calls, and adds them to the `earlier` answers. Permissions were checked by the script. */
+/**
+ * Answers these server calls, and adds them to the `earlierAnswers` answers. Permissions were checked by the script.
+ */
 export async function answerServerCalls(
   node: CommandHost,
   serverCalls: readonly string[],
-  earlier?: Answers,
+  earlierAnswers?: Answers,
 ): Promise<Answers> {
-  const answers = new Map(earlier);
+  const answers = new Map(earlierAnswers);
   if (answers.size + serverCalls.length > maxServerCalls) throw tooManyServerCalls;
   const client = newClient(0, '', 0, 'resp', anonymousIdentity);
   let bytes = sizeOf([...answers]);
@@ -52,16 +54,16 @@ export async function answerServerCalls(
     if (bytes > maxBytes) throw tooManyServerCalls;
     answers.set(serverCall, reply);
   };
-  const open: Promise<void>[] = [];
-  let openBytes = 0;
+  const pendingAnswers: Promise<void>[] = [];
+  let pendingBytes = 0;
   for (const serverCall of serverCalls) {
-    if (openBytes >= groupBytes) {
-      await Promise.all([...open.splice(0), pause(node)]);
-      openBytes = 0;
+    if (pendingBytes >= groupBytes) {
+      await Promise.all([...pendingAnswers.splice(0), pause(node)]);
+      pendingBytes = 0;
     }
-    open.push(answer(serverCall));
-    openBytes += serverCall.length;
+    pendingAnswers.push(answer(serverCall));
+    pendingBytes += serverCall.length;
   }
-  await Promise.all(open);
+  await Promise.all(pendingAnswers);
   return answers;
 }

@@ -13,7 +13,7 @@ function crc16(text: string): number {
 
 /** Computes a key's cluster slot. If the key has a non-empty hash tag in braces, only that tag is hashed. */
 export function keySlot(key: string): number {
-  const open = key.indexOf('{');
-  const close = open < 0 ? -1 : key.indexOf('}', open + 1);
-  return crc16(close > open + 1 ? key.slice(open + 1, close) : key) % SLOTS;
+  const openBraceAt = key.indexOf('{');
+  const closeBraceAt = openBraceAt < 0 ? -1 : key.indexOf('}', openBraceAt + 1);
+  return crc16(closeBraceAt > openBraceAt + 1 ? key.slice(openBraceAt + 1, closeBraceAt) : key) % SLOTS;
 }

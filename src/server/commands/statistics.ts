@@ -84,8 +84,11 @@ export class Statistics {
   }
 
   sinceReset(group: keyof Counters): (readonly [name: string, count: number])[] {
-    const before = this.#countersAtReset?.[group];
-    return Object.entries(countersOf(this.#node)[group]).map(([name, count]) => [name, count - (before?.[name] ?? 0)]);
+    const countsAtReset = this.#countersAtReset?.[group];
+    return Object.entries(countersOf(this.#node)[group]).map(([name, count]) => [
+      name,
+      count - (countsAtReset?.[name] ?? 0),
+    ]);
   }
 
   reset(): void {

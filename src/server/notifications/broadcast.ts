@@ -80,21 +80,21 @@ export class Broadcast<Listener> {
   }
 
   #addToGroup(group: Group<Listener>, key: string): void {
-    const changed = this.#changesByGroup.get(group) ?? { keys: new Set<string>(), bytes: 0 };
-    if (changed.keys.size > maxPendingKeys || changed.keys.has(key)) return;
-    changed.keys.add(key);
-    changed.bytes += key.length + keyOverheadBytes;
-    this.#changesByGroup.set(group, changed);
+    const changedKeys = this.#changesByGroup.get(group) ?? { keys: new Set<string>(), bytes: 0 };
+    if (changedKeys.keys.size > maxPendingKeys || changedKeys.keys.has(key)) return;
+    changedKeys.keys.add(key);
+    changedKeys.bytes += key.length + keyOverheadBytes;
+    this.#changesByGroup.set(group, changedKeys);
   }
 
   /** Ends the batch, and visits each listener that has changes. `changes` is null if they exceed the size limits. */
   drain(visit: (listener: Listener, changes: readonly ChangedKeys[] | null) => void): void {
     if (this.#changesByGroup.size === 0) return;
     const byListener = new Map<Listener, ChangedKeys[]>();
-    for (const [{ listeners }, changed] of this.#changesByGroup)
+    for (const [{ listeners }, changedKeys] of this.#changesByGroup)
       for (const listener of listeners) {
         if (!byListener.has(listener)) byListener.set(listener, []);
-        byListener.get(listener)!.push(changed);
+        byListener.get(listener)!.push(changedKeys);
       }
     this.#changesByGroup.clear();
     for (const [listener, changes] of byListener) {

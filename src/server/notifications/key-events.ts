@@ -51,14 +51,14 @@ export class KeyEvents {
   readonly queue: EventQueue;
   readonly #node: Dependencies;
   readonly #maySeeKey: (client: Client, key: string) => boolean;
-  #hasWrites = false;
+  #hasWriteClasses = false;
   /** A bit mask of the change types that generate events. */
-  #types = 0;
+  #enabledTypeMask = 0;
   /** Events have been generated for the entries up to this index. */
-  #index = 0;
+  #processedIndex = 0;
 
   // These fields are valid between `begin` and `end`.
-  #wantedTypes = 0;
+  #wantedTypeMask = 0;
   #hasOnlyRounds = true;
   /** The rounds that the ring reader has not passed yet, newest first. */
   #rounds: RoundEvents[] = [];
@@ -74,14 +74,15 @@ export class KeyEvents {
   readSettings(): void {
     const { store } = this.#node.replica;
     this.classes = settingsIn(store).events ?? '';
-    const active = activeClassesIn(this.classes);
-    this.isOn = active !== '';
-    this.#hasWrites = writeClassesIn(this.classes) !== '';
-    this.#types = 0;
-    for (const [type, { eventClass }] of ringEvents) if (active.includes(eventClass)) this.#types |= 1 << type;
-    this.#index = store.applied;
+    const activeClasses = activeClassesIn(this.classes);
+    this.isOn = activeClasses !== '';
+    this.#hasWriteClasses = writeClassesIn(this.classes) !== '';
+    this.#enabledTypeMask = 0;
+    for (const [type, { eventClass }] of ringEvents)
+      if (activeClasses.includes(eventClass)) this.#enabledTypeMask |= 1 << type;
+    this.#processedIndex = store.applied;
     // Route writes through the executor only for classes `g` and `$`, the only ones that kernel commands can emit.
-    store.leaveWritesToHost?.(/[g$]/.test(active));
+    store.leaveWritesToHost?.(/[g$]/.test(activeClasses));
   }
 
   /**
@@ -89,24 +90,24 @@ export class KeyEvents {
    */
   begin(): number {
     const { replica, pubsub } = this.#node;
-    const after = this.#index;
-    this.#index = replica.store.applied;
-    this.#wantedTypes = pubsub.hasSubscribers ? this.#types : 0;
-    if (!this.#hasWrites || !pubsub.hasSubscribers) return this.#wantedTypes;
+    const previousIndex = this.#processedIndex;
+    this.#processedIndex = replica.store.applied;
+    this.#wantedTypeMask = pubsub.hasSubscribers ? this.#enabledTypeMask : 0;
+    if (!this.#hasWriteClasses || !pubsub.hasSubscribers) return this.#wantedTypeMask;
     const records = replica.applier.records.filter((record) => {
       const end = indexOf(record) + piecesAfter(record);
-      return end > after && end <= this.#index;
+      return end > previousIndex && end <= this.#processedIndex;
     });
     const rounds = records.flatMap((record) => roundEventsOf(record) ?? []);
     this.#hasOnlyRounds = records.every(isRound);
     this.#requests = rounds.flatMap(({ requests }) => requests).reverse();
     this.#rounds = rounds.reverse();
-    return this.#wantedTypes;
+    return this.#wantedTypeMask;
   }
 
   /** Handles the next change from the change ring. */
   onChange(type: number, storedKey: string, revision: number): void {
-    if ((this.#wantedTypes & (1 << type)) === 0) return;
+    if ((this.#wantedTypeMask & (1 << type)) === 0) return;
     this.#advanceTo(revision);
     const { name, isWrite } = ringEvents.get(type)!;
     const isInRound = this.#rounds.length > 0 && this.#rounds.at(-1)!.first <= revision;
@@ -124,26 +125,26 @@ export class KeyEvents {
   end(omitted: number | 'overrun'): void {
     this.#advanceTo(Number.POSITIVE_INFINITY);
     if (this.#collectedEvents.length === 0 && omitted === 0) return;
-    const found = this.#collectedEvents.splice(0);
-    const needsDeletions = (this.#wantedTypes & (1 << ChangeType.delete)) !== 0 && !this.#hasOnlyRounds;
-    const bytes = found.reduce(
-      (sum, one) => sum + eventOverheadBytes + (typeof one === 'string' ? one : one[1]).length,
+    const collectedEvents = this.#collectedEvents.splice(0);
+    const needsDeletions = (this.#wantedTypeMask & (1 << ChangeType.delete)) !== 0 && !this.#hasOnlyRounds;
+    const bytes = collectedEvents.reduce(
+      (sum, event) => sum + eventOverheadBytes + (typeof event === 'string' ? event : event[1]).length,
       0,
     );
     if (omitted === 'overrun' || (omitted !== 0 && needsDeletions)) this.onEventsMissed();
-    else if (found.includes(lostEvents))
+    else if (collectedEvents.includes(lostEvents))
       this.onEventsMissed('a request had too many events, or ran while their classes changed');
     else if (this.queue.bytes > this.#node.executor.limits.replyBytes)
       this.onEventsMissed('events come faster than they leave');
-    else this.queue.add(this.#deliveries(found, this.classes), bytes);
+    else this.queue.add(this.#deliveries(collectedEvents, this.classes), bytes);
   }
 
-  *#deliveries(found: readonly CollectedEvent[], classes: string): Generator<Count> {
+  *#deliveries(collectedEvents: readonly CollectedEvent[], classes: string): Generator<Count> {
     const { executor, pubsub } = this.#node;
-    const isMapped = executor.limits.databases === 'on';
-    for (const one of found)
-      for (const [name, stored] of typeof one === 'string' ? eventsIn(one) : [one]) {
-        const [key, database] = isMapped ? [clientKey(stored), databaseOf(stored)] : [stored, 0];
+    const hasDatabases = executor.limits.databases === 'on';
+    for (const event of collectedEvents)
+      for (const [name, storedKey] of typeof event === 'string' ? eventsIn(event) : [event]) {
+        const [key, database] = hasDatabases ? [clientKey(storedKey), databaseOf(storedKey)] : [storedKey, 0];
         const maySeeKey = (client: Client): boolean => this.#maySeeKey(client, key);
         if (classes.includes('K')) yield pubsub.notify(`__keyspace@${database}__:${key}`, name, maySeeKey);
         if (classes.includes('E')) yield pubsub.notify(`__keyevent@${database}__:${name}`, key, maySeeKey);
@@ -160,7 +161,7 @@ export class KeyEvents {
   /** Whether a subscription to a channel or pattern may get events. */
   #mayReceiveEvents(name: string): boolean {
     if (!keyEventChannelPattern.test(name)) return false;
-    const glob = this.classes.includes('K') || this.#hasWrites ? undefined : compileGlob(name);
+    const glob = this.classes.includes('K') || this.#hasWriteClasses ? undefined : compileGlob(name);
     return !(glob instanceof Glob) || removalChannels.some((channel) => glob.matches(channel));
   }
 }

@@ -44,9 +44,9 @@ export class Notifications {
   #ring: RingReader | undefined;
   /** This node has applied everything that was committed before this time. */
   #confirmedAt = 0;
-  /** Subscribers for which this node cannot yet tell old events from new ones, numbered by `#admissions`. */
+  /** Subscribers for which this node cannot yet tell old events from new ones, numbered by `#admissionCount`. */
   readonly #unconfirmedSubscribers = new Map<Client, number>();
-  #admissions = 0;
+  #admissionCount = 0;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -59,8 +59,8 @@ export class Notifications {
   listen(): void {
     const { replica } = this.#node;
     if (!this.#ring) this.#confirmedAt = replica.now();
-    const isNeeded = this.tracking.size > 0 || this.events.isOn;
-    this.#ring = isNeeded ? (this.#ring ?? replica.store.ringReader?.()) : undefined;
+    const needsRing = this.tracking.size > 0 || this.events.isOn;
+    this.#ring = needsRing ? (this.#ring ?? replica.store.ringReader?.()) : undefined;
   }
 
   #readSettings(): void {
@@ -80,7 +80,7 @@ export class Notifications {
     const omitted = this.#ring.read(this.tracking.size > 0 ? allTypes : eventTypes, this.#onChange);
     this.events.end(omitted);
     if (omitted === 'overrun') this.tracking.invalidateAll();
-    else if (omitted !== 0) this.tracking.invalidateDatabases(this.#isMapped ? omitted : allDatabases);
+    else if (omitted !== 0) this.tracking.invalidateDatabases(this.#hasDatabases ? omitted : allDatabases);
     this.tracking.send();
   }
 
@@ -93,16 +93,16 @@ export class Notifications {
     this.#onChangesMissed();
   }
 
-  get #isMapped(): boolean {
+  get #hasDatabases(): boolean {
     return this.#node.executor.limits.databases === 'on';
   }
 
-  readonly #onChange = (type: number, stored: string, revision: number): void => {
-    const key = this.#isMapped ? clientKey(stored) : stored;
-    const database = this.#isMapped ? databaseOf(stored) : 0;
+  readonly #onChange = (type: number, storedKey: string, revision: number): void => {
+    const key = this.#hasDatabases ? clientKey(storedKey) : storedKey;
+    const database = this.#hasDatabases ? databaseOf(storedKey) : 0;
     if (type === ChangeType.flush) this.tracking.invalidateAll();
     else if (this.tracking.size > 0) this.tracking.invalidate(key, database, type === ChangeType.expire ? 0 : revision);
-    this.events.onChange(type, stored, revision);
+    this.events.onChange(type, storedKey, revision);
   };
 
   readonly #maySeeKey = (client: Client, key: string): boolean => {
@@ -128,7 +128,7 @@ export class Notifications {
     if (!names.some((name) => keyEventChannelPattern.test(name))) return undefined;
     const { connections } = this.#node;
     const begin = (isConfirmed: boolean): void => {
-      if (!isConfirmed && !connections.isGone(client)) this.#unconfirmedSubscribers.set(client, ++this.#admissions);
+      if (!isConfirmed && !connections.isGone(client)) this.#unconfirmedSubscribers.set(client, ++this.#admissionCount);
     };
     const wantsEvents = this.events.isOn || names.some((name) => name.startsWith('__key'));
     if (wantsEvents) return this.#catchUp().then(begin);
@@ -148,11 +148,11 @@ export class Notifications {
    */
   async #catchUp(forSubscriber = true): Promise<boolean> {
     const { executor, replica, options } = this.#node;
-    const [since, admitted] = [replica.now(), this.#admissions];
+    const [since, admissionsAtStart] = [replica.now(), this.#admissionCount];
     const hasLeader = (): boolean => Boolean(replica.raft?.leader);
     // With `--read stale`, the barrier requests a read index only if there is a leader and the read needs log time.
-    const isStale = forSubscriber && options.read === 'stale';
-    if (isStale && !hasLeader()) await replica.conditions.until(hasLeader, options.requestTimeoutMs);
+    const usesStaleReads = forSubscriber && options.read === 'stale';
+    if (usesStaleReads && !hasLeader()) await replica.conditions.until(hasLeader, options.requestTimeoutMs);
     const confirm = (): boolean | Promise<boolean> => {
       if (!hasLeader()) return false;
       // Read the change ring now, because the barrier may pass partway through applying a batch of entries.
@@ -161,12 +161,15 @@ export class Notifications {
       return new Promise((resolve) =>
         this.events.queue.afterAll(() => {
           for (const [client, number] of this.#unconfirmedSubscribers)
-            if (number <= admitted) this.#unconfirmedSubscribers.delete(client);
+            if (number <= admissionsAtStart) this.#unconfirmedSubscribers.delete(client);
           resolve(true);
         }),
       );
     };
-    return executor.reading.behindBarrier(confirm, isStale).catch(executor.internalErrors.ignoreFailure).then(Boolean);
+    return executor.reading
+      .behindBarrier(confirm, usesStaleReads)
+      .catch(executor.internalErrors.ignoreFailure)
+      .then(Boolean);
   }
 
   /** Called every second, to confirm that this node is still up to date. */

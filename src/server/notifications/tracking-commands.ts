@@ -11,9 +11,9 @@ import type { TrackingMode } from './tracking.js';
 
 const maxPrefixes = 1_000;
 /** The tracking options, in the order in which CLIENT TRACKINGINFO lists them. */
-const switches = ['bcast', 'optin', 'optout', 'noloop'] as const;
+const trackingFlags = ['bcast', 'optin', 'optout', 'noloop'] as const;
 
-const noTarget = new Failure(
+const noRedirectTargetError = new Failure(
   'ERR The client ID you want redirect to does not exist on this node; connect both clients to the same node, as the same user',
 );
 const cannotSwitch = (what: string): Failure =>
@@ -26,7 +26,7 @@ function targetOf({ node, client }: Request, arg: string): Client | Failure {
   const id = integerIn(arg);
   if (id === undefined) return notInteger;
   const target = [...node.connections.clients()].find((one) => one.id === id && one.protocol === 'resp');
-  if (target?.identity.user !== client.identity.user) return noTarget;
+  if (target?.identity.user !== client.identity.user) return noRedirectTargetError;
   return target.isStreaming ? new Failure('TRYAGAIN that client is receiving a long reply; nothing was done') : target;
 }
 
@@ -37,7 +37,7 @@ function parseTrackingMode(request: Request): TrackingMode | Failure {
   let redirect: Client | undefined;
   for (let at = 3; at < args.length; at++) {
     const name = args[at]!.toLowerCase();
-    const flag = switches.find((one) => one === name);
+    const flag = trackingFlags.find((one) => one === name);
     if (flag) flags[flag] = true;
     else if (at + 1 === args.length) return syntaxError;
     else if (name === 'prefix') prefixes.push(args[++at]!);
@@ -52,13 +52,13 @@ function parseTrackingMode(request: Request): TrackingMode | Failure {
   return { ...flags, redirect, prefixes: flags.bcast && prefixes.length === 0 ? [''] : prefixes };
 }
 
-function conflictOf({ bcast, optin, optout, prefixes }: TrackingMode, old?: TrackingMode): Failure | undefined {
+function conflictOf({ bcast, optin, optout, prefixes }: TrackingMode, oldMode?: TrackingMode): Failure | undefined {
   if (!bcast && prefixes.length > 0) return new Failure('ERR PREFIX option requires BCAST mode to be enabled');
-  if (old && old.bcast !== bcast) return cannotSwitch('BCAST mode on/off');
+  if (oldMode && oldMode.bcast !== bcast) return cannotSwitch('BCAST mode on/off');
   if (bcast && (optin || optout)) return new Failure('ERR OPTIN and OPTOUT are not compatible with BCAST');
   if (optin && optout) return new Failure("ERR You can't specify both OPTIN mode and OPTOUT mode");
-  if ((optin && old?.optout) || (optout && old?.optin)) return cannotSwitch('OPTIN/OPTOUT mode');
-  if (prefixes.length + (old?.prefixes.length ?? 0) <= maxPrefixes && !prefixes.some(isLong)) return undefined;
+  if ((optin && oldMode?.optout) || (optout && oldMode?.optin)) return cannotSwitch('OPTIN/OPTOUT mode');
+  if (prefixes.length + (oldMode?.prefixes.length ?? 0) <= maxPrefixes && !prefixes.some(isLong)) return undefined;
   return new Failure(`ERR a client may track ${maxPrefixes} prefixes of less than 16 KiB; use shorter ones`);
 }
 
@@ -72,11 +72,14 @@ function tracking(request: Request): Reply {
   }
   if (!/^on$/i.test(args[2]!)) return syntaxError;
   if (client.protocol === 'line') return new Failure('ERR CLIENT TRACKING needs RESP; use a client of Redis');
-  const old = node.tracking.modeOf(client);
-  const conflict = conflictOf(mode, old);
+  const oldMode = node.tracking.modeOf(client);
+  const conflict = conflictOf(mode, oldMode);
   if (conflict) return conflict;
-  node.tracking.begin(client, { ...mode, prefixes: [...new Set(mode.prefixes.concat(old?.prefixes ?? []))].sort() });
-  if (request.isInExec && (!old || old.optin || old.optout)) node.tracking.beganInExec(client);
+  node.tracking.begin(client, {
+    ...mode,
+    prefixes: [...new Set(mode.prefixes.concat(oldMode?.prefixes ?? []))].sort(),
+  });
+  if (request.isInExec && (!oldMode || oldMode.optin || oldMode.optout)) node.tracking.beganInExec(client);
   return ok;
 }
 
@@ -88,9 +91,9 @@ function caching({ node, client, args, isInExec }: Request): Reply {
     );
   const answer = args[2]!.toUpperCase();
   if (answer !== 'YES' && answer !== 'NO') return syntaxError;
-  const [fits, needed] = answer === 'YES' ? [mode.optin, 'OPTIN'] : [mode.optout, 'OPTOUT'];
-  if (!fits)
-    return new Failure(`ERR CLIENT CACHING ${answer} is only valid when tracking is enabled in ${needed} mode.`);
+  const [isValidInMode, requiredMode] = answer === 'YES' ? [mode.optin, 'OPTIN'] : [mode.optout, 'OPTOUT'];
+  if (!isValidInMode)
+    return new Failure(`ERR CLIENT CACHING ${answer} is only valid when tracking is enabled in ${requiredMode} mode.`);
   if (!isInExec) armCaching(client);
   return ok;
 }
@@ -102,8 +105,8 @@ export function armCaching(client: Client): void {
 
 /** Handles a queued CLIENT CACHING. An EXEC runs its reads first, so YES applies to all of them, and NO is ignored. */
 export function noteQueued({ node, client }: Request, command: readonly string[]): void {
-  const isYes = command.length === 3 && /^client caching yes$/i.test(command.join(' '));
-  if (isYes && node.tracking.modeOf(client)?.optin) armCaching(client);
+  const isCachingYes = command.length === 3 && /^client caching yes$/i.test(command.join(' '));
+  if (isCachingYes && node.tracking.modeOf(client)?.optin) armCaching(client);
 }
 
 /** The id of the client that receives the invalidations: 0 without REDIRECT, and -1 if tracking is off. */
@@ -113,7 +116,7 @@ export function redirectOf({ node, client }: Pick<Request, 'node' | 'client'>): 
 
 function trackingInfo({ node, client }: Request): Reply {
   const mode = node.tracking.modeOf(client);
-  const flags = [mode ? 'on' : 'off', ...switches.filter((name) => mode?.[name])];
+  const flags = [mode ? 'on' : 'off', ...trackingFlags.filter((name) => mode?.[name])];
   if (client.hasSentCaching && (mode?.optin || mode?.optout))
     flags.splice(2, 0, mode.optin ? 'caching-yes' : 'caching-no');
   if (mode?.isBroken) flags.push('broken_redirect');

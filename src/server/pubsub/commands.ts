@@ -15,20 +15,20 @@ import type { Kind } from './pubsub.js';
 function changeAndConfirm(request: Request, names: readonly string[], change: (names: readonly string[]) => Reply) {
   if (names.length <= itemsPerSlice) return change(names);
   const { node, client, writeAhead } = request;
-  const changing = inSlices(node, names, (some) => {
+  const pendingReplies = inSlices(node, names, (nameSlice) => {
     if (node.connections.isGone(client)) return [];
-    const bytes = encode(change(some), client.version === 3);
+    const bytes = encode(change(nameSlice), client.version === 3);
     writeAhead?.(bytes);
     return writeAhead ? [] : [new Ready(bytes, bytes)];
   });
-  return changing.then((replies) => new MultipleReplies(replies));
+  return pendingReplies.then((replies) => new MultipleReplies(replies));
 }
 
 function subscribeHandler(kind: Kind): Handler {
   return (request) => {
     const { node, client, args } = request;
     const names = args.slice(1);
-    const subscribe = (some: readonly string[]) => node.pubsub.subscribe(kind, client, some);
+    const subscribe = (nameSlice: readonly string[]) => node.pubsub.subscribe(kind, client, nameSlice);
     const begin = () => node.pubsub.refusalOf(kind, names) ?? changeAndConfirm(request, names, subscribe);
     const admission = kind === 'shard' ? undefined : node.notifications.admit(client, names);
     return admission ? admission.then(() => (node.connections.isGone(client) ? null : begin())) : begin();
@@ -38,7 +38,7 @@ function unsubscribeHandler(kind: Kind): Handler {
   return (request) => {
     const { node, client, args } = request;
     const names = args.length > 1 ? args.slice(1) : [...client.subscriptions[kind]];
-    return changeAndConfirm(request, names, (some) => node.pubsub.unsubscribe(kind, client, some));
+    return changeAndConfirm(request, names, (nameSlice) => node.pubsub.unsubscribe(kind, client, nameSlice));
   };
 }
 function publishHandler(kind: 'channel' | 'shard'): Handler {
@@ -59,9 +59,11 @@ async function names({ node, args }: Request, kind: Kind): Promise<Reply> {
  * and use READONLY for replicas.
  */
 async function counts({ node, client, args }: Request, kind: Kind): Promise<Reply> {
-  return inSlices(node, args.slice(2), async (asked) => {
-    const found = client.isReadOnly ? asked.map(() => 0) : await node.pubsub.counts(kind, asked);
-    return asked.flatMap((name, i) => [name, found[i]!]);
+  return inSlices(node, args.slice(2), async (requestedNames) => {
+    const subscriberCounts = client.isReadOnly
+      ? requestedNames.map(() => 0)
+      : await node.pubsub.counts(kind, requestedNames);
+    return requestedNames.flatMap((name, i) => [name, subscriberCounts[i]!]);
   });
 }
 

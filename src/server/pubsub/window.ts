@@ -6,8 +6,8 @@ interface WaitingJob {
 /** Limits the bytes of work in progress. Work starts in order of arrival. */
 export class Window {
   #freeBytes: number;
-  #first: WaitingJob | undefined;
-  #last: WaitingJob | undefined;
+  #firstWaitingJob: WaitingJob | undefined;
+  #lastWaitingJob: WaitingJob | undefined;
 
   /** `bytes` is a soft limit: the work that starts last may exceed it. */
   constructor(bytes: number) {
@@ -20,20 +20,20 @@ export class Window {
         this.#freeBytes -= bytes;
         resolve(work().finally(() => this.#startWaiting(bytes)));
       };
-      const waiting = { begin, next: undefined };
-      if (this.#last) this.#last.next = waiting;
-      else this.#first = waiting;
-      this.#last = waiting;
+      const waitingJob = { begin, next: undefined };
+      if (this.#lastWaitingJob) this.#lastWaitingJob.next = waitingJob;
+      else this.#firstWaitingJob = waitingJob;
+      this.#lastWaitingJob = waitingJob;
       this.#startWaiting(0);
     });
   }
 
-  #startWaiting(freed: number): void {
-    this.#freeBytes += freed;
-    while (this.#first && this.#freeBytes > 0) {
-      const { begin, next } = this.#first;
-      this.#first = next;
-      if (!next) this.#last = undefined;
+  #startWaiting(freedBytes: number): void {
+    this.#freeBytes += freedBytes;
+    while (this.#firstWaitingJob && this.#freeBytes > 0) {
+      const { begin, next } = this.#firstWaitingJob;
+      this.#firstWaitingJob = next;
+      if (!next) this.#lastWaitingJob = undefined;
       begin();
     }
   }

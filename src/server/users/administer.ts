@@ -16,7 +16,7 @@ interface Dependencies {
 
 /** How long a node looks for a leader that answers. */
 const defaultTimeoutMs = 10_000;
-const pauseMs = 50;
+const retryPauseMs = 50;
 
 /** Registers the handlers for administrative requests that other members relay. */
 export function registerAdminHandlers(node: Dependencies): void {
@@ -49,7 +49,7 @@ export async function askLeader(
     const answer = await askOnce(node, line);
     const { error, again } = JSON.parse(answer) as Answer;
     if (error === undefined || !again || node.replica.now() >= deadline) return answer;
-    await new Promise((resolve) => void node.env.timers.after(pauseMs, () => resolve(undefined)));
+    await new Promise((resolve) => void node.env.timers.after(retryPauseMs, () => resolve(undefined)));
   }
 }
 
@@ -86,15 +86,18 @@ export async function changeUser(
   const answer = await askLeader(node, { request: 'user', name, ...(rules && { rules }) });
   const { error, index = 0 } = JSON.parse(answer) as Answer;
   if (error !== undefined) return error;
-  const what = `user ${name} was ${rules ? 'changed' : 'removed'}`;
-  node.options.log('info', `${what} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
+  const changeText = `user ${name} was ${rules ? 'changed' : 'removed'}`;
+  node.options.log('info', `${changeText} by ${by}`, { event: 'user.changed', user: name, by, removed: !rules });
   await node.replica.users.waitUntilApplied(index);
-  const others = node.replica.roster.peers.map(({ id }) => id);
-  const confirmations = await Promise.all(others.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
-  const late = others.filter((_, i) => confirmations[i] === undefined);
-  if (late.length > 0)
-    node.options.log('warn', `${what}, ${unconfirmedNote(late)}`, { event: 'user.change-unconfirmed', user: name });
-  return late;
+  const peerIds = node.replica.roster.peers.map(({ id }) => id);
+  const confirmations = await Promise.all(peerIds.map((id) => node.replica.peers.askOne(id, ['users', `${index}`])));
+  const unconfirmedIds = peerIds.filter((_, i) => confirmations[i] === undefined);
+  if (unconfirmedIds.length > 0)
+    node.options.log('warn', `${changeText}, ${unconfirmedNote(unconfirmedIds)}`, {
+      event: 'user.change-unconfirmed',
+      user: name,
+    });
+  return unconfirmedIds;
 }
 
 export const unconfirmedNote = (ids: readonly number[]): string =>

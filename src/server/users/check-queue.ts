@@ -8,9 +8,9 @@
  */
 import type { Env, Timer } from '../../env/env.js';
 
-const maxAtOnce = 2;
+const maxConcurrentChecks = 2;
 /** After a check that was expected to fail, the next such check waits this multiple of its duration. */
-const restFactor = 4;
+const pauseFactor = 4;
 /** An address is suspect after this many wrong passwords, until it sends a correct one. */
 const suspectThreshold = 3;
 /** The maximum size of a map that `setBounded` maintains. The oldest entry is dropped first. */
@@ -20,19 +20,19 @@ type Check = () => Promise<void>;
 /** Checks that wait, by address. The first address is served next. */
 type ChecksByAddress = Map<string, Check[]>;
 
-function add(waiting: ChecksByAddress, address: string, check: Check): void {
-  const queue = waiting.get(address);
+function add(checksByAddress: ChecksByAddress, address: string, check: Check): void {
+  const queue = checksByAddress.get(address);
   if (queue) queue.push(check);
-  else waiting.set(address, [check]);
+  else checksByAddress.set(address, [check]);
 }
 
 /** Dequeues the next password check, taking the eligible addresses in round-robin order. */
-function next(waiting: ChecksByAddress, isEligible: (address: string) => boolean): Check | undefined {
-  for (const [address, queue] of waiting) {
+function takeNextCheck(checksByAddress: ChecksByAddress, isEligible: (address: string) => boolean): Check | undefined {
+  for (const [address, queue] of checksByAddress) {
     if (!isEligible(address)) continue;
-    waiting.delete(address);
+    checksByAddress.delete(address);
     const check = queue.shift();
-    if (queue.length > 0) waiting.set(address, queue);
+    if (queue.length > 0) checksByAddress.set(address, queue);
     return check;
   }
   return undefined;
@@ -47,12 +47,12 @@ export function setBounded<V>(map: Map<string, V>, key: string, value: V): void 
 export class CheckQueue {
   readonly #env: Env;
   readonly #waitingChecks: ChecksByAddress = new Map();
-  readonly #suspects: ChecksByAddress = new Map();
+  readonly #suspectChecks: ChecksByAddress = new Map();
   /** The number of wrong passwords from each address. A correct password sets it to -Infinity permanently. */
   readonly #failureCounts = new Map<string, number>();
   #runningCount = 0;
   /** True during a low-priority password check, and during the pause that follows it. */
-  #isResting = false;
+  #isLowPriorityPaused = false;
   #restTimer: Timer | undefined;
   #isStopped = false;
 
@@ -71,14 +71,14 @@ export class CheckQueue {
    */
   run<T>(address: string, isSuspect: boolean, check: () => Promise<T | undefined>): Promise<T | undefined> {
     return new Promise((resolve) => {
-      add(isSuspect ? this.#suspects : this.#waitingChecks, address, async () => {
-        const found = await check();
+      add(isSuspect ? this.#suspectChecks : this.#waitingChecks, address, async () => {
+        const checkResult = await check();
         setBounded(
           this.#failureCounts,
           address,
-          found === undefined ? (this.#failureCounts.get(address) ?? 0) + 1 : -Infinity,
+          checkResult === undefined ? (this.#failureCounts.get(address) ?? 0) + 1 : -Infinity,
         );
-        resolve(found);
+        resolve(checkResult);
       });
       this.#startChecks();
     });
@@ -92,16 +92,21 @@ export class CheckQueue {
 
   /** Begins as many checks as may run. */
   #startChecks(): void {
-    while (!this.#isStopped && this.#runningCount < maxAtOnce) {
-      const check = next(this.#waitingChecks, (address) => !(this.#failureCounts.get(address)! >= suspectThreshold));
+    while (!this.#isStopped && this.#runningCount < maxConcurrentChecks) {
+      const check = takeNextCheck(
+        this.#waitingChecks,
+        (address) => !(this.#failureCounts.get(address)! >= suspectThreshold),
+      );
       if (check) {
         void this.#runCheck(check);
         continue;
       }
-      const all = () => true;
-      const late = this.#isResting ? undefined : (next(this.#waitingChecks, all) ?? next(this.#suspects, all));
-      if (!late) return;
-      void this.#runThrottled(late);
+      const anyAddress = () => true;
+      const lowPriorityCheck = this.#isLowPriorityPaused
+        ? undefined
+        : (takeNextCheck(this.#waitingChecks, anyAddress) ?? takeNextCheck(this.#suspectChecks, anyAddress));
+      if (!lowPriorityCheck) return;
+      void this.#runThrottled(lowPriorityCheck);
     }
   }
 
@@ -114,12 +119,12 @@ export class CheckQueue {
 
   async #runThrottled(check: Check): Promise<void> {
     const { clock, timers } = this.#env;
-    this.#isResting = true;
+    this.#isLowPriorityPaused = true;
     const startedAt = clock.monotonic();
     await this.#runCheck(check);
     if (this.#isStopped) return;
-    this.#restTimer = timers.after(restFactor * (clock.monotonic() - startedAt), () => {
-      this.#isResting = false;
+    this.#restTimer = timers.after(pauseFactor * (clock.monotonic() - startedAt), () => {
+      this.#isLowPriorityPaused = false;
       this.#startChecks();
     });
   }

@@ -82,12 +82,14 @@ export class DenialLog {
 
   #record({ id = 0, remote, name = '', database = 0, identity }: Sender, cause: Cause): void {
     const now = this.#node.env.clock.wall();
-    const at = this.#entries.findLastIndex((entry) => isSame(entry, cause) && now - entry.updatedAt < mergeWithinMs);
-    const earlier = at < 0 ? { id: this.#nextId++, count: 0, createdAt: now } : this.#entries.splice(at, 1)[0]!;
+    const at = this.#entries.findLastIndex(
+      (entry) => isSameCause(entry, cause) && now - entry.updatedAt < mergeWithinMs,
+    );
+    const previousEntry = at < 0 ? { id: this.#nextId++, count: 0, createdAt: now } : this.#entries.splice(at, 1)[0]!;
     const clientInfo =
       `id=${id} addr=${remote} name=${bytesOf(name.slice(0, maxClientNameBytes))} db=${database} ` +
       `cmd=${cause.command} user=${bytesOf(identity.user)}`;
-    this.#entries.push({ ...earlier, ...cause, count: earlier.count + 1, clientInfo, updatedAt: now });
+    this.#entries.push({ ...previousEntry, ...cause, count: previousEntry.count + 1, clientInfo, updatedAt: now });
     if (this.#entries.length > maxEntries) this.#entries.shift();
   }
 
@@ -103,7 +105,7 @@ export class DenialLog {
   }
 }
 
-const isSame = (a: Cause, b: Cause): boolean =>
+const isSameCause = (a: Cause, b: Cause): boolean =>
   a.object === b.object &&
   a.command === b.command &&
   a.username === b.username &&

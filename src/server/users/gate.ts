@@ -34,11 +34,11 @@ interface Dependencies {
 /** Returns the user named in a `distributed cert client` certificate. An unknown user is treated as anonymous. */
 export function identityOf({ encryption }: Pick<Socket, 'encryption'>, users: Users): Identity {
   const uri = encryption?.certificate?.uris.find((found) => found.startsWith(CLIENT_PREFIX));
-  const name = uri && decoded(uri.slice(CLIENT_PREFIX.length));
+  const name = uri && tryDecodeUri(uri.slice(CLIENT_PREFIX.length));
   return name && users.find(name) ? { user: name, isProved: true } : anonymousIdentity;
 }
 
-function decoded(text: string): string | undefined {
+function tryDecodeUri(text: string): string | undefined {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -63,12 +63,17 @@ async function identify(node: Dependencies, socket: Socket, login: Login | undef
   if (!login) return identityOf(socket, node.replica.users);
   // Use a deadline, because the node no longer reads from this connection and would not notice a disconnect.
   const deadline = node.replica.now() + loginTimeoutMs;
-  const isLate = () => node.replica.now() > deadline;
-  const isRight = await node.logins.check(login.user, Buffer.from(login.password), hostOf(socket.remote), isLate);
-  if (isRight === undefined) return 'too many wrong passwords have come from this address; try again later';
-  if (!isRight)
+  const isPastDeadline = () => node.replica.now() > deadline;
+  const isPasswordCorrect = await node.logins.check(
+    login.user,
+    Buffer.from(login.password),
+    hostOf(socket.remote),
+    isPastDeadline,
+  );
+  if (isPasswordCorrect === undefined) return 'too many wrong passwords have come from this address; try again later';
+  if (!isPasswordCorrect)
     node.denials.addFailedLogin({ remote: socket.remote, identity: anonymousIdentity }, login.user, login.password);
-  return isRight ? { user: login.user, isProved: true } : 'user or password are wrong';
+  return isPasswordCorrect ? { user: login.user, isProved: true } : 'user or password are wrong';
 }
 
 /** Answers a request of the cluster exchange that came in on a connection of its own. */

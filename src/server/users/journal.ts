@@ -21,16 +21,20 @@ const events = {
 
 export class Journal {
   readonly #replica: ReplicaApi;
-  readonly #lines = new Map<string, { readonly at: number; more: number }>();
+  readonly #recentLines = new Map<string, { readonly at: number; more: number }>();
 
   constructor(replica: ReplicaApi) {
     this.#replica = replica;
   }
 
   logLogin(event: keyof typeof events, user: string, host: string): void {
-    const [level, what, named] = events[event];
+    const [level, description, logEvent] = events[event];
     const name = user.slice(0, 64);
-    this.#write(level, `user ${JSON.stringify(name)} at ${host} ${what}`, { ...named, user: name, remote: host });
+    this.#write(level, `user ${JSON.stringify(name)} at ${host} ${description}`, {
+      ...logEvent,
+      user: name,
+      remote: host,
+    });
   }
 
   /** Logs a denial. `object` is the key or channel. Clients control it, so it is ignored when suppressing repeats. */
@@ -63,17 +67,18 @@ export class Journal {
   #write(level: LogLevel, line: string, event: LogEvent, detail = ''): void {
     const { env, options } = this.#replica;
     const now = env.clock.monotonic();
-    const last = this.#lines.get(line);
-    if (last && now - last.at < repeatIntervalMs) {
-      last.more++;
+    const lastOccurrence = this.#recentLines.get(line);
+    if (lastOccurrence && now - lastOccurrence.at < repeatIntervalMs) {
+      lastOccurrence.more++;
       return;
     }
-    this.#lines.delete(line);
-    this.#lines.set(line, { at: now, more: 0 });
-    if (this.#lines.size > maxLines) this.#lines.delete(this.#lines.keys().next().value!);
-    const more = last?.more ?? 0;
-    const text = more > 0 ? `${line}${detail} (and ${more} times since the last such line)` : line + detail;
-    options.log(level, text, { ...event, count: more + 1 });
+    this.#recentLines.delete(line);
+    this.#recentLines.set(line, { at: now, more: 0 });
+    if (this.#recentLines.size > maxLines) this.#recentLines.delete(this.#recentLines.keys().next().value!);
+    const suppressedCount = lastOccurrence?.more ?? 0;
+    const text =
+      suppressedCount > 0 ? `${line}${detail} (and ${suppressedCount} times since the last such line)` : line + detail;
+    options.log(level, text, { ...event, count: suppressedCount + 1 });
   }
 }
 

@@ -19,7 +19,7 @@ interface Dependencies {
 }
 
 /** The maximum age of a proof. There is no clock skew, because the client runs on the same machine. */
-const validMs = 30_000;
+const proofValidMs = 30_000;
 const SECRET_BYTES = 32;
 
 export class LocalAdmin {
@@ -73,11 +73,12 @@ export class LocalAdmin {
     const { clock, secrets, network } = this.#node.env;
     const now = clock.wall();
     const [time = '', nonce = ''] = proof.split('.');
-    const isFresh = Math.abs(now - Number(time)) <= validMs && !this.#usedNonces.has(nonce);
-    const right = adminProof((text) => secrets.sign(this.#secret, Buffer.from(text)), time, nonce);
-    if (!isFresh || !secrets.equal(Buffer.from(right), Buffer.from(proof))) return false;
+    const isFresh = Math.abs(now - Number(time)) <= proofValidMs && !this.#usedNonces.has(nonce);
+    const expectedProof = adminProof((text) => secrets.sign(this.#secret, Buffer.from(text)), time, nonce);
+    if (!isFresh || !secrets.equal(Buffer.from(expectedProof), Buffer.from(proof))) return false;
     if (!network.isOwnAddress(address)) return false;
-    for (const [old, at] of this.#usedNonces) if (now - at > 2 * validMs) this.#usedNonces.delete(old);
+    for (const [usedNonce, usedAtMs] of this.#usedNonces)
+      if (now - usedAtMs > 2 * proofValidMs) this.#usedNonces.delete(usedNonce);
     this.#usedNonces.set(nonce, now);
     return true;
   }

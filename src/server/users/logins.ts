@@ -33,7 +33,7 @@ export const loginTimeoutMs = 10_000;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
 /** The failure count of a user and address resets after this long without a wrong password. */
-const forgetMs = 60_000;
+const failureResetMs = 60_000;
 /** The maximum number of pending login attempts per address. Further attempts are refused. */
 const maxPendingAttempts = 1_000;
 /**
@@ -65,23 +65,23 @@ type Outcome = Promise<boolean | undefined>;
 export class Logins {
   readonly #node: Dependencies;
   /** The HMAC key for *marks*, which identify a password and hash pair without revealing the password. */
-  readonly #key: Uint8Array;
-  /** The marks (see `#key`) of passwords that were verified as correct. */
+  readonly #hmacKey: Uint8Array;
+  /** The marks (see `#hmacKey`) of passwords that were verified as correct. */
   readonly #verifiedMarks = new Map<string, true>();
   /** Checks in progress, by mark. */
-  readonly #checks = new Map<string, Promise<boolean>>();
+  readonly #runningChecks = new Map<string, Promise<boolean>>();
   /** The undecided attempts by user, address and password, and the latest attempt for each user and address. */
   readonly #attempts = new Map<string, Pick<Attempt, 'clients'> & { readonly outcome: Outcome }>();
   readonly #lastAttempts = new Map<string, Outcome>();
   readonly #pendingCounts = new Map<string, number>();
   readonly #failures = new Map<string, Failures>();
   readonly #queue: CheckQueue;
-  readonly #pauses = new Set<Timer>();
+  readonly #backoffTimers = new Set<Timer>();
   #isStopped = false;
 
   constructor(node: Dependencies) {
     this.#node = node;
-    this.#key = Uint8Array.from(node.env.random.bytes(32));
+    this.#hmacKey = Uint8Array.from(node.env.random.bytes(32));
     this.#queue = new CheckQueue(node.env);
   }
 
@@ -97,7 +97,7 @@ export class Logins {
   /** Cancels all timers. Waiting attempts never resolve. */
   stop(): void {
     this.#isStopped = true;
-    for (const timer of this.#pauses) timer.cancel();
+    for (const timer of this.#backoffTimers) timer.cancel();
     this.#queue.stop();
   }
 
@@ -115,29 +115,29 @@ export class Logins {
     );
   }
 
-  #recordOutcome(pair: string, isRight: boolean): boolean {
-    if (isRight) this.#failures.delete(pair);
+  #recordOutcome(pair: string, isPasswordCorrect: boolean): boolean {
+    if (isPasswordCorrect) this.#failures.delete(pair);
     else this.#recordFailure(pair);
-    return isRight;
+    return isPasswordCorrect;
   }
 
   /** Identical attempts share one check. Different attempts of the same user and address run in sequence. */
   #enqueueAttempt(attempt: Attempt): Outcome {
     const { name, address, pair, password, clients } = attempt;
     const id = this.#mark(JSON.stringify([name, address]), password);
-    const same = this.#attempts.get(id);
-    same?.clients.push(...clients);
-    if (same) return same.outcome;
+    const identicalAttempt = this.#attempts.get(id);
+    identicalAttempt?.clients.push(...clients);
+    if (identicalAttempt) return identicalAttempt.outcome;
     const pendingCount = this.#pendingCounts.get(address) ?? 0;
     if (pendingCount >= maxPendingAttempts) return Promise.resolve(this.#recordOutcome(pair, false));
     this.#pendingCounts.set(address, pendingCount + 1);
-    const outcome: Outcome = this.#decide(attempt, this.#lastAttempts.get(pair)).then((isRight) => {
+    const outcome: Outcome = this.#decide(attempt, this.#lastAttempts.get(pair)).then((isPasswordCorrect) => {
       this.#attempts.delete(id);
       if (this.#lastAttempts.get(pair) === outcome) this.#lastAttempts.delete(pair);
       const left = this.#pendingCounts.get(address)! - 1;
       if (left > 0) this.#pendingCounts.set(address, left);
       else this.#pendingCounts.delete(address);
-      return isRight;
+      return isPasswordCorrect;
     });
     this.#attempts.set(id, { clients, outcome });
     this.#lastAttempts.set(pair, outcome);
@@ -145,31 +145,31 @@ export class Logins {
   }
 
   async #decide({ name, password, address, pair, clients }: Attempt, before: Outcome | undefined): Outcome {
-    const isAmongMany = () => this.#pendingCounts.get(address)! > fewPendingAttempts;
-    const cameAmongMany = isAmongMany();
-    const isDropped = () => (cameAmongMany || isAmongMany()) && clients.every((isGone) => isGone());
+    const hasManyPending = () => this.#pendingCounts.get(address)! > fewPendingAttempts;
+    const hadManyPending = hasManyPending();
+    const isDropped = () => (hadManyPending || hasManyPending()) && clients.every((isGone) => isGone());
     await before;
     if (!isDropped()) await this.#pause(pair);
     if (isDropped()) return undefined;
     if (this.#matchesWithoutScrypt(name, password)) return this.#recordOutcome(pair, true);
-    const scryptHashes = this.#slowSecrets(name);
+    const scryptHashes = this.#scryptHashesOf(name);
     if (scryptHashes.length === 0) return this.#recordOutcome(pair, false);
     const verifiedHash = scryptHashes.find((secret) => this.#verifiedMarks.has(this.#mark(secret, password)));
     if (verifiedHash) this.#queue.trust(address);
-    const found =
+    const matchingHash =
       verifiedHash ??
       (await this.#queue.run(address, this.#failures.has(pair), () => this.#findMatchingHash(scryptHashes, password)));
-    return this.#recordOutcome(pair, found !== undefined && this.#slowSecrets(name).includes(found));
+    return this.#recordOutcome(pair, matchingHash !== undefined && this.#scryptHashesOf(name).includes(matchingHash));
   }
 
-  #slowSecrets(name: string): readonly string[] {
+  #scryptHashesOf(name: string): readonly string[] {
     const user = this.#node.replica.users.find(name);
     return user?.isOn ? user.secrets.filter(isScryptHash) : [];
   }
 
   #mark(text: string, password: Uint8Array): string {
     const bytes = Buffer.concat([Buffer.from(`${text} `), password]);
-    return Buffer.from(this.#node.env.secrets.sign(this.#key, bytes)).toString('latin1');
+    return Buffer.from(this.#node.env.secrets.sign(this.#hmacKey, bytes)).toString('latin1');
   }
 
   /** Finds the hash that matches this password. */
@@ -182,14 +182,14 @@ export class Logins {
   #checkHash(secret: string, password: Uint8Array): Promise<boolean> {
     const mark = this.#mark(secret, password);
     if (this.#verifiedMarks.has(mark)) return Promise.resolve(true);
-    const inProgress = this.#checks.get(mark);
+    const inProgress = this.#runningChecks.get(mark);
     if (inProgress) return inProgress;
-    const check = matchesPassword(this.#node.env.secrets, secret, password).then((isRight) => {
-      this.#checks.delete(mark);
-      if (isRight) setBounded(this.#verifiedMarks, mark, true);
-      return isRight;
+    const check = matchesPassword(this.#node.env.secrets, secret, password).then((isPasswordCorrect) => {
+      this.#runningChecks.delete(mark);
+      if (isPasswordCorrect) setBounded(this.#verifiedMarks, mark, true);
+      return isPasswordCorrect;
     });
-    this.#checks.set(mark, check);
+    this.#runningChecks.set(mark, check);
     return check;
   }
 
@@ -200,17 +200,17 @@ export class Logins {
     return new Promise((resolve) => {
       if (this.#isStopped) return;
       const timer = this.#node.env.timers.after(left, () => {
-        this.#pauses.delete(timer);
+        this.#backoffTimers.delete(timer);
         resolve();
       });
-      this.#pauses.add(timer);
+      this.#backoffTimers.add(timer);
     });
   }
 
   #recordFailure(pair: string): void {
     const now = this.#node.env.clock.monotonic();
     const before = this.#failures.get(pair);
-    const count = before && now - before.lastMs < forgetMs ? before.count + 1 : 1;
+    const count = before && now - before.lastMs < failureResetMs ? before.count + 1 : 1;
     const pauseMs = Math.min(firstPauseMs * 2 ** (count - 1), longestPauseMs);
     setBounded(this.#failures, pair, { count, lastMs: now, untilMs: now + pauseMs });
   }

@@ -55,14 +55,14 @@ export class ExpiryIndex {
       this.chunks.push([item]);
       return;
     }
-    const place = countBefore(chunk, (other) => sortsBefore(other, item));
-    if (chunk.length < CHUNK_LENGTH) chunk.splice(place, 0, item);
-    else if (place === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [item]);
+    const indexInChunk = countBefore(chunk, (other) => sortsBefore(other, item));
+    if (chunk.length < CHUNK_LENGTH) chunk.splice(indexInChunk, 0, item);
+    else if (indexInChunk === CHUNK_LENGTH) this.chunks.splice(at + 1, 0, [item]);
     else {
-      const upper = chunk.splice(CHUNK_LENGTH / 2);
-      if (place <= CHUNK_LENGTH / 2) chunk.splice(place, 0, item);
-      else upper.splice(place - CHUNK_LENGTH / 2, 0, item);
-      this.chunks.splice(at + 1, 0, upper);
+      const upperHalf = chunk.splice(CHUNK_LENGTH / 2);
+      if (indexInChunk <= CHUNK_LENGTH / 2) chunk.splice(indexInChunk, 0, item);
+      else upperHalf.splice(indexInChunk - CHUNK_LENGTH / 2, 0, item);
+      this.chunks.splice(at + 1, 0, upperHalf);
     }
   }
 
@@ -70,12 +70,12 @@ export class ExpiryIndex {
   remove(item: KeyDeadline): void {
     const at = this.chunkFor(item);
     const chunk = this.chunks[at];
-    const place = chunk === undefined ? 0 : countBefore(chunk, (other) => sortsBefore(other, item));
-    const found = chunk?.[place];
+    const indexInChunk = chunk === undefined ? 0 : countBefore(chunk, (other) => sortsBefore(other, item));
+    const found = chunk?.[indexInChunk];
     if (found === undefined || sortsBefore(item, found))
       throw new Error('table: a record has a deadline, but is not in the index of deadlines');
     if (item.system) this.systemCount--;
-    chunk!.splice(place, 1);
+    chunk!.splice(indexInChunk, 1);
     if (chunk!.length === 0) this.chunks.splice(at, 1);
   }
 
@@ -96,8 +96,8 @@ export class ExpiryIndex {
   /** Returns how many users' records have expired by `time`. */
   expiredUsers(time: number): number {
     const expiredChunks = countBefore(this.chunks, (chunk) => chunk[chunk.length - 1]!.deadline <= time);
-    const last = this.chunks[expiredChunks];
-    let count = last === undefined ? 0 : countBefore(last, (item) => item.deadline <= time);
+    const partlyExpiredChunk = this.chunks[expiredChunks];
+    let count = partlyExpiredChunk === undefined ? 0 : countBefore(partlyExpiredChunk, (item) => item.deadline <= time);
     for (let i = 0; i < expiredChunks; i++) count += this.chunks[i]!.length;
     return count - (this.systemCount === 0 ? 0 : this.expiredSystems(time));
   }

@@ -11,23 +11,23 @@ const MAX_LENGTH = 64 * 1024 ** 2;
  */
 export function resolveLargeString<T extends Pick<LiveRecord, 'type' | 'value'> | undefined>(
   table: Table,
-  found: T,
+  record: T,
   revision?: number,
 ): T {
-  if (found?.type !== ValueType.largeString) return found;
-  const id = found.value.length < ID_BYTES ? noPages : found.value.slice(0, ID_BYTES);
-  const pageOf = (number: number): string | undefined => {
-    const key = pageKey(id, number);
+  if (record?.type !== ValueType.largeString) return record;
+  const id = record.value.length < ID_BYTES ? noPages : record.value.slice(0, ID_BYTES);
+  const pageOf = (pageNumber: number): string | undefined => {
+    const key = pageKey(id, pageNumber);
     return (revision === undefined ? table.pages.current(key) : table.pages.at(key, revision, 0))?.value;
   };
-  const first = Buffer.from(pageOf(0)?.slice(0, 4) ?? '', 'latin1');
-  const length = first.length < 4 ? 0 : Math.min(first.readUInt32LE(), MAX_LENGTH);
+  const lengthField = Buffer.from(pageOf(0)?.slice(0, 4) ?? '', 'latin1');
+  const length = lengthField.length < 4 ? 0 : Math.min(lengthField.readUInt32LE(), MAX_LENGTH);
   // V8 concatenates strings lazily, so the pages are copied only if the value is read.
   let value = '';
-  for (let number = 1; value.length < length; number++) {
-    const page = pageOf(number);
+  for (let pageNumber = 1; value.length < length; pageNumber++) {
+    const page = pageOf(pageNumber);
     if (page === undefined) break;
     value += page.slice(0, length - value.length);
   }
-  return { ...found, type: ValueType.string, value: value.padEnd(length, '\0') };
+  return { ...record, type: ValueType.string, value: value.padEnd(length, '\0') };
 }

@@ -28,17 +28,17 @@ export class RangeCheck {
 
   /** Starts or continues checking a RANGE. Returns whether its keys are unchanged, or undefined if not finished. */
   step(view: EntryView, keyAt: number, keyLength: number, valueLength: number, maxKeys: number): boolean | undefined {
-    const data = keyAt + keyLength;
+    const dataAt = keyAt + keyLength;
     const { bytes } = view;
     if (this.keys === undefined) {
       this.keys = this.table.allKeys();
       this.sum = new HashSum();
       this.number = 0;
-      this.from = bytes.latin1Slice(keyAt, data);
-      this.to = bytes.latin1Slice(data + RANGE_HEAD, data + valueLength);
+      this.from = bytes.latin1Slice(keyAt, dataAt);
+      this.to = bytes.latin1Slice(dataAt + RANGE_HEAD, dataAt + valueLength);
     }
-    const seed = bytes.readUInt32LE(data) + bytes.readUInt32LE(data + 4) * 2 ** 32;
-    const hasRevisions = bytes.readUInt32LE(data + 20) !== 0;
+    const seed = bytes.readUInt32LE(dataAt) + bytes.readUInt32LE(dataAt + 4) * 2 ** 32;
+    const hasRevisions = bytes.readUInt32LE(dataAt + 20) !== 0;
     for (let left = maxKeys; left > 0; left--) {
       const next = this.keys.next();
       if (!next.done) {
@@ -47,8 +47,8 @@ export class RangeCheck {
       }
       this.keys = undefined;
       const { lo, hi } = this.sum;
-      const isSame = lo === bytes.readUInt32LE(data + 8) && hi === bytes.readUInt32LE(data + 12);
-      return isSame && this.number === bytes.readUInt32LE(data + 16);
+      const isSumEqual = lo === bytes.readUInt32LE(dataAt + 8) && hi === bytes.readUInt32LE(dataAt + 12);
+      return isSumEqual && this.number === bytes.readUInt32LE(dataAt + 16);
     }
     return undefined;
   }

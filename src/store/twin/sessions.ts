@@ -45,40 +45,40 @@ export class Sessions {
   /** The command that was validated last, and its session's record. */
   private current: { readonly command: Sequenced; readonly record: SessionRecord } | undefined;
 
-  constructor(system: SystemRecords, users: Table, texts: Texts) {
+  constructor(system: SystemRecords, userTable: Table, texts: Texts) {
     this.system = system;
-    this.users = users;
+    this.users = userTable;
     this.texts = texts;
   }
 
   /** Registers a session and returns its number, the current revision. The caller must increment the revision first. */
   register(owner: number): number {
-    const number = this.users.revision;
-    this.write(sessionKey(number), encodeSessionHead(1, owner));
-    return number;
+    const sessionNumber = this.users.revision;
+    this.write(sessionKey(sessionNumber), encodeSessionHead(1, owner));
+    return sessionNumber;
   }
 
   /** Whether a live session has this number. */
-  has(number: number): boolean {
-    return this.value(number) !== undefined;
+  has(sessionNumber: number): boolean {
+    return this.value(sessionNumber) !== undefined;
   }
 
   /** Renews the session's TTL. The caller must have incremented the revision. */
-  renew(number: number): void {
-    this.write(sessionKey(number), this.value(number)!);
+  renew(sessionNumber: number): void {
+    this.write(sessionKey(sessionNumber), this.value(sessionNumber)!);
   }
 
   /** Ends a session at a revision of its own, unless it has ended already. */
-  close(number: number): void {
-    if (this.has(number)) this.system.remove(sessionKey(number), ++this.users.revision);
+  close(sessionNumber: number): void {
+    if (this.has(sessionNumber)) this.system.remove(sessionKey(sessionNumber), ++this.users.revision);
   }
 
-  unknownSessionError(number: number): string {
-    return this.texts.number('sessionUnknown', number);
+  unknownSessionError(sessionNumber: number): string {
+    return this.texts.number('sessionUnknown', sessionNumber);
   }
 
-  private value(number: number): string | undefined {
-    return this.system.current(sessionKey(number))?.value;
+  private value(sessionNumber: number): string | undefined {
+    return this.system.current(sessionKey(sessionNumber))?.value;
   }
 
   /** Writes a session's record at the current revision. */
@@ -88,16 +88,22 @@ export class Sessions {
   }
 
   /**
-   * Validates a command with a sequence. Its answer will have at most `maxData` bytes after the outcome. `from` is the
-   * lowest sequence still unanswered; 0: not stated.
+   * Validates a command with a sequence. Its answer will have at most `maxReplyDataBytes` bytes after the outcome.
+   * `from` is the lowest sequence still unanswered; 0: not stated.
    */
-  validate(number: number, sequence: number, from: number, maxData: number, isOrdered: boolean): Verdict {
-    const record = parseSession(this.value(number));
-    const command = { session: number, sequence, lowest: from, ordered: isOrdered };
+  validate(
+    sessionNumber: number,
+    sequence: number,
+    lowestSequence: number,
+    maxReplyDataBytes: number,
+    isOrdered: boolean,
+  ): Verdict {
+    const record = parseSession(this.value(sessionNumber));
+    const command = { session: sessionNumber, sequence, lowest: lowestSequence, ordered: isOrdered };
     const reply = replyWithoutExecuting(record, command, this.texts);
     if (reply !== undefined) return { reply };
     this.current = { command, record: record! };
-    return { growth: sessionSize(record!.bytesWith(command, maxData)) - sessionSize(record!.bytes) };
+    return { growth: sessionSize(record!.bytesWith(command, maxReplyDataBytes)) - sessionSize(record!.bytes) };
   }
 
   /**
@@ -116,8 +122,8 @@ export class Sessions {
       if (key.length > QUOTED_KEY_BYTES) return { outcome: Outcome.conflictLong, data: key.slice(0, QUOTED_KEY_BYTES) };
       return { outcome: Outcome.conflict, data: String.fromCharCode(key.length) + key };
     }
-    const integer = /^\(integer\) (.*)$/.exec(reply);
-    if (integer !== null) return { outcome: Outcome.integer, data: i64(BigInt(integer[1]!)) };
+    const integerMatch = /^\(integer\) (.*)$/.exec(reply);
+    if (integerMatch !== null) return { outcome: Outcome.integer, data: i64(BigInt(integerMatch[1]!)) };
     if (reply.startsWith('{')) {
       const { revision = 0, deleted = 0, failed } = JSON.parse(reply) as Readonly<Record<string, number>>;
       if (failed !== undefined) return { outcome: Outcome.failed, data: u64(failed) };

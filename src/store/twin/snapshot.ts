@@ -48,15 +48,15 @@ export class SnapshotWriter {
   /** The record that did not fit into the last chunk. */
   private leftOver: SnapshotRecord | undefined;
 
-  constructor(users: Table) {
-    this.users = users;
+  constructor(userTable: Table) {
+    this.users = userTable;
     this.tables = [
-      [users, 0],
-      [users.system, Kind.system],
-      [users.pages, Kind.page],
+      [userTable, 0],
+      [userTable.system, Kind.system],
+      [userTable.pages, Kind.page],
     ];
-    this.revision = users.pin();
-    this.keys = users.allKeys();
+    this.revision = userTable.pin();
+    this.keys = userTable.allKeys();
   }
 
   end(): void {
@@ -73,19 +73,19 @@ export class SnapshotWriter {
     const chunkRecords: SnapshotRecord[] = [];
     let bytes = 0;
     if (this.done && this.leftOver === undefined) return undefined;
-    for (let looked = 0; looked < MAX_KEYS; looked++) {
-      const one = this.leftOver ?? this.pick();
+    for (let visitedCount = 0; visitedCount < MAX_KEYS; visitedCount++) {
+      const record = this.leftOver ?? this.pick();
       this.leftOver = undefined;
-      if (one === undefined) {
+      if (record === undefined) {
         if (this.done) break;
         continue;
       }
-      if (bytes > 0 && bytes + entryBytes(one) > chunkBytes) {
-        this.leftOver = one;
+      if (bytes > 0 && bytes + entryBytes(record) > chunkBytes) {
+        this.leftOver = record;
         break;
       }
-      chunkRecords.push(one);
-      bytes += entryBytes(one);
+      chunkRecords.push(record);
+      bytes += entryBytes(record);
     }
     return encode(chunkRecords, bytes);
   }
@@ -117,8 +117,8 @@ function writeU64(chunk: Buffer, value: number, at: number): void {
 function encode(chunkRecords: readonly SnapshotRecord[], bytes: number): Uint8Array {
   const chunk = allocate(bytes);
   let at = 0;
-  for (const one of chunkRecords) {
-    const { key, found, kind } = one;
+  for (const record of chunkRecords) {
+    const { key, found, kind } = record;
     chunk.writeUInt32LE(keyWord(key.length, kind), at + SnapshotEntry.keyLength);
     chunk.writeUInt32LE(found.value.length, at + SnapshotEntry.valueLength);
     writeU64(chunk, found.revision, at + SnapshotEntry.revision);
@@ -126,7 +126,7 @@ function encode(chunkRecords: readonly SnapshotRecord[], bytes: number): Uint8Ar
     chunk.latin1Write(key, at + SnapshotEntry.data);
     chunk.latin1Write(found.value, at + SnapshotEntry.data + key.length);
     const end = at + SnapshotEntry.data + key.length + found.value.length;
-    at += entryBytes(one);
+    at += entryBytes(record);
     chunk.fill(0, end, at);
   }
   return new Uint8Array(chunk.buffer);
@@ -141,9 +141,9 @@ export class SnapshotLoader {
   private readonly hasher = new StateHasher();
   private highestRevision = 0;
 
-  constructor(applier: Applier, users: Table, hasSpace: (keys: number, bytes: number) => boolean) {
+  constructor(applier: Applier, userTable: Table, hasSpace: (keys: number, bytes: number) => boolean) {
     this.applier = applier;
-    this.users = users;
+    this.users = userTable;
     this.hasSpace = hasSpace;
   }
 
@@ -160,22 +160,22 @@ export class SnapshotLoader {
     return undefined;
   }
 
-  /** Loads the entry at `at`, which has at most `remaining` bytes. Returns its size, or 0 when it is malformed. */
-  private takeEntry(at: number, remaining: number): number {
+  /** Loads the entry at `at`, which has at most `remainingBytes` bytes. Returns its size, or 0 when it is malformed. */
+  private takeEntry(at: number, remainingBytes: number): number {
     const { words, bytes } = this.view;
-    const word = at >>> 2;
-    const kind = kindIn(words[word]!);
-    const keyLength = keyLengthIn(words[word]!);
-    const valueLength = words[word + 1]! >>> 0;
-    const data = at + SnapshotEntry.data;
+    const wordIndex = at >>> 2;
+    const kind = kindIn(words[wordIndex]!);
+    const keyLength = keyLengthIn(words[wordIndex]!);
+    const valueLength = words[wordIndex + 1]! >>> 0;
+    const dataAt = at + SnapshotEntry.data;
     const size = SnapshotEntry.data + pad4(keyLength + valueLength);
-    if (size > remaining) return 0;
-    const revision = (words[word + 3]! >>> 0) * TWO_32 + (words[word + 2]! >>> 0);
-    const deadline = (words[word + 5]! >>> 0) * TWO_32 + (words[word + 4]! >>> 0);
+    if (size > remainingBytes) return 0;
+    const revision = (words[wordIndex + 3]! >>> 0) * TWO_32 + (words[wordIndex + 2]! >>> 0);
+    const deadline = (words[wordIndex + 5]! >>> 0) * TWO_32 + (words[wordIndex + 4]! >>> 0);
     if (revision === 0 || !Number.isSafeInteger(deadline)) return 0;
-    const key = bytes.latin1Slice(data, data + keyLength);
-    const value = bytes.latin1Slice(data + keyLength, data + keyLength + valueLength);
-    this.hasher.hash(words, data >>> 2, keyLength, valueLength, kind, revision, deadline);
+    const key = bytes.latin1Slice(dataAt, dataAt + keyLength);
+    const value = bytes.latin1Slice(dataAt + keyLength, dataAt + keyLength + valueLength);
+    this.hasher.hash(words, dataAt >>> 2, keyLength, valueLength, kind, revision, deadline);
     if (revision > this.highestRevision) this.highestRevision = revision;
     const type = (isUserKind(kind) ? kind / 2 : 0) as ValueType;
     return this.applier.load(key, kind, { type, value, revision, deadline }, this.hasher) ? size : 0;
@@ -184,13 +184,13 @@ export class SnapshotLoader {
   /** Compares the loaded records with `state`, and publishes them if they agree. */
   end(state: SnapshotState): 'ok' | LoadFailure {
     if (!isValidState(state)) return 'state';
-    const users = this.users;
+    const userTable = this.users;
     if (this.highestRevision > state.revision) return 'revision';
     // Set the log time first, because it determines which keys count as live.
-    users.time = state.logTimeMs;
-    if (users.liveKeys() !== state.keys) return 'keys';
-    if (users.logicalBytes !== state.logicalBytes) return 'logical-bytes';
-    if (users.hash.toString() !== state.stateHash) return 'state-hash';
+    userTable.time = state.logTimeMs;
+    if (userTable.liveKeys() !== state.keys) return 'keys';
+    if (userTable.logicalBytes !== state.logicalBytes) return 'logical-bytes';
+    if (userTable.hash.toString() !== state.stateHash) return 'state-hash';
     if (this.applier.loadedLimit !== state.limitBytes) return 'limit';
     this.applier.publishLoaded(state);
     return 'ok';

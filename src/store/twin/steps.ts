@@ -139,37 +139,37 @@ export class Steps {
 
   /** Executes the step whose first part is at `at`. Returns the offset after its last part. */
   step(at: number): number {
-    let last = readStep(this.view, at);
-    const parts = [last];
-    for (; last.more; parts.push(last)) last = readStep(this.view, last.end);
-    if (last.effect === Effect.wipe) this.wipe();
+    let lastPart = readStep(this.view, at);
+    const parts = [lastPart];
+    for (; lastPart.more; parts.push(lastPart)) lastPart = readStep(this.view, lastPart.end);
+    if (lastPart.effect === Effect.wipe) this.wipe();
     this.isWrongType = parts.some((part) => readsString(part) && isCollection(this.current(part.key)));
     if (this.isWrongType) {
       this.lines.push(this.texts.fixed.wrongType);
-      return last.end;
+      return lastPart.end;
     }
-    const before = this.current(last.key);
-    if (last.outcome === Outcome.value && before !== undefined) this.carry(before.value.length);
+    const oldRecord = this.current(lastPart.key);
+    if (lastPart.outcome === Outcome.value && oldRecord !== undefined) this.carry(oldRecord.value.length);
     this.failed = parts.findIndex((part) => !this.valueHolds(part) || !this.deadlineHolds(part));
     this.deleted = 0;
-    const holds = this.failed < 0;
-    let changed = 0;
-    for (const part of holds && last.effect !== Effect.wipe ? parts : []) {
+    const conditionsHold = this.failed < 0;
+    let changedKeys = 0;
+    for (const part of conditionsHold && lastPart.effect !== Effect.wipe ? parts : []) {
       const change = this.changeOf(part, this.current(part.key));
       if (typeof change === 'object' && 'error' in change) {
         this.lines.push(this.texts.fixed[change.error]);
-        return last.end;
+        return lastPart.end;
       }
       if (change === 'none') continue;
       // Re-insert the key at the end of `states`, so that heads reach the trash in the order in which steps delete
       // them.
       if (isHead(this.current(part.key))) this.states.delete(part.key);
       this.states.set(part.key, change === 'delete' ? undefined : change);
-      changed++;
+      changedKeys++;
       if (part.effect === Effect.delete) this.deleted++;
     }
-    this.lines.push(this.outcome(last, before, holds, changed));
-    return last.end;
+    this.lines.push(this.outcome(lastPart, oldRecord, conditionsHold, changedKeys));
+    return lastPart.end;
   }
 
   /** Deletes all keys, including those written by earlier steps of the command. */
@@ -184,18 +184,18 @@ export class Steps {
   }
 
   private valueHolds({ key, condition, operand, revision }: Step): boolean {
-    const found = condition === Condition.none ? undefined : resolveLargeString(this.table, this.current(key));
+    const record = condition === Condition.none ? undefined : resolveLargeString(this.table, this.current(key));
     switch (condition) {
       case Condition.absent:
-        return found === undefined;
+        return record === undefined;
       case Condition.present:
-        return found !== undefined;
+        return record !== undefined;
       case Condition.equal:
-        return found?.value === operand;
+        return record?.value === operand;
       case Condition.different:
-        return found?.value !== operand;
+        return record?.value !== operand;
       case Condition.revision:
-        return (found?.revision ?? 0) === revision;
+        return (record?.revision ?? 0) === revision;
       default:
         return true;
     }
@@ -204,21 +204,21 @@ export class Steps {
   private deadlineHolds(step: Step): boolean {
     const { deadlineCondition } = step;
     if (deadlineCondition === DeadlineCondition.none) return true;
-    const found = this.current(step.key);
-    if (found === undefined) return false;
-    const { deadline } = found;
+    const record = this.current(step.key);
+    if (record === undefined) return false;
+    const { deadline } = record;
     if (deadlineCondition === DeadlineCondition.unset) return deadline === 0;
     if (deadlineCondition === DeadlineCondition.earlier && deadline === 0) return true;
     if (deadline === 0 || deadlineCondition === DeadlineCondition.set) return deadline !== 0;
-    const fresh = this.newDeadline(step, found);
+    const fresh = this.newDeadline(step, record);
     return deadlineCondition === DeadlineCondition.later ? fresh > deadline : fresh < deadline;
   }
 
   /** Returns the deadline that the step gives its key: 0 for none, or PAST if it has already passed. */
-  private newDeadline(step: Step, found: LiveRecord | undefined): number {
+  private newDeadline(step: Step, record: LiveRecord | undefined): number {
     const { deadlineEffect, ms } = step;
     const { time } = this.table;
-    if (keepsDeadline(step, found)) return found?.deadline ?? 0;
+    if (keepsDeadline(step, record)) return record?.deadline ?? 0;
     if (deadlineEffect === DeadlineEffect.clear) return 0;
     let deadline = time + ms;
     if (deadlineEffect === DeadlineEffect.moment) deadline = time + (ms - this.wallMs);
@@ -231,17 +231,17 @@ export class Steps {
     return BigInt(deadline) + BigInt(this.wallMs - this.table.time);
   }
 
-  private changeOf(step: Step, found: LiveRecord | undefined): Change {
-    if (step.effect === Effect.delete) return found === undefined ? 'none' : 'delete';
-    if (keepsValue(step) && (found === undefined || keepsDeadline(step, found))) return 'none';
-    const fresh = this.newValue(step, found);
+  private changeOf(step: Step, record: LiveRecord | undefined): Change {
+    if (step.effect === Effect.delete) return record === undefined ? 'none' : 'delete';
+    if (keepsValue(step) && (record === undefined || keepsDeadline(step, record))) return 'none';
+    const fresh = this.newValue(step, record);
     if ('error' in fresh) return fresh;
-    const deadline = this.newDeadline(step, found);
-    if (deadline === PAST) return found === undefined ? 'none' : 'delete';
+    const deadline = this.newDeadline(step, record);
+    if (deadline === PAST) return record === undefined ? 'none' : 'delete';
     this.carry(fresh.carried);
     if (this.tooManyBytes) return 'none';
     if (step.effect !== Effect.stamp || deadline === 0) this.writesOnlyLocks = false;
-    const type = keepsValue(step) ? found!.type : 0;
+    const type = keepsValue(step) ? record!.type : 0;
     return { type, value: fresh.build(), revision: this.table.revision + 1, deadline };
   }
 
@@ -250,46 +250,52 @@ export class Steps {
     if (this.carriedBefore + this.carried > MAX_CARRIED) this.tooManyBytes = true;
   }
 
-  private newValue(step: Step, found: LiveRecord | undefined): NewValue | Failure {
-    const old = found?.value ?? '';
-    if (keepsValue(step)) return { carried: old.length, build: () => old };
+  private newValue(step: Step, record: LiveRecord | undefined): NewValue | Failure {
+    const oldValue = record?.value ?? '';
+    if (keepsValue(step)) return { carried: oldValue.length, build: () => oldValue };
     if (step.effect === Effect.put) return { carried: 0, build: () => step.bytes };
     if (step.effect === Effect.stamp) {
       return { carried: 0, build: () => String(this.table.revision + 1).padStart(STAMP_DIGITS, '0') + step.bytes };
     }
-    if (isHead(found)) return { error: step.effect === Effect.splice ? 'valueGrown' : 'notInteger' };
-    if (step.effect === Effect.splice) return splice(step, old);
-    const number = parseInteger(found?.value ?? '0');
+    if (isHead(record)) return { error: step.effect === Effect.splice ? 'valueGrown' : 'notInteger' };
+    if (step.effect === Effect.splice) return splice(step, oldValue);
+    const number = parseInteger(record?.value ?? '0');
     if (number === undefined) return { error: 'notInteger' };
     this.sum = number + step.by;
     if (this.sum !== BigInt.asIntN(64, this.sum)) return { error: 'overflow' };
     return { carried: 0, build: () => String(this.sum) };
   }
 
-  private outcome({ key, outcome }: Step, before: LiveRecord | undefined, holds: boolean, changed: number): string {
+  private outcome(
+    { key, outcome }: Step,
+    oldRecord: LiveRecord | undefined,
+    conditionsHold: boolean,
+    changedKeys: number,
+  ): string {
     switch (outcome) {
       case Outcome.count:
-        return `(integer) ${changed}`;
+        return `(integer) ${changedKeys}`;
       case Outcome.integer:
-        return holds ? `(integer) ${this.sum}` : this.texts.fixed.nil;
+        return conditionsHold ? `(integer) ${this.sum}` : this.texts.fixed.nil;
       case Outcome.length:
         return `(integer) ${resolveLargeString(this.table, this.current(key))?.value.length ?? 0}`;
       case Outcome.value:
-        return before === undefined ? this.texts.fixed.nil : quote(resolveLargeString(this.table, before).value);
+        return oldRecord === undefined ? this.texts.fixed.nil : quote(resolveLargeString(this.table, oldRecord).value);
       case Outcome.timeLeft:
-        return `(integer) ${before === undefined ? -2 : before.deadline === 0 ? -1 : before.deadline - this.table.time}`;
+        return `(integer) ${oldRecord === undefined ? -2 : oldRecord.deadline === 0 ? -1 : oldRecord.deadline - this.table.time}`;
       case Outcome.date:
-        return `(integer) ${before === undefined ? -2 : before.deadline === 0 ? -1 : this.dateOf(before.deadline)}`;
+        return `(integer) ${oldRecord === undefined ? -2 : oldRecord.deadline === 0 ? -1 : this.dateOf(oldRecord.deadline)}`;
       default:
-        return holds ? this.texts.fixed.ok : this.texts.fixed.nil;
+        return conditionsHold ? this.texts.fixed.ok : this.texts.fixed.nil;
     }
   }
 }
 
 /** Whether a record is the head of a collection or large string. A head's value is never shown to clients. */
-export const isHead = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found?.type;
+export const isHead = (record: Pick<LiveRecord, 'type'> | undefined): boolean => !!record?.type;
 
-export const isCollection = (found: Pick<LiveRecord, 'type'> | undefined): boolean => !!found && !isString(found.type);
+export const isCollection = (record: Pick<LiveRecord, 'type'> | undefined): boolean =>
+  !!record && !isString(record.type);
 
 function readsString({ outcome, condition, effect }: Step): boolean {
   if (outcome === Outcome.value || outcome === Outcome.length) return true;
@@ -302,18 +308,18 @@ function keepsValue({ effect, bytes, offset }: Step): boolean {
   return effect === Effect.keep || (effect === Effect.splice && bytes === '' && offset !== AT_END);
 }
 
-function splice({ bytes, offset, longest }: Step, old: string): NewValue | Failure {
-  const from = offset === AT_END ? old.length : offset;
-  const length = Math.max(old.length, from + bytes.length);
+function splice({ bytes, offset, longest }: Step, oldValue: string): NewValue | Failure {
+  const from = offset === AT_END ? oldValue.length : offset;
+  const length = Math.max(oldValue.length, from + bytes.length);
   if (length > longest) return { error: 'valueGrown' };
-  const build = () => old.slice(0, from).padEnd(from, '\0') + bytes + old.slice(from + bytes.length);
+  const build = () => oldValue.slice(0, from).padEnd(from, '\0') + bytes + oldValue.slice(from + bytes.length);
   return { build, carried: length - bytes.length };
 }
 
-function keepsDeadline({ deadlineEffect }: Step, found: LiveRecord | undefined): boolean {
+function keepsDeadline({ deadlineEffect }: Step, record: LiveRecord | undefined): boolean {
   if (deadlineEffect === DeadlineEffect.keep) return true;
-  if (found === undefined) return false;
-  if (deadlineEffect === DeadlineEffect.clear) return found.deadline === 0;
+  if (record === undefined) return false;
+  if (deadlineEffect === DeadlineEffect.clear) return record.deadline === 0;
   return deadlineEffect === DeadlineEffect.firstTtl;
 }
 
@@ -325,8 +331,8 @@ function readStep({ bytes, words }: EntryView, start: number): Step {
   const timeAt = pad4(valueEnd);
   const hasTime = (head & TIME) !== 0;
   const [condition, effect] = [(head >>> 16) & 15, (head >>> 24) & 15];
-  const compares = condition === Condition.equal || condition === Condition.different;
-  const operandEnd = compares ? keyEnd + 4 + bytes.readUInt32LE(keyEnd) : keyEnd;
+  const hasOperand = condition === Condition.equal || condition === Condition.different;
+  const operandEnd = hasOperand ? keyEnd + 4 + bytes.readUInt32LE(keyEnd) : keyEnd;
   const dataAt = condition === Condition.revision ? keyEnd + 8 : operandEnd;
   const isSplice = effect === Effect.splice;
   return {
@@ -337,7 +343,7 @@ function readStep({ bytes, words }: EntryView, start: number): Step {
     deadlineCondition: (head >>> 20) & 15,
     effect,
     deadlineEffect: head >>> 28,
-    operand: compares ? bytes.latin1Slice(keyEnd + 4, operandEnd) : '',
+    operand: hasOperand ? bytes.latin1Slice(keyEnd + 4, operandEnd) : '',
     revision: condition === Condition.revision ? readNumber(bytes, keyEnd) : 0,
     bytes: bytes.latin1Slice(isSplice ? dataAt + 8 : dataAt, valueEnd),
     offset: isSplice ? bytes.readUInt32LE(dataAt) : 0,

@@ -7,8 +7,8 @@ import type { Table } from './table.js';
 export class SystemRecords {
   private readonly users: Table;
 
-  constructor(users: Table) {
-    this.users = users;
+  constructor(userTable: Table) {
+    this.users = userTable;
   }
 
   /** Returns the newest live state, including unpublished writes. */

@@ -29,10 +29,10 @@ export function splitArgs(line: string, args: string[]): MessageName | undefined
       at = arg.end;
       if (at < end && !isBlank(line.charCodeAt(at))) return 'afterQuote';
     } else {
-      const stop = hasTabs ? nextBlank(line, at) : line.indexOf(' ', at);
-      args.push(line.slice(at, stop < 0 ? end : stop));
-      if (stop < 0) return undefined;
-      at = stop;
+      const blankAt = hasTabs ? nextBlank(line, at) : line.indexOf(' ', at);
+      args.push(line.slice(at, blankAt < 0 ? end : blankAt));
+      if (blankAt < 0) return undefined;
+      at = blankAt;
     }
   }
 }
@@ -57,21 +57,21 @@ function failed(error: MessageName): QuotedArg {
   return { text: '', end: 0, error };
 }
 
-function quotedArg(line: string, open: number): QuotedArg {
-  const close = line.indexOf('"', open + 1);
-  const text = line.slice(open + 1, close < 0 ? line.length : close);
-  if (text.includes('\\')) return escapedArg(line, open);
-  return close < 0 ? failed('unterminatedQuote') : { text, end: close + 1 };
+function quotedArg(line: string, openQuoteAt: number): QuotedArg {
+  const closeQuoteAt = line.indexOf('"', openQuoteAt + 1);
+  const text = line.slice(openQuoteAt + 1, closeQuoteAt < 0 ? line.length : closeQuoteAt);
+  if (text.includes('\\')) return escapedArg(line, openQuoteAt);
+  return closeQuoteAt < 0 ? failed('unterminatedQuote') : { text, end: closeQuoteAt + 1 };
 }
 
 /** Reused buffer for unescaping, because a line can have a million arguments. It grows to the longest line. */
 let scratch = Buffer.alloc(256);
 
-function escapedArg(line: string, open: number): QuotedArg {
+function escapedArg(line: string, openQuoteAt: number): QuotedArg {
   if (scratch.length < line.length) scratch = Buffer.alloc(line.length);
   const bytes = scratch;
   let length = 0;
-  for (let at = open + 1; at < line.length; ) {
+  for (let at = openQuoteAt + 1; at < line.length; ) {
     const char = line.charCodeAt(at);
     if (char === QUOTE) return { text: bytes.toString('latin1', 0, length), end: at + 1 };
     if (char !== BACKSLASH) {
@@ -81,16 +81,16 @@ function escapedArg(line: string, open: number): QuotedArg {
     }
     if (at + 1 === line.length) break;
     // Fast path for single-byte escapes, which make up most of a binary value.
-    const unit = hexUnit(line, at);
-    if ((unit >= 0 && unit < 0x80) || (unit >= 0xdc80 && unit <= 0xdcff)) {
-      bytes[length++] = unit & 0xff;
+    const codeUnit = hexUnit(line, at);
+    if ((codeUnit >= 0 && codeUnit < 0x80) || (codeUnit >= 0xdc80 && codeUnit <= 0xdcff)) {
+      bytes[length++] = codeUnit & 0xff;
       at += 6;
       continue;
     }
     const escapeChars = escapeLength(line, at);
     if (escapeChars === 0) return failed('badEscape');
-    const resolved = resolveEscape(line, at, escapeChars);
-    for (let i = 0; i < resolved.length; i++) bytes[length++] = resolved.charCodeAt(i);
+    const unescapedText = resolveEscape(line, at, escapeChars);
+    for (let i = 0; i < unescapedText.length; i++) bytes[length++] = unescapedText.charCodeAt(i);
     at += escapeChars;
   }
   return failed('unterminatedQuote');
@@ -109,12 +109,12 @@ const simpleEscapes = new Map([
 
 /** Returns the length of the escape at `at`: 2, 6, or 12 for a surrogate pair; 0 if it is invalid. */
 function escapeLength(line: string, at: number): number {
-  const unit = hexUnit(line, at);
-  if (unit < 0) return simpleEscapes.has(line.charAt(at + 1)) ? 2 : 0;
-  if (unit < 0xd800 || unit > 0xdfff) return 6;
-  if (unit >= 0xdc00) return unit >= 0xdc80 && unit <= 0xdcff ? 6 : 0;
-  const low = hexUnit(line, at + 6);
-  return low >= 0xdc00 && low <= 0xdfff ? 12 : 0;
+  const codeUnit = hexUnit(line, at);
+  if (codeUnit < 0) return simpleEscapes.has(line.charAt(at + 1)) ? 2 : 0;
+  if (codeUnit < 0xd800 || codeUnit > 0xdfff) return 6;
+  if (codeUnit >= 0xdc00) return codeUnit >= 0xdc80 && codeUnit <= 0xdcff ? 6 : 0;
+  const lowSurrogate = hexUnit(line, at + 6);
+  return lowSurrogate >= 0xdc00 && lowSurrogate <= 0xdfff ? 12 : 0;
 }
 
 /** The values of hexadecimal digits, by character code; -1 for all other characters. */
@@ -126,42 +126,42 @@ const hexValues = Int8Array.from({ length: 256 }, (_, code) => {
 /** Returns the code unit of the `\uXXXX` at `at`; -1 if there is none. */
 function hexUnit(line: string, at: number): number {
   if (line.charCodeAt(at) !== BACKSLASH || line.charCodeAt(at + 1) !== LETTER_U || at + 6 > line.length) return -1;
-  let unit = 0;
+  let codeUnit = 0;
   for (let i = at + 2; i < at + 6; i++) {
     const value = hexValues[line.charCodeAt(i)]!;
     if (value < 0) return -1;
-    unit = (unit << 4) | value;
+    codeUnit = (codeUnit << 4) | value;
   }
-  return unit;
+  return codeUnit;
 }
 
 function resolveEscape(line: string, at: number, length: number): string {
   if (length === 2) return simpleEscapes.get(line.charAt(at + 1))!;
-  const unit = hexUnit(line, at);
+  const codeUnit = hexUnit(line, at);
   if (length === 12) {
-    const low = hexUnit(line, at + 6);
-    return utf8(0x10000 + ((unit - 0xd800) << 10) + (low - 0xdc00));
+    const lowSurrogate = hexUnit(line, at + 6);
+    return utf8(0x10000 + ((codeUnit - 0xd800) << 10) + (lowSurrogate - 0xdc00));
   }
-  return unit >= 0xdc00 && unit <= 0xdfff ? String.fromCharCode(unit - 0xdc00) : utf8(unit);
+  return codeUnit >= 0xdc00 && codeUnit <= 0xdfff ? String.fromCharCode(codeUnit - 0xdc00) : utf8(codeUnit);
 }
 
-function utf8(point: number): string {
-  if (point < 0x80) return String.fromCharCode(point);
-  const last = 0x80 | (point & 0x3f);
-  if (point < 0x800) return String.fromCharCode(0xc0 | (point >> 6), last);
-  const third = 0x80 | ((point >> 6) & 0x3f);
-  if (point < 0x10000) return String.fromCharCode(0xe0 | (point >> 12), third, last);
-  return String.fromCharCode(0xf0 | (point >> 18), 0x80 | ((point >> 12) & 0x3f), third, last);
+function utf8(codePoint: number): string {
+  if (codePoint < 0x80) return String.fromCharCode(codePoint);
+  const lastByte = 0x80 | (codePoint & 0x3f);
+  if (codePoint < 0x800) return String.fromCharCode(0xc0 | (codePoint >> 6), lastByte);
+  const secondLastByte = 0x80 | ((codePoint >> 6) & 0x3f);
+  if (codePoint < 0x10000) return String.fromCharCode(0xe0 | (codePoint >> 12), secondLastByte, lastByte);
+  return String.fromCharCode(0xf0 | (codePoint >> 18), 0x80 | ((codePoint >> 12) & 0x3f), secondLastByte, lastByte);
 }
 
-const byName = new Map(lineCommands.map((command) => [command.name, command]));
+const commandsByName = new Map(lineCommands.map((command) => [command.name, command]));
 const LONGEST_NAME = 16;
 
 /** Returns the command of that name, in upper or lower case. */
 export function commandNamed(arg: string): Command | undefined {
-  const exact = byName.get(arg);
-  if (exact || arg.length > LONGEST_NAME || !/^[A-Za-z_-]+$/.test(arg)) return exact;
-  return byName.get(arg.toUpperCase());
+  const exactMatch = commandsByName.get(arg);
+  if (exactMatch || arg.length > LONGEST_NAME || !/^[A-Za-z_-]+$/.test(arg)) return exactMatch;
+  return commandsByName.get(arg.toUpperCase());
 }
 
 /** Cached HELP replies by command. The key `undefined` holds the reply to HELP without an argument. */

@@ -38,7 +38,7 @@ class OpenBatch implements Batch {
   isInMulti = false;
   readonly #startOffset: number;
   /** The database that `commands` have selected so far. */
-  #selected = 0;
+  #selectedDatabase = 0;
 
   constructor({ offset, database }: StreamPosition) {
     this.offset = this.#startOffset = offset;
@@ -57,32 +57,39 @@ class OpenBatch implements Batch {
     else if (name === 'SELECT') this.database = Number(args[1]);
     else if (name === 'FUNCTION') this.changesLibraries = true;
     else if (!ignoredCommands.has(name)) {
-      if (this.#selected !== this.database) this.commands.push(['SELECT', `${this.database}`]);
-      this.#selected = this.database;
+      if (this.#selectedDatabase !== this.database) this.commands.push(['SELECT', `${this.database}`]);
+      this.#selectedDatabase = this.database;
       this.commands.push(args.with(0, name));
     }
   }
 }
 
-/** Yields batches of commands as they arrive, up to the offset `until`. Command names are converted to upper case. */
+/**
+ * Yields batches of commands as they arrive, up to the offset `untilOffset`. Command names are converted to upper case.
+ */
 export async function* batchesIn(
   pieces: AsyncIterable<Buffer>,
   from: StreamPosition,
-  until = Infinity,
+  untilOffset = Infinity,
 ): AsyncGenerator<Batch> {
   const decoder = new ReplyDecoder();
-  let open = new OpenBatch(from);
-  if (open.offset >= until) return;
+  let openBatch = new OpenBatch(from);
+  if (openBatch.offset >= untilOffset) return;
   for await (const piece of pieces) {
-    const decoded = decoder.push(piece.toString('latin1'));
-    if (!decoded?.every(Array.isArray)) throw new FatalError(`Redis sent no command after offset ${open.offset}`);
-    for (const args of decoded as string[][]) {
-      open.add(args);
-      if (open.isInMulti || !(open.isFull || open.offset >= until || args === decoded.at(-1))) continue;
-      const { commands, offset, database, changesLibraries, awaitsAck } = open;
+    const decodedCommands = decoder.push(piece.toString('latin1'));
+    if (!decodedCommands?.every(Array.isArray))
+      throw new FatalError(`Redis sent no command after offset ${openBatch.offset}`);
+    for (const args of decodedCommands as string[][]) {
+      openBatch.add(args);
+      if (
+        openBatch.isInMulti ||
+        !(openBatch.isFull || openBatch.offset >= untilOffset || args === decodedCommands.at(-1))
+      )
+        continue;
+      const { commands, offset, database, changesLibraries, awaitsAck } = openBatch;
       yield { commands, offset, database, changesLibraries, awaitsAck };
-      if (offset >= until) return;
-      open = new OpenBatch(open);
+      if (offset >= untilOffset) return;
+      openBatch = new OpenBatch(openBatch);
     }
   }
 }

@@ -10,7 +10,7 @@ import { Redis } from '../redis.js';
 import type { Args } from '../source.js';
 import { FatalError, pauseAfter } from './errors.js';
 
-const statusMs = 5_000;
+const statusTimeoutMs = 5_000;
 
 const isTransient = (reply: RespValue): reply is Failure =>
   reply instanceof Failure && /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN)$/.test(reply.code);
@@ -29,9 +29,9 @@ export class ClusterLink {
       try {
         this.#node ??= await Redis.openNode(await this.#find());
         const replies = await this.#node.ask(commands);
-        const transient = replies.find(isTransient);
-        if (!transient) return replies;
-        throw new CliError(`the cluster does not serve: ${transient.text}`);
+        const transientError = replies.find(isTransient);
+        if (!transientError) return replies;
+        throw new CliError(`the cluster does not serve: ${transientError.text}`);
       } catch (error) {
         this.#node?.close();
         this.#node = undefined;
@@ -43,8 +43,10 @@ export class ClusterLink {
   /** Fetches STATUS over the line protocol, the only source of the cache list and the cluster id. */
   async status(): Promise<string> {
     const statusAt = async (address: Address): Promise<string> => {
-      const connection = await Connection.open(address, statusMs);
-      const [status] = await connection.exchange(Buffer.from('STATUS\n'), statusMs).finally(() => connection.close());
+      const connection = await Connection.open(address, statusTimeoutMs);
+      const [status] = await connection
+        .exchange(Buffer.from('STATUS\n'), statusTimeoutMs)
+        .finally(() => connection.close());
       return status!;
     };
     for (;;)

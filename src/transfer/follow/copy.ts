@@ -37,7 +37,7 @@ export class Copy {
   readonly #owner = randomBytes(8).toString('hex');
   #commits = 0;
   /** The value that this importer last wrote to the position key. */
-  #value = '';
+  #positionValue = '';
   #position: Position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: [] };
 
   constructor(addresses: readonly Address[], dropsPending: boolean) {
@@ -82,7 +82,7 @@ export class Copy {
   async takeOver({ phase }: Position): Promise<void> {
     const value = String(await this.#call(['EVAL', takeOverScript, '1', POSITION_KEY, this.#owner, phase]));
     if (!value.startsWith(this.#owner)) throw new FatalError('the import has just changed its phase; run this again');
-    this.#value = value;
+    this.#positionValue = value;
     this.#position = parsePosition(value)!;
     this.rewriter.notes = { ...this.#position.notes };
   }
@@ -100,7 +100,7 @@ export class Copy {
     const position = { ...this.#position, ...date, ...changes, notes: this.rewriter.notes };
     const stamp = `${this.#owner}:${++this.#commits} `;
     const value = stamp + Buffer.from(JSON.stringify(position)).toString('latin1');
-    const args = ['EVAL', commitScript, '1', POSITION_KEY, this.#value, value];
+    const args = ['EVAL', commitScript, '1', POSITION_KEY, this.#positionValue, value];
     for (const command of commands) {
       args.push(`${command.length}`);
       for (const arg of command) args.push(arg);
@@ -108,18 +108,18 @@ export class Copy {
     const [reply] = await this.#link.ask([args]);
     if (reply instanceof Failure && reply.code === 'ERR' && commands.length > 0)
       throw tooLarge(commands, reply, this.#position);
-    const found = String(expectSuccess(reply));
-    if (found !== value)
-      throw found.startsWith(stamp) ? new FatalError(failureOf(parsePosition(found)!)) : fencedError();
-    [this.#value, this.#position] = [value, position];
+    const storedValue = String(expectSuccess(reply));
+    if (storedValue !== value)
+      throw storedValue.startsWith(stamp) ? new FatalError(failureOf(parsePosition(storedValue)!)) : fencedError();
+    [this.#positionValue, this.#position] = [value, position];
   }
 
   /** Commits commands that need not be atomic, in batches. */
   async write(commands: AsyncIterable<readonly [database: number, commands: readonly Args[]]>): Promise<void> {
     let batch: Args[] = [];
     let [selected, bytes] = [0, 0];
-    for await (const [database, some] of commands)
-      for (const command of some) {
+    for await (const [database, databaseCommands] of commands)
+      for (const command of databaseCommands) {
         if (database !== selected) batch.push(['SELECT', `${database}`]);
         selected = database;
         // An element costs the leader about as much as 64 bytes of a string.
@@ -136,9 +136,9 @@ export class Copy {
    * each step checks that this importer still owns the import.
    */
   async replaceLibraries(libraries: ReadonlyMap<string, string>): Promise<void> {
-    const old = this.#position.libraries;
-    await this.commit([], { libraries: [...new Set([...old, ...libraries.keys()])] });
-    for (const name of old) await this.#link.ask([['FUNCTION', 'DELETE', name]]);
+    const oldLibraries = this.#position.libraries;
+    await this.commit([], { libraries: [...new Set([...oldLibraries, ...libraries.keys()])] });
+    for (const name of oldLibraries) await this.#link.ask([['FUNCTION', 'DELETE', name]]);
     for (const [name, source] of libraries) {
       await this.commit([]);
       const [reply] = await this.#link.ask([['FUNCTION', 'LOAD', 'REPLACE', source]]);
@@ -152,13 +152,22 @@ export class Copy {
     const { hasFieldDates, dates, cutDates = [] } = this.#position.notes ?? {};
     const ranges = [...shiftedRange(dates), ...shiftedRange(cutDates)];
     const settings = [database, SHIFT_MS, hasFieldDates ? 1 : 0, ...ranges].map(String);
-    const count = await this.#call(['EVAL', unshiftScript, '1', POSITION_KEY, this.#value, ...settings, ...keys]);
+    const count = await this.#call([
+      'EVAL',
+      unshiftScript,
+      '1',
+      POSITION_KEY,
+      this.#positionValue,
+      ...settings,
+      ...keys,
+    ]);
     if (typeof count !== 'number') throw fencedError();
     return count;
   }
 
   async end(): Promise<void> {
-    if ((await this.#call(['EVAL', commitScript, '1', POSITION_KEY, this.#value, ''])) !== '') throw fencedError();
+    if ((await this.#call(['EVAL', commitScript, '1', POSITION_KEY, this.#positionValue, ''])) !== '')
+      throw fencedError();
   }
 
   /** The number of keys in each database, without the position key. */

@@ -56,12 +56,12 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
     throw new FatalError('only the comparison makes a copy by scan exact; leave out --skip-compare');
   await copy.refuseCaches();
   // Check for writes before the takeover, so that the importer keeps running if the check fails.
-  const quiet = await awaitQuiet(url, position);
+  const quietInfo = await awaitQuiet(url, position);
   if (!position.scanned) await awaitResumable(url, copy, position);
   const repairs = Boolean(position.scanned || options.repair);
-  if (repairs) await checkRepair(url, quiet, copy, position, options);
+  if (repairs) await checkRepair(url, quietInfo, copy, position, options);
   await copy.takeOver(position);
-  const drained = position.scanned ? undefined : await drain(url, copy);
+  const drainedInfo = position.scanned ? undefined : await drain(url, copy);
   let keys = 0;
   const progress = (): string => `comparing: ${pluralize(keys, 'key')} of both sides`;
   const add = (count: number): void => {
@@ -69,16 +69,16 @@ async function catchUp(url: Address, copy: Copy, position: Position, options: Fi
   };
   if (repairs) {
     // Mark the import as a scan, so the stream is never resumed: repaired keys are newer than the saved offset.
-    await copy.commit([], { scanned: formatAddress(url), ...identityOf(quiet), refusedRunId: undefined });
+    await copy.commit([], { scanned: formatAddress(url), ...identityOf(quietInfo), refusedRunId: undefined });
     const deleted = await showProgress(progress, repair(url, copy, add));
     if (deleted > 0) await print(`deleted ${pluralize(deleted, 'key')} that Redis lacks\n`);
   } else {
-    await checkSizes(url, copy, drained!);
+    await checkSizes(url, copy, drainedInfo!);
     if (!options.skipCompare) await showProgress(progress, checkValues(url, copy, add));
   }
-  await copy.replaceLibraries(await librariesOf(url, quiet.run_id));
-  const ended = '. The importer has ended, so start --follow again meanwhile';
-  await checkQuiet(url, position, [quiet, await infoOf(url)], ended);
+  await copy.replaceLibraries(await librariesOf(url, quietInfo.run_id));
+  const importerEndedNote = '. The importer has ended, so start --follow again meanwhile';
+  await checkQuiet(url, position, [quietInfo, await infoOf(url)], importerEndedNote);
   await copy.commit([], { phase: 'finishing' });
 }
 
@@ -93,8 +93,8 @@ async function checkRepair(url: Address, info: Info, copy: Copy, position: Posit
 
 /** Builds the error for a mismatch. Extra keys may be new data, if applications switched before --finish. */
 async function mismatchError(url: Address, copy: Copy, difference: string): Promise<FatalError> {
-  const deletes = `deletes ${pluralize(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
-  const repairs = `--finish --repair ${deletes}, and overwrites those that differ`;
+  const deletionText = `deletes ${pluralize(await countExtraKeys(url, copy), 'key')} that Redis lacks`;
+  const repairs = `--finish --repair ${deletionText}, and overwrites those that differ`;
   return new FatalError(`${difference}. If programs already write to the cluster, ${keepCopyAdvice}; ${repairs}`);
 }
 
@@ -111,34 +111,39 @@ async function awaitQuiet(url: Address, position: Position): Promise<Info> {
   }
 }
 
-async function checkQuiet(url: Address, { scanned }: Position, [before, after]: readonly [Info, Info], more = '') {
+async function checkQuiet(
+  url: Address,
+  { scanned }: Position,
+  [before, after]: readonly [Info, Info],
+  extraAdvice = '',
+) {
   if (after.run_id !== before.run_id) throw new Unreachable('Redis has restarted during --finish');
   const writes = writesBetween(before, after).join(', ').toUpperCase();
   if (!writes) return;
   const keys = scanned ? [] : await keysWritten(url, before, after);
-  const place = keys.length > 0 ? ` to ${keys.map(displayKey).join(', ')}` : '';
+  const keysText = keys.length > 0 ? ` to ${keys.map(displayKey).join(', ')}` : '';
   const remedy = 'stop all writers, including queue workers and health checks';
-  throw new FatalError(`Redis still takes writes (${writes})${place}; ${remedy}${more}`);
+  throw new FatalError(`Redis still takes writes (${writes})${keysText}; ${remedy}${extraAdvice}`);
 }
 
 /** Applies the replication stream up to Redis' current offset. Resolves with the INFO reply for that offset. */
 async function drain(url: Address, copy: Copy): Promise<Info> {
   const info = await infoOf(url);
-  const until = Number(info.master_repl_offset);
-  if (copy.position.offset < until) {
+  const untilOffset = Number(info.master_repl_offset);
+  if (copy.position.offset < untilOffset) {
     const replication = Replication.resume(url, copy.position);
-    await showProgress(() => `following: ${replication.lag}`, applyStream(url, copy, replication, until));
+    await showProgress(() => `following: ${replication.lag}`, applyStream(url, copy, replication, untilOffset));
   }
   return info;
 }
 
 /** Compares key counts at the same offset, to detect keys evicted here or written by another client. */
 async function checkSizes(url: Address, copy: Copy, info: Info): Promise<void> {
-  const expected = sizesIn(info);
+  const sourceSizes = sizesIn(info);
   for (const [database, size] of (await copy.sizes()).entries()) {
-    const wanted = expected.get(database) ?? 0;
-    if (size === wanted) continue;
-    const counts = `${pluralize(size, 'key')} here and ${wanted.toLocaleString('en')} in Redis`;
+    const sourceSize = sourceSizes.get(database) ?? 0;
+    if (size === sourceSize) continue;
+    const counts = `${pluralize(size, 'key')} here and ${sourceSize.toLocaleString('en')} in Redis`;
     throw await mismatchError(url, copy, `database ${database} has ${counts}; distributed compare names them`);
   }
 }
@@ -155,11 +160,11 @@ async function checkValues(url: Address, copy: Copy, onKeys: (count: number) => 
   };
   // Keep applying the stream while comparing: keys and fields still expire in Redis, and must be deleted here too.
   const replication = Replication.resume(url, copy.position);
-  const following = applyStream(url, copy, replication);
-  const found = differences(url, copy.members, { allows, onProgress: (_, count) => onKeys(count) });
-  const comparing = found.next().finally(() => replication.stream.end());
-  const [first] = await Promise.all([comparing, following]);
-  await found.return(undefined);
+  const streamApplied = applyStream(url, copy, replication);
+  const differenceIterator = differences(url, copy.members, { allows, onProgress: (_, count) => onKeys(count) });
+  const firstDifference = differenceIterator.next().finally(() => replication.stream.end());
+  const [first] = await Promise.all([firstDifference, streamApplied]);
+  await differenceIterator.return(undefined);
   if (!first.done)
     throw await mismatchError(url, copy, `the copy differs from Redis: ${describeDifference(first.value)}`);
 }

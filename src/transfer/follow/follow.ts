@@ -45,15 +45,15 @@ const ownershipNotice =
 /** Starts or resumes the import, and follows Redis until an error occurs. */
 export async function follow(addresses: readonly Address[], url: Address, options: FollowOptions): Promise<void> {
   const copy = new Copy(addresses, options.dropDeletedPending === true);
-  const earlier = await copy.peek();
-  await handlingFailure(copy, earlier, async () => {
-    const { info, resumed, isScan } = await checkStart(url, copy, earlier, options);
-    if (earlier && !resumed) await confirmReplace(copy, options);
+  const earlierPosition = await copy.peek();
+  await handlingFailure(copy, earlierPosition, async () => {
+    const { info, resumed, isScan } = await checkStart(url, copy, earlierPosition, options);
+    if (earlierPosition && !resumed) await confirmReplace(copy, options);
     const libraries = await librariesOf(url, info.run_id);
     const begin = async (start: Partial<Position>): Promise<void> => {
-      if (earlier) await copy.takeOver(earlier);
+      if (earlierPosition) await copy.takeOver(earlierPosition);
       else await checkEmpty(copy);
-      await copy.begin(earlier ? [['FLUSHALL']] : [], { ...start, runId: info.run_id });
+      await copy.begin(earlierPosition ? [['FLUSHALL']] : [], { ...start, runId: info.run_id });
     };
     printNotice(ownershipNotice);
     if (isScan) {
@@ -68,26 +68,27 @@ export async function follow(addresses: readonly Address[], url: Address, option
 }
 
 /** Runs the checks that must pass before `--follow` changes anything. */
-async function checkStart(url: Address, copy: Copy, earlier: Position | undefined, options: FollowOptions) {
-  if (earlier?.phase === 'finishing')
+async function checkStart(url: Address, copy: Copy, earlierPosition: Position | undefined, options: FollowOptions) {
+  if (earlierPosition?.phase === 'finishing')
     throw new FatalError('the import is being finished; if that has stopped, run --finish');
-  const resumed = options.replace ? undefined : earlier;
-  if (resumed) checkResumable(resumed, url);
-  if (resumed && options.scan && !resumed.scanned)
-    throw new FatalError(`the import began without --scan; leave that flag out. ${waysToContinue(resumed)}`);
-  if (!earlier) await checkEmpty(copy);
+  const resumedPosition = options.replace ? undefined : earlierPosition;
+  if (resumedPosition) checkResumable(resumedPosition, url);
+  if (resumedPosition && options.scan && !resumedPosition.scanned)
+    throw new FatalError(`the import began without --scan; leave that flag out. ${waysToContinue(resumedPosition)}`);
+  if (!earlierPosition) await checkEmpty(copy);
   await copy.refuseCaches();
   const info = await infoOf(url);
   if (info.run_id === undefined) await copy.refuseSelfImport(url);
-  const reason = earlier && !resumed && !options.yes && distrustReason(info, earlier, await copy.keyCount());
-  if (reason) throw untrustedError(reason, earlier);
-  const [isScan, version] = [Boolean(options.scan || resumed?.scanned), info.redis_version ?? ''];
+  const reason =
+    earlierPosition && !resumedPosition && !options.yes && distrustReason(info, earlierPosition, await copy.keyCount());
+  if (reason) throw untrustedError(reason, earlierPosition);
+  const [isScan, version] = [Boolean(options.scan || resumedPosition?.scanned), info.redis_version ?? ''];
   if (isScan) await checkEvents(url);
   // Older versions replicate scripts and relative times, which would have other effects here.
   else if (Number.parseInt(version, 10) < 7)
     throw new FatalError(`Redis ${version} is older than 7.0; follow it with --scan`);
-  else if (resumed) await awaitResumable(url, copy, resumed);
-  return { info, resumed, isScan };
+  else if (resumedPosition) await awaitResumable(url, copy, resumedPosition);
+  return { info, resumed: resumedPosition, isScan };
 }
 
 async function confirmReplace(copy: Copy, consent: Consent): Promise<void> {
@@ -106,9 +107,9 @@ export async function rehearse(
   count: () => Promise<ImportStats>,
 ): Promise<void> {
   const copy = new Copy(addresses, false);
-  const earlier = await copy.peek();
-  await handlingFailure(copy, earlier, async () => {
-    const { info, resumed, isScan } = await checkStart(url, copy, earlier, options);
+  const earlierPosition = await copy.peek();
+  await handlingFailure(copy, earlierPosition, async () => {
+    const { info, resumed, isScan } = await checkStart(url, copy, earlierPosition, options);
     const reason = resumed && isScan && !options.yes && scanDistrustReason(info, resumed, await copy.keyCount());
     if (reason) throw untrustedError(reason, resumed);
     await librariesOf(url);
@@ -127,20 +128,22 @@ export async function rehearse(
 export function checkResumable(position: Position, url: Address): void {
   const { phase, scanned = formatAddress(url) } = position;
   if (phase === 'failed') throw new FatalError(`the import has failed: ${failureOf(position)}`);
-  const ways = waysToContinue(position);
-  if (phase === 'copying') throw new FatalError(`the snapshot is not copied yet. If that import has stopped: ${ways}`);
-  if (scanned !== formatAddress(url)) throw new FatalError(`the import follows ${scanned}; name that address. ${ways}`);
+  const recoveryAdvice = waysToContinue(position);
+  if (phase === 'copying')
+    throw new FatalError(`the snapshot is not copied yet. If that import has stopped: ${recoveryAdvice}`);
+  if (scanned !== formatAddress(url))
+    throw new FatalError(`the import follows ${scanned}; name that address. ${recoveryAdvice}`);
 }
 
 /**
- * Runs `work`, adds recovery advice to its errors, and records an `Unrecoverable` error in the position. `earlier` is
- * the position before this command started.
+ * Runs `work`, adds recovery advice to its errors, and records an `Unrecoverable` error in the position.
+ * `earlierPosition` is the position before this command started.
  */
-export async function handlingFailure(copy: Copy, earlier: Position | undefined, work: () => Promise<void>) {
+export async function handlingFailure(copy: Copy, earlierPosition: Position | undefined, work: () => Promise<void>) {
   try {
     await work();
   } catch (error) {
-    if (error instanceof Unreachable && earlier && isCopyComplete(earlier) !== false)
+    if (error instanceof Unreachable && earlierPosition && isCopyComplete(earlierPosition) !== false)
       throw new FatalError(`${error.message}; ${redisGoneAdvice}`);
     if (error instanceof LostStream) throw new FatalError(`${error.message}. ${keepCopyAdvice}; ${copyAgainAdvice}`);
     if (!(error instanceof Unrecoverable)) throw error;
@@ -159,11 +162,11 @@ async function copyAll(url: Address, info: Info, copy: Copy, begin: (start: Part
   const replication = await Replication.begin(url, info.run_id, snapshot);
   await begin({ id: replication.id, offset: replication.start });
   let keys = 0;
-  const copying = copySnapshot(copy, snapshot, () => keys++).catch((error: Error) => {
+  const snapshotCopied = copySnapshot(copy, snapshot, () => keys++).catch((error: Error) => {
     const lacksRemedy = error instanceof CliError && !/--replace|taken over/.test(error.message);
     throw lacksRemedy ? new Unrecoverable(error.message) : error;
   });
-  await showProgress(() => `copying: ${pluralize(keys, 'key')}`, copying);
+  await showProgress(() => `copying: ${pluralize(keys, 'key')}`, snapshotCopied);
   printNotice(`copied ${pluralize(keys, 'key')}, now following`);
   return replication;
 }

@@ -45,8 +45,10 @@ export function distrustReason(info: Info, position: Position, copyKeys: number)
  */
 export function scanDistrustReason(info: Info, position: Position, copyKeys: number): string | undefined {
   const isEmptied = copyKeys > 0 && keyCountIn(info) === 0;
-  const emptied = isEmptied ? `Redis has no keys, and the copy has ${copyKeys.toLocaleString('en')}` : undefined;
-  return distrustReason(info, position, copyKeys) ?? emptied;
+  const emptySourceReason = isEmptied
+    ? `Redis has no keys, and the copy has ${copyKeys.toLocaleString('en')}`
+    : undefined;
+  return distrustReason(info, position, copyKeys) ?? emptySourceReason;
 }
 
 export const untrustedError = (reason: string, position: Position): FatalError =>
@@ -56,9 +58,10 @@ export const untrustedError = (reason: string, position: Position): FatalError =
 export function whyNoResume(info: Info, identity: Identity): string {
   const { id, runId } = identity;
   const keys = pluralize(keyCountIn(info), 'key');
-  const lacks = 'Redis no longer has the writes that the copy lacks';
+  const lostWritesText = 'Redis no longer has the writes that the copy lacks';
   if (runId !== undefined && !isSameServer(info, identity)) return `${changeOf(info, identity)}, and has ${keys}`;
-  if (knowsHistory(info, id) && info.repl_backlog_active === '1') return `${lacks}; raise its repl-backlog-size`;
-  const restart = runId === undefined ? `, or it has restarted; it has ${keys}` : '; raise its repl-backlog-ttl';
-  return `${lacks}: its replication id has changed, usually because its backlog has expired${restart}`;
+  if (knowsHistory(info, id) && info.repl_backlog_active === '1')
+    return `${lostWritesText}; raise its repl-backlog-size`;
+  const restartHint = runId === undefined ? `, or it has restarted; it has ${keys}` : '; raise its repl-backlog-ttl';
+  return `${lostWritesText}: its replication id has changed, usually because its backlog has expired${restartHint}`;
 }

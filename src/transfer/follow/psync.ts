@@ -30,9 +30,14 @@ export async function copySnapshot(copy: Copy, snapshot: Spool, onKey: () => voi
   await copy.commit([], { phase: 'following', database, isComplete: true });
 }
 
-/** Applies the replication stream to the copy, up to the offset `until`. */
-export async function applyStream(url: Address, copy: Copy, replication: Replication, until?: number): Promise<void> {
-  for await (const batch of batchesIn(replication.stream.pieces(), copy.position, until)) {
+/** Applies the replication stream to the copy, up to the offset `untilOffset`. */
+export async function applyStream(
+  url: Address,
+  copy: Copy,
+  replication: Replication,
+  untilOffset?: number,
+): Promise<void> {
+  for await (const batch of batchesIn(replication.stream.pieces(), copy.position, untilOffset)) {
     const { commands, offset, database } = batch;
     if (batch.changesLibraries) await copyLibraries(url, copy, replication.runId);
     const { id, runId, received } = replication;
@@ -57,8 +62,8 @@ async function copyLibraries(url: Address, copy: Copy, runId: string | undefined
  * Waits until PSYNC can resume from the stored position: a running importer may still be committing spooled writes that
  * Redis' backlog has lost. Throws LostStream if the position stops advancing.
  */
-export async function awaitResumable(url: Address, copy: Copy, seen: Position): Promise<void> {
-  for (let position = seen; ; ) {
+export async function awaitResumable(url: Address, copy: Copy, knownPosition: Position): Promise<void> {
+  for (let position = knownPosition; ; ) {
     const info = await infoOf(url);
     if (canResume(info, position.id, position.offset)) return;
     await sleep(2_000);
@@ -71,21 +76,21 @@ export async function awaitResumable(url: Address, copy: Copy, seen: Position): 
 
 const maxNamedKeys = 3;
 /** The key's argument index, for commands where it is not the first argument. */
-const keyPlaces: Readonly<Record<string, number>> = { BITOP: 2, MSETEX: 2, XGROUP: 2 };
+const keyArgIndexes: Readonly<Record<string, number>> = { BITOP: 2, MSETEX: 2, XGROUP: 2 };
 
 /** Returns the first few keys written between two INFO replies, or none if the backlog does not cover that range. */
 export async function keysWritten(url: Address, before: Info, after: Info): Promise<string[]> {
   const [id, offset] = [before.master_replid ?? '', Number(before.master_repl_offset)];
   if (!canResume(after, id, offset)) return [];
-  const deletes = writesBetween(before, after).some((name) => /del|unlink/.test(name));
+  const hasClientDeletes = writesBetween(before, after).some((name) => /del|unlink/.test(name));
   const keys = new Set<string>();
-  const until = Math.min(Number(after.master_repl_offset), offset + batchBytes);
+  const untilOffset = Math.min(Number(after.master_repl_offset), offset + batchBytes);
   try {
     // Expiry is replicated as a deletion, and must not be mistaken for a client's write.
-    for await (const { commands } of batchesIn(backlogAfter(url, id, offset), { offset, database: 0 }, until))
+    for await (const { commands } of batchesIn(backlogAfter(url, id, offset), { offset, database: 0 }, untilOffset))
       for (const [name = '', ...args] of commands)
-        if (!/^(SELECT|SWAPDB|FLUSH.*)$/.test(name) && (!/^(DEL|UNLINK)$/.test(name) || deletes))
-          keys.add(args[(keyPlaces[name] ?? 1) - 1]!);
+        if (!/^(SELECT|SWAPDB|FLUSH.*)$/.test(name) && (!/^(DEL|UNLINK)$/.test(name) || hasClientDeletes))
+          keys.add(args[(keyArgIndexes[name] ?? 1) - 1]!);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
   }

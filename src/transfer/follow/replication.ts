@@ -88,11 +88,11 @@ class Link {
   /** Reads the snapshot into `spool`. An EOF mark always ends a read, as Redis then waits for an acknowledgement. */
   async receiveSnapshot(spool: Spool): Promise<void> {
     const header = await this.line();
-    const mark = /^\$EOF:(.{40})$/.exec(header)?.[1];
-    let [left, tail] = [mark ? Infinity : Number(header.slice(1)), ''];
-    while (left > 0 && tail !== mark) {
-      const bytes = await this.bytes(left);
-      left -= bytes.length;
+    const eofMark = /^\$EOF:(.{40})$/.exec(header)?.[1];
+    let [remainingBytes, tail] = [eofMark ? Infinity : Number(header.slice(1)), ''];
+    while (remainingBytes > 0 && tail !== eofMark) {
+      const bytes = await this.bytes(remainingBytes);
+      remainingBytes -= bytes.length;
       tail = (tail + bytes.subarray(-40).toString('latin1')).slice(-40);
       await spool.write(bytes);
     }
@@ -130,8 +130,8 @@ export class Replication {
   readonly start: number;
   readonly #url: Address;
   #link: Link | undefined;
-  #received: number;
-  #committed = 0;
+  #receivedOffset: number;
+  #committedOffset = 0;
   /** Redis has asked for an acknowledgement at the committed offset, and may be shutting down. */
   #isAckRequested = false;
   /** Samples of stream offsets and their arrival times, from which `lag` is computed. */
@@ -141,7 +141,7 @@ export class Replication {
     this.#url = url;
     this.runId = runId;
     this.id = id;
-    this.start = this.#received = offset;
+    this.start = this.#receivedOffset = offset;
   }
 
   /** Starts a full resynchronization, which makes Redis fork. The RDB data is written to `snapshot`. */
@@ -152,41 +152,41 @@ export class Replication {
       snapshot.end();
       void replication.#receive(link);
     };
-    const failed = ({ message }: Error): void => snapshot.end(new Unrecoverable(message));
-    link.receiveSnapshot(snapshot).then(received, failed);
+    const onSnapshotError = ({ message }: Error): void => snapshot.end(new Unrecoverable(message));
+    link.receiveSnapshot(snapshot).then(received, onSnapshotError);
     return replication;
   }
 
   static resume(url: Address, start: Start): Replication {
     const replication = new Replication(url, start);
-    replication.#committed = start.offset;
+    replication.#committedOffset = start.offset;
     void replication.#receive();
     return replication;
   }
 
   get received(): number {
-    return this.#received;
+    return this.#receivedOffset;
   }
 
   get lag(): string {
     const seconds = (performance.now() - (this.#arrivals[0]?.timeMs ?? performance.now())) / 1_000;
-    const bytes = this.#received - Math.max(this.#committed, this.start);
+    const bytes = this.#receivedOffset - Math.max(this.#committedOffset, this.start);
     return this.#link ? `${seconds.toFixed(1)} s and ${formatBytes(bytes)} behind` : 'not connected';
   }
 
   /** Acknowledges a batch to Redis. Call it only after the commit, because WAIT counts this replica. */
   committed({ offset, awaitsAck }: Batch): void {
-    [this.#committed, this.#isAckRequested] = [offset, awaitsAck];
+    [this.#committedOffset, this.#isAckRequested] = [offset, awaitsAck];
     const next = this.#arrivals.findLastIndex((arrival) => arrival.offset <= offset);
-    this.#arrivals.splice(0, offset === this.#received ? Infinity : next);
+    this.#arrivals.splice(0, offset === this.#receivedOffset ? Infinity : next);
     this.#link?.acknowledge(offset - 1);
   }
 
   async #keepAlive(): Promise<never> {
     for (;;) {
       await sleep(1_000, undefined, { ref: false });
-      this.#link?.acknowledge(this.#committed - 1);
-      if (this.#link && this.#isAckRequested && this.#committed === this.#received)
+      this.#link?.acknowledge(this.#committedOffset - 1);
+      if (this.#link && this.#isAckRequested && this.#committedOffset === this.#receivedOffset)
         await this.#allowShutdown(this.#link);
     }
   }
@@ -196,32 +196,33 @@ export class Replication {
     this.#isAckRequested = false;
     if (!(await isShuttingDown(this.#url))) return;
     do {
-      link.acknowledge(this.#committed);
+      link.acknowledge(this.#committedOffset);
       await sleep(100);
     } while (await isShuttingDown(this.#url));
     // Disconnect, so that Redis forgets the exact acknowledgement in case the shutdown was aborted.
     link.socket.destroy();
   }
 
-  async #receive(first?: Link): Promise<void> {
+  async #receive(firstLink?: Link): Promise<void> {
     void this.#keepAlive();
     try {
-      for (let link = first; ; link = undefined)
+      for (let link = firstLink; ; link = undefined)
         await this.#drain(link).catch((error) => pauseAfter(error, redisGoneAdvice));
     } catch (error) {
       this.stream.end(error as Error);
     }
   }
 
-  async #drain(open: Link | undefined): Promise<never> {
-    const link = open ?? (await this.#reconnect());
+  async #drain(openLink: Link | undefined): Promise<never> {
+    const link = openLink ?? (await this.#reconnect());
     this.#link = link;
     try {
-      for (link.acknowledge(this.#committed - 1); ; ) {
+      for (link.acknowledge(this.#committedOffset - 1); ; ) {
         const bytes = await link.bytes();
         const timeMs = performance.now();
-        if (timeMs > (this.#arrivals.at(-1)?.timeMs ?? 0) + 50) this.#arrivals.push({ offset: this.#received, timeMs });
-        this.#received += bytes.length;
+        if (timeMs > (this.#arrivals.at(-1)?.timeMs ?? 0) + 50)
+          this.#arrivals.push({ offset: this.#receivedOffset, timeMs });
+        this.#receivedOffset += bytes.length;
         await this.stream.write(bytes);
       }
     } finally {
@@ -232,8 +233,8 @@ export class Replication {
 
   async #reconnect(): Promise<Link> {
     const info = await infoOf(this.#url);
-    if (!canResume(info, this.id, this.#received)) throw new LostStream(whyNoResume(info, this));
-    const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#received + 1, info.run_id);
+    if (!canResume(info, this.id, this.#receivedOffset)) throw new LostStream(whyNoResume(info, this));
+    const [link, [answer, id = this.id]] = await Link.psync(this.#url, this.id, this.#receivedOffset + 1, info.run_id);
     if (answer !== 'CONTINUE') {
       link.socket.destroy();
       throw new Unrecoverable(whyNoResume(info, this));

@@ -23,7 +23,7 @@ export interface Notes {
 }
 
 /** Converts each expiry option's argument to a Unix time in ms. */
-const dates = new Map<string, (time: number) => number>([
+const expiryConverters = new Map<string, (time: number) => number>([
   ['PXAT', (ms) => ms],
   ['EXAT', (seconds) => seconds * 1_000],
   ['PX', (ms) => Date.now() + ms],
@@ -51,8 +51,8 @@ export class Rewriter {
   item(item: Item | Part | Skip, mayChange = false): Args[] {
     const { key } = item;
     if ('skipped' in item) {
-      const absent: readonly string[] = [reasons.gone, reasons.empty, ...(mayChange ? [reasons.replaced] : [])];
-      if (absent.includes(item.skipped)) return [['DEL', key]];
+      const absentReasons: readonly string[] = [reasons.gone, reasons.empty, ...(mayChange ? [reasons.replaced] : [])];
+      if (absentReasons.includes(item.skipped)) return [['DEL', key]];
       throw new Unrecoverable(
         `cannot copy ${displayKey(key)}, a key ${item.skipped}; move it to another server, or delete it`,
       );
@@ -66,12 +66,12 @@ export class Rewriter {
 
   /** Rewrites commands from the replication stream. Their names must be in upper case. */
   async commands(commands: readonly Args[]): Promise<Args[]> {
-    const rewritten: Args[] = [];
+    const rewrittenCommands: Args[] = [];
     for (const args of commands)
-      if (args[0]!.startsWith('RESTORE')) for (const one of await this.#restore(args)) rewritten.push(one);
-      else if (args[0] === 'XADD' || args[0] === 'XTRIM') rewritten.push(...plainStreamWrite(args));
-      else if (!idempotencyCommands.has(args[0]!)) rewritten.push(this.#command(args));
-    return rewritten;
+      if (args[0]!.startsWith('RESTORE')) for (const one of await this.#restore(args)) rewrittenCommands.push(one);
+      else if (args[0] === 'XADD' || args[0] === 'XTRIM') rewrittenCommands.push(...plainStreamWrite(args));
+      else if (!idempotencyCommands.has(args[0]!)) rewrittenCommands.push(this.#command(args));
+    return rewrittenCommands;
   }
 
   /**
@@ -101,7 +101,7 @@ export class Rewriter {
     const rewrittenArgs = args.slice(0, optionsAt);
     for (let at = optionsAt; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
-      const dateOf = dates.get(option);
+      const dateOf = expiryConverters.get(option);
       if (dateOf) rewrittenArgs.push('PXAT', this.#shift(dateOf(Number(args[++at]))));
       else if (/^IFD?(EQ|NE)$/.test(option)) at++;
       else if (!/^(NX|XX|GET)$/.test(option)) rewrittenArgs.push(option);
@@ -113,7 +113,7 @@ export class Rewriter {
   #hsetex(args: Args): Args {
     for (let at = 2; at < args.length; at++) {
       const option = args[at]!.toUpperCase();
-      const dateOf = dates.get(option);
+      const dateOf = expiryConverters.get(option);
       if (dateOf) return args.toSpliced(at, 2, 'PXAT', this.#shiftField(dateOf(Number(args[at + 1]))));
       if (option === 'FIELDS') at += 1 + 2 * Number(args[at + 1]);
     }
@@ -140,12 +140,12 @@ export class Rewriter {
   #checkPending({ key, section, rows, isFirst }: Part): void {
     if (isFirst) this.#streamIds = new StreamIds();
     if (section === 'value') this.#streamIds.add(rows);
-    const lost = section === 'pending' ? rows.filter(([, , id]) => !this.#streamIds.has(id!)) : [];
-    if (lost.length === 0) return;
-    this.notes.droppedPending = (this.notes.droppedPending ?? 0) + lost.length;
+    const lostPendingRows = section === 'pending' ? rows.filter(([, , id]) => !this.#streamIds.has(id!)) : [];
+    if (lostPendingRows.length === 0) return;
+    this.notes.droppedPending = (this.notes.droppedPending ?? 0) + lostPendingRows.length;
     if (this.#dropsPending) return;
     throw new FatalError(
-      `cannot copy ${displayKey(key)}: the id ${lost[0]![2]} is pending, but its entry was deleted; ${pendingRemedy}`,
+      `cannot copy ${displayKey(key)}: the id ${lostPendingRows[0]![2]} is pending, but its entry was deleted; ${pendingRemedy}`,
     );
   }
 
@@ -155,12 +155,12 @@ export class Rewriter {
    */
   #shift(dateMs: number): string {
     const nowMs = Date.now();
-    const isCut = dateMs > nowMs + MAX_TTL_MS;
-    if (isCut) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
+    const isTtlCapped = dateMs > nowMs + MAX_TTL_MS;
+    if (isTtlCapped) this.notes.cutLifetimes = (this.notes.cutLifetimes ?? 0) + 1;
     const date = shifted(Math.max(dateMs, nowMs - 86_400_000), nowMs);
-    const note = isCut ? 'cutDates' : 'dates';
-    const [earliest = date, latest = date] = this.notes[note] ?? [];
-    if (this.notes.dates) this.notes[note] = [Math.min(earliest, date), Math.max(latest, date)];
+    const spanField = isTtlCapped ? 'cutDates' : 'dates';
+    const [earliest = date, latest = date] = this.notes[spanField] ?? [];
+    if (this.notes.dates) this.notes[spanField] = [Math.min(earliest, date), Math.max(latest, date)];
     return `${date}`;
   }
 
@@ -186,7 +186,7 @@ const cannotFollow = ([command, key = '']: Args, option: string): Unrecoverable 
  */
 function plainStreamWrite(args: Args): Args[] {
   const rewrittenArgs = args.slice(0, 2);
-  let [at, trims, isIdempotent] = [2, false, false];
+  let [at, hasTrim, isIdempotent] = [2, false, false];
   let policy: string | undefined;
   for (; at < args.length; at++) {
     const option = args[at]!.toUpperCase();
@@ -194,14 +194,14 @@ function plainStreamWrite(args: Args): Args[] {
     else if (option === 'IDMP' || option === 'IDMPAUTO') [at, isIdempotent] = [at + (option === 'IDMP' ? 2 : 1), true];
     else if (option === 'MAXLEN' || option === 'MINID') {
       rewrittenArgs.push(option, args[/^[=~]$/.test(args[++at]!) ? ++at : at]!);
-      trims = true;
+      hasTrim = true;
     } else if (option === 'NOMKSTREAM') rewrittenArgs.push(option);
     else if (option === 'ACKED' || option === 'DELREF') policy = option;
     else if (option !== 'KEEPREF') break;
   }
   // Redis also replicates a duplicate XADD, which changed nothing. Only a duplicate has `*` as its id.
   if (isIdempotent && args[at] === '*') return [];
-  if (policy && trims) throw cannotFollow(args, policy);
+  if (policy && hasTrim) throw cannotFollow(args, policy);
   // Report an unknown option from a newer Redis here. Otherwise the cluster would report it as an invalid id.
   if (/^[a-z]/i.test(args[at] ?? '')) throw cannotFollow(args, displayKey(args[at]!));
   return [rewrittenArgs.concat(args.slice(at))];

@@ -48,9 +48,9 @@ class KeySet {
 
   /** Yields the keys in pages, and empties the set. */
   *pages(): Generator<readonly [database: number, keys: Args]> {
-    const all = this.#keys;
+    const keysByDatabase = this.#keys;
     [this.#keys, this.bytes, this.size] = [new Map(), 0, 0];
-    for (const [database, set] of all)
+    for (const [database, set] of keysByDatabase)
       for (let at = 0, keys = [...set]; at < keys.length; at += pageKeys)
         yield [database, keys.slice(at, at + pageKeys)];
   }
@@ -106,8 +106,8 @@ export class Scanner {
   /** The server that the user has accepted with --yes. It counts for the first scan only. */
   #acceptedServer: Info | undefined;
 
-  constructor(url: Address, copy: Copy, accepted?: Info) {
-    this.#acceptedServer = accepted;
+  constructor(url: Address, copy: Copy, acceptedServer?: Info) {
+    this.#acceptedServer = acceptedServer;
     this.#url = url;
     this.#copy = copy;
   }
@@ -122,17 +122,17 @@ export class Scanner {
    */
   async run(): Promise<never> {
     for (;;) {
-      const open: Redis[] = [];
+      const connections: Redis[] = [];
       try {
-        while (open.length < 2) open.push(await Redis.open(this.#url));
-        const [subscriber, reader] = open as [Redis, Redis];
+        while (connections.length < 2) connections.push(await Redis.open(this.#url));
+        const [subscriber, reader] = connections as [Redis, Redis];
         const checkSubscription = await this.#subscribe(subscriber);
         // Identify the server after connecting: if it was replaced in between, the connections fail and copy nothing.
         await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
         await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : redisGoneAdvice);
       } finally {
-        for (const redis of open) redis.close();
+        for (const redis of connections) redis.close();
       }
     }
   }
@@ -155,8 +155,8 @@ export class Scanner {
   /** Subscribes to keyspace events. Resolves with a function that throws if events have been missed since. */
   async #subscribe(redis: Redis): Promise<() => void> {
     const { socket, read } = redis.detach();
-    const changed = new KeySet();
-    this.#changedKeys = changed;
+    const changedKeys = new KeySet();
+    this.#changedKeys = changedKeys;
     const decoder = new ReplyDecoder();
     const readEvents = async (): Promise<void> => {
       const bytes = await read().catch((error: Error) => error);
@@ -165,20 +165,24 @@ export class Scanner {
         if (reply instanceof Failure) throw noEvents(reply);
         const [kind, , channel = '', message = ''] = reply as Args;
         const found = kind === 'pmessage' && /^__key(space|event)@(\d+)__:/.exec(channel);
-        if (found && !changed.add(Number(found[2]), found[1] === 'event' ? message : channel.slice(found[0].length)))
+        if (
+          found &&
+          !changedKeys.add(Number(found[2]), found[1] === 'event' ? message : channel.slice(found[0].length))
+        )
           throw new CliError('keys change faster than they can be copied');
       }
     };
     socket.write(respRequest(subscription));
     await readEvents();
-    const pings = setInterval(() => socket.write(respRequest(['PING'])), 10_000);
-    let lost: Error | undefined;
+    const pingTimer = setInterval(() => socket.write(respRequest(['PING'])), 10_000);
+    let subscriptionError: Error | undefined;
     void (async () => {
-      while (!lost) lost = (await readEvents().then(undefined, (error: Error) => error)) ?? undefined;
-      clearInterval(pings);
+      while (!subscriptionError)
+        subscriptionError = (await readEvents().then(undefined, (error: Error) => error)) ?? undefined;
+      clearInterval(pingTimer);
     })();
     return () => {
-      if (lost) throw lost;
+      if (subscriptionError) throw subscriptionError;
     };
   }
 
@@ -256,17 +260,17 @@ export async function countExtraKeys(url: Address, copy: Copy): Promise<number> 
  * have stopped. Resolves with the number of keys deleted because Redis lacks them.
  */
 export async function repair(url: Address, copy: Copy, onKeys: (count: number) => void): Promise<number> {
-  const differing = new KeySet();
+  const differingKeys = new KeySet();
   const flush = async (): Promise<void> => {
     const redis = await openSource(url, copy.position.runId);
-    for (const [database, keys] of differing.pages()) await recopy(redis, copy, database, keys);
+    for (const [database, keys] of differingKeys.pages()) await recopy(redis, copy, database, keys);
     redis.close();
   };
-  let deleted = 0;
+  let deletedCount = 0;
   for await (const one of differences(url, copy.members, { onProgress: (_, count) => onKeys(count) })) {
-    while (!differing.add(one.database, one.key)) await flush();
-    if (one.kind === 'extra') deleted++;
+    while (!differingKeys.add(one.database, one.key)) await flush();
+    if (one.kind === 'extra') deletedCount++;
   }
   await flush();
-  return deleted;
+  return deletedCount;
 }

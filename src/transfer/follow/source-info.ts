@@ -34,10 +34,10 @@ export async function infoOf(url: Address): Promise<Info> {
   if (info.cluster_enabled === '1')
     throw new FatalError('cannot follow a Redis Cluster; import each of its masters once');
   if (info.master_link_status === 'down') throw new Unreachable('Redis is a replica, and has no link to its primary');
-  const beyond = [...sizesIn(info).keys()].find((database) => !isDatabase(database));
-  if (beyond === undefined) return info;
+  const unsupportedDatabase = [...sizesIn(info).keys()].find((database) => !isDatabase(database));
+  if (unsupportedDatabase === undefined) return info;
   throw new FatalError(
-    `Redis has keys in database ${beyond}, and a cluster has 0 to 15; move them to another database`,
+    `Redis has keys in database ${unsupportedDatabase}, and a cluster has 0 to 15; move them to another database`,
   );
 }
 
@@ -58,9 +58,10 @@ export const knowsHistory = (info: Info, id: string): boolean =>
 
 /** Whether PSYNC can resume from this id and offset. Otherwise a PSYNC would make Redis fork for a snapshot. */
 export function canResume(info: Info, id: string, offset: number): boolean {
-  const isKnown = id === info.master_replid || (id === info.master_replid2 && offset < Number(info.second_repl_offset));
-  const isKept = info.repl_backlog_active === '1' && offset + 1 >= Number(info.repl_backlog_first_byte_offset);
-  return isKnown && isKept && offset <= Number(info.master_repl_offset);
+  const isKnownHistory =
+    id === info.master_replid || (id === info.master_replid2 && offset < Number(info.second_repl_offset));
+  const isInBacklog = info.repl_backlog_active === '1' && offset + 1 >= Number(info.repl_backlog_first_byte_offset);
+  return isKnownHistory && isInBacklog && offset <= Number(info.master_repl_offset);
 }
 
 /** Names the write commands called between two INFO replies. Ignores deletions on a replica: they may be expiries. */
@@ -89,11 +90,12 @@ export async function replicationCosts(url: Address): Promise<string> {
   const info = await infoOf(url);
   const counter = info.repl_backlog_active === '1' ? 'master_repl_offset' : 'total_net_input_bytes';
   const [backlog, rate] = [Number(info.repl_backlog_size), Number(info[counter]) - Number(before[counter])];
-  const lasts = rate > 1_000 ? `lasts about ${Math.floor(backlog / rate).toLocaleString('en')} s` : 'hardly fills';
+  const durationText =
+    rate > 1_000 ? `lasts about ${Math.floor(backlog / rate).toLocaleString('en')} s` : 'hardly fills';
   const setting = await askSource(url, ['CONFIG', 'GET', 'min-replicas-to-write']);
   const minReplicas = Array.isArray(setting) ? setting[1] : 'unknown (reading it needs +config|get)';
   return [
-    `the backlog of ${formatBytes(backlog)} ${lasts} at the present load; a longer interruption needs a new copy\n`,
+    `the backlog of ${formatBytes(backlog)} ${durationText} at the present load; a longer interruption needs a new copy\n`,
     `Redis would fork once, which can take up to ${formatBytes(Number(info.used_memory))} of further memory\n`,
     minReplicas === '0' ? '' : `min-replicas-to-write is ${minReplicas}, and the import would count as a replica\n`,
   ].join('');

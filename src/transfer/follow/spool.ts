@@ -17,8 +17,8 @@ export class Spool {
   readonly #capacity: number;
   /** The file is unlinked, so it disappears however the process ends. */
   readonly #file: number;
-  #written = 0;
-  #read = 0;
+  #writeOffset = 0;
+  #readOffset = 0;
   #end: Error | true | undefined;
   /** Wakes the waiting side. One is enough: the writer waits only when full, and the reader only when empty. */
   #wake = (): void => {};
@@ -32,13 +32,17 @@ export class Spool {
 
   async write(bytes: Buffer): Promise<void> {
     for (let from = 0; from < bytes.length && !this.#end; ) {
-      const at = this.#written % this.#capacity;
-      const length = Math.min(bytes.length - from, this.#capacity - at, this.#capacity - this.#written + this.#read);
+      const at = this.#writeOffset % this.#capacity;
+      const length = Math.min(
+        bytes.length - from,
+        this.#capacity - at,
+        this.#capacity - this.#writeOffset + this.#readOffset,
+      );
       if (length === 0) await this.#waitForChange();
       else {
         const count = onDisk(() => writeSync(this.#file, bytes, from, length, at));
         from += count;
-        this.#written += count;
+        this.#writeOffset += count;
         this.#wake();
       }
     }
@@ -52,8 +56,8 @@ export class Spool {
 
   async *pieces(): AsyncGenerator<Buffer, void> {
     try {
-      while (this.#read < this.#written || !this.#end) {
-        if (this.#read === this.#written) await this.#waitForChange();
+      while (this.#readOffset < this.#writeOffset || !this.#end) {
+        if (this.#readOffset === this.#writeOffset) await this.#waitForChange();
         else yield this.#next();
       }
       if (this.#end !== true) throw this.#end;
@@ -64,13 +68,13 @@ export class Spool {
   }
 
   #next(): Buffer {
-    const at = this.#read % this.#capacity;
-    const bytes = Buffer.allocUnsafe(Math.min(pieceBytes, this.#written - this.#read, this.#capacity - at));
+    const at = this.#readOffset % this.#capacity;
+    const bytes = Buffer.allocUnsafe(Math.min(pieceBytes, this.#writeOffset - this.#readOffset, this.#capacity - at));
     const count = onDisk(() => readSync(this.#file, bytes, 0, bytes.length, at));
-    this.#read += count;
-    if (this.#read === this.#written) {
-      if (this.#written > truncateAboveBytes) onDisk(() => ftruncateSync(this.#file));
-      this.#read = this.#written = 0;
+    this.#readOffset += count;
+    if (this.#readOffset === this.#writeOffset) {
+      if (this.#writeOffset > truncateAboveBytes) onDisk(() => ftruncateSync(this.#file));
+      this.#readOffset = this.#writeOffset = 0;
     }
     this.#wake();
     return bytes.subarray(0, count);

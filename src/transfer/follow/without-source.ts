@@ -16,8 +16,8 @@ const [idlePolls, stalledPolls] = [4, 30];
 
 const spooledBytes = ({ offset, received = offset }: Position): number => Math.max(0, received - offset);
 
-export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise<void> {
-  const position = await awaitImporter(copy, seen);
+export async function takeOverWithoutSource(copy: Copy, knownPosition: Position): Promise<void> {
+  const position = await awaitImporter(copy, knownPosition);
   if (isCopyComplete(position) === false)
     throw new FatalError(
       `the first copy is incomplete, so the cluster lacks keys of Redis. ${waysToContinue(position)}`,
@@ -31,17 +31,17 @@ export async function takeOverWithoutSource(copy: Copy, seen: Position): Promise
  * Waits until a running importer stops committing, and returns its last position. Its spool may hold the only copy of
  * Redis' last writes, or of the rest of the snapshot.
  */
-async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
-  let position = seen;
+async function awaitImporter(copy: Copy, knownPosition: Position): Promise<Position> {
+  let position = knownPosition;
   const work = async (): Promise<void> => {
     for (let [polls, arrivals] = [0, 0]; polls++ < (spooledBytes(position) > 0 ? stalledPolls : idlePolls); ) {
       await sleep(pollMs);
-      const before = position;
+      const previousPosition = position;
       position = await copy.requirePosition();
-      if ((position.copiedMs ?? position.offset) === (before.copiedMs ?? before.offset)) continue;
+      if ((position.copiedMs ?? position.offset) === (previousPosition.copiedMs ?? previousPosition.offset)) continue;
       polls = 0;
       // Tolerate two changes of `received`, which may be writes that arrived before this command began.
-      if (position.received !== before.received && ++arrivals > 2)
+      if (position.received !== previousPosition.received && ++arrivals > 2)
         throw new FatalError(
           'the importer still receives writes from Redis; stop the writers, and run --finish with the URL',
         );
@@ -49,16 +49,18 @@ async function awaitImporter(copy: Copy, seen: Position): Promise<Position> {
   };
   const progress = (): string => `waiting for the importer: ${formatBytes(spooledBytes(position))} to commit`;
   // Do not wait for an import that has failed, or that follows by scan and so has no spool.
-  if (!seen.scanned && seen.phase !== 'failed') await showProgress(progress, work());
+  if (!knownPosition.scanned && knownPosition.phase !== 'failed') await showProgress(progress, work());
   return position;
 }
 
 function warningsAbout(position: Position): string[] {
-  const lost = spooledBytes(position);
+  const uncommittedBytes = spooledBytes(position);
   return [
     isCopyComplete(position) ? '' : 'cannot verify that the first copy is complete: an older version began the import',
     position.phase === 'failed' ? `the copy lacks the writes since the import failed: ${causeOfFailure(position)}` : '',
-    lost > 0 ? `the importer had received ${formatBytes(lost)} of further writes, and has not committed them` : '',
+    uncommittedBytes > 0
+      ? `the importer had received ${formatBytes(uncommittedBytes)} of further writes, and has not committed them`
+      : '',
     position.scanned ? 'a copy by scan may lack changes that had no keyspace event' : '',
   ].filter((warning) => warning !== '');
 }
@@ -66,6 +68,6 @@ function warningsAbout(position: Position): string[] {
 /** Tells up to which moment the cluster has the writes of Redis. */
 export function describeCopy({ copiedMs, scanned, offset }: Position): string {
   const date = copiedMs === undefined ? 'at a date that was not recorded' : `at ${new Date(copiedMs).toISOString()}`;
-  const place = scanned ? '' : `, and the copy ends at replication offset ${offset}`;
-  return `the last write was copied ${date}${place}\nthe values were not compared with Redis (--without-source)\n`;
+  const offsetText = scanned ? '' : `, and the copy ends at replication offset ${offset}`;
+  return `the last write was copied ${date}${offsetText}\nthe values were not compared with Redis (--without-source)\n`;
 }

@@ -5,7 +5,7 @@ import { count, elapsed, rounded } from './format.js';
 import { Bar, Card, Empty, Figure, Loading, Notice, Text } from './parts.js';
 import { SlowLog } from './slow-log.js';
 
-const polling = { isActive: true, intervalMs: 1000 };
+const pollOptions = { isActive: true, intervalMs: 1000 };
 /** Show a notice once a reservation is this old; shorter ones are routine. */
 const noticeMs = 1000;
 const maxLongShown = 5;
@@ -21,7 +21,7 @@ export function ReservationNotice({ live }: { readonly live: Live }) {
 }
 
 export function ActivityView() {
-  const { reply, failure } = useQuery('activity', {}, polling);
+  const { reply, failure } = useQuery('activity', {}, pollOptions);
   if (failure?.code === 'denied')
     return (
       <Card title="Activity">
@@ -46,35 +46,35 @@ export function ActivityView() {
 }
 
 function LongRequests() {
-  const { reply, failure } = useQuery('running', {}, polling);
-  const more = (reply?.requests.length ?? 0) - maxLongShown;
+  const { reply, failure } = useQuery('running', {}, pollOptions);
+  const hiddenCount = (reply?.requests.length ?? 0) - maxLongShown;
   return (
     <Card title="Long requests" class="long">
       <Notice>{failure?.message}</Notice>
       {!reply && !failure && <p class="muted">Asking the nodes…</p>}
       {reply?.requests.length === 0 && <p class="muted">None is running.</p>}
       <ul>{reply?.requests.slice(0, maxLongShown).map(longRequest)}</ul>
-      {more > 0 && <p class="muted">and {count(more)} more</p>}
+      {hiddenCount > 0 && <p class="muted">and {count(hiddenCount)} more</p>}
     </Card>
   );
 }
 
-const longRequest = (one: LongRequest) => (
+const longRequest = (request: LongRequest) => (
   <li>
     <p>
-      <Text bytes={`${one.command.toUpperCase()} ${one.digest}`} />
-      {one['holds-reservation'] === 1 && <span class="badge frozen">holds the reservation</span>}
+      <Text bytes={`${request.command.toUpperCase()} ${request.digest}`} />
+      {request['holds-reservation'] === 1 && <span class="badge frozen">holds the reservation</span>}
     </p>
     <dl>
-      <Figure label="Running">{elapsed(one['running-ms'])}</Figure>
-      <Figure label="Waiting">{elapsed(one['waiting-ms'])}</Figure>
-      <Figure label="Reserved">{elapsed(one['reserved-ms'])}</Figure>
-      <Figure label="Keys">{count(one.keys)}</Figure>
-      <Figure label="Node">{one.node}</Figure>
+      <Figure label="Running">{elapsed(request['running-ms'])}</Figure>
+      <Figure label="Waiting">{elapsed(request['waiting-ms'])}</Figure>
+      <Figure label="Reserved">{elapsed(request['reserved-ms'])}</Figure>
+      <Figure label="Keys">{count(request.keys)}</Figure>
+      <Figure label="Node">{request.node}</Figure>
       <Figure label="User">
-        <Text bytes={one.user} />
+        <Text bytes={request.user} />
       </Figure>
-      <Figure label="Client">{one.addr}</Figure>
+      <Figure label="Client">{request.addr}</Figure>
     </dl>
   </li>
 );

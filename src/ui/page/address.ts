@@ -16,7 +16,7 @@ export interface ViewProps {
   readonly isShown: boolean;
   readonly place: Place;
   /** Navigates to a place. Typing uses `replaceState`, so that the Back button does not go letter by letter. */
-  readonly go: (place: Place, how?: 'pushState' | 'replaceState') => void;
+  readonly go: (place: Place, historyMethod?: 'pushState' | 'replaceState') => void;
 }
 
 export function hashOf(view: View, { typed, key }: Place): string {
@@ -35,17 +35,17 @@ function withAddress(places: Partial<Record<View, Place>>) {
 
 export function useAddress(): [View, (view: View) => ViewProps] {
   const [{ view, places }, setState] = useState(() => withAddress({}));
-  const follow = (): void => setState((old) => withAddress(old.places));
+  const syncFromUrl = (): void => setState((old) => withAddress(old.places));
   useEffect(() => {
-    addEventListener('hashchange', follow);
-    follow();
+    addEventListener('hashchange', syncFromUrl);
+    syncFromUrl();
   }, []);
   const propsOf = (name: View): ViewProps => ({
     isShown: name === view,
     place: places[name] ?? { typed: '' },
-    go: (place, how = 'pushState') => {
-      if (hashOf(name, place) !== location.hash) history[how](null, '', hashOf(name, place));
-      follow();
+    go: (place, historyMethod = 'pushState') => {
+      if (hashOf(name, place) !== location.hash) history[historyMethod](null, '', hashOf(name, place));
+      syncFromUrl();
     },
   });
   return [view, propsOf];

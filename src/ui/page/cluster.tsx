@@ -100,13 +100,13 @@ function MemberRow({ member, cluster }: { readonly member: Member; readonly clus
 
 /** The next step of a newcomer's tour: start the load, kill the leader, bring the node back. */
 function nextStep(demo: Demo, cluster: Cluster): { hint: string; label: string; act?: () => Promise<unknown> } {
-  const stopped = cluster.members.find(({ process }) => process === 'killed' || process === 'frozen');
+  const stoppedMember = cluster.members.find(({ process }) => process === 'killed' || process === 'frozen');
   const leader = leaderOf(cluster);
-  if (stopped) {
+  if (stoppedMember) {
     const [action, verb] =
-      stopped.process === 'killed' ? (['restart', 'Restart'] as const) : (['continue', 'Resume'] as const);
-    const hint = `Bring node ${stopped.id} back, and watch it catch up.`;
-    return { hint, label: `${verb} the node`, act: () => request('node', { id: stopped.id, action }) };
+      stoppedMember.process === 'killed' ? (['restart', 'Restart'] as const) : (['continue', 'Resume'] as const);
+    const hint = `Bring node ${stoppedMember.id} back, and watch it catch up.`;
+    return { hint, label: `${verb} the node`, act: () => request('node', { id: stoppedMember.id, action }) };
   }
   if (!demo.isRunning) {
     const hint = 'First start a load of expiring keys under demo/.';
@@ -190,17 +190,17 @@ function Elections({ elections }: { readonly elections: readonly Election[] }) {
 }
 
 function Plots({ live }: { readonly live: Live }) {
-  const [isReads, setReads] = useState(false);
+  const [showsReads, setShowsReads] = useState(false);
   const { memoryLimit, evictions } = live.cluster;
-  const evicted = evictions ? `${rounded(evictions)} evicted, ` : '';
+  const evictionsText = evictions ? `${rounded(evictions)} evicted, ` : '';
   const limitLabel = memoryLimit ? (
     <span class="muted small">
-      {evicted}limit {size(memoryLimit)}
+      {evictionsText}limit {size(memoryLimit)}
     </span>
   ) : undefined;
   const toggle = (
-    <button type="button" class="quiet" onClick={() => setReads(!isReads)}>
-      Show {isReads ? 'writes' : 'reads'}
+    <button type="button" class="quiet" onClick={() => setShowsReads(!showsReads)}>
+      Show {showsReads ? 'writes' : 'reads'}
     </button>
   );
   return (
@@ -208,9 +208,9 @@ function Plots({ live }: { readonly live: Live }) {
       <Notice>{live.metricsProblem}</Notice>
       <Plot title="Commands a second" live={live} metric="commandsPerSecond" format={rounded} />
       <Plot
-        title={isReads ? 'Read latency' : 'Write latency'}
+        title={showsReads ? 'Read latency' : 'Write latency'}
         live={live}
-        metric={isReads ? 'readMs' : 'commitMs'}
+        metric={showsReads ? 'readMs' : 'commitMs'}
         format={(ms) => `${rounded(ms)} ms`}
         aside={toggle}
       />

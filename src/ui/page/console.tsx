@@ -24,12 +24,12 @@ interface Props {
 }
 
 const maxEntries = 200;
-const firstRows = 100;
+const initialRowCount = 100;
 /** A cell of up to this many characters stays on one line. */
 const unbrokenLength = 24;
 const examples = ['SET greeting hello', 'GET greeting', 'BEGIN', 'STATUS', 'HELP'];
 /** Matches the start of a command whose arguments may contain passwords. */
-const secret = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
+const secretCommandPattern = /^\s*["']?(AUTH|ACL["']?\s+["']?SETUSER)["']?(?=\s)/i;
 
 function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const [entries, setEntries] = useState<readonly Exchange[]>([]);
@@ -60,7 +60,7 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
     }
   };
   const send = (line: string): void => {
-    const command = secret.exec(line)?.[0];
+    const command = secretCommandPattern.exec(line)?.[0];
     const id = add({ line: command ? `${command} ••••••` : line, inTransaction });
     queue.current = queue.current.then(async () => {
       const outcome = await ask(line);
@@ -74,7 +74,7 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
 function useHistory() {
   const { current: history } = useRef({ lines: [] as string[], back: 0, unfinished: '' });
   const remember = (line: string): void => {
-    if (line !== history.lines.at(-1) && !secret.test(line)) history.lines.push(line);
+    if (line !== history.lines.at(-1) && !secretCommandPattern.test(line)) history.lines.push(line);
     history.back = 0;
   };
   const recall = (event: KeyboardEvent): void => {
@@ -183,8 +183,8 @@ function Reply({ line = '', reply }: { readonly line?: string; readonly reply: s
 }
 
 function Table({ caption, headings, rows, footer, source }: ReplyTable) {
-  const [length, setLength] = useState(firstRows);
-  const aligned = headings.map((_, at) => (rows.every((row) => row[at]!.isNumber) ? 'right' : ''));
+  const [length, setLength] = useState(initialRowCount);
+  const alignments = headings.map((_, at) => (rows.every((row) => row[at]!.isNumber) ? 'right' : ''));
   return (
     <div class="table">
       <table>
@@ -192,7 +192,7 @@ function Table({ caption, headings, rows, footer, source }: ReplyTable) {
         <thead>
           <tr>
             {headings.map((heading, at) => (
-              <th class={aligned[at]}>{heading}</th>
+              <th class={alignments[at]}>{heading}</th>
             ))}
           </tr>
         </thead>
@@ -200,7 +200,7 @@ function Table({ caption, headings, rows, footer, source }: ReplyTable) {
           {rows.slice(0, length).map((row) => (
             <tr>
               {row.map(({ text, style = '' }, at) => (
-                <td class={`${aligned[at] ?? ''} ${style} ${text.length > unbrokenLength ? 'wraps' : ''}`}>
+                <td class={`${alignments[at] ?? ''} ${style} ${text.length > unbrokenLength ? 'wraps' : ''}`}>
                   {text && <Text bytes={text} />}
                 </td>
               ))}

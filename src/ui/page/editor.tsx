@@ -98,7 +98,7 @@ function editOf({ kind, element }: Draft, fields: Fields): Edit {
 }
 
 function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft }) {
-  const [first, second] = columns[seen.type];
+  const [nameHeading, valueHeading] = columns[seen.type];
   if (kind === 'text') return <TextField label="Value" bytes={seen.text ?? ''} rows={8} />;
   if (kind === 'lifetime') return <SecondsField />;
   if (kind === 'delete') return <p>Delete this key? That cannot be undone.</p>;
@@ -106,17 +106,17 @@ function DraftFields({ draft: { kind, element, seen } }: { readonly draft: Draft
     <>
       {element ? (
         <p>
-          {kind === 'remove' ? `Remove ${first.toLowerCase()}` : first} <Text bytes={element.name} />
+          {kind === 'remove' ? `Remove ${nameHeading.toLowerCase()}` : nameHeading} <Text bytes={element.name} />
           {kind === 'remove' && '?'}
         </p>
       ) : (
         <label>
-          <span>{first}</span>
+          <span>{nameHeading}</span>
           <input {...verbatim} name="name" />
         </label>
       )}
-      {kind === 'element' && second && (
-        <TextField label={second} bytes={element?.value ?? ''} rows={seen.type === 'zset' ? 1 : 3} />
+      {kind === 'element' && valueHeading && (
+        <TextField label={valueHeading} bytes={element?.value ?? ''} rows={seen.type === 'zset' ? 1 : 3} />
       )}
     </>
   );

@@ -41,30 +41,31 @@ export function healthOf({ connection, cluster }: Live): Health {
       ? { tone: 'muted', word: 'Connecting', headline: 'Connecting…', detail: 'Looking for the members.' }
       : { tone: 'bad', word: 'No cluster', headline: 'The cluster cannot be shown', detail: cluster.problem };
   const voters = cluster.members.filter(({ voter }) => voter);
-  const present = voters.filter(isUp).length;
-  const absent = cluster.members.filter((member) => !isUp(member));
-  const say = (sentence: string): string => [...absent.map(describeAbsence), sentence].join(' ');
+  const upVoterCount = voters.filter(isUp).length;
+  const downMembers = cluster.members.filter((member) => !isUp(member));
+  const withAbsences = (sentence: string): string => [...downMembers.map(describeAbsence), sentence].join(' ');
   const majority = Math.floor(voters.length / 2) + 1;
   const leader = leaderOf(cluster);
-  if (present < majority) {
-    const need = `Reads and writes wait until ${majority} of ${counted(voters.length, 'voter')} answer.`;
-    const detail = present === 0 && cluster.problem !== undefined ? cluster.problem : say(need);
+  if (upVoterCount < majority) {
+    const majorityText = `Reads and writes wait until ${majority} of ${counted(voters.length, 'voter')} answer.`;
+    const detail = upVoterCount === 0 && cluster.problem !== undefined ? cluster.problem : withAbsences(majorityText);
     return { tone: 'bad', word: 'No majority', headline: 'No majority', detail };
   }
-  if (!leader) return { tone: 'warn', word: 'Electing', headline: 'Electing a leader…', detail: say('Writes wait.') };
+  if (!leader)
+    return { tone: 'warn', word: 'Electing', headline: 'Electing a leader…', detail: withAbsences('Writes wait.') };
   const headline = `Node ${leader.id} leads in term ${leader.status?.term}`;
   const [shortage] = cluster.shortages ?? [];
-  if (shortage && (shortage.refusesWrites || absent.length === 0)) {
+  if (shortage && (shortage.refusesWrites || downMembers.length === 0)) {
     const tone = shortage.refusesWrites ? 'bad' : 'warn';
     return {
       tone,
       word: shortage.title,
       headline,
-      detail: shortage.refusesWrites ? say('Reads and deletions work.') : 'Every member answers.',
+      detail: shortage.refusesWrites ? withAbsences('Reads and deletions work.') : 'Every member answers.',
     };
   }
-  if (absent.length > 0) {
-    const detail = say(`${present} of ${voters.length} voters are a majority, so the cluster serves.`);
+  if (downMembers.length > 0) {
+    const detail = withAbsences(`${upVoterCount} of ${voters.length} voters are a majority, so the cluster serves.`);
     return { tone: 'warn', word: 'Degraded', headline, detail };
   }
   const releases = new Set(cluster.members.map(({ status }) => status?.release));
@@ -72,7 +73,8 @@ export function healthOf({ connection, cluster }: Live): Health {
     const detail = `The members run different releases: ${[...releases].join(', ')}. Upgrade the older ones.`;
     return { tone: 'warn', word: 'Upgrading', headline, detail };
   }
-  const spare = present - majority;
-  const margin = spare === 0 ? 'needs every voter' : `survives the loss of ${counted(spare, 'node')}`;
-  return { tone: 'good', word: 'Healthy', headline, detail: `Every member answers. The cluster ${margin}.` };
+  const spareVoters = upVoterCount - majority;
+  const toleranceText =
+    spareVoters === 0 ? 'needs every voter' : `survives the loss of ${counted(spareVoters, 'node')}`;
+  return { tone: 'good', word: 'Healthy', headline, detail: `Every member answers. The cluster ${toleranceText}.` };
 }

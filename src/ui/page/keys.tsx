@@ -16,9 +16,9 @@ interface Props extends ViewProps {
   readonly isCached: (prefix: Bytes) => boolean;
 }
 
-const maxRecent = 200;
+const maxRecentChanges = 200;
 /** The value column is widened only if some preview has more characters than this. */
-const shortPreview = 12;
+const shortPreviewLength = 12;
 /** The longest preview, as in `KeyRow`. */
 const previewBytes = 100;
 const foldersIntervalMs = 2_000;
@@ -51,7 +51,7 @@ function useChanges({ tab, listeners, isShown }: Props, prefix: Bytes, onChange:
     const listener = (event: Changes): void => {
       if (event.prefix !== prefix) return;
       setProblem(event.problem);
-      setRecent((old) => [...event.changes.toReversed(), ...old].slice(0, maxRecent));
+      setRecent((old) => [...event.changes.toReversed(), ...old].slice(0, maxRecentChanges));
       onChange();
     };
     listeners.add(listener);
@@ -154,7 +154,7 @@ export function KeysView(props: Props) {
   const { recent, problem, isLive } = useChanges(props, prefix, onChange);
   const sums = useUsage(prefix, props.isShown, deletions);
   const rows = page.reply?.rows ?? [];
-  const choose = (text: string, how?: 'replaceState'): void => props.go({ typed: text, key: selected }, how);
+  const choosePrefix = (text: string, how?: 'replaceState'): void => props.go({ typed: text, key: selected }, how);
   const open = (next: typeof pane, button: HTMLElement): void => {
     opener.current = button;
     setPane(next);
@@ -169,7 +169,7 @@ export function KeysView(props: Props) {
     <Memory
       {...{ prefix, sums, onClose }}
       isCached={props.isCached}
-      onChoose={(to) => choose(toInput(to))}
+      onChoose={(to) => choosePrefix(toInput(to))}
       onOpen={(key, button) => open({ key }, button)}
     />
   );
@@ -178,13 +178,13 @@ export function KeysView(props: Props) {
       <h1 class="hidden">Keys</h1>
       <section ref={list} class="card list" aria-label="Keys">
         <div class="toolbar">
-          <PrefixInput value={typed} onInput={(text) => choose(text, 'replaceState')} />
+          <PrefixInput value={typed} onInput={(text) => choosePrefix(text, 'replaceState')} />
           <button type="button" class="primary" onClick={(event) => open('new', event.currentTarget)}>
             New key
           </button>
         </div>
         <SearchFields search={search} onChange={setSearch} />
-        <Folders prefix={prefix} isShown={props.isShown} onChoose={choose} />
+        <Folders prefix={prefix} isShown={props.isShown} onChoose={choosePrefix} />
         <Totals text={totalOf(sums)} canDelete={prefix !== '' && !isSearch && rows.length > 0} open={open} />
         <Notice>{page.failure?.message ?? (problem && `Changes are not shown live. ${problem}`)}</Notice>
         {page.failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
@@ -293,7 +293,9 @@ function KeyTable({ rows, time, recent, selected, isCached, open }: TableProps) 
           <tr>
             <th>Key</th>
             <th class="type">Type</th>
-            <th class={rows.some(({ preview }) => preview.length > shortPreview) ? 'wide previews' : 'wide'}>Value</th>
+            <th class={rows.some(({ preview }) => preview.length > shortPreviewLength) ? 'wide previews' : 'wide'}>
+              Value
+            </th>
             <th class="number">Memory</th>
             {hasTtls && <th class="number">TTL</th>}
           </tr>

@@ -45,7 +45,7 @@ export function LocksView({ isShown, place: { typed }, go }: ViewProps) {
 }
 
 function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number }) {
-  const attempt = ({ token, ttlMs, value, host, pid, label }: LockAttempt, place: number) => (
+  const attemptRow = ({ token, ttlMs, value, host, pid, label }: LockAttempt, place: number) => (
     <li key={token} class={place === 0 ? 'holder' : undefined}>
       <span class="small muted place">{place === 0 ? 'Holder' : `Waiter ${place}`}</span>
       <strong>Token {token}</strong>
@@ -67,7 +67,7 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
       {label && <Text bytes={label} />}
     </li>
   );
-  const more = (n: number, state: string) => n > 0 && <li class="muted">{`and ${count(n)} more ${state}`}</li>;
+  const moreRow = (n: number, state: string) => n > 0 && <li class="muted">{`and ${count(n)} more ${state}`}</li>;
   const permits = lock.holders.find((one) => one.permits)?.permits;
   return (
     <li>
@@ -79,10 +79,10 @@ function LockRow({ lock, time }: { readonly lock: Lock; readonly time: number })
         <span class="muted">{lock.waiting === 0 ? 'No waiters' : `${count(lock.waiting)} waiting`}</span>
       </div>
       <ol>
-        {lock.holders.map((one) => attempt(one, 0))}
-        {more(lock.holding - lock.holders.length, 'holding')}
-        {lock.waiters.map((one, i) => attempt(one, i + 1))}
-        {more(lock.waiting - lock.waiters.length, 'waiting')}
+        {lock.holders.map((one) => attemptRow(one, 0))}
+        {moreRow(lock.holding - lock.holders.length, 'holding')}
+        {lock.waiters.map((one, i) => attemptRow(one, i + 1))}
+        {moreRow(lock.waiting - lock.waiters.length, 'waiting')}
       </ol>
     </li>
   );

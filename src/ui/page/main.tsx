@@ -30,7 +30,7 @@ import { QueuesView, useHasQueues } from './queues.js';
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
 /** Switches database. Replaces the history entry, as a page restored by Back would show the wrong selection. */
-const choose = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
+const chooseDatabase = ({ value }: HTMLSelectElement): void => location.replace(`?db=${value}${location.hash}`);
 
 function User() {
   const [isDenied, setDenied] = useState(false);
@@ -49,7 +49,7 @@ function App() {
   const [view, propsOf] = useAddress();
   const [inTransaction, setInTransaction] = useState(false);
   const hasQueues = useHasQueues(view);
-  const offered = views.filter((name) => name !== 'Queues' || hasQueues);
+  const offeredViews = views.filter((name) => name !== 'Queues' || hasQueues);
   const { tone, word } = healthOf(live);
   useEffect(() => {
     document.title = `${view} · ${word} · Distributed`;
@@ -63,7 +63,7 @@ function App() {
           Distributed
         </span>
         <nav aria-label="Views">
-          {offered.map((name) => (
+          {offeredViews.map((name) => (
             <a key={name} href={hashOf(name, propsOf(name).place)} aria-current={name === view ? 'page' : undefined}>
               {name}
               {name === 'Console' && inTransaction && <span class="dot" role="img" aria-label="(open transaction)" />}
@@ -71,7 +71,11 @@ function App() {
           ))}
         </nav>
         <User />
-        <select aria-label="Database" autocomplete="off" onChange={({ currentTarget }) => choose(currentTarget)}>
+        <select
+          aria-label="Database"
+          autocomplete="off"
+          onChange={({ currentTarget }) => chooseDatabase(currentTarget)}
+        >
           {Array.from({ length: DATABASE_COUNT }, (_, n) => (
             <option key={n} value={n} selected={n === database}>
               db {n}

@@ -25,17 +25,17 @@ export function Picture({ cluster, label }: { readonly cluster: Cluster; readonl
   const { members } = cluster;
   const leader = leaderOf(cluster);
   const applied = leader?.status?.applied;
-  const last = useRef({ applied, time: 0 });
-  if (applied !== last.current.applied) last.current = { applied, time: Date.now() };
-  const isFlowing = Date.now() - last.current.time < flowMs;
+  const lastProgress = useRef({ applied, time: 0 });
+  if (applied !== lastProgress.current.applied) lastProgress.current = { applied, time: Date.now() };
+  const isFlowing = Date.now() - lastProgress.current.time < flowMs;
   const places = placesOf(members.length);
-  const from = leader && places[members.indexOf(leader)];
+  const leaderPosition = leader && places[members.indexOf(leader)];
   const r = members.length <= 4 ? 32 : members.length <= 7 ? 24 : 17;
   return (
     <svg class="picture" viewBox={`0 0 ${width} ${height}`} role="img" aria-label={label}>
       {members.map((member, i) => {
-        if (!from || member === leader) return null;
-        const d = `M${from.x} ${from.y}L${places[i]!.x} ${places[i]!.y}`;
+        if (!leaderPosition || member === leader) return null;
+        const d = `M${leaderPosition.x} ${leaderPosition.y}L${places[i]!.x} ${places[i]!.y}`;
         return (
           <g key={member.id}>
             <path class={isUp(member) ? 'link' : 'link broken'} d={d} />

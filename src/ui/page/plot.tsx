@@ -54,7 +54,7 @@ const timeLabels = (plot: uPlot, times: number[]): string[] =>
 function optionsOf(propsRef: { readonly current: Props }, onCursor: (index: number | null) => void): uPlot.Options {
   const axis = { stroke: () => colour('--muted'), font: `11px ${colour('--sans')}`, ticks: { show: false }, gap: 6 };
   const elections = () => propsRef.current.live.elections.filter(({ previous }) => previous !== null);
-  const leads = (id: number): boolean => id === leaderOf(propsRef.current.live.cluster)?.id;
+  const isLeader = (id: number): boolean => id === leaderOf(propsRef.current.live.cluster)?.id;
   const incrs = propsRef.current.metric.endsWith('Bytes') ? { incrs: byteSteps } : {};
   return {
     width: 0,
@@ -81,11 +81,11 @@ function optionsOf(propsRef: { readonly current: Props }, onCursor: (index: numb
     series: [
       {},
       ...propsRef.current.live.cluster.members.map(({ id }) => ({
-        stroke: () => colour(leads(id) ? '--accent' : '--faint'),
-        fill: () => (leads(id) ? `${colour('--accent')}18` : 'transparent'),
+        stroke: () => colour(isLeader(id) ? '--accent' : '--faint'),
+        fill: () => (isLeader(id) ? `${colour('--accent')}18` : 'transparent'),
         width: 1.5,
         // Draw points only for values between two gaps, which no line would show.
-        points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolated(plot.data[series]!) },
+        points: { show: false, size: 3, filter: (plot: uPlot, series: number) => isolatedIndexes(plot.data[series]!) },
       })),
       { stroke: () => colour('--good'), fill: () => `${colour('--good')}30`, points: { show: false } },
     ],
@@ -103,9 +103,9 @@ function optionsOf(propsRef: { readonly current: Props }, onCursor: (index: numb
   };
 }
 
-function isolated(values: ArrayLike<number | null | undefined>): number[] {
-  const has = (i: number): boolean => typeof values[i] === 'number';
-  return Array.from(values, (_, i) => i).filter((i) => has(i) && !has(i - 1) && !has(i + 1));
+function isolatedIndexes(values: ArrayLike<number | null | undefined>): number[] {
+  const hasValue = (i: number): boolean => typeof values[i] === 'number';
+  return Array.from(values, (_, i) => i).filter((i) => hasValue(i) && !hasValue(i - 1) && !hasValue(i + 1));
 }
 
 export function Plot(props: Props) {

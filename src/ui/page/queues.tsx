@@ -101,11 +101,11 @@ function row({ base, isPaused, jobs, oldestMs }: Queue) {
   const typed = toInput(base);
   const nameStart = base.lastIndexOf(':', base.length - 2) + 1;
   const cell = ([label, ...states]: (typeof columns)[number]) => {
-    const filled = states.find((state) => jobs[state] > 0);
+    const nonEmptyState = states.find((state) => jobs[state] > 0);
     const total = count(states.reduce((sum, state) => sum + jobs[state], 0));
     return (
-      <td data-label={label} class={filled === 'failed' ? 'bad' : filled ? undefined : 'muted'}>
-        {filled ? <a href={hashOf('Keys', { typed, key: base + filled })}>{total}</a> : total}
+      <td data-label={label} class={nonEmptyState === 'failed' ? 'bad' : nonEmptyState ? undefined : 'muted'}>
+        {nonEmptyState ? <a href={hashOf('Keys', { typed, key: base + nonEmptyState })}>{total}</a> : total}
       </td>
     );
   };

@@ -11,7 +11,7 @@ type Entries = readonly SlowRequest[];
 const foldedLength = 80;
 const totalMs = (entries: Entries): number => entries.reduce((sum, { ms }) => sum + ms, 0);
 const longestMs = (entries: Entries): number => Math.max(...entries.map(({ ms }) => ms));
-const orders: Readonly<Record<string, (entries: Entries) => number>> = {
+const sortOrders: Readonly<Record<string, (entries: Entries) => number>> = {
   'Most time': totalMs,
   'Most calls': ({ length }) => length,
   Slowest: longestMs,
@@ -20,14 +20,14 @@ const orders: Readonly<Record<string, (entries: Entries) => number>> = {
 
 const asLine = (args: readonly Bytes[]): Bytes =>
   args.map((arg) => (/^$|^"|\s/.test(arg) ? quoted(arg) : arg)).join(' ');
-const moment = (time: number): string =>
+const formatTime = (time: number): string =>
   `${new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${clock(time)}`;
 const idOf = ({ subject }: SlowRequest): string => `${subject.kind} ${subject.name}`;
 
 export function SlowLog({ slow }: { readonly slow: Entries }) {
   const [isGrouped, setGrouped] = useState(true);
   const [order, setOrder] = useState('Most time');
-  const compare = (a: Entries, b: Entries): number => orders[order]!(b) - orders[order]!(a);
+  const compare = (a: Entries, b: Entries): number => sortOrders[order]!(b) - sortOrders[order]!(a);
   const list = (entries: Entries) => <ol>{entries.toSorted((a, b) => compare([a], [b])).map(entry)}</ol>;
   const groups = [...new Set(slow.map(idOf))].map((id) => slow.filter((one) => idOf(one) === id)).sort(compare);
   const controls = (
@@ -37,7 +37,7 @@ export function SlowLog({ slow }: { readonly slow: Entries }) {
         Group
       </label>
       <select aria-label="Order" value={order} onChange={({ currentTarget }) => setOrder(currentTarget.value)}>
-        {Object.keys(orders).map((name) => (
+        {Object.keys(sortOrders).map((name) => (
           <option key={name}>{name}</option>
         ))}
       </select>
@@ -68,15 +68,15 @@ function Summary({ entries }: { readonly entries: Entries }) {
         <Text bytes={title || name} /> {badge && <span class="badge">{badge}</span>}
       </span>
       <span class="muted small">
-        {counted(entries.length, 'call')} · slowest {elapsed(longestMs(entries))} · last {moment(time)}
+        {counted(entries.length, 'call')} · slowest {elapsed(longestMs(entries))} · last {formatTime(time)}
       </span>
     </>
   );
 }
 
-function Source({ kind, name, source: logged }: Subject) {
-  const { reply, failure } = useQuery('source', { kind, name }, { isActive: logged === undefined });
-  const source = logged ?? reply?.source;
+function Source({ kind, name, source: loggedSource }: Subject) {
+  const { reply, failure } = useQuery('source', { kind, name }, { isActive: loggedSource === undefined });
+  const source = loggedSource ?? reply?.source;
   if (failure) return <Notice>{failure.message}</Notice>;
   return (
     <figure class="value" aria-label="Source">
@@ -95,7 +95,7 @@ const entry = ({ node, id, time, ms, args, client }: SlowRequest) => (
     <strong>{elapsed(ms)}</strong>
     <Folded line={asLine(args)} />
     <span class="muted small">
-      {moment(time)} · node {node} · <Text bytes={client} />
+      {formatTime(time)} · node {node} · <Text bytes={client} />
     </span>
   </li>
 );

@@ -133,13 +133,13 @@ function ElementValue({ type, element: { value, isCut } }: { readonly type: KeyT
 
 function Elements({ value: { type, elements = [] }, time, begin }: { value: Value; time: number; begin?: Begin }) {
   const hasTtls = elements.some(({ ttlMs }) => ttlMs !== undefined);
-  const [first, second] = columns[type];
+  const [nameHeading, valueHeading] = columns[type];
   return (
     <table class={`elements of-${type}`}>
       <thead>
         <tr>
-          <th>{type === 'stream' ? `${first}, newest first` : first}</th>
-          {second && <th>{second}</th>}
+          <th>{type === 'stream' ? `${nameHeading}, newest first` : nameHeading}</th>
+          {valueHeading && <th>{valueHeading}</th>}
           {hasTtls && <th class="lifetime">TTL</th>}
           <th>
             <span class="hidden">Actions</span>
@@ -152,7 +152,7 @@ function Elements({ value: { type, elements = [] }, time, begin }: { value: Valu
             <td>
               <Text bytes={element.name} />
             </td>
-            {second && (
+            {valueHeading && (
               <td>
                 <ElementValue type={type} element={element} />
               </td>
@@ -163,7 +163,7 @@ function Elements({ value: { type, elements = [] }, time, begin }: { value: Valu
               </td>
             )}
             <td>
-              {begin && !element.isCut && second && type !== 'stream' && (
+              {begin && !element.isCut && valueHeading && type !== 'stream' && (
                 <button type="button" class="quiet" onClick={() => begin('element', element)}>
                   Edit
                 </button>

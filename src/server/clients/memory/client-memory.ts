@@ -36,7 +36,7 @@ export class ClientMemory {
     this.#replica = replica;
     const defer = (action: () => void): void => replica.env.timers.defer(() => replica.guard(action));
     const limits = Object.entries(clientPoolBytes(replica.options));
-    const pools = limits.map(([name, bytes]) => [name, new Pool(bytes, defer, this.#watch)]);
+    const pools = limits.map(([name, bytes]) => [name, new Pool(bytes, defer, this.#scheduleTick)]);
     this.pools = Object.fromEntries(pools);
   }
 
@@ -45,17 +45,17 @@ export class ClientMemory {
   }
 
   /** Returns the given statistic for each pool, keyed by pool name. */
-  report(figure: 'bytes' | 'limitBytes' | 'waiters'): Record<string, number> {
-    return Object.fromEntries(Object.entries(this.pools).map(([name, pool]) => [name, pool[figure]]));
+  report(statistic: 'bytes' | 'limitBytes' | 'waiters'): Record<string, number> {
+    return Object.fromEntries(Object.entries(this.pools).map(([name, pool]) => [name, pool[statistic]]));
   }
 
-  readonly #watch = (): void => {
+  readonly #scheduleTick = (): void => {
     this.#timer ??= this.#replica.env.timers.after(tickMs, () => this.#replica.guard(this.#tick));
   };
 
   readonly #tick = (): void => {
     this.#timer = undefined;
-    for (const pool of Object.values(this.pools)) if (pool.tick()) this.#watch();
+    for (const pool of Object.values(this.pools)) if (pool.tick()) this.#scheduleTick();
   };
 
   stop(): void {

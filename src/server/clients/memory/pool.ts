@@ -23,9 +23,10 @@ export const maxStallMs = 10_000;
 /** The total time for which a lagging subscriber may delay other clients. It resets when the subscriber catches up. */
 export const maxSubscriberDelayMs = 1_000;
 /**
- * A client should read its leased output within `readingMs`. It counts as slow once it is `minLagMs` behind that pace.
+ * A client should read its leased output within `targetReadTimeMs`. It counts as slow once it is `minLagMs` behind that
+ * pace.
  */
-const readingMs = 5_000;
+const targetReadTimeMs = 5_000;
 const minLagMs = 200;
 const maxLagMs = 1_000;
 /** A waiting request is overdue once slow readers have kept the pool full for this long during its wait. */
@@ -34,9 +35,9 @@ export const maxBlockedMs = 8_000;
 const admitBatchSize = 4;
 
 /** The pool usage, as a multiple of its limit, at which reads and writes start to wait. Writes get extra room. */
-const levels = { read: 1, write: 1.5 };
-export type Use = keyof typeof levels;
-const uses = Object.keys(levels) as Use[];
+const waitThresholds = { read: 1, write: 1.5 };
+export type Use = keyof typeof waitThresholds;
+const uses = Object.keys(waitThresholds) as Use[];
 
 /** The client behind a lease. */
 export interface Holder {
@@ -98,7 +99,7 @@ export class Pool {
   throttledCount = 0;
   readonly limitBytes: number;
   readonly #defer: Timers['defer'];
-  readonly #watch: () => void;
+  readonly #scheduleTick: () => void;
   readonly #leases = new Set<Lease>();
   /** All leases that have called `reserve`, oldest first, and the reservations that are still waiting. */
   readonly #reservers = new Set<Lease>();
@@ -112,7 +113,7 @@ export class Pool {
   constructor(limitBytes: number, defer: Timers['defer'], watch: () => void) {
     this.limitBytes = limitBytes;
     this.#defer = defer;
-    this.#watch = watch;
+    this.#scheduleTick = watch;
   }
 
   get waiters(): number {
@@ -122,7 +123,7 @@ export class Pool {
   }
 
   hasSpace(use: Use = 'read'): boolean {
-    return this.bytes < levels[use] * this.limitBytes;
+    return this.bytes < waitThresholds[use] * this.limitBytes;
   }
 
   /**
@@ -138,8 +139,8 @@ export class Pool {
   reserve(lease: Lease, bytes: number, granted: () => void): boolean {
     this.#reservers.add(lease);
     this.#reservations.delete(lease);
-    const isNext = this.#reservations.size === 0 || this.#isOldest(lease);
-    if (bytes <= lease.bytes || (isNext && this.#grant(lease, bytes))) return true;
+    const isNextInLine = this.#reservations.size === 0 || this.#isOldest(lease);
+    if (bytes <= lease.bytes || (isNextInLine && this.#grant(lease, bytes))) return true;
     this.#reservations.set(lease, { bytes, granted });
     this.#admitSoon();
     return false;
@@ -152,11 +153,11 @@ export class Pool {
 
   /** Adds a chunk to a lease, or removes it. The pool counts it once, however many leases hold it. */
   share(lease: Lease, chunk: Uint8Array, change: 1 | -1): void {
-    const before = this.#chunkRefCounts.get(chunk) ?? 0;
-    const after = before + change;
-    if (after > 0) this.#chunkRefCounts.set(chunk, after);
+    const oldRefCount = this.#chunkRefCounts.get(chunk) ?? 0;
+    const newRefCount = oldRefCount + change;
+    if (newRefCount > 0) this.#chunkRefCounts.set(chunk, newRefCount);
     else this.#chunkRefCounts.delete(chunk);
-    this.charge(lease, change * chunk.length, before > 0 && after > 0 ? 0 : change * chunk.length);
+    this.charge(lease, change * chunk.length, oldRefCount > 0 && newRefCount > 0 ? 0 : change * chunk.length);
   }
 
   charge(lease: Lease, bytes: number, poolBytes = bytes): void {
@@ -164,7 +165,7 @@ export class Pool {
     this.bytes += poolBytes;
     if (lease.bytes > 0) {
       this.#leases.add(lease);
-      if (lease.holder) this.#watch();
+      if (lease.holder) this.#scheduleTick();
     } else {
       this.#leases.delete(lease);
       lease.stallMs = lease.lagMs = lease.delayMs = 0;
@@ -239,21 +240,21 @@ export class Pool {
     if (!this.#hasBlockedWaiters || slowLeases.reduce((sum, { bytes }) => sum + bytes, 0) < this.limitBytes) return;
     this.blockedMs += tickMs;
     const isOverdue = ({ since }: Waiter): boolean => this.blockedMs - since >= maxBlockedMs;
-    const overdue = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
-    if (!overdue || this.hasSpace(overdue)) return;
+    const overdueUse = uses.find((use) => this.#awaitingSpace[use].some(isOverdue));
+    if (!overdueUse || this.hasSpace(overdueUse)) return;
     // Evict all slow read-only clients at once, or waiting slow readers would take their places one by one. Evict a
     // writing client only if space is still short, because its reply may be the only copy of the data that it removed.
     for (const lease of slowLeases) if (lease.bytes > 0 && lease.holder!.hasOnlyRead?.()) evict(lease);
-    for (const lease of slowLeases.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdue)) evict(lease);
+    for (const lease of slowLeases.sort(largestFirst)) if (lease.bytes > 0 && !this.hasSpace(overdueUse)) evict(lease);
   }
 
   #limitSubscribers(): void {
     let otherBytes = 0;
     for (const { holder, bytes } of this.#leases) if (!holder?.isSubscriber?.()) otherBytes += bytes;
     if (otherBytes >= this.limitBytes) return;
-    const lagging = this.subscribers.filter(({ holder }) => holder!.isAwaited());
-    for (const lease of lagging) lease.delayMs += tickMs;
-    for (const lease of lagging) {
+    const laggingLeases = this.subscribers.filter(({ holder }) => holder!.isAwaited());
+    for (const lease of laggingLeases) lease.delayMs += tickMs;
+    for (const lease of laggingLeases) {
       if (lease.delayMs < maxSubscriberDelayMs || !this.#hasBlockedWaiters) break;
       evict(lease);
     }
@@ -275,7 +276,7 @@ function measureProgress(lease: Lease): boolean {
   lease.transferredBytes = total;
   lease.stallMs = Math.min(Math.max(lease.stallMs + awaitedMs - bytes / stallBytesPerMs, 0), maxStallMs);
   // The lag may be negative, because a socket accepts bytes in bursts.
-  const lagMs = lease.lagMs + awaitedMs - (readingMs * bytes) / Math.max(lease.bytes, 1);
+  const lagMs = lease.lagMs + awaitedMs - (targetReadTimeMs * bytes) / Math.max(lease.bytes, 1);
   lease.lagMs = Math.min(Math.max(lagMs, -maxLagMs), maxLagMs);
   return isAwaited;
 }

@@ -102,8 +102,8 @@ export class Connection {
   peekLine(): string | undefined {
     const end = this.lineEnd();
     if (end < 0) return undefined;
-    const stop = end > this.at && this.input.charCodeAt(end - 1) === 0x0d ? end - 1 : end;
-    return this.input.slice(this.at, stop);
+    const contentEnd = end > this.at && this.input.charCodeAt(end - 1) === 0x0d ? end - 1 : end;
+    return this.input.slice(this.at, contentEnd);
   }
 
   /** Removes the line that `peekLine` returned. */

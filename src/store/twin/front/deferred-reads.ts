@@ -58,12 +58,12 @@ export class DeferredReads {
 
   /** Removes and returns the connection's remaining reads. */
   take(connection: Connection): ItemList {
-    const left = connection.deferred ?? new ItemList();
-    left.dropFirst(connection.deferredAt);
+    const remainingReads = connection.deferred ?? new ItemList();
+    remainingReads.dropFirst(connection.deferredAt);
     connection.deferred = undefined;
     connection.deferredAt = 0;
     this.connections.delete(connection);
-    return left;
+    return remainingReads;
   }
 }
 

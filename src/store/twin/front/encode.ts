@@ -142,11 +142,11 @@ export class OpenEntry {
     this.commands++;
   }
 
-  incr(key: string, by: bigint): void {
+  incr(key: string, increment: bigint): void {
     this.reserve(HEAD_BYTES + pad4(key.length + 8));
     this.head(Op.incr, 0, key.length, 8);
     this.text(key);
-    this.end = this.buffer.writeBigInt64LE(by, this.end);
+    this.end = this.buffer.writeBigInt64LE(increment, this.end);
     this.pad();
     this.commands++;
   }
@@ -194,9 +194,9 @@ export class OpenEntry {
   /** Returns a numbered copy of the entry, and begins a new one with new `items`. */
   seal(sequence: number): SealedEntry {
     const record = new Uint8Array(this.buffer.subarray(0, this.end));
-    const sealed = this.numbered(record, sequence, this.commands);
+    const sealedEntry = this.numbered(record, sequence, this.commands);
     this.clear();
-    return sealed;
+    return sealedEntry;
   }
 
   /** Returns a sealed entry with this sequence number and no commands. */

@@ -50,12 +50,12 @@ export class Entries implements OwnEntries, CommandSink {
   private deferred: DeferredOutput[] = [];
 
   /** `newest` is the state between two commands of an entry. */
-  constructor(origin: Origin, texts: Texts, replies: Replies, reads: Reads, newest: View) {
+  constructor(origin: Origin, texts: Texts, replies: Replies, reads: Reads, newestView: View) {
     this.open = new OpenEntry(origin);
     this.texts = texts;
     this.replies = replies;
     this.reads = reads;
-    this.newest = newest;
+    this.newest = newestView;
   }
 
   /** See `Store.seal`. */
@@ -73,7 +73,7 @@ export class Entries implements OwnEntries, CommandSink {
 
   /** See `Store.giveUp`. For an entry that was already given up or decided, only returns the empty entry again. */
   giveUp(sequence: number, why: GiveUpReason, mayHaveLeft: boolean): SealedEntry {
-    const sealed = this.sealed.find((one) => one.sequence === sequence);
+    const sealed = this.sealed.find((entry) => entry.sequence === sequence);
     if (sealed !== undefined && sealed.givenUp === undefined) {
       const { stoppingUnknown, writeTimeout } = this.texts.fixed;
       const unknownReply = why === 'stopping' ? stoppingUnknown : writeTimeout;
@@ -152,15 +152,15 @@ export class Entries implements OwnEntries, CommandSink {
   }
 
   begin(sequence: number): CommandSink {
-    let first = this.sealed[0];
-    for (; first?.sequence === 0; first = this.sealed[0]) {
-      if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
+    let firstEntry = this.sealed[0];
+    for (; firstEntry?.sequence === 0; firstEntry = this.sealed[0]) {
+      if (firstEntry.givenUp !== undefined) this.deferGivenUp(firstEntry, firstEntry.givenUp);
       this.sealed.shift();
     }
-    if (first?.sequence !== sequence) return ignoreReplies;
-    if (first.givenUp !== undefined) this.deferGivenUp(first, first.givenUp);
+    if (firstEntry?.sequence !== sequence) return ignoreReplies;
+    if (firstEntry.givenUp !== undefined) this.deferGivenUp(firstEntry, firstEntry.givenUp);
     this.sealed.shift();
-    this.applying = first.items;
+    this.applying = firstEntry.items;
     this.at = 0;
     return this;
   }
@@ -201,8 +201,8 @@ export class Entries implements OwnEntries, CommandSink {
   }
 
   gap(sequence: number): void {
-    const undecided = sequence > this.lastDecided && sequence <= this.lastSequence;
-    if (undecided) this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.gap });
+    const isUndecided = sequence > this.lastDecided && sequence <= this.lastSequence;
+    if (isUndecided) this.deferred.push({ connection: undefined, line: sequence, event: StoreEvent.gap });
   }
 
   /** Hands out the replies of the entries that were just published. */

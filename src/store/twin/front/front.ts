@@ -31,7 +31,7 @@ const MAX_REPLY_BYTES = 4_194_304;
 const KEYS_LIMIT = 1_000;
 /** Commands that still work in an expired transaction. */
 const allowedWhenExpired: ReadonlySet<string> = new Set(['PING', 'HELP', 'STATUS', 'MEMBERS', 'QUIT', 'ROLLBACK']);
-const controls: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'METRICS', 'QUIT']);
+const controlCommands: ReadonlySet<string> = new Set(['STATUS', 'MEMBERS', 'METRICS', 'QUIT']);
 
 /** The parts of the store to which a command may go. */
 export interface FrontParts {
@@ -197,8 +197,8 @@ export class Front {
   /** Called when a reason to hold the connection may be gone. */
   private wake(connection: Connection): void {
     if (connection.closed) return;
-    const waiting = connection.held || (connection.finished && connection.pending > 0);
-    if (waiting && !connection.blocked) this.enqueue(connection);
+    const hasWaitingInput = connection.held || (connection.finished && connection.pending > 0);
+    if (hasWaitingInput && !connection.blocked) this.enqueue(connection);
     else this.closeIfDone(connection);
   }
 
@@ -226,8 +226,8 @@ export class Front {
   private advance(connection: Connection): void {
     if (connection.closed) return;
     const { output } = this.parts.replies;
-    const before = output.queuedBytes;
-    const isQuotaUsed = () => output.full || output.queuedBytes - before >= QUOTA_BYTES;
+    const queuedBytesBefore = output.queuedBytes;
+    const isQuotaUsed = () => output.full || output.queuedBytes - queuedBytesBefore >= QUOTA_BYTES;
     while (!connection.ended && !connection.blocked && !isQuotaUsed() && this.nextLine(connection));
     if (isQuotaUsed() && !connection.ended && connection.pending > 0) this.enqueue(connection);
     const held = connection.blocked && !connection.ended && connection.pending > 0;
@@ -415,7 +415,7 @@ export class Front {
       case 'KEYS':
         return this.barrierRead(connection, ItemKind.keys, { prefix: this.keysPrefix(), limit: this.keysLimit() });
       default:
-        return controls.has(command.name) ? this.control(connection, command) : this.write(connection, command);
+        return controlCommands.has(command.name) ? this.control(connection, command) : this.write(connection, command);
     }
   }
 
@@ -491,9 +491,9 @@ export class Front {
     if (this.isLate(connection)) return false;
     if (connection.mode === Mode.reading) return this.waitUntilIdle(connection);
     const { open } = this.parts.entries;
-    const full = open.bytes >= this.parts.limits.maxEntry || (persists && open.persists >= MAX_PERSISTS);
+    const isEntryFull = open.bytes >= this.parts.limits.maxEntry || (persists && open.persists >= MAX_PERSISTS);
     const sequencesFull = this.sequence !== undefined && open.sessions >= MAX_SESSIONS;
-    return !(full || sequencesFull) || this.waitUntilSealed(connection);
+    return !(isEntryFull || sequencesFull) || this.waitUntilSealed(connection);
   }
 
   /**
@@ -575,7 +575,7 @@ export class Front {
       this.endTransaction(connection);
       return this.replyConstant(connection, fixed.ok);
     }
-    if (command.name === 'PING' || command.name === 'HELP' || controls.has(command.name)) {
+    if (command.name === 'PING' || command.name === 'HELP' || controlCommands.has(command.name)) {
       return this.dispatchCommand(connection, command);
     }
     const refused = this.argumentError(command) ?? this.staleError(command);
@@ -591,8 +591,8 @@ export class Front {
 
   private commit(connection: Connection, transaction: Transaction): boolean {
     if (this.args.length > 1) return this.refuseKernelOnly(connection, this.args[1]!, true);
-    const writes = transaction.writes.size > 0;
-    if (!writes && this.sequence === undefined) {
+    const hasWrites = transaction.writes.size > 0;
+    if (!hasWrites && this.sequence === undefined) {
       this.endTransaction(connection);
       return this.replyConstant(connection, this.parts.texts.fixed.ok);
     }
@@ -603,7 +603,7 @@ export class Front {
     }
     if (!this.entryOpen(connection)) return false;
     // A COMMIT with a sequence enters the log even without writes, so that a retry gets the same reply.
-    if (writes) this.encode().commit(transaction);
+    if (hasWrites) this.encode().commit(transaction);
     else this.encode().emptyCommit();
     this.endTransaction(connection);
     return this.trackEncoded(connection);

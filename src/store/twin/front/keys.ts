@@ -101,7 +101,7 @@ export class KeysScan {
   }
 
   private scan(maxKeys: number): boolean {
-    for (let passed = 0; passed < maxKeys; passed++) {
+    for (let scannedCount = 0; scannedCount < maxKeys; scannedCount++) {
       const next = this.keys.next();
       if (next.done) return true;
       const key = next.value;

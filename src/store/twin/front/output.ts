@@ -37,10 +37,10 @@ export class Output {
   }
 
   reply(connection: Connection, line: string): void {
-    const last = this.queue[this.queue.length - 1];
+    const lastOutput = this.queue[this.queue.length - 1];
     this.queuedBytes += line.length + 1;
-    const joins = last !== undefined && last.event === 0 && last.connection === connection;
-    if (joins && last.text.length < JOINED_BYTES) last.text += `${line}\n`;
+    const joinsLastReply = lastOutput !== undefined && lastOutput.event === 0 && lastOutput.connection === connection;
+    if (joinsLastReply && lastOutput.text.length < JOINED_BYTES) lastOutput.text += `${line}\n`;
     else this.queue.push({ connection, event: 0, text: `${line}\n`, arg: 0 });
   }
 

@@ -80,12 +80,12 @@ export class Reads {
   evaluate(): boolean {
     const { inFlightBatch } = this;
     if (inFlightBatch === undefined) return true;
-    let left = SLICE_KEYS;
+    let keysLeft = SLICE_KEYS;
     const { output } = this.replies;
     const outputLimit = output.queuedBytes + OUTPUT_LIMIT_BYTES;
     while (this.at < inFlightBatch.length) {
-      if (left <= 0 || output.queuedBytes >= outputLimit) return false;
-      left -= this.step(inFlightBatch, this.at);
+      if (keysLeft <= 0 || output.queuedBytes >= outputLimit) return false;
+      keysLeft -= this.step(inFlightBatch, this.at);
     }
     this.inFlightBatch = undefined;
     return true;
@@ -95,12 +95,12 @@ export class Reads {
   resume(): boolean {
     const { output } = this.replies;
     const outputLimit = output.queuedBytes + OUTPUT_LIMIT_BYTES;
-    let left = SLICE_KEYS;
+    let keysLeft = SLICE_KEYS;
     for (;;) {
-      if (left <= 0 || output.queuedBytes >= outputLimit) return false;
+      if (keysLeft <= 0 || output.queuedBytes >= outputLimit) return false;
       const connection = this.deferred.next();
       if (connection === undefined) return true;
-      left -= this.serve(connection);
+      keysLeft -= this.serve(connection);
       this.deferred.enqueue(connection);
     }
   }
@@ -113,9 +113,13 @@ export class Reads {
   /** Answers reads of one connection until its quota is used up. Returns the number of keys looked up. */
   private serve(connection: Connection): number {
     const { output } = this.replies;
-    const before = output.queuedBytes;
+    const queuedBytesBefore = output.queuedBytes;
     let keys = 0;
-    while (connection.deferred !== undefined && keys < SLICE_KEYS && output.queuedBytes - before < QUOTA_BYTES) {
+    while (
+      connection.deferred !== undefined &&
+      keys < SLICE_KEYS &&
+      output.queuedBytes - queuedBytesBefore < QUOTA_BYTES
+    ) {
       const { deferred, deferredAt } = connection;
       const args = deferred.args[deferredAt];
       keys += Array.isArray(args) ? args.length : 1;
@@ -197,10 +201,10 @@ export class Reads {
   private shortReply(connection: Connection, kind: ItemKind, args: ItemArgs): string | undefined {
     if (kind === ItemKind.keys) return undefined;
     if (kind === ItemKind.get) {
-      const found = this.published.find(args as string);
-      if (found !== undefined && found.value.length > SHORT_REPLY_BYTES) return undefined;
+      const record = this.published.find(args as string);
+      if (record !== undefined && record.value.length > SHORT_REPLY_BYTES) return undefined;
       this.answeredCount++;
-      return valueLine(found, this.texts);
+      return valueLine(record, this.texts);
     }
     if (kind !== ItemKind.mget) return this.reply(connection, kind, args);
     const line = valueList(args as readonly string[], (key) => this.published.find(key), SHORT_REPLY_BYTES);
@@ -240,9 +244,9 @@ export class Reads {
   /** Returns the reply to GET key STALE. */
   stale(key: string): string {
     this.answeredCount++;
-    const found = this.published.find(key);
-    if (isCollection(found)) return this.texts.fixed.wrongType;
-    const value = found === undefined ? 'null' : quote(found.value);
+    const record = this.published.find(key);
+    if (isCollection(record)) return this.texts.fixed.wrongType;
+    const value = record === undefined ? 'null' : quote(record.value);
     return `${this.texts.number('staleReply', this.table.published)}${value}}`;
   }
 
@@ -291,8 +295,8 @@ function countExisting(keys: readonly string[], view: Pick<View, 'find'>): numbe
 type Typed = Pick<LiveRecord, 'type' | 'value'>;
 
 /** Returns the reply to GET. */
-export function valueLine(found: Typed | undefined, { fixed }: Texts): string {
-  return found === undefined ? fixed.nil : isCollection(found) ? fixed.wrongType : quote(found.value);
+export function valueLine(record: Typed | undefined, { fixed }: Texts): string {
+  return record === undefined ? fixed.nil : isCollection(record) ? fixed.wrongType : quote(record.value);
 }
 
 /** Returns the reply to MGET. */
@@ -302,8 +306,8 @@ export function valueList(
   maxReply: number,
 ): string {
   const element = (key: string) => {
-    const found = lookUp(key);
-    return found === undefined || isCollection(found) ? 'null' : quote(found.value);
+    const record = lookUp(key);
+    return record === undefined || isCollection(record) ? 'null' : quote(record.value);
   };
   return list(keys, element, maxReply);
 }

@@ -130,9 +130,9 @@ export class TransactionRunner {
   /** Returns the state of a key as the transaction sees it. */
   private state(transaction: Transaction, key: string): Write {
     if (transaction.writes.has(key)) return transaction.writes.get(key);
-    const found = this.recordAtBegin(transaction, key);
-    if (found === undefined) return undefined;
-    const { type, value, deadline } = found;
+    const record = this.recordAtBegin(transaction, key);
+    if (record === undefined) return undefined;
+    const { type, value, deadline } = record;
     return { type, value, expiry: deadline === 0 ? undefined : { keeps: true, ms: deadline } };
   }
 
@@ -206,12 +206,12 @@ export class TransactionRunner {
     return { line: `(integer) ${writes.size}`, writes };
   }
 
-  private planIncr(transaction: Transaction, key: string, by: string | undefined): Plan {
+  private planIncr(transaction: Transaction, key: string, increment: string | undefined): Plan {
     const state = this.state(transaction, key);
     if (isCollection(state)) return { line: this.texts.fixed.wrongType };
-    const current = isHead(state) ? undefined : parseInteger(state?.value ?? '0');
-    if (current === undefined) return { line: this.texts.fixed.notInteger };
-    const sum = current + BigInt(by ?? '1');
+    const currentInteger = isHead(state) ? undefined : parseInteger(state?.value ?? '0');
+    if (currentInteger === undefined) return { line: this.texts.fixed.notInteger };
+    const sum = currentInteger + BigInt(increment ?? '1');
     if (sum !== BigInt.asIntN(64, sum)) return { line: this.texts.fixed.overflow };
     return {
       line: `(integer) ${sum}`,
