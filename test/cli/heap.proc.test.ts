@@ -17,6 +17,8 @@ const program = `
   collectGarbage();
   collectGarbage();
   class Request { constructor(id) { this.id = id; } }
+  // If only this suspended module refers to the class, V8 on a busy machine sometimes discards its code anyway.
+  globalThis.requestClass = Request;
   const handle = (request) => request.id + 1;
   %PrepareFunctionForOptimization(handle);
   const serve = () => { for (let id = 0; id < 100; id++) handle(new Request(id)); };
