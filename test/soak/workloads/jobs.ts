@@ -1,4 +1,4 @@
-/** BullMQ. A job may run twice, but the queue's stream of events must show one end for it. */
+/** BullMQ. A fault may make a job run twice, but the queue's stream of events must show one end for it. */
 import { ioredisOptions } from '../../../src/client/client.js';
 import { ioredis, load } from '../packages.js';
 import { pick, type Workload } from '../task.js';
@@ -8,7 +8,15 @@ export const start: Workload = async (task) => {
   const connection = ioredisOptions(task.scene.addresses, { queue: true });
   const queue = new Queue('mail', { connection }).on('error', task.failed);
   const options = { connection, concurrency: 4, lockDuration: 8_000, stalledInterval: 3_000, maxStalledCount: 100 };
-  const newWorker = () => new Worker('mail', async () => task.count('runs'), options).on('error', task.failed);
+  /** For each job, the period between two faults in which it last ran. */
+  const periods = new Map<string, unknown>();
+  async function run({ id }: { id: string }): Promise<void> {
+    const period = task.scene.required;
+    task.count('runs');
+    if (period) task.expect('no job runs twice outside faults', periods.get(id) !== period, id);
+    periods.set(id, period);
+  }
+  const newWorker = () => new Worker('mail', run, options).on('error', task.failed);
   let worker = newWorker();
   // An idle worker still writes, when it looks for stalled jobs.
   const timer = setInterval(() => {
