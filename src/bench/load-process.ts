@@ -104,7 +104,7 @@ export function sumOf(results: readonly LoadResult[]): LoadResult {
     const count = latencies.reduce((sum, [, n]) => sum + n, 0);
     histogram.merge(latencies, micros.mean * count, micros.max);
   }
-  const total = (valueOf: (result: LoadResult) => number) => results.reduce((sum, result) => sum + valueOf(result), 0);
+  const total = (countOf: (result: LoadResult) => number) => results.reduce((sum, result) => sum + countOf(result), 0);
   return {
     operations: total((r) => r.operations),
     seconds: total((r) => r.seconds) / results.length,

@@ -50,5 +50,7 @@ it('says which decryption key is missing or wrong, without printing any key', as
   const sealed = [await bytesOf(seal([plain], withAge))];
   await expect(bytesOf(unseal(sealed, 'x', {}))).rejects.toThrow('x is encrypted; pass --identity');
   await expect(bytesOf(unseal(sealed, 'x', { identities: [other] }))).rejects.toThrow('x is encrypted to another key');
-  await expect(bytesOf(seal([plain], { recipients: [identity] }))).rejects.toThrow(/^a recipient is not an age public key(?!.*SECRET)/);
+  await expect(bytesOf(seal([plain], { recipients: [identity] }))).rejects.toThrow(
+    /^a recipient is not an age public key(?!.*SECRET)/,
+  );
 });

@@ -1,4 +1,4 @@
-/** A worker in `db.blpop`. Unlike a Redis client, it gets every element exactly once and in order, through all faults. */
+/** A worker in `db.blpop`. Unlike a Redis client, it gets every element once and in order, through all faults. */
 import { connect } from '../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
