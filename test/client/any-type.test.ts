@@ -68,6 +68,18 @@ it('a fenced collection write behaves like an unfenced write, and has no effect 
     expect(await db.deletePrefix('late:')).toBe(0);
   }));
 
+it('a fenced hincrby beyond the safe integers stores the exact sum, and reports no rounded one', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    const fence = await db.lock('l');
+    await db.hset('h', { n: String(Number.MAX_SAFE_INTEGER) });
+    await expect(db.hincrby('h', 'n', 2, { fence })).rejects.toMatchObject({
+      code: 'bad-value',
+      message: expect.not.stringContaining('9007199254740992'),
+    });
+    expect(await db.hget('h', 'n')).toBe('9007199254740993');
+  }));
+
 it.each(['get', 'rpush'])('a fenced write is denied to a user without permission for %s', (rule) =>
   inCluster(async (cluster) => {
     const fence = await tapped(cluster).db.lock('l');
