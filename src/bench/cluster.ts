@@ -204,7 +204,7 @@ function formatClusterReport(report: ClusterReport): string {
   const reads = readRatio > 0 ? `, ${Math.round(readRatio * 100)} % reads` : '';
   return [
     `${machineLine(report.machine)}\n`,
-    `${clients} clients, ${pipeline} under way on each, values of ${valueSize} bytes${reads}\n\n`,
+    `${clients} clients, ${pipeline} in flight on each, values of ${valueSize} bytes${reads}\n\n`,
     table(rows),
     ...errors,
     report.ratio === null ? '' : `cluster : bare server = ${report.ratio}\n`,

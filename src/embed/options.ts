@@ -80,7 +80,7 @@ const plainChecks = {
     "a list such as [{ id: 1, address: '10.0.0.1:8080' }], with an id and an address of its own for each",
     arePeers,
   ],
-  directory: ["the name of the folder for the node's data", isName],
+  directory: ["the name of the directory for the node's data", isName],
   file: ['the name of a file', isName],
   masterName: [masterNameForm, isMasterName],
   tls: [

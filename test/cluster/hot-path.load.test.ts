@@ -16,7 +16,7 @@ describe('distributed bench cluster', () => {
     const args = ['--clients', '4', '--seconds', '0.2', '--value-size', '10', '--keys', '50', '--read-ratio', '0.5'];
     const run = await runProgram(['bench', 'cluster', ...cluster.nodes.map((node) => node.address), ...args]);
     expect(run.code, run.stderr).toBe(0);
-    expect(run.stdout).toMatch(/^4 clients, 1 under way on each, values of 10 bytes, 50 % reads$/m);
+    expect(run.stdout).toMatch(/^4 clients, 1 in flight on each, values of 10 bytes, 50 % reads$/m);
     expect(run.stdout).toMatch(
       /ops\/s +p50 ms +p90 +p99 +p99\.9 +max +errors +clients use of a core\ncluster +\d+ +[\d. ]+ %$/m,
     );

@@ -103,7 +103,7 @@ export const metricTable: readonly MetricRow[] = [
   metric('leader_changes_total', 'Terms in which this node has known a leader.', ({ meters }) => meters.leaderChanges),
   metric('term', 'The term of Raft.', ({ raft }) => raft?.term ?? 0),
   metric('voters', 'Members that vote.', ({ raft }) => raft?.membership.membership.voters.length ?? 0),
-  metric('data_version', 'The data version in force.', ({ versions }) => versions.active),
+  metric('data_version', 'The active data version.', ({ versions }) => versions.active),
   metric('commit_index', 'The last entry that this node knows to be committed.', ({ raft }) => raft?.commit ?? 0),
   metric('applied_index', 'The last entry that this node has applied.', (_, { stats }) => stats.applied),
   metric('revision', 'The revision of the last applied write.', (_, { stats }) => stats.revision),
@@ -151,7 +151,7 @@ export const metricTable: readonly MetricRow[] = [
   ),
   metric(
     'long_requests',
-    'Long requests under way: on a thread, or waiting.',
+    'Long requests in progress: on a thread, or waiting.',
     ({ application }) => application.longRequests,
   ),
   histogram('long_request_run', 'The time that a long request has spent on its thread.', ({ meters }) =>
