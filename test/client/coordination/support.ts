@@ -1,3 +1,4 @@
+import type { Engine } from '../../../src/client/core/engine.js';
 import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
 import { clientPlatform } from '../../../src/sim/client-platform.js';
 import { SimDisk } from '../../../src/sim/disk.js';
@@ -15,6 +16,7 @@ export async function inCluster(program: (cluster: SimCluster) => Promise<void>,
 /** A client on a machine of its own, and what it has sent. */
 export interface Tapped {
   readonly db: Db;
+  readonly engine: Engine;
   readonly host: SimHost;
   /** The number of commands of this name. */
   sent(command: string): number;
@@ -46,8 +48,9 @@ export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = clu
   const warnings: string[] = [];
   const warn = (text: string) => warnings.push(text);
   const addresses = nodes.map((node) => ({ host: node.host.name, port: 8080 }));
-  const db = new Db(startEngine('db', { platform: { ...platform, open, warn }, addresses }, options));
-  return { db, host, packets, polling, warnings, sent: (command) => packets.join('').split(`${command} `).length - 1 };
+  const engine = startEngine('db', { platform: { ...platform, open, warn }, addresses }, options);
+  const sent = (command: string) => packets.join('').split(`${command} `).length - 1;
+  return { db: new Db(engine), engine, host, packets, polling, warnings, sent };
 }
 
 /** Cuts a machine off from all nodes. */

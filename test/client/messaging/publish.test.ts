@@ -1,5 +1,6 @@
 /** A message waits for earlier calls, and no later call waits for a message. */
 import { expect, it } from 'vitest';
+import { DistributedError } from '../../../src/client/core/errors.js';
 import type { Db } from '../../../src/client/db/db.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
@@ -152,4 +153,31 @@ it('a cancelled message does not delay close while no node is reachable', () =>
     stop.abort();
     await cluster.sleep(10);
     expect([message.error, closed.isSettled]).toMatchObject([{ code: 'cancelled' }, true]);
+  }));
+
+it('a client that ends rejects its message in flight, and leaves no connection', () =>
+  inCluster(async (cluster) => {
+    const { db, engine, sent } = tapped(cluster, { clientName: 'ending' });
+    const message = track(db.publish('c', 'message'));
+    while (sent('PUBLISH') === 0) await cluster.sleep(0.01);
+    engine.end(new DistributedError('cluster-changed', 'the cluster was restored'));
+    await cluster.sleep(100);
+    expect(message.error).toMatchObject({ code: 'cluster-changed', definite: false });
+    expect(await cluster.ask(cluster.node(1), 'CLIENT LIST')).not.toContain('ending');
+  }));
+
+it('a message fails with the write before it when the main connection cannot log in again', () =>
+  inCluster(async (cluster) => {
+    const admin = tapped(cluster).db;
+    await admin.command('ACL', 'SETUSER', 'app', 'on', '>old', '~*', '&*', '+@all');
+    const { db, sent } = tapped(cluster, { user: 'app', password: 'old' });
+    const mainId = await db.command<number>('CLIENT', 'ID');
+    await db.publish('c', 'first');
+    // The connection for messages stays logged in.
+    await admin.command('ACL', 'SETUSER', 'app', 'resetpass', '>new');
+    await admin.command('CLIENT', 'KILL', 'ID', mainId);
+    await cluster.sleep(100);
+    const denied = { reason: { code: 'denied', definite: true } };
+    expect(await Promise.allSettled([db.set('key', 'new'), db.publish('c', 'second')])).toMatchObject([denied, denied]);
+    expect(sent('PUBLISH')).toBe(1);
   }));

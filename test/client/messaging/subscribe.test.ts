@@ -25,6 +25,19 @@ it('decodes frames that are split anywhere', () => {
   }
 });
 
+it('a request that a dead node left unanswered does not take a reply of the next node', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    const { items } = collect(await db.subscribe(['first']));
+    const second = db.subscribe(Array.from({ length: 100 }, (_, n) => `c${n}`));
+    cluster.kill(cluster.node(1));
+    await second;
+    await db.publish('first', 'hello');
+    await cluster.sleep(100);
+    expect(items).toContainEqual(message('first', 'hello'));
+    await db.subscribe(['third'], { timeoutMs: 500 });
+  }));
+
 it('subscriptions of one client share a connection, and each gets the channels of its space', () =>
   inCluster(async (cluster) => {
     const [{ db }, publisher] = [tapped(cluster, { database: 3 }), tapped(cluster).db];
