@@ -130,6 +130,20 @@ it.each([
   expect(Number((await second.text()).split(' ')[1])).toBeGreaterThan(1);
 });
 
+it('sessions: each visit renews the stored expiry date, from which the next save computes the TTL', async () => {
+  const port = await freePort();
+  const run = start('sessions', (code) => code.replace('3000', `${port}, '127.0.0.1'`));
+  await prints(run, 'listening');
+  const db = connect(cluster.node(1).address, { token: logins.get('sessions')!.DISTRIBUTED_TOKEN });
+  onTestFinished(() => db.close());
+  const url = `http://127.0.0.1:${port}/`;
+  const cookie = (await fetch(url)).headers.get('set-cookie')!.split(';')[0]!;
+  const secondVisitMs = Date.now();
+  expect(await (await fetch(url, { headers: { cookie } })).text()).toBe('visit 2');
+  const stored = JSON.parse((await db.get(`sess:${/s%3A([^.]+)/.exec(cookie)![1]}`))!);
+  expect(Date.parse(stored.cookie.expires)).toBeGreaterThanOrEqual(secondVisitMs + stored.cookie.originalMaxAge);
+});
+
 it.each([
   'redis',
   'redis-5',
