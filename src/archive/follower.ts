@@ -17,7 +17,6 @@ import { type BaseOptions, Bases } from './bases.js';
 import { listHistories } from './catalog.js';
 import { Permanent } from './errors.js';
 import { firstPart, type LogFeed, openFeed, type Position, resumeFeed } from './log-feed.js';
-import { objectsIn } from './names.js';
 import { type FeedPart, putSegment } from './objects.js';
 import type { Storage } from './storage.js';
 
@@ -150,7 +149,8 @@ export class Follower {
   /** Warns if the cluster id has changed: all disks may have been lost, and an empty cluster started in its place. */
   async #warnOfOtherCluster(cluster: string, isNewToArchive: boolean): Promise<void> {
     const { archive, log } = this.#options;
-    const earlierCluster = this.#position?.cluster ?? (isNewToArchive ? await anyCluster(archive.storage) : undefined);
+    const earlierCluster =
+      this.#position?.cluster ?? (isNewToArchive ? await latestCluster(archive.storage) : undefined);
     if (earlierCluster === undefined || earlierCluster === cluster) return;
     const text = `the cluster id has changed to ${cluster}; the earlier history, of cluster ${earlierCluster}, is kept`;
     const advice = 'backup list shows all histories, and backup restore --cluster selects one';
@@ -210,10 +210,10 @@ export class Follower {
   }
 }
 
-/** Returns the cluster id of any archived object. Ignores storage errors, as the result is only for a warning. */
-async function anyCluster(storage: Storage): Promise<string | undefined> {
+/** Returns the cluster whose history ends last. Ignores storage errors, as the result is only for a warning. */
+async function latestCluster(storage: Storage): Promise<string | undefined> {
   try {
-    for await (const { cluster } of objectsIn(storage)) return cluster;
+    return (await listHistories(storage)).at(-1)?.cluster;
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
   }

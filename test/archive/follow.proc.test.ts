@@ -101,6 +101,21 @@ it("backup follow prunes objects outside the --keep period, but not unrelated fi
   expect(await valuesAt({ storage, keys: {} })).toMatchObject({ tick: 'v' });
 });
 
+// Storage lists the histories in any order, so each of them is the latest once.
+it.each(['a', 'b'])('backup follow of a new cluster names the latest earlier history: %s', async (latest) => {
+  const folder = join(cluster.directory, `histories-${latest}`);
+  for (const digit of ['a', 'b']) {
+    const [id, dateMs] = [digit.repeat(32), digit === latest ? 2 : 1];
+    mkdirSync(join(folder, id), { recursive: true });
+    writeFileSync(join(folder, keyOf({ kind: 'base', cluster: id, after: 0, last: 0, dateMs }, false)), '');
+  }
+  const follower = follow(folder);
+  await until('the warning', hangMs, () => follower.stderr.includes('is kept'));
+  follower.signal('SIGTERM');
+  await follower.finish();
+  expect(follower.stderr).toContain(`the earlier history, of cluster ${latest.repeat(32)}, is kept`);
+});
+
 it('backup follow takes a new base backup if the archive is moved away while it runs', async () => {
   const folder = join(cluster.directory, 'moved');
   const follower = follow(folder);
