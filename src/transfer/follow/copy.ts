@@ -87,6 +87,11 @@ export class Copy {
     this.rewriter.notes = { ...this.#position.notes };
   }
 
+  /** Throws if another command has taken over. A read may be stale, so an empty commit confirms a difference. */
+  async checkOwnership(): Promise<void> {
+    if ((await this.#call(['GET', POSITION_KEY])) !== this.#positionValue) await this.commit([]);
+  }
+
   /** Writes the initial position, discarding the progress of any earlier import. */
   begin(commands: readonly Args[], start: Partial<Position>): Promise<void> {
     this.#position = { phase: 'copying', id: '', offset: 0, database: 0, libraries: this.#position.libraries };

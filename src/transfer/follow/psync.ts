@@ -4,7 +4,7 @@ import type { Address } from '../../client/address.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';
-import { batchBytes, batchesIn } from './batches.js';
+import { type Batch, batchBytes, batchesIn } from './batches.js';
 import type { Copy } from './copy.js';
 import { whyNoResume } from './identity.js';
 import type { Position } from './position-record.js';
@@ -37,12 +37,42 @@ export async function applyStream(
   replication: Replication,
   untilOffset?: number,
 ): Promise<void> {
-  for await (const batch of batchesIn(replication.stream.pieces(), copy.position, untilOffset)) {
+  const batches = batchesIn(replication.stream.pieces(), copy.position, untilOffset);
+  for await (const batch of whileOwner(batches, copy, replication)) {
     const { commands, offset, database } = batch;
     if (batch.changesLibraries) await copyLibraries(url, copy, replication.runId);
     const { id, runId, received } = replication;
     await copy.commit(await copy.rewriter.commands(commands), { id, runId, offset, database, received });
     replication.committed(batch);
+  }
+}
+
+const ownershipCheckMs = 1_000;
+
+/**
+ * Passes the batches on, and fails if another command takes over while Redis is unreachable, when no commit would
+ * reveal that. It checks only between batches, because the link to the cluster takes one call at a time.
+ */
+async function* whileOwner(batches: AsyncIterable<Batch>, copy: Copy, replication: Replication): AsyncGenerator<Batch> {
+  let isWaiting = true;
+  let check: Promise<void> | undefined;
+  const runCheck = async (): Promise<void> => {
+    await copy.checkOwnership().catch((error: Error) => replication.stream.end(error));
+    check = undefined;
+  };
+  const timer = setInterval(() => {
+    if (isWaiting && !replication.isConnected) check ??= runCheck();
+  }, ownershipCheckMs);
+  try {
+    for await (const batch of batches) {
+      isWaiting = false;
+      await check;
+      yield batch;
+      isWaiting = true;
+    }
+  } finally {
+    clearInterval(timer);
+    await check;
   }
 }
 

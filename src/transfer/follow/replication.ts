@@ -168,6 +168,10 @@ export class Replication {
     return this.#receivedOffset;
   }
 
+  get isConnected(): boolean {
+    return this.#link !== undefined;
+  }
+
   get lag(): string {
     const seconds = (performance.now() - (this.#arrivals[0]?.timeMs ?? performance.now())) / 1_000;
     const bytes = this.#receivedOffset - Math.max(this.#committedOffset, this.start);

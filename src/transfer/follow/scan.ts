@@ -131,6 +131,7 @@ export class Scanner {
         await this.#follow(reader, await this.#identify(), checkSubscription);
       } catch (error) {
         await pauseAfter(error, isCopyComplete(this.#copy.position) === false ? undefined : redisGoneAdvice);
+        await this.#copy.checkOwnership();
       } finally {
         for (const redis of connections) redis.close();
       }

@@ -35,6 +35,7 @@ it.each(modes)('--finish --without-source completes a copy by %s after Redis is 
   expect(Date.parse(/copied at (\S+Z)/.exec(stdout)![1]!)).toBeGreaterThanOrEqual(beganMs);
   expect(await target.call('TTL', 'session:0')).toSatisfy((seconds: number) => seconds > 0 && seconds <= 600);
   expect(await migration.position()).toBeNull();
+  expect(await ending(importer)).toMatchObject(refusal('--finish, has taken over'));
 });
 
 it('--without-source waits for the importer to commit its spooled writes, including those after a function change', async () => {
