@@ -88,6 +88,14 @@ describe('distributed status', () => {
     expect(await show(members)).toMatchObject({ code: 0, told: [expect.stringMatching(warning)] });
   });
 
+  it.each([true, false])('warns of a restored node only while it does not serve: %s', async (tentative) => {
+    const members = await cluster([status(1)]);
+    const { script } = members[0]!;
+    members[0]!.script = (line) => (line.includes('"status"') ? JSON.stringify({ tentative }) : script(line));
+    const told = tentative ? [expect.stringMatching(/^node 1 was restored, .* empty data directories$/)] : [];
+    expect(await show(members)).toMatchObject({ code: 0, told });
+  });
+
   it('says when members run different releases', async () => {
     const members = await cluster([status(1), status(2).replace('"release":"0.6.0"', '"version":{"newest":8}')]);
     const told = [expect.stringContaining('different releases (node 1: 0.6.0, node 2: 0.4)')];
