@@ -130,8 +130,11 @@ function node(text: string): NodeAddress {
   return { host: url.host, port: url.port, url };
 }
 
-/** Appends a host:port or URL to a list, for a repeatable argument. */
-export const nodes = (text: string, previous: readonly Address[] = []): readonly Address[] => [...previous, node(text)];
+/** Appends addresses to a list, for a repeatable argument. A single URL is not split: its password may hold a comma. */
+export function nodes(text: string, previous: readonly Address[] = []): readonly Address[] {
+  const isSingleUrl = isUrl(text) && !/,\s*rediss?:\/\/|,[^@]*$/i.test(text);
+  return [...previous, ...(isSingleUrl ? [node(text)] : addressList(text))];
+}
 
 function parseAddressFlag(text: string, parse: (text: string) => Address): Address {
   try {

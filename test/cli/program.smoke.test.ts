@@ -32,6 +32,7 @@ describe('usage errors print one line and exit with 2', () => {
     ['frobnicate', /^distributed: unknown command 'frobnicate'; distributed --help lists the commands$/],
     ['incr a', /^distributed: unknown command 'incr'; to send a command: echo 'incr a' \| distributed cli$/],
     ['get', /^distributed: missing required argument 'key'$/],
+    ['import --finish', /missing required argument 'source'; .* --without-source/],
     ['lock a', /^distributed: missing required argument 'command'$/],
     ['lock a --ttl 5ms -- true', /It should be a time from 1000ms to/],
     ['cli GET a', /^distributed: 'GET' is invalid\. The arguments are addresses; .*: echo 'GET …' \| distributed cli$/],
@@ -234,6 +235,15 @@ describe('environment variables for flags', () => {
     const { code, stderr } = await distributed('--host 0.0.0.0', { DISTRIBUTED_INSECURE: 'banana' });
     expect(code).toBe(2);
     expect(stderr).toMatch(/^distributed: 'banana' from env 'DISTRIBUTED_INSECURE' is invalid\. [^\n]*\n$/);
+  });
+
+  it.each(['cli', 'status'])('%s takes a comma-separated list as an argument', async (command) => {
+    const [first, second] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    expect(await distributed(`${command} ${first},${second}`)).toMatchObject({
+      code: 1,
+      stderr: `distributed: no node answers: ${first}: connection refused; ${second}: connection refused\n`,
+    });
+    expect(await distributed(`${command} redis://app:with,comma@${first}`)).toMatchObject({ code: 1 });
   });
 
   it.each(['cli', 'status'])('%s tries the members listed in DISTRIBUTED_PEERS', async (command) => {

@@ -66,7 +66,9 @@ export async function restoreBackup(env: Env, options: RestoreOptions): Promise<
 function checkEmpty(disk: Disk, dataDir: string): void {
   const [name] = contentOf(disk, dataDir);
   if (name !== undefined)
-    throw new NodeError(`${dataDir} is not empty: it holds ${name}; move it away, or pass another --data-dir`);
+    throw new NodeError(
+      `${dataDir} is not empty: it holds ${name}; move the whole directory away, or pass another --data-dir`,
+    );
 }
 
 /** Whether the directory is a restore of this backup. */
