@@ -21,7 +21,8 @@ describe('distributed bench cluster', () => {
       /ops\/s +p50 ms +p90 +p99 +p99\.9 +max +errors +clients use of a core\ncluster +\d+ +[\d. ]+ %$/m,
     );
     expect(run.stdout).toMatch(/^kernel counters: exactly the commands served/m);
-    expect((await cluster.settled()).map((status) => status.keys)).toEqual([50, 50, 50]);
+    const keysLeft = (await cluster.settled()).map((status) => status.keys);
+    expect(keysLeft).toEqual([0, 0, 0]);
   });
 });
 
