@@ -79,8 +79,11 @@ describe.each([
     const client = await cluster.nodes[0]!.connect();
     for (const before of [[], ['INCR n'], ['BEGIN']]) {
       const reply = outline((await client.askAll([...before, command])).at(-1)!);
-      if (before[0] === 'BEGIN' && /STALE|GETRANGE|GETEX/.test(command)) expect(reply).toMatch(/^ERR .*transaction/);
-      else if (bytes > 8 * MIB) expect(reply).toMatch(/^ERR too-large/);
+      const isInTransaction = before[0] === 'BEGIN';
+      // GETEX writes its key, and a transaction writes values of at most 1 MiB.
+      const maxBytes = isInTransaction && command.startsWith('GETEX') ? MIB : 8 * MIB;
+      if (isInTransaction && command.includes('STALE')) expect(reply).toMatch(/^ERR .*transaction/);
+      else if (bytes > maxBytes) expect(reply).toMatch(/^ERR too-large/);
       else expect(reply.split(`"<${bytes / values}>"`), reply).toHaveLength(values + 1);
     }
     client.close();
