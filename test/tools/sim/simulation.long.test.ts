@@ -47,9 +47,10 @@ describe('a cluster under faults', () => {
     if (count >= whole) expect(both[0].simulatedMs + both[1].simulatedMs).toBeGreaterThanOrEqual(wholeMs);
     const total = (of: 'faults' | 'counts', name: string) => both.reduce((sum, part) => sum + (part[of][name] ?? 0), 0);
     for (const name of [...faultKinds.map((kind) => kind.name), ...consequences])
-      expect(total('faults', name), name).toBeGreaterThan(0);
-    for (const name of crossings) expect(total('counts', name), name).toBeGreaterThan(0);
+      expect.soft(total('faults', name), name).toBeGreaterThan(0);
+    for (const name of crossings) expect.soft(total('counts', name), name).toBeGreaterThan(0);
     const rare = [
+      'entries handled twice',
       'events of writes',
       'fields seen expired',
       'flushed databases',
@@ -104,6 +105,7 @@ describe('a cluster under faults', () => {
       'elements of blmove',
       'entries consumed',
       'entries delivered again',
+      'entries handled twice',
       'messages received',
       'subscription resets',
       'local hits',
@@ -124,8 +126,8 @@ describe('a cluster under faults', () => {
       'subtrees cut',
       'upgrades to large requests',
     ];
-    for (const name of names) expect(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);
+    for (const name of names) expect.soft(total('counts', name), name).toBeGreaterThan(rare.includes(name) ? 0 : count);
     for (const [name, perSeed] of Object.entries(mixedPerSeed))
-      expect(total('counts', name), name).toBeGreaterThan(perSeed * count);
+      expect.soft(total('counts', name), name).toBeGreaterThan(perSeed * count);
   });
 });

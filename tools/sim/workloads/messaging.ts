@@ -56,12 +56,14 @@ export class Messaging {
     'elements of blmove': 0,
     'entries consumed': 0,
     'entries delivered again': 0,
+    'entries handled twice': 0,
     'messages received': 0,
     'subscription resets': 0,
   };
   readonly keys = [waiting, moved, stream, effects];
   readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
+  readonly #deliveredIds = new Set<string>();
   #padding = '';
 
   constructor(context: WorkloadContext) {
@@ -181,6 +183,10 @@ export class Messaging {
   async #consume(db: Db, consumer: string | undefined, signal: AbortSignal): Promise<void> {
     const process = async (): Promise<void> => {
       for await (const { id, fields } of db.consume(stream, { group, consumer, claimAfterMs: 1_000, signal })) {
+        if (this.#deliveredIds.has(id)) this.counts['entries delivered again']++;
+        this.#deliveredIds.add(id);
+        // A handler that fails leaves its entry pending.
+        if (!this.#context.over && this.#random.chance(0.5)) continue;
         // A worker that stalls has its entry claimed by the other.
         if (!this.#context.over && this.#random.chance(0.03)) await this.#sleep(2_000);
         const isFirst = await db.transaction(async (tx) => {
@@ -188,7 +194,7 @@ export class Messaging {
           await tx.rpush(effects, [fields.value!.trim()]);
           return true;
         });
-        if (!isFirst) this.counts['entries delivered again']++;
+        if (!isFirst) this.counts['entries handled twice']++;
       }
     };
     for (; !signal.aborted; await this.#sleep()) await process().catch(tolerate);
