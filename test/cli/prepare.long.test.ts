@@ -357,7 +357,9 @@ describe('prepare', () => {
     writeFileSync(join(app, 'package.json'), '{}');
     const onTerminal = ['-qec', `npm install --no-audit --loglevel=notice '${folder}'`, '/dev/null'];
     const { stdout } = await promisify(execFile)('script', onTerminal, { cwd: app });
-    expect(stdout).toMatch(/distributed: installing the tools.*distributed: building CommonJS, the web page;/s);
+    expect(stdout).toMatch(
+      /distributed: installing the tools.*distributed: building CommonJS, the bundle, the web page;/s,
+    );
     expect([times(), has('vite'), has('vitest')]).toEqual([before, true, false]);
 
     expect((await prepare(folder)).text).toMatch(/^prepare: installing dependencies\n/);
