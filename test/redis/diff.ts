@@ -259,7 +259,7 @@ export async function run(plan: Plan): Promise<Outcome> {
         throw new Error(`the newer families need Redis 8 as the first redis-server on the PATH, not ${version}`);
       const players = [new Player(port, isOld), new Player(cluster.nodes[0]!.port, isOld)] as const;
       await players[0].play([{ connection: 'a', words: ['CONFIG', 'SET', 'maxmemory', '0'] }], 2);
-      const outcome = await compare(players, plan);
+      const outcome = await compare(players, plan, isOld);
       for (const player of players) player.close();
       return outcome;
     });
@@ -271,14 +271,21 @@ export async function run(plan: Plan): Promise<Outcome> {
 const selecting = (database: number): RandomStep[] =>
   (['a', 'b'] as const).map((connection) => ({ connection, words: ['select', String(database)] }));
 
-function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; family: Family | undefined } {
+function caseOf(
+  name: string,
+  dice: Dice,
+  isOld: boolean,
+): { steps: readonly RandomStep[]; family: Family | undefined } {
   if (name === 'pipelines') {
     const family = families[dice.of('hashes', 'lists', 'sets', 'sorted-sets', 'streams')]!;
     return { steps: pipelineCase(dice, family), family };
   }
   const [large, family] = [largeFamilies[name], families[name]];
   if (large) return { steps: largeCase(dice, large), family: large };
-  return { steps: family ? familyCase(dice, family) : randomCase(dice), family };
+  const steps = family ? familyCase(dice, family) : randomCase(dice);
+  if (name !== 'blocking' || !isOld) return { steps, family };
+  // Redis 7.0 refuses blocking commands in scripts, so only a run against Redis 8 compares those.
+  return { steps: steps.map((step) => ({ ...step, words: relayed(step.words) })), family };
 }
 
 /** A large case may overrun a node's history of changes, which closes its subscribers. */
@@ -286,7 +293,7 @@ const hasSameEvents = (name: string, steps: readonly RandomStep[]): boolean =>
   !largeFamilies[name] && (needsRedis8(name) || !steps.some(setsPastDate));
 
 /** Plays cases until this many commands have run. */
-async function compare(players: readonly [Player, Player], plan: Plan): Promise<Outcome> {
+async function compare(players: readonly [Player, Player], plan: Plan, isOld: boolean): Promise<Outcome> {
   const small = plan.names.filter((name) => !largeFamilies[name]);
   const order = plan.names.flatMap((name) => (largeFamilies[name] ? name : []));
   for (let i = 0; i < casesPerLargeCase; i++) order.push(...small);
@@ -295,7 +302,7 @@ async function compare(players: readonly [Player, Player], plan: Plan): Promise<
   for (let i = 0; commands < plan.commands && known.size < maxShown; i++) {
     const dice = new Dice(plan.seed * 1_000_003 + i);
     const protocol = dice.of<Protocol>(2, 3);
-    const { steps: drawn, family } = caseOf(order[i % order.length]!, dice);
+    const { steps: drawn, family } = caseOf(order[i % order.length]!, dice, isOld);
     const steps = dice.once(3) ? [...selecting(dice.of(1, 15)), ...drawn] : [...drawn];
     commands += steps.length;
     if (dice.once(2) && hasSameEvents(order[i % order.length]!, steps)) steps.push(eventsStep);
