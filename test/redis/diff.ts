@@ -271,21 +271,20 @@ export async function run(plan: Plan): Promise<Outcome> {
 const selecting = (database: number): RandomStep[] =>
   (['a', 'b'] as const).map((connection) => ({ connection, words: ['select', String(database)] }));
 
-function caseOf(
-  name: string,
-  dice: Dice,
-  isOld: boolean,
-): { steps: readonly RandomStep[]; family: Family | undefined } {
+function caseOf(name: string, dice: Dice): { steps: readonly RandomStep[]; family: Family | undefined } {
   if (name === 'pipelines') {
     const family = families[dice.of('hashes', 'lists', 'sets', 'sorted-sets', 'streams')]!;
     return { steps: pipelineCase(dice, family), family };
   }
   const [large, family] = [largeFamilies[name], families[name]];
   if (large) return { steps: largeCase(dice, large), family: large };
-  const steps = family ? familyCase(dice, family) : randomCase(dice);
-  if (name !== 'blocking' || !isOld) return { steps, family };
-  // Redis 7.0 refuses blocking commands in scripts, so only a run against Redis 8 compares those.
-  return { steps: steps.map((step) => ({ ...step, words: relayed(step.words) })), family };
+  return { steps: family ? familyCase(dice, family) : randomCase(dice), family };
+}
+
+/** Sends a blocking command directly, because Redis 7.0 refuses it in a script. Runs against Redis 8 keep it. */
+function withoutBlockingScript(step: RandomStep): RandomStep {
+  const words = relayed(step.words);
+  return words.some((word) => /^(b[lrz]m?pop.*|blmove|block)$/i.test(word)) ? { ...step, words } : step;
 }
 
 /** A large case may overrun a node's history of changes, which closes its subscribers. */
@@ -302,8 +301,9 @@ async function compare(players: readonly [Player, Player], plan: Plan, isOld: bo
   for (let i = 0; commands < plan.commands && known.size < maxShown; i++) {
     const dice = new Dice(plan.seed * 1_000_003 + i);
     const protocol = dice.of<Protocol>(2, 3);
-    const { steps: drawn, family } = caseOf(order[i % order.length]!, dice, isOld);
-    const steps = dice.once(3) ? [...selecting(dice.of(1, 15)), ...drawn] : [...drawn];
+    const { steps: drawn, family } = caseOf(order[i % order.length]!, dice);
+    const steps = isOld ? drawn.map(withoutBlockingScript) : [...drawn];
+    if (dice.once(3)) steps.unshift(...selecting(dice.of(1, 15)));
     commands += steps.length;
     if (dice.once(2) && hasSameEvents(order[i % order.length]!, steps)) steps.push(eventsStep);
     if (!(await differenceIn(steps, players, protocol, family, sizes))) continue;
