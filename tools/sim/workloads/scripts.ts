@@ -110,7 +110,10 @@ export class Scripts {
     const context = this.#context;
     this.#sequencingId = firstId;
     startWorker(context, (client, done) => this.#sendSequenced(client, done), 'line', 2 * context.restMs, true);
-    for (let id = firstId + 1; id <= firstId + pipeliningClients; id++) {
+    // Only the few runs with both stores can have scripts under a leader with the twin, so those runs send more.
+    const hasBothStores = new Set(context.stage.nodes.map(({ store }) => store)).size > 1;
+    const lastId = firstId + (hasBothStores ? 2 : 1) * pipeliningClients;
+    for (let id = firstId + 1; id <= lastId; id++) {
       const burst = (client: SimClient, done: () => void): void => {
         if (context.random.chance(0.3)) this.#runWatchedTransaction(id, client, done);
         else this.#send(id, client, this.#pipeline(), done);
