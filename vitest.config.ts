@@ -16,7 +16,7 @@ const group = (groupOrder: number, maxWorkers: number) => ({ maxWorkers, sequenc
  * The cluster tests run a second time with TLS, except for these: the first two always use TLS, the third starts a
  * released version that has no TLS, and the last one uses raw sockets.
  */
-const notRepeated = 'cluster/{rotation,return,upgrade,arenas}.*';
+const notRepeated = 'cluster/{rotation,login-storm,upgrade,arenas}.*';
 const setupFiles = ['test/support/encrypted.ts'];
 
 export default defineConfig({
@@ -30,7 +30,8 @@ export default defineConfig({
       // Three workers keep two cores busy while one test waits for a socket. Without isolation the files of a worker
       // share their modules, so that it loads them once.
       { name: 'smoke', ...files('**/*.smoke'), isolate: false, ...group(0, 3) },
-      { name: 'unit', ...files('**/*', '**/*.{smoke,proc,long,load}'), isolate: false, ...group(0, 3) },
+      { name: 'portable', ...files('**/*.portable'), isolate: false, ...group(0, 3) },
+      { name: 'unit', ...files('**/*', '**/*.{smoke,portable,proc,long,load}'), isolate: false, ...group(0, 3) },
       { name: 'proc', ...files('**/*.proc'), ...group(1, 2) },
       { name: 'long', ...files('**/*.long'), ...group(2, 2) },
       { name: 'tls', ...files('cluster/*', '**/*.load', notRepeated), setupFiles, ...group(2, 2) },

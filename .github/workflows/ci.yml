@@ -24,6 +24,8 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
       - run: npm test
+      - run: node scripts/prepare.mjs
+      - run: npx vitest run --project portable
 
   gate:
     runs-on: ubuntu-latest

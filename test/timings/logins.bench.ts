@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { logins, reconnect } from '../cluster/return.js';
+import { logins, reconnect } from '../cluster/login-storm.js';
 import { report } from './measure.js';
 
 it.each(logins)('1,000 clients %s reconnect with TLS', async (what, secretOf) => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { logins, reconnect } from './return.js';
+import { logins, reconnect } from './login-storm.js';
 
 it.each(logins)('1,000 clients %s log in to a restarted node while others guess passwords', async (_, secretOf) => {
   // On a busy machine, 1,000 simultaneous handshakes would exceed the node's handshake timeout.
