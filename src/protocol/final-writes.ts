@@ -1,0 +1,29 @@
+/**
+ * The *final writes* of `COMMIT [IFVALUE key value] WITH count arg ... [count arg ...]`. They run only on the leader,
+ * after the transaction's other commands. The client has not seen their replies, so they cause no conflict. COMMIT
+ * replies with the list of these replies. If one is an error, it replies with that error, and writes nothing.
+ *
+ * Invariant: the list fits the 1 KiB that a session keeps, so a repeated COMMIT gets it too.
+ */
+
+export const maxFinalWrites = 32;
+export const maxFinalArgs = 1_000;
+
+/** Writes whose reply is a number or a status. That excludes SET with GET. */
+const shortReplies =
+  /^(SET|DEL|INCRBY|PEXPIRE|H(SET|DEL|INCRBY)|[LR]PUSH|L(REM|TRIM)|S(ADD|REM)|Z(ADD|INCRBY|REM)|X(ADD|ACK))$/;
+
+export const canBeFinal = ([name, , , ...options]: readonly unknown[]): boolean =>
+  shortReplies.test(name as string) && (name !== 'SET' || options.every((arg) => /^(NX|PX|\d+)$/.test(`${arg}`)));
+
+/** Splits the arguments after WITH into commands. Returns undefined if they are not valid. */
+export function finalWritesIn(args: readonly string[]): string[][] | undefined {
+  const writes: string[][] = [];
+  for (let at = 0; at < args.length; ) {
+    const count = Number(args[at++]);
+    const write = args.slice(at, at + count);
+    if (write.length !== count || !canBeFinal(write) || writes.push(write) > maxFinalWrites) return undefined;
+    at += count;
+  }
+  return writes;
+}
