@@ -1,6 +1,6 @@
-/** One layer of the write buffer (keyspace.ts), and the size totals of a request's effects. */
+/** One layer of the write buffer (keyspace.ts), and a request's effects with their size totals. */
 
-import type { Rope } from '../base/rope.js';
+import type { Difference, Rope } from '../base/rope.js';
 import { addCost } from '../lua/deferred-cost.js';
 import { PAGE_KEY_BYTES, pageBytesOf, type ValueType } from '../store/collections.js';
 import { residentSize } from '../store/resident.js';
@@ -116,6 +116,28 @@ export class Layer {
     if (pages) for (const [key, value] of pages) this.setPage(key, value);
     if (trash) for (const record of trash) this.addTrash(record);
   }
+}
+
+export interface Effect {
+  readonly key: string;
+  /** The new value, or null if the key is deleted. */
+  readonly value: string | null;
+  readonly type: ValueType;
+  readonly deadline: number;
+  /** The value that the key had, if it was of the same type. */
+  readonly old?: string | undefined;
+  readonly oldDeadline?: number | undefined;
+  /** The difference from `old`, if the request edited the string in place. */
+  readonly difference?: Difference | undefined;
+  /** True if the old head's pages must not be trashed, because another key owns them or they are deleted already. */
+  readonly keepsPages?: boolean;
+}
+
+export interface PageEffect {
+  readonly key: string;
+  /** The new contents, or null if the page is deleted. */
+  readonly value: string | null;
+  readonly old?: string | undefined;
 }
 
 const residentBytesOf = (key: string, length: number | undefined): number =>

@@ -11,10 +11,11 @@ export const maxFinalArgs = 1_000;
 
 /** Writes whose reply is a number or a status. That excludes SET with GET. */
 const shortReplies =
-  /^(SET|DEL|INCRBY|PEXPIRE|H(SET|DEL|INCRBY)|[LR]PUSH|L(REM|TRIM)|S(ADD|REM)|Z(ADD|INCRBY|REM)|X(ADD|ACK))$/;
+  /^(SET|DEL|INCRBY|PEXPIRE|H(SET|DEL|INCRBY)|[LR]PUSH|L(REM|TRIM)|S(ADD|REM)|Z(ADD|INCRBY|REM)|X(ADD|ACK))$/i;
 
 export const canBeFinal = ([name, , , ...options]: readonly unknown[]): boolean =>
-  shortReplies.test(name as string) && (name !== 'SET' || options.every((arg) => /^(NX|PX|\d+)$/.test(`${arg}`)));
+  shortReplies.test(name as string) &&
+  (!/^SET$/i.test(name as string) || options.every((arg) => /^(NX|PX|\d+)$/i.test(`${arg}`)));
 
 /** Splits the arguments after WITH into commands. Returns undefined if they are not valid. */
 export function finalWritesIn(args: readonly string[]): string[][] | undefined {

@@ -58,6 +58,14 @@ function open({ address }: NodePlace, losesReply = false): { db: Db; hasLost(): 
   return { db, hasLost: () => hasLost };
 }
 
+// This test comes first, so that the node has not yet learned that its leader is old.
+it('a transaction that reads a collection and writes a string commits with a 0.7 leader', async () => {
+  const { db } = open(clusters.oldLeader.node(2));
+  await db.hset('prices', { apple: '3' });
+  await db.transaction(async (tx) => tx.set('price', (await tx.hget('prices', 'apple'))!));
+  expect(await db.get('price')).toBe('3');
+});
+
 const write = (tx: Transaction) => Promise.all([tx.set('text', 'a'), tx.hset('hash', { a: '1' })]);
 
 it.each([

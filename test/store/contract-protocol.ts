@@ -242,7 +242,7 @@ function lineTests(make: MakeHarness): void {
         'KEYS [prefix] [AFTER key] [LIMIT n]',
         'COUNT [prefix]',
         'BEGIN',
-        'COMMIT [IFVALUE key value]',
+        'COMMIT [IFVALUE key value] [WITH count arg ...]',
         'ROLLBACK',
         'STATUS',
         'MEMBERS',

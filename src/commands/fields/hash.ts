@@ -44,6 +44,7 @@ export function openWhole(keyspace: Keyspace, key: string): Collection {
 /** Deletes any of `fields` that have expired, and returns the count. */
 export function expireAmong(keyspace: Keyspace, hash: Collection, fields: readonly string[]): number {
   if (!hasDeadlines(hash)) return 0;
+  keyspace.observer?.onFields(keyspace.storedKey(hash.key), fields);
   // Fast path: a single search shows that no field has expired.
   if (fields.length > 1 && expiredCount(hash, keyspace.logTime) === 0) return 0;
   let count = 0;

@@ -1,10 +1,8 @@
 /** COMMIT … WITH, on a simulated cluster. */
 import { expect, it } from 'vitest';
 import { maxFinalWrites } from '../../../src/protocol/final-writes.js';
-import { start } from './support.js';
-
-const withWrites = (...writes: readonly string[]): string =>
-  `WITH ${writes.map((write) => `${write.split(' ').length} ${write}`).join(' ')}`;
+import { RawClient } from '../../server/clients/raw-client.js';
+import { start, withWrites } from './support.js';
 
 it('final writes run after the other writes, and cause no conflict', async () => {
   const { a, b } = await start('final writes');
@@ -40,4 +38,67 @@ it('final writes obey the fence and the selected database', async () => {
   expect(await a('BEGIN', `COMMIT IFVALUE lock other ${writes}`)).toEqual(['OK', '(nil)']);
   expect(await a('BEGIN', `COMMIT IFVALUE lock me ${writes}`, 'GET n')).toEqual(['OK', '[1]', '"1"']);
   expect(await b('GET n')).toEqual(['(nil)']);
+});
+
+it('a final write gets the error that it would get before COMMIT, also for missing permissions', async () => {
+  const { a, b } = await start('final permissions');
+  await b(
+    'SET app:text v',
+    'HSET app:h f v',
+    'SET app:max 9223372036854775807',
+    'ACL SETUSER app on nopass ~app:* +@all -sadd',
+  );
+  expect(await a('AUTH app any')).toEqual(['OK']);
+  const denied = ['SADD app:s m', 'HSET other f v', 'SET other v', 'DEL app:text other'];
+  for (const write of [...denied, 'INCRBY app:text 1', 'INCRBY app:max 1', 'INCRBY app:h 1', 'HINCRBY app:h f 1']) {
+    const [, error] = await a('BEGIN', write.replace(/^INCRBY/, 'INCR'), 'ROLLBACK');
+    expect(error).toMatch(denied.includes(write) ? /^ERR denied/ : /^ERR /);
+    expect(await a('BEGIN', `COMMIT ${withWrites('SET app:k v', write)}`, 'GET app:k')).toEqual(['OK', error, '(nil)']);
+  }
+  expect(await a('BEGIN', `COMMIT IFVALUE app:text v ${withWrites('set app:k v')}`)).toEqual(['OK', '["OK"]']);
+});
+
+it('final writes obey the memory limit', async () => {
+  const { a } = await start('final memory', { memoryLimitBytes: 1024 ** 2 });
+  const value = 'v'.repeat(600_000);
+  const replies = await a(
+    `SET old ${value}`,
+    'BEGIN',
+    `COMMIT ${withWrites('SADD s m', `SET k ${value}`)}`,
+    'EXISTS s k',
+  );
+  expect(replies.slice(2)).toEqual([expect.stringMatching(/^ERR out-of-memory/), '(integer) 0']);
+  expect(await a('BEGIN', `COMMIT ${withWrites('DEL old', `SET k ${value}`)}`)).toEqual(['OK', '[1,"OK"]']);
+});
+
+it('after a failover, a repeated COMMIT gets even the longest replies, and writes nothing', async () => {
+  const { cluster, open, b } = await start('final failover');
+  const [a, score] = [open(1), '-1.2345678901234567e-300'];
+  const session = (await a('SESSION'))[0]!.split(' ')[1];
+  const commit = `SEQ 1 COMMIT ${withWrites(...Array.from({ length: maxFinalWrites }, (_, n) => `ZINCRBY z ${score} m${n}`))}`;
+  const [, reply] = await a('BEGIN', commit);
+  cluster.kill(cluster.node(1));
+  await cluster.leader();
+  expect(await b(`SESSION ${session}`, 'SEQ 1 COMMIT', commit, 'BEGIN', commit)).toEqual([
+    'OK',
+    reply,
+    reply,
+    'OK',
+    reply,
+  ]);
+  expect(await b('ZSCORE z m0')).toEqual([JSON.stringify(JSON.parse(reply!)[0])]);
+});
+
+it('MONITOR and the statistics show each final write, and a replayed read counts once', async () => {
+  const { cluster, a, b } = await start('final statistics');
+  await b('HSET h f v');
+  const monitor = new RawClient(cluster, 2);
+  await monitor.ask('MONITOR');
+  await a('BEGIN', 'HGET h f', `COMMIT ${withWrites('SADD s a', 'SADD s b')}`);
+  await cluster.sleep(100);
+  const shown = (await monitor.ask()).join('').match(/(?<=\] ).*/g);
+  expect(shown).toEqual(['"BEGIN"', '"HGET" "h" "f"', '"SADD" "s" "a"', '"SADD" "s" "b"', '"COMMIT"']);
+  const [info] = await a('INFO everything');
+  expect(info).toMatch(/cmdstat_sadd:calls=2,/);
+  expect(info).toMatch(/keyspace_hits:1\b/);
 });

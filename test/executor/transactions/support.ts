@@ -21,3 +21,6 @@ export async function start(...given: Parameters<typeof Queues.start>) {
   const open = (id = 2): Pipeline => pipelineOn(cluster.client(cluster.node(id), 'line'));
   return { cluster, open, a: open(2), b: open(3) };
 }
+
+export const withWrites = (...writes: readonly string[]): string =>
+  `WITH ${writes.map((write) => `${write.split(' ').length} ${write}`).join(' ')}`;

@@ -723,7 +723,7 @@ export class Front {
 
 function argumentsFit(command: Command, args: readonly string[]): boolean {
   const givenCount = args.length - 1;
-  if (givenCount > 0 && command.name === 'COMMIT') return givenCount === command.max && /^ifvalue$/i.test(args[1]!);
+  if (givenCount > 0 && command.name === 'COMMIT') return givenCount === 3 && /^ifvalue$/i.test(args[1]!);
   return givenCount >= command.min && (givenCount <= command.max || command.max === 0xffff);
 }
 
