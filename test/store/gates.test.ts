@@ -71,7 +71,7 @@ describe('a client whose last three transactions conflicted', () => {
     expect(h.take(two)).toBe('OK\n');
   });
 
-  test('never waits for longer than a second', () => {
+  test('waits for at most a second in a queue that does not advance', () => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\n');
     h.send(two, 'BEGIN\n');
