@@ -93,6 +93,8 @@ export class SimCluster {
   readonly nodes: SimNode[] = [];
   readonly clients: SimHost;
   onLine: (node: SimNode, level: string, text: string) => void = () => {};
+  /** Gets the warnings of the clients from `db`. */
+  onWarning = (text: string): void => process.emitWarning(text, 'DistributedWarning');
   /** Called when a node has stopped because of an error. */
   onFailure: (node: SimNode) => void = () => {};
   /** Returns options for a single node, which take precedence over those of all nodes. */
@@ -290,7 +292,8 @@ export class SimCluster {
     if (host !== undefined && host?.world !== this.world)
       throw new TypeError("host must be a host, such as cluster.world.addHost('app')");
     const env = host?.env(noDisk()) ?? this.#clientEnv;
-    const platform = clientPlatform(this.world, () => withOptionalTls(env, this.clientTls));
+    const warn = (text: string): void => this.onWarning(text);
+    const platform = { ...clientPlatform(this.world, () => withOptionalTls(env, this.clientTls)), warn };
     const addresses = nodes.map((node) => ({ host: node.host.name, port }));
     return new Db(startEngine('db', { platform, addresses }, options));
   }

@@ -7,7 +7,8 @@ afterEach(() => vi.useRealTimers());
 
 /** Searches one node that answers its greeting after `delayMs`. */
 async function search(delayMs: number, login?: { user: string; password: string }): Promise<Outcome> {
-  vi.useFakeTimers();
+  // A simulation of an earlier file may still be running out on `setImmediate`.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   const address = { host: 'node', port: 8080 };
   let reply = (_line: Buffer): void => {};
   const lines = [...(login ? ['OK'] : []), '[]', '{"leader":1}'];

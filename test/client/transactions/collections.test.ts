@@ -1,7 +1,7 @@
 /** Collections and `command` in the transactions of a `connect` client, against a simulated node. */
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Collections, Keys, Transaction } from '../../src/client/client.js';
-import { withDb } from './simulated.js';
+import type { Collections, Keys, Transaction } from '../../../src/client/client.js';
+import { withDb } from '../simulated.js';
 
 async function order(tx: Transaction, id: string): Promise<void> {
   const stock = Number(await tx.hget('stock', 'apple'));

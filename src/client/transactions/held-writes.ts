@@ -1,0 +1,114 @@
+/**
+ * The writes that a transaction has not sent yet. Those that are still held when its function has returned travel with
+ * the COMMIT as final writes (src/protocol/final-writes.ts), which cause no conflict.
+ *
+ * Invariant: nothing in a transaction depends on the reply to a final write. Either that reply is fixed, or the write's
+ * promise has no subscriber when the COMMIT is sent.
+ */
+import { canBeFinal, maxFinalArgs, maxFinalWrites } from '../../protocol/final-writes.js';
+import { lineCommands } from '../../protocol/line-commands.js';
+import type { Answer } from '../core/reply.js';
+import type { Word } from '../line-codec.js';
+
+const maxHeldLength = 64 * 1024;
+
+export interface HeldWrite {
+  readonly args: readonly Word[];
+  /** The call and its resolver. Both are undefined if the write has already got its `fixedReply`. */
+  call: Promise<Answer> | undefined;
+  resolve: ((answer: Promise<Answer>) => void) | undefined;
+  hasSubscriber: boolean;
+}
+
+/** The promise that the application gets for a held write. It notices `await`, which calls `then` of a subclass. */
+export class WritePromise<T> extends Promise<T> {
+  static override readonly [Symbol.species] = Promise;
+  #write: HeldWrite | undefined;
+
+  /** The promise is marked as handled, which does not count as a subscription. */
+  static of<T>(write: HeldWrite, result: Promise<T>): Promise<T> {
+    const promise = new WritePromise<T>((resolve, reject) => result.then(resolve, reject));
+    promise.catch(() => {});
+    promise.#write = write;
+    return promise;
+  }
+
+  override then<A = T, B = never>(
+    onValue?: ((value: T) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    if (this.#write) this.#write.hasSubscriber = true;
+    return super.then(onValue, onError);
+  }
+}
+
+/** The reply of a held write that has only one, unless it fails. A failure prevents the commit in any case. */
+export function fixedReply({ args }: HeldWrite): Answer | undefined {
+  const [name] = args;
+  if (name === 'LTRIM' || (name === 'SET' && !hasWord(args.slice(3), 'NX'))) return true;
+  const isAppend = name === 'LPUSH' || name === 'RPUSH' || (name === 'XADD' && !hasWord(args, 'NOMKSTREAM'));
+  return isAppend ? Buffer.from('QUEUED') : undefined;
+}
+
+const hasWord = (args: readonly Word[], word: string): boolean =>
+  args.some((arg) => arg.length === word.length && String(arg).toUpperCase() === word);
+
+/** The leader runs Redis commands, where `INCR key amount` is INCRBY. */
+const inRedisForm = (args: readonly Word[]): readonly Word[] =>
+  args[0] === 'INCR' && args.length === 3 ? args.with(0, 'INCRBY') : args;
+
+const commandsByName = new Map(lineCommands.map((row) => [row.name, row]));
+
+/** Only a command that is sent by itself gets the `syntax` error that shows its usage. */
+function hasValidArity(args: readonly Word[]): boolean {
+  const { min, max } = commandsByName.get(args[0] as string)!;
+  return args.length > min && args.length <= max + 1;
+}
+
+/** The arguments that add these writes to a COMMIT. */
+export function finalArgs(writes: readonly HeldWrite[]): Word[] {
+  const words: Word[] = writes.length > 0 ? ['WITH'] : [];
+  for (const { args } of writes) words.push(String(args.length), ...inRedisForm(args));
+  return words;
+}
+
+/** Extracts one write's reply from the reply to COMMIT. In that list, OK is a string. */
+export function finalReply(replies: Answer, at: number): Answer {
+  const reply = (replies as readonly Answer[])[at]!;
+  return String(reply) === 'OK' ? true : reply;
+}
+
+export class HeldWrites {
+  readonly #writes: HeldWrite[] = [];
+  #argCount = 0;
+  #length = 0;
+
+  get last(): HeldWrite | undefined {
+    return this.#writes.at(-1);
+  }
+
+  /** Returns undefined if the write cannot be held. The caller must then `take` the others, to keep the order. */
+  add(givenArgs: readonly Word[]): HeldWrite | undefined {
+    this.#argCount += 1 + givenArgs.length;
+    for (const arg of givenArgs) this.#length += arg.length;
+    if (this.#writes.length === maxFinalWrites || this.#argCount > maxFinalArgs || this.#length > maxHeldLength)
+      return undefined;
+    // Copy bytes, because the caller may reuse its buffer.
+    const args = givenArgs.map((arg) => (typeof arg === 'string' ? arg : Buffer.from(arg)));
+    if (!canBeFinal(inRedisForm(args)) || !hasValidArity(args)) return undefined;
+    this.#writes.push({ args, call: undefined, resolve: undefined, hasSubscriber: false });
+    return this.last;
+  }
+
+  take(): HeldWrite[] {
+    this.#argCount = 0;
+    this.#length = 0;
+    return this.#writes.splice(0);
+  }
+
+  /** Takes the last write that matches and, to keep the order, all before it. */
+  takeThrough(matches: (write: HeldWrite) => boolean): HeldWrite[] {
+    const count = this.#writes.findLastIndex(matches) + 1;
+    return count === this.#writes.length ? this.take() : this.#writes.splice(0, count);
+  }
+}

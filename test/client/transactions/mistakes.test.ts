@@ -1,0 +1,141 @@
+/** Ordinary mistakes in a transaction's function get errors that name them. */
+import { describe, expect, it } from 'vitest';
+import type { Db, Transaction } from '../../../src/client/client.js';
+import { collectWarnings, rejectionOf, withCluster } from './support.js';
+
+describe('a missing await', () => {
+  it.each<[string, (tx: Transaction, key: string) => Promise<unknown>]>([
+    ['a read', (tx, key) => tx.get(key)],
+    ['three reads', (tx, key) => tx.get(key).then(() => tx.hlen(key).then(() => tx.ttl(key)))],
+    ['a write', (tx) => tx.increment('count')],
+  ])('before %s fails the whole transaction if a write follows', (_, first) =>
+    withCluster(async (db) => {
+      const call = db.transaction(async (tx) => {
+        await tx.set('other', '1');
+        ['a', 'b'].forEach(async (key) => {
+          await first(tx, key);
+          tx.set(key, '1');
+        });
+      });
+      const message = expect.stringContaining('an await is missing: SET');
+      expect(await rejectionOf(call)).toMatchObject({ code: 'closed', definite: true, message });
+      expect(await db.command('EXISTS', 'other', 'a', 'b', 'count')).toBe(0);
+    }));
+
+  it('causes one warning if the writes come after the commit', () =>
+    withCluster(async (db) => {
+      const warnings = collectWarnings();
+      const [tx] = await db.transaction((tx) => [tx]);
+      for (const key of ['a', 'b']) expect(await rejectionOf(tx!.set(key, '1'))).toMatchObject({ code: 'closed' });
+      expect(warnings).toEqual([expect.stringContaining('a write was dropped, because an await is missing')]);
+    }));
+
+  it('is harmless before reads, even if they fail or never end', () =>
+    withCluster(async (db) => {
+      let reads = 0;
+      const poll = async (tx: Transaction) => {
+        for (; ; reads++) await tx.get('a');
+      };
+      const errors = await db.transaction(async (tx) => {
+        await tx.set('a', '1');
+        return [poll(tx), tx.get('a').then(() => tx.hlen('a'))].map(rejectionOf);
+      });
+      expect(await Promise.all(errors)).toMatchObject([{ code: 'closed' }, { code: 'wrong-type' }]);
+      expect([reads, await db.get('a')]).toEqual([17, '1']);
+    }));
+});
+
+describe('a write through db inside the function', () => {
+  type Case = [string, (tx: Transaction) => Promise<unknown>, (db: Db) => Promise<unknown>];
+  it.each<Case>([
+    ['a string', (tx) => tx.get('k'), (db) => db.increment('k')],
+    ['a long key', (tx) => tx.getMany(['a', '"ä'.repeat(90)]), (db) => db.set('"ä'.repeat(90), 'a')],
+    ['a field', (tx) => tx.hget('k', 'f'), (db) => db.hincrby('k', 'f')],
+    ['a string, in a nested transaction', (tx) => tx.get('k'), (db) => db.transaction((tx) => tx.increment('k'))],
+  ])('ends the call at the seventh run if it changes what was read: %s', (_, read, write) =>
+    withCluster(async (db) => {
+      let runs = 0;
+      const call = db.transaction(async (tx) => {
+        runs++;
+        await read(tx);
+        await write(db);
+        await tx.set('other', '1');
+      });
+      const { code, message } = await rejectionOf(call);
+      expect([code, runs, await db.get('other')]).toEqual(['conflict', 7, undefined]);
+      expect(message).toMatch(/BEGIN, because the function writes outside .* each run has applied .* instead of db$/);
+    }));
+
+  it.each([
+    ['another field', 'h', 1],
+    ['another key', 'log', 0],
+  ])('to %s is not blamed for the writes of others', (_, key, warningCount) =>
+    withCluster(async (db, cluster) => {
+      const [other, warnings] = [cluster.db(), collectWarnings()];
+      let runs = 0;
+      await db.transaction(async (tx) => {
+        await tx.hincrby('h', 'hot');
+        await db.hincrby(key, 'runs');
+        if (++runs < 12) await other.hincrby('h', 'hot');
+      });
+      expect([await db.hget('h', 'hot'), warnings.length]).toEqual(['12', warningCount]);
+    }));
+
+  it('causes a warning, and is named at the deadline, if it may be the cause', () =>
+    withCluster(async (db, cluster) => {
+      const warnings = collectWarnings();
+      let runs = 0;
+      const body = async (tx: Transaction) => {
+        await tx.scard('s');
+        await db.sadd('s', [String(++runs)]);
+        await tx.set('other', '1');
+        if (runs === 10) await cluster.sleep(2_000);
+      };
+      const { code, message } = await rejectionOf(db.transaction(body, { timeoutMs: 1_000 }));
+      expect([code, warnings]).toEqual(['conflict', [expect.stringContaining('perhaps because')]]);
+      expect(message).toContain('deadline; raise timeoutMs; the function writes outside its transaction (SADD)');
+    }));
+});
+
+describe('a timeout names the setting that would help', () => {
+  it('timeoutMs for a slow function, and poolSize for the transaction behind it', () =>
+    withCluster(
+      async (db, cluster) => {
+        const start = (timeoutMs: number) => rejectionOf(db.transaction(() => cluster.sleep(900), { timeoutMs }));
+        expect(await Promise.all([500, 300, 1_000].map(start))).toMatchObject([
+          { code: 'timeout', message: expect.stringMatching(/in time; raise timeoutMs$/) },
+          { code: 'unreachable', definite: true, message: expect.stringContaining('raise poolSize (now 1)') },
+          { code: 'timeout', message: expect.stringContaining('waited 500 of its 1000 ms') },
+        ]);
+      },
+      {},
+      { poolSize: 1 },
+    ));
+
+  it('not poolSize if the cluster is down', () =>
+    withCluster(
+      async (db, cluster) => {
+        cluster.kill(cluster.node(1));
+        const start = (timeoutMs: number) => rejectionOf(db.transaction((tx) => tx.get('a'), { timeoutMs }));
+        for (const { message } of await Promise.all([500, 300].map(start)))
+          expect(message).toMatch(/\(node1:8080: .*\); raise timeoutMs$/);
+      },
+      {},
+      { poolSize: 1 },
+    ));
+
+  it.each(['get', 'delete'] as const)('--transaction-timeout for a function that is idle twice before %s', (name) =>
+    withCluster(
+      async (db, cluster) => {
+        let runs = 0;
+        const call = db.transaction(async (tx) => {
+          runs++;
+          await cluster.sleep(3_000);
+          void tx[name]('a');
+        });
+        const { code, message } = await rejectionOf(call);
+        expect([code, message, runs]).toEqual(['timeout', expect.stringContaining('--transaction-timeout'), 2]);
+      },
+      { options: { transactionIdleMs: 1_000 } },
+    ));
+});
