@@ -1,0 +1,50 @@
+/** What the workloads on `connect` share: their clients, their pauses, and the errors that they accept. */
+import { hasCode } from '../../../src/client/core/errors.js';
+import type { Db, DbOptions } from '../../../src/client/db/db.js';
+import type { SimNode } from '../../../src/sim/cluster.js';
+import { SeededRandom } from '../../../src/sim/random.js';
+import { Violation } from '../check/violation.js';
+import type { WorkloadContext } from './worker.js';
+
+export const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
+
+/** Returns undefined after the errors that faults and deadlines explain. */
+export function tolerate(error: unknown): undefined {
+  const codes = ['unreachable', 'timeout', 'cancelled', 'lost', 'conflict', 'disk-full', 'out-of-memory'] as const;
+  if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
+}
+
+export class DbClients {
+  readonly random: SeededRandom;
+  readonly #context: WorkloadContext;
+
+  constructor(context: WorkloadContext, name: string) {
+    this.#context = context;
+    this.random = new SeededRandom(`${context.stage.world.seed}/${name}`);
+  }
+
+  sleep(ms = this.random.between(0, 8 * this.#context.restMs)): Promise<void> {
+    const { cluster, world } = this.#context.stage;
+    return new Promise((resolve) =>
+      cluster.clients.timers.after(ms, () => {
+        world.settlesNext = true;
+        resolve();
+      }),
+    );
+  }
+
+  /** The nodes for a new client, beginning with a random one. */
+  nodes(): SimNode[] {
+    const { nodes } = this.#context.stage;
+    const first = this.random.pick(nodes);
+    return [first, ...nodes.filter((node) => node !== first)];
+  }
+
+  /** Runs work with a client of its own. */
+  async withDb<R>(work: (db: Db) => Promise<R>, options: DbOptions = {}): Promise<R> {
+    const db = this.#context.stage.cluster.db({ nodes: this.nodes(), ...options });
+    const result = await work(db);
+    await db.close();
+    return result;
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Workload: concurrent transactions of `connect` with field reads, pops, sets, TTLs and listings. Some writes are not
+ * awaited, so that they travel with the COMMIT, as the append to the journal (check/journal.ts) always does.
+ */
+import type { DistributedError } from '../../../src/client/core/errors.js';
+import type { Db } from '../../../src/client/db/db.js';
+import type { Transaction } from '../../../src/client/db/transaction.js';
+import { checkJournal, type Operation, type OperationName, type Run, readNames, writeNames } from '../check/journal.js';
+import { DbClients, noTimeout, tolerate } from './db-clients.js';
+import type { WorkloadContext } from './worker.js';
+
+const [journal, hash, list, set, prefix] = ['journal', 'journal-hash', 'journal-list', 'journal-set', 'journal/'];
+const items = ['a', 'b'];
+/** No key expires during a run, so the model needs no clock. */
+const ttlMs = 30 * 86_400_000;
+
+const calls: Record<OperationName, (tx: Transaction, item: string) => Promise<unknown>> = {
+  hget: (tx, item) => tx.hget(hash, item),
+  lrange: (tx) => tx.lrange(list),
+  sismember: (tx, item) => tx.sismember(set, item),
+  hasTtl: (tx, item) => tx.ttl(prefix + item).then((ms) => ms && Number.isFinite(ms)),
+  async keys(tx) {
+    const keys: string[] = [];
+    for await (const key of tx.space(prefix).keys()) keys.push(key);
+    return keys;
+  },
+  hincrby: (tx, item) => tx.hincrby(hash, item),
+  rpush: (tx, item) => tx.rpush(list, [item]),
+  lpop: (tx) => tx.lpop(list),
+  sadd: (tx, item) => tx.sadd(set, [item]),
+  srem: (tx, item) => tx.srem(set, [item]),
+  set: (tx, item) => tx.set(prefix + item, '1'),
+  expire: (tx, item) => tx.expire(prefix + item, { ttlMs }),
+  delete: (tx, item) => tx.delete(prefix + item),
+};
+
+export class Journal {
+  readonly counts = { 'journal commits': 0, 'journal reruns': 0, 'writes not awaited': 0 };
+  readonly keys = [journal, hash, list, set];
+  readonly #context: WorkloadContext;
+  readonly #clients: DbClients;
+  readonly #runs: Run[] = [];
+
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    this.#clients = new DbClients(context, 'journal');
+  }
+
+  start(): void {
+    this.#context.active++;
+    this.#run().then(() => this.#context.active--, this.#context.stage.fail);
+  }
+
+  async #run(): Promise<void> {
+    const clients = this.#clients;
+    await clients.withDb((one) =>
+      clients.withDb(async (other) => {
+        // Transactions start together, so that they overlap.
+        for (; !this.#context.over; await clients.sleep(clients.random.between(0, 3_000)))
+          await Promise.all([one, one, other].map((db) => this.#transactAtRandom(db)));
+      }),
+    );
+    await clients.withDb(async (db) => {
+      const readAll = readNames.flatMap((name) => items.map((item) => ({ name, item })));
+      await this.#transact(db, readAll, [], noTimeout.timeoutMs);
+      checkJournal(this.#runs, await db.lrange(journal));
+    }, noTimeout);
+  }
+
+  #transactAtRandom(db: Db): Promise<void> {
+    const { random } = this.#clients;
+    const draw = (names: readonly OperationName[], min: number, max: number): Operation[] =>
+      Array.from({ length: random.integer(min, max) }, () => ({ name: random.pick(names), item: random.pick(items) }));
+    const awaited = [...draw(readNames, 1, 2), ...draw([...readNames, ...writeNames], 0, 2)];
+    return this.#transact(db, awaited, draw(writeNames, 0, 3), random.pick([30, 3_000, 3_000, 3_000, 10_000]));
+  }
+
+  async #transact(db: Db, awaited: readonly Operation[], last: readonly Operation[], timeoutMs: number): Promise<void> {
+    const { world } = this.#context.stage;
+    const [planned, startMs] = [[...awaited, ...last], world.now];
+    const isReadOnly = planned.every(({ name }) => readNames.includes(name));
+    let run: Run | undefined;
+    const body = async (tx: Transaction) => {
+      if (run) this.counts['journal reruns']++;
+      const [id, operations] = [String(this.#runs.length), planned.map((operation) => ({ ...operation }))];
+      run = { id, isReadOnly, operations, startMs, endMs: Number.POSITIVE_INFINITY, outcome: 'failed' };
+      this.#runs.push(run);
+      for (const one of operations.slice(0, awaited.length)) one.seen = { result: await calls[one.name](tx, one.item) };
+      const pending = operations.slice(awaited.length).map((one) => [one, calls[one.name](tx, one.item)] as const);
+      if (!isReadOnly) await tx.rpush(journal, [id]);
+      return pending;
+    };
+    const pending = await db.transaction(body, { timeoutMs }).catch((error: DistributedError) => {
+      if (run && !error.definite) run.outcome = 'unknown';
+      return tolerate(error);
+    });
+    if (!pending) return;
+    run!.outcome = 'committed';
+    run!.endMs = world.now;
+    for (const [operation, call] of pending) operation.seen = { result: await call };
+    this.counts['journal commits']++;
+    this.counts['writes not awaited'] += pending.length;
+  }
+}
