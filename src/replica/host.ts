@@ -1,16 +1,14 @@
-/** What a replica is built on. These parts exist before it, and while the node still looks for its cluster. */
+/**
+ * What the parts of a replica are built on. Each part picks what it uses from these interfaces, and adds the other
+ * parts that it calls. Where two parts call each other, the lower one spells out the members instead of importing them.
+ */
 
 import type { NodeOptions } from '../config/options.js';
 import type { Env } from '../env/env.js';
 import type { Log } from '../log/log.js';
+import type { Raft } from '../raft/raft.js';
 import type { Store } from '../store/store.js';
-import type { Links } from './links.js';
-import type { MovedNodeStartup } from './membership/arrival.js';
-import type { ClusterChoice } from './membership/cluster-choice.js';
-import type { Moves } from './membership/moves.js';
-import type { Roster } from './membership/roster.js';
-import type { Replica } from './replica.js';
-import type { LoggedUsers } from './users/users.js';
+import type { PeerMessage } from '../transport/types.js';
 
 /** An opened data directory. */
 export interface BaseHost {
@@ -22,19 +20,24 @@ export interface BaseHost {
   readonly address: string;
 }
 
-/** The data directory, and the parts that connect it with its cluster. */
-export interface ReplicaHost extends BaseHost {
+/** A node that has started, and may still be looking for its cluster. */
+export interface RunningHost extends BaseHost {
   /** The random part of this node's incarnation. */
   readonly nonce: number;
   readonly stopping: boolean;
-  readonly roster: Roster;
-  readonly choice: ClusterChoice;
-  readonly moves: Moves;
-  readonly links: Links;
-  /** The startup procedure of a `--moved` node. Undefined without that flag. */
-  readonly arrival: MovedNodeStartup | undefined;
-  readonly loggedUsers: LoggedUsers | undefined;
-  /** The index of the last cache declaration found in the log at startup, or 0 if there is none. */
-  readonly cachesIndex: number;
-  readonly replica: Replica;
+}
+
+/** The replica without its parts. replica.ts describes the methods. */
+export interface ReplicaCore extends BaseHost {
+  readonly id: number;
+  readonly raft: Raft | undefined;
+  readonly guard: (action: () => void) => void;
+  readonly wake: () => void;
+  now(): number;
+  begin(): void;
+  settle(): boolean;
+  accepts(record: Uint8Array): boolean;
+  receive(message: PeerMessage): void;
+  link(peer: number, up: boolean): void;
+  fail(error: Error): void;
 }

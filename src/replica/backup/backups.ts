@@ -19,15 +19,25 @@ import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import type { SnapshotReader } from '../../log/types.js';
 import type { LogRequest } from '../../protocol/cluster.js';
 import type { SnapshotState } from '../../store/snapshot.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
 import { versionIn } from '../membership/versions.js';
-import type { Replica } from '../replica.js';
 import { settingsIn } from '../settings.js';
 import type { PinnedState } from '../snapshots/pinned-state.js';
 import { decodeSnapshotMeta } from '../snapshots/snapshot-meta.js';
-import { Feed } from './feed.js';
+import type { Snapshots } from '../snapshots/snapshots.js';
+import { Feed, type FeedDependencies } from './feed.js';
 import { FrameKind } from './file.js';
 import { type Barrier, FrameSender, type Receiver, type Steps } from './sending.js';
 import { SAVED } from './transfer.js';
+
+interface OwnDependencies extends Pick<ReplicaCore, 'env' | 'options' | 'store' | 'log' | 'now'> {
+  readonly backups: Backups;
+  readonly consensus: Pick<Consensus, 'logTime'>;
+  readonly snapshots: Pick<Snapshots, 'isTaking' | 'take' | 'stalledMs' | 'pin'>;
+}
+
+type Dependencies = OwnDependencies & FeedDependencies;
 
 /**
  * The maximum number of concurrent backups. Each takes two file descriptors and a few blocks of memory. At the limit, a
@@ -40,7 +50,7 @@ const keepAliveMs = 1_000;
 const snapshotTimeoutMs = 120_000;
 
 export class Backups {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   readonly #transfers = new Set<Transfer>();
   readonly #feeds = new Set<Feed>();
   #isStopped = false;
@@ -49,7 +59,7 @@ export class Backups {
   /** The latest time that a log feed client has reported as restorable, if any. */
   archivedMs: number | undefined;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 
@@ -90,7 +100,7 @@ export class Backups {
   }
 }
 
-class Transfer extends FrameSender {
+class Transfer extends FrameSender<Dependencies> {
   protected readonly subject = 'backup';
   #reader: SnapshotReader | undefined;
   #pinnedState: PinnedState | undefined;

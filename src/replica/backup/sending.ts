@@ -10,8 +10,18 @@
 import { NodeError } from '../../config/options.js';
 import type { Socket, Timer } from '../../env/env.js';
 import { LogError } from '../../log/types.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import type { ReadBarrier } from '../read-barrier.js';
+import type { Snapshots } from '../snapshots/snapshots.js';
 import { FrameEncoder, FrameKind } from './file.js';
+
+export interface SendingDependencies
+  extends Pick<ReplicaCore, 'store' | 'now' | 'env' | 'options' | 'raft' | 'wake' | 'guard'> {
+  readonly consensus: Pick<Consensus, 'raftForInput'>;
+  readonly reads: Pick<ReadBarrier, 'newId'>;
+  readonly snapshots: Pick<Snapshots, 'loading' | 'hasDiverged' | 'take'>;
+}
 
 /** How often a waiting step checks whether its index is applied or its snapshot is finished. */
 const pollMs = 20;
@@ -50,10 +60,10 @@ export class UnavailableError extends NodeError {
 
 const lineOf = (value: object): Uint8Array => Buffer.from(`${JSON.stringify(value)}\n`);
 
-export abstract class FrameSender {
+export abstract class FrameSender<Dependencies extends SendingDependencies = SendingDependencies> {
   /** When the socket last took bytes. */
   lastProgressAt: number;
-  protected readonly replica: Replica;
+  protected readonly replica: Dependencies;
   protected readonly receiver: Receiver;
   protected readonly encoder: FrameEncoder;
   protected phase: 'barrier' | 'frames' | 'sent' | 'failed' | 'closed' = 'barrier';
@@ -68,7 +78,7 @@ export abstract class FrameSender {
   #timer: Timer | undefined;
   #awaitsDrain = false;
 
-  constructor(replica: Replica, receiver: Receiver, onClosed: () => void) {
+  constructor(replica: Dependencies, receiver: Receiver, onClosed: () => void) {
     this.replica = replica;
     this.receiver = receiver;
     this.encoder = new FrameEncoder(replica.store.crc32c);

@@ -32,7 +32,9 @@ import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import { HEAP_LIMIT_BYTES } from '../../store/resident.js';
 import type { SpaceNotice } from '../../transport/types.js';
-import type { Goal } from '../membership/changes.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import type { Changes, Goal } from '../membership/changes.js';
 import {
   excessGoal,
   gradualLimitGoal,
@@ -41,9 +43,15 @@ import {
   pendingExcess,
   residentLimitGoal,
 } from '../membership/changes.js';
-import type { Replica } from '../replica.js';
 import { nextLimitIn } from '../settings.js';
+import type { ClusterSpace } from './free-space.js';
 import { arenaLimit, inMiB } from './memory.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'store' | 'id' | 'raft' | 'options'> {
+  readonly changes: Pick<Changes, 'add'>;
+  readonly consensus: Pick<Consensus, 'membership'>;
+  readonly freeSpace: Pick<ClusterSpace, 'onSpaceNotice' | 'reportToLeader'>;
+}
 
 /** The leader lowers the memory limit once the data reaches this share of the smallest voter's capacity. */
 const lowerLimitAtShare = 0.9;
@@ -58,7 +66,7 @@ const residentTolerance = 1.01;
 const reportValidMs = 5_000;
 
 export class Capacity {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   readonly #reports = new Map<NodeId, { readonly bytes: number; readonly at: number }>();
   /** The arena limit that each member has reported; 0 if it has no arenas. */
   readonly #arenaLimits = new Map<NodeId, number>();
@@ -70,7 +78,7 @@ export class Capacity {
   /** Whether a settings change is in progress. */
   #isChangingSettings = false;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

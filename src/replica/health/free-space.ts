@@ -31,7 +31,16 @@ import type { NodeId } from '../../raft/types.js';
 import { onlyDeletes } from '../../store/entry-operations.js';
 import { hasCommands } from '../../store/store.js';
 import type { EntrySpace, SpaceNotice } from '../../transport/types.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import type { Outbox } from '../outbox.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'id' | 'log' | 'store' | 'options' | 'wake'> {
+  readonly capacity: { readonly ownCapacityBytes: number; readonly arenaLimit: number };
+  readonly consensus: Pick<Consensus, 'leader' | 'raft' | 'membership' | 'raftForInput' | 'sendToPeer'>;
+  readonly outbox: Pick<Outbox, 'since'>;
+  readonly reads: { readonly behindSince: number | undefined };
+}
 
 /** Size of the largest chain, which counts as one entry here. */
 const maxChainBytes = 1024 ** 3;
@@ -46,7 +55,7 @@ const handOverAgainMs = 600_000;
 const cutOffAfterMs = 2_000;
 
 export class ClusterSpace {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   /** The free space that each member has reported. A member without a report counts as having unlimited space. */
   readonly #reports = new Map<NodeId, EntrySpace>();
   /** Members without a link. */
@@ -64,7 +73,7 @@ export class ClusterSpace {
   #ownDiskFullSince: number | undefined;
   #handedOverAt = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

@@ -12,7 +12,15 @@
 
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import type { Meters } from '../metrics/meters.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'id' | 'options'> {
+  readonly consensus: Pick<Consensus, 'membership' | 'sendToPeer'>;
+  readonly meters: Pick<Meters, 'hashMismatches'>;
+  readonly snapshots: { readonly hasDiverged: boolean; diverged(index: number, majority: readonly NodeId[]): void };
+}
 
 /** The number of log entries between two state hash comparisons. */
 const checkpointInterval = 1_024;
@@ -20,14 +28,14 @@ const checkpointInterval = 1_024;
 const maxCheckpoints = 64;
 
 export class SelfCheck {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   /** Index of an entry → each member's hash of the state after it. */
   readonly #hashes = new Map<number, Map<NodeId, string>>();
   /** The checkpoint indexes for which a hash mismatch has already been logged. */
   readonly #reportedIndexes = new Set<number>();
   #lastCheckedIndex = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

@@ -10,7 +10,16 @@ import { formatBytes, MIB } from '../../base/sizes.js';
 import { Alarm } from '../../env/alarm.js';
 import { diskRemedy, type MemoryLevel, memoryLevelOf, memoryText } from '../../protocol/shortage.js';
 import { nearerLimit } from '../../store/resident.js';
-import type { Replica } from '../replica.js';
+import type { Application } from '../application.js';
+import type { ReplicaCore } from '../host.js';
+import type { Meters } from '../metrics/meters.js';
+import type { ClusterSpace } from './free-space.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'env' | 'store' | 'log' | 'options'> {
+  readonly application: Pick<Application, 'evictingHelps'>;
+  readonly freeSpace: Pick<ClusterSpace, 'accepted' | 'isCutOff'>;
+  readonly meters: Pick<Meters, 'errors'>;
+}
 
 /** A shortage lasts this long after a rejected write, unless space is freed (for memory, `freedShare` of the limit). */
 const refusalWindowMs = 60_000;
@@ -37,11 +46,11 @@ class Refusals {
 }
 
 export class Shortages {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   readonly #memory = { refusals: new Refusals(), alarm: new Alarm() };
   readonly #disks = { refusals: new Refusals(), alarm: new Alarm() };
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

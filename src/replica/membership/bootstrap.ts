@@ -18,9 +18,14 @@ import type { PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import type { ReplicaHost } from '../host.js';
+import type { RunningHost } from '../host.js';
 import type { ClusterDiscovery } from './cluster-discovery.js';
 import { type Incarnation, type Incarnations, originIn } from './incarnations.js';
+import type { Roster } from './roster.js';
+
+export interface BootstrapDependencies extends Pick<RunningHost, 'store' | 'log' | 'options' | 'address' | 'env'> {
+  readonly roster: Pick<Roster, 'validateHello'>;
+}
 
 /** The callbacks through which `FirstStart` acts on what peers report. */
 interface BootstrapActions {
@@ -32,14 +37,14 @@ interface BootstrapActions {
 }
 
 export class FirstStart {
-  readonly #host: ReplicaHost;
+  readonly #host: BootstrapDependencies;
   readonly #choice: BootstrapActions;
   /** The newest incarnation of each directory whose hello this node accepted. */
   readonly #incarnations: Pick<Incarnations, 'get' | 'set'>;
   /** Members that said that they are empty, and the directory identity of each. */
   readonly #emptyPeers = new Map<number, Uint8Array>();
 
-  constructor(host: ReplicaHost, choice: BootstrapActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
+  constructor(host: BootstrapDependencies, choice: BootstrapActions, incarnations: Pick<Incarnations, 'get' | 'set'>) {
     this.#host = host;
     this.#choice = choice;
     this.#incarnations = incarnations;

@@ -31,13 +31,23 @@ import { isAddress } from '../../protocol/address.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';
-import type { ReplicaHost } from '../host.js';
-import { FirstStart, formatPeers } from './bootstrap.js';
-import { ClusterDiscovery } from './cluster-discovery.js';
+import type { ReplicaCore, RunningHost } from '../host.js';
+import type { Links } from '../links.js';
+import { type BootstrapDependencies, FirstStart, formatPeers } from './bootstrap.js';
+import { ClusterDiscovery, type ClusterDiscoveryDependencies } from './cluster-discovery.js';
 import { Incarnations, originIn } from './incarnations.js';
 import { Joining } from './joining.js';
 import { ignoredConflicts, RetriedNote, writeStray } from './notes.js';
-import { Rejoining } from './rejoining.js';
+import { Rejoining, type RejoiningDependencies } from './rejoining.js';
+import type { Roster } from './roster.js';
+
+interface OwnDependencies extends Pick<RunningHost, 'log' | 'options' | 'env' | 'stopping' | 'store' | 'address'> {
+  readonly links: Pick<Links, 'dialInitialMembers' | 'onJoined' | 'reopenAsMember'>;
+  readonly replica: Pick<ReplicaCore, 'begin' | 'raft' | 'fail'>;
+  readonly roster: Pick<Roster, 'members'>;
+}
+
+type Dependencies = OwnDependencies & BootstrapDependencies & ClusterDiscoveryDependencies & RejoiningDependencies;
 
 /** How long a new node waits for members that know its address before it bootstraps a cluster of one. */
 const bootstrapAloneAfterMs = 1_000;
@@ -64,13 +74,13 @@ export class ClusterChoice {
   readonly rejoining: Rejoining;
   readonly claim: RetriedNote;
   readonly #beganNote: RetriedNote;
-  readonly #host: ReplicaHost;
+  readonly #host: Dependencies;
   #settle: () => void = () => {};
   #joining: Joining | undefined;
   #newPeriodTimer: Timer | undefined;
   #warnedOfStray = false;
 
-  constructor(host: ReplicaHost) {
+  constructor(host: Dependencies) {
     this.#host = host;
     this.claim = new RetriedNote(host, 'claim');
     this.#beganNote = new RetriedNote(host, 'began');

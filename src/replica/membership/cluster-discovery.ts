@@ -33,11 +33,19 @@ import { hostFlags, NodeError } from '../../config/options.js';
 import { parseAddress } from '../../protocol/address.js';
 import type { ClusterStatus } from '../../protocol/cluster.js';
 import type { Hello } from '../../transport/types.js';
-import type { ReplicaHost } from '../host.js';
+import type { RunningHost } from '../host.js';
 import { askStatus } from './ask.js';
 import { isSuccessorOf } from './lineage.js';
 import { findMember, listsAllFormer } from './members.js';
+import type { Moves } from './moves.js';
 import { ignoredConflicts, type RetriedNote, writeStray } from './notes.js';
+import type { Roster } from './roster.js';
+
+export interface ClusterDiscoveryDependencies
+  extends Pick<RunningHost, 'log' | 'stopping' | 'options' | 'env' | 'address'> {
+  readonly moves: Pick<Moves, 'locate'>;
+  readonly roster: Pick<Roster, 'asOf' | 'isSoleVoter' | 'peers' | 'own' | 'isRemoved' | 'members'>;
+}
 
 /** How long to wait for an answer. */
 const queryTimeoutMs = 5_000;
@@ -55,7 +63,7 @@ interface DiscoveryActions {
 }
 
 export class ClusterDiscovery {
-  readonly #host: ReplicaHost;
+  readonly #host: ClusterDiscoveryDependencies;
   readonly #choice: DiscoveryActions;
   /**
    * Addresses of members that dialled this node before it had a cluster. True once the member has said that it does not
@@ -69,7 +77,7 @@ export class ClusterDiscovery {
   /** What this node does once it is clear that no cluster claims it. */
   #onUnclaimed: (() => void) | undefined;
 
-  constructor(host: ReplicaHost, choice: DiscoveryActions) {
+  constructor(host: ClusterDiscoveryDependencies, choice: DiscoveryActions) {
     this.#host = host;
     this.#choice = choice;
   }

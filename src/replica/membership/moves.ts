@@ -25,9 +25,15 @@ import { equalBytes, toHex } from '../../base/bytes.js';
 import type { PeerAddress } from '../../config/options.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
-import type { ReplicaHost } from '../host.js';
+import type { RunningHost } from '../host.js';
 import { findMember, type Member, pendingAddress, takesPart } from './members.js';
 import { RetriedNote, readNote } from './notes.js';
+import type { Roster } from './roster.js';
+
+interface Dependencies extends Pick<RunningHost, 'stopping' | 'env' | 'options' | 'log' | 'address'> {
+  readonly links: { readonly up: Hello[]; connectSoon(): void };
+  readonly roster: Pick<Roster, 'members' | 'asOf' | 'own'>;
+}
 
 /** The address at which a member was found. Valid while its address in the members record equals `recorded`. */
 interface Sighting {
@@ -39,7 +45,7 @@ interface Sighting {
 export const isMoved = ({ movedAt, starts }: Hello): boolean => movedAt === starts;
 
 export class Moves {
-  readonly #host: ReplicaHost;
+  readonly #host: Dependencies;
   readonly #sightings = new Map<number, Sighting>();
   /** Maps each moved data directory's identity to its former address, and its start count at the time of the move. */
   readonly #formerAddresses = new Map<string, { readonly address: string; readonly movedAt: number }>();
@@ -47,7 +53,7 @@ export class Moves {
   /** The start count at this node's last move, for its hello; 0 if it has never moved. */
   readonly movedAt: number;
 
-  constructor(host: ReplicaHost) {
+  constructor(host: Dependencies) {
     this.#host = host;
     this.#leftNote = new RetriedNote(host, 'left');
     const { env, options, log } = host;

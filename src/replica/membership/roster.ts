@@ -28,7 +28,7 @@ import { MEMBERS_KEY, membersOfConfig, settingsOfConfig, usersOfConfig } from '.
 import { EntryType, type Store } from '../../store/store.js';
 import { type Refusal, refuse, refuseForNow } from '../../transport/refusal.js';
 import type { Hello, PeerMessage } from '../../transport/types.js';
-import type { ReplicaHost } from '../host.js';
+import type { RunningHost } from '../host.js';
 import { parseSettings } from '../settings.js';
 import {
   describeMembers,
@@ -44,6 +44,10 @@ import {
   takesPart,
   toInitialMembers,
 } from './members.js';
+
+interface Dependencies extends Pick<RunningHost, 'log' | 'store' | 'options' | 'env'> {
+  readonly links: { review(): void; connectSoon(): void };
+}
 
 /** Whether this node accepts the message from a stranger. */
 export function isRequest({ type }: PeerMessage): boolean {
@@ -122,7 +126,7 @@ function membersIn(store: Store): Members | undefined {
 }
 
 export class Roster {
-  readonly #host: ReplicaHost;
+  readonly #host: Dependencies;
   readonly #membersEntries: readonly MembersEntry[];
   /** The current member list, including invited and removed nodes. */
   members: Members;
@@ -144,7 +148,7 @@ export class Roster {
   readonly #movedMembers = new Map<NodeId, Pick<Hello, 'address' | 'members'>>();
 
   /** `settings` are the membership entries that `scanMembers` found in the log. */
-  constructor(host: ReplicaHost, settings: readonly MembersEntry[]) {
+  constructor(host: Dependencies, settings: readonly MembersEntry[]) {
     this.#host = host;
     this.#membersEntries = settings;
     this.members = settings.at(-1)?.members ?? this.applied;

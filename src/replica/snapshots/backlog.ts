@@ -2,22 +2,31 @@
  * Watches a running node that loads a snapshot, or replays the log after a start or a load. With much data that takes
  * minutes. Its log is complete meanwhile, so it may win an election, and the whole cluster would then wait for it.
  */
-import type { Replica } from '../replica.js';
+
+import type { Applier } from '../applier.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
 import { LoadProgress } from './progress.js';
 import type { Restore } from './restore.js';
+
+export interface BacklogDependencies extends Pick<ReplicaCore, 'store' | 'log' | 'env' | 'options' | 'raft' | 'wake'> {
+  readonly applier: Pick<Applier, 'awaitsChain'>;
+  readonly consensus: Pick<Consensus, 'transfer'>;
+  readonly snapshots: { readonly loading: boolean };
+}
 
 /** After a handover the node waits this long before the next one, because all members may be as far behind. */
 const coolDownMs = 60_000;
 
 export class Backlog {
-  readonly #replica: Replica;
+  readonly #replica: BacklogDependencies;
   /** The entries to replay have indexes in (`#replayStartIndex`, `#replayEndIndex`]. */
   readonly #replayStartIndex: number;
   readonly #replayEndIndex: number;
   #progress: LoadProgress | undefined;
   #coolDownUntil = 0;
 
-  constructor(replica: Replica) {
+  constructor(replica: BacklogDependencies) {
     this.#replica = replica;
     this.#replayStartIndex = replica.store.applied;
     this.#replayEndIndex = replica.log.lastIndex();

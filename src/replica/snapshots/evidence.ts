@@ -10,7 +10,9 @@
 import { catchDiskError } from '../../env/disk-errors.js';
 import { type Disk, DiskError, type DiskFile } from '../../env/env.js';
 import { write } from '../../log/files.js';
-import type { Replica } from '../replica.js';
+import type { ReplicaCore } from '../host.js';
+
+type Dependencies = Pick<ReplicaCore, 'env' | 'store' | 'options'>;
 
 const chunkBytes = 65_536;
 const maxKeptFiles = 2;
@@ -21,7 +23,7 @@ const indexOf = (name: string): number => Number(/^diverged-(\d+)\.state$/.exec(
  * Writes the store's present state, between loop iterations, and resolves with the path of the file. The node must not
  * apply or load anything meanwhile. Once `isStopped` returns true, the file stays incomplete. Rejects with DiskError.
  */
-export async function saveState({ env, store, options }: Replica, isStopped: () => boolean): Promise<string> {
+export async function saveState({ env, store, options }: Dependencies, isStopped: () => boolean): Promise<string> {
   const { disk, timers } = env;
   const { dataDir: directory } = options;
   const state = store.snapshotBegin();

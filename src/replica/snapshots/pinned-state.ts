@@ -7,19 +7,24 @@
 
 import { NodeError } from '../../config/options.js';
 import type { SnapshotState } from '../../store/snapshot.js';
-import type { Replica } from '../replica.js';
+import type { Applier } from '../applier.js';
+import type { ReplicaCore } from '../host.js';
+
+export interface PinnedStateDependencies extends Pick<ReplicaCore, 'store' | 'now'> {
+  readonly applier: Pick<Applier, 'onMemoryFreed'>;
+}
 
 /** A backup whose client has read nothing for this long is closed if the snapshot slot is needed elsewhere. */
 const stalledMs = 30_000;
 
 export class PinnedState {
   readonly state: SnapshotState;
-  readonly #replica: Replica;
+  readonly #replica: PinnedStateDependencies;
   #readAt: number;
   #whyClosed: string | undefined;
 
   /** Pins the current state. The store must not be partway through applying an entry. */
-  constructor(replica: Replica) {
+  constructor(replica: PinnedStateDependencies) {
     this.#replica = replica;
     this.state = replica.store.snapshotBegin();
     this.#readAt = replica.now();

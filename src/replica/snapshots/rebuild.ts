@@ -18,8 +18,16 @@ import { DiskError } from '../../env/env.js';
 import { readWhole, writeAtomically } from '../../log/files.js';
 import { memberIds } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
-import type { Replica } from '../replica.js';
+import type { Applier } from '../applier.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
 import { saveState } from './evidence.js';
+
+export interface RebuildDependencies
+  extends Pick<ReplicaCore, 'options' | 'env' | 'guard' | 'wake' | 'id' | 'store' | 'log'> {
+  readonly applier: Pick<Applier, 'isBusy'>;
+  readonly consensus: Pick<Consensus, 'leader' | 'sendToPeer' | 'transfer' | 'membership'>;
+}
 
 /** The pause between two requests for a correct snapshot or for the members' state hashes. */
 const askAgainMs = 1_000;
@@ -38,7 +46,7 @@ interface Mark {
 }
 
 export class Rebuild {
-  readonly #replica: Replica;
+  readonly #replica: RebuildDependencies;
   #majority: readonly NodeId[] | undefined;
   /** The newest entry after which a majority agreed on a state that is not this node's. */
   #majorityIndex = 0;
@@ -49,7 +57,7 @@ export class Rebuild {
   #transferAttempts = 0;
   readonly #rebuildTimes: number[] = [];
 
-  constructor(replica: Replica) {
+  constructor(replica: RebuildDependencies) {
     this.#replica = replica;
   }
 

@@ -21,9 +21,15 @@
 import { LogError, type SnapshotInfo, type SnapshotReceiver } from '../../log/types.js';
 import type { NodeId } from '../../raft/types.js';
 import type { SnapshotChunk, SnapshotOffer } from '../../transport/types.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
 import { decodeSnapshotMeta, type SnapshotContents } from './snapshot-meta.js';
 import { chunkBytes } from './snapshot-sending.js';
+
+export interface SnapshotReceivingDependencies
+  extends Pick<ReplicaCore, 'store' | 'now' | 'options' | 'log' | 'guard' | 'settle'> {
+  readonly consensus: Pick<Consensus, 'raft' | 'sendToPeer'>;
+}
 
 /** The most bytes that the follower requests beyond those it has written to disk. */
 const windowBytes = 4 * chunkBytes;
@@ -72,7 +78,7 @@ class IncomingSnapshot {
 }
 
 export class SnapshotReceiving {
-  readonly #replica: Replica;
+  readonly #replica: SnapshotReceivingDependencies;
   readonly #owner: Owner;
   #incoming: IncomingSnapshot | undefined;
   /** A snapshot is replacing the log. */
@@ -80,7 +86,7 @@ export class SnapshotReceiving {
   /** The key of the last snapshot that this node rejected, so that repeated offers of it are logged only once. */
   #lastFailedKey: number | undefined;
 
-  constructor(replica: Replica, owner: Owner) {
+  constructor(replica: SnapshotReceivingDependencies, owner: Owner) {
     this.#replica = replica;
     this.#owner = owner;
   }

@@ -25,7 +25,13 @@ import { BLOCK_CONTENT } from '../../log/snapshots/snapshot-file.js';
 import { LogError, type SnapshotInfo, type SnapshotReader } from '../../log/types.js';
 import type { NodeId, SnapshotOrder } from '../../raft/types.js';
 import type { SnapshotDone, SnapshotRequest } from '../../transport/types.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+
+export interface SnapshotSendingDependencies
+  extends Pick<ReplicaCore, 'now' | 'raft' | 'options' | 'log' | 'store' | 'wake'> {
+  readonly consensus: Pick<Consensus, 'sendToPeer' | 'raftForInput'>;
+}
 
 /**
  * The content bytes per chunk: one block of the snapshot file, so each block is read, verified and written only once.
@@ -75,7 +81,7 @@ interface Owner {
 }
 
 export class SnapshotSending {
-  readonly #replica: Replica;
+  readonly #replica: SnapshotSendingDependencies;
   readonly #snapshots: Owner;
   /** The term in which this node leads; 0: it does not lead. */
   #term = 0;
@@ -84,7 +90,7 @@ export class SnapshotSending {
   readonly #loggedSnapshotIndexes = new Map<NodeId, number>();
   readonly #catchingUpMembers = new Map<NodeId, CatchingUpMember>();
 
-  constructor(replica: Replica, snapshots: Owner) {
+  constructor(replica: SnapshotSendingDependencies, snapshots: Owner) {
     this.#replica = replica;
     this.#snapshots = snapshots;
   }

@@ -29,18 +29,40 @@ import type { SnapshotInfo } from '../../log/types.js';
 import type { Raft } from '../../raft/raft.js';
 import type { NodeId, Message as RaftMessage, Ready } from '../../raft/types.js';
 import type { RebuildRequest, SnapshotMessage } from '../../transport/types.js';
-import type { Replica } from '../replica.js';
-import { Backlog } from './backlog.js';
+import type { Application } from '../application.js';
+import type { Applier } from '../applier.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import type { Roster } from '../membership/roster.js';
+import type { Meters } from '../metrics/meters.js';
+import { Backlog, type BacklogDependencies } from './backlog.js';
 import type { PinnedState } from './pinned-state.js';
-import { Rebuild } from './rebuild.js';
+import { Rebuild, type RebuildDependencies } from './rebuild.js';
 import { Restore } from './restore.js';
 import type { SnapshotContents } from './snapshot-meta.js';
-import { SnapshotReceiving } from './snapshot-receiving.js';
-import { SnapshotSending } from './snapshot-sending.js';
-import { SnapshotTaking } from './snapshot-taking.js';
+import { SnapshotReceiving, type SnapshotReceivingDependencies } from './snapshot-receiving.js';
+import { SnapshotSending, type SnapshotSendingDependencies } from './snapshot-sending.js';
+import { SnapshotTaking, type SnapshotTakingDependencies } from './snapshot-taking.js';
+
+interface OwnDependencies
+  extends Pick<ReplicaCore, 'now' | 'wake' | 'store' | 'log' | 'options' | 'settle' | 'env' | 'guard'> {
+  readonly application: Pick<Application, 'connections'>;
+  readonly applier: Pick<Applier, 'isBusy' | 'stagedIndex' | 'loaded'>;
+  readonly backups: { readonly retainAfterIndex: number };
+  readonly consensus: Pick<Consensus, 'sendToPeer' | 'raftForInput'>;
+  readonly meters: Pick<Meters, 'snapshotsInstalled'>;
+  readonly roster: Pick<Roster, 'installed'>;
+}
+
+type Dependencies = OwnDependencies &
+  SnapshotTakingDependencies &
+  SnapshotSendingDependencies &
+  SnapshotReceivingDependencies &
+  RebuildDependencies &
+  BacklogDependencies;
 
 export class Snapshots {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   readonly #taking: SnapshotTaking;
   readonly #sending: SnapshotSending;
   readonly #receiving: SnapshotReceiving;
@@ -52,7 +74,7 @@ export class Snapshots {
   #restore: Restore | undefined;
   #backlog: Backlog;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
     this.#taking = new SnapshotTaking(replica, () =>
       Math.min(this.#sending.retainAfterIndex, replica.backups.retainAfterIndex),

@@ -8,17 +8,22 @@
  */
 
 import type { Timer } from '../../env/env.js';
-import type { Replica } from '../replica.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'store' | 'env' | 'wake'> {
+  readonly consensus: Pick<Consensus, 'leading' | 'proposeEmpty'>;
+}
 
 /** The maximum timer delay, because a deadline may be centuries away. */
 const maxTimerMs = 3_600_000;
 
 export class ExpiryClock {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   #entryInFlight: { readonly term: number; readonly index: number } | undefined;
   #timer: { readonly handle: Timer; readonly deadline: number } | undefined;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

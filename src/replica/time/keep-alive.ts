@@ -6,16 +6,21 @@
  * Invariant: only work with a bounded budget reads this clock, so a leader that hangs is still replaced.
  */
 import type { Clock } from '../../env/env.js';
-import type { Replica } from '../replica.js';
+import type { ReplicaCore } from '../host.js';
+import type { Links } from '../links.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'options' | 'env' | 'raft'> {
+  readonly links: Pick<Links, 'send' | 'flush'>;
+}
 
 /** A tick is overdue after this many heartbeat intervals. */
 const overdueIntervals = 1.25;
 
 export class KeepAlive implements Pick<Clock, 'monotonic' | 'cpu'> {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   #dueAt = Number.POSITIVE_INFINITY;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

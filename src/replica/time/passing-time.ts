@@ -15,8 +15,18 @@
  * however many requests come. That entry then serves the request too, or the node that asked asks again.
  */
 
-import { emptyEntry } from '../consensus.js';
-import type { Replica } from '../replica.js';
+import type { Application } from '../application.js';
+import { type Consensus, emptyEntry } from '../consensus.js';
+import type { ClusterSpace } from '../health/free-space.js';
+import type { ReplicaCore } from '../host.js';
+import type { Rejoining } from '../membership/rejoining.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'store'> {
+  readonly application: Pick<Application, 'hasExpiringFields'>;
+  readonly consensus: Pick<Consensus, 'leading' | 'raft' | 'sendToPeer' | 'proposeEmpty' | 'logTime'>;
+  readonly freeSpace: Pick<ClusterSpace, 'refuses'>;
+  readonly rejoining: Pick<Rejoining, 'refusesClients'>;
+}
 
 const maxAgeMs = 100;
 /** The maximum age of the log time while disks are full. It is longer, to save log space for important entries. */
@@ -25,9 +35,9 @@ const maxAgeOnFullDisksMs = 10_000;
 const recordEveryMs = 3_000;
 
 export class PassingTime {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
 
-  constructor(replica: Replica) {
+  constructor(replica: Dependencies) {
     this.#replica = replica;
   }
 

@@ -16,7 +16,8 @@ import type { Permissions } from '../../protocol/permissions.js';
 import type { Entry } from '../../raft/types.js';
 import { USERS_KEY } from '../../store/config.js';
 import { EntryType } from '../../store/store.js';
-import type { Replica } from '../replica.js';
+import type { Application } from '../application.js';
+import type { ReplicaCore } from '../host.js';
 import {
   allUsers,
   closedUsers,
@@ -27,6 +28,10 @@ import {
   type User,
   type UserList,
 } from './record.js';
+
+interface Dependencies extends Pick<ReplicaCore, 'store' | 'log' | 'env'> {
+  readonly application: Pick<Application, 'connections'>;
+}
 
 /** The user of a connection. */
 export interface Identity {
@@ -48,7 +53,7 @@ const permissionsKeyOf = ({ categories, rules, exactRules, commands }: User): st
   JSON.stringify([categories, rules, exactRules, commands]);
 
 export class Users {
-  readonly #replica: Replica;
+  readonly #replica: Dependencies;
   /** The users record found in the log at startup. Undefined once the store has passed its entry. */
   #usersRecordInLog: LoggedUsers | undefined;
   #isStale = false;
@@ -61,7 +66,7 @@ export class Users {
   /** Permissions cached by user, because every executor request looks them up. */
   #permissionsByUser = new WeakMap<User, Permissions | 'all'>();
 
-  constructor(replica: Replica, usersRecordInLog: LoggedUsers | undefined) {
+  constructor(replica: Dependencies, usersRecordInLog: LoggedUsers | undefined) {
     this.#replica = replica;
     this.#usersRecordInLog = usersRecordInLog;
     this.#read();
