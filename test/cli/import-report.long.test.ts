@@ -2,7 +2,7 @@
  * What `distributed import` reports, and leaves in a node, if the copy is not exact or not complete. The source is a
  * real Redis. A proxy before it changes keys between two commands, and answers HPTTL, which Redis 7.0 lacks.
  */
-import { spawn } from 'node:child_process';
+
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -12,6 +12,7 @@ import { Failure, type RespValue, respRequest, respValue } from '../../src/proto
 import { redisKeys } from '../../src/transfer/redis.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
+import { spawnRedis } from '../redis/redis-server.js';
 import {
   freePort,
   NodePlace,
@@ -20,7 +21,6 @@ import {
   runProgram,
   temporaryDirectory,
   until,
-  watchOver,
 } from '../support/cluster.js';
 
 const deadlineMs = 120_000;
@@ -32,10 +32,7 @@ const node = new NodePlace({
 });
 const redisPort = await freePort();
 const redisAt = `127.0.0.1:${redisPort}`;
-const server = spawn('redis-server', ['--bind', '127.0.0.1', '--port', `${redisPort}`, '--save', ''], { cwd: folder });
-watchOver(server);
-let said = '';
-server.stdout.on('data', (text) => (said += text));
+const server = await spawnRedis(redisPort, folder);
 
 type Ask = (...words: string[]) => Promise<RespValue>;
 let redis: Ask;
@@ -58,12 +55,11 @@ const linesOf = (...objects: object[]): string => objects.map((object) => `${JSO
 
 beforeAll(async () => {
   await node.start(deadlineMs);
-  await until('Redis is ready', deadlineMs, () => said.includes('Ready to accept connections'));
   [redis, own] = [askerOf(redisPort), askerOf(node.port)];
 });
 beforeEach(async () => void (await Promise.all([redis('FLUSHALL'), own('FLUSHALL')])));
 afterAll(async () => {
-  server.kill();
+  await server.stop();
   await node.kill();
   removeDirectory(folder);
 });

@@ -1,5 +1,5 @@
 /** `export` and `import` on real processes, and with a real Redis. */
-import { spawn } from 'node:child_process';
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,8 +8,9 @@ import { Client } from '../../src/client/client.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
+import { spawnRedis } from '../redis/redis-server.js';
 import { certificateOf, filesOf, issuer } from '../support/certificates.js';
-import { Cluster, freePort, Program, runProgram, temporaryDirectory, until, watchOver } from '../support/cluster.js';
+import { Cluster, freePort, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
 
 const deadlineMs = 120_000;
 const folder = temporaryDirectory();
@@ -155,13 +156,7 @@ describe('from Redis', () => {
     const files = filesOf(issuer, await certificateOf(issuer, { names: ['127.0.0.1'] }));
     ca = files.ca;
     const tls = `--tls-port ${tlsPort} --tls-cert-file ${files.cert} --tls-key-file ${files.key} --tls-auth-clients no`;
-    const args = [...`--bind 127.0.0.1 --port ${port} --requirepass p@ss ${tls}`.split(' '), '--save', ''];
-    const server = spawn('redis-server', args, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
-    watchOver(server);
-    stop = () => server.kill();
-    let said = '';
-    server.stdout.on('data', (text) => (said += text));
-    await until('Redis is ready', deadlineMs, () => said.includes('Ready to accept connections'));
+    ({ stop } = await spawnRedis(port, folder, `--requirepass p@ss ${tls}`.split(' ')));
     const commands = [
       ['AUTH', 'p@ss'],
       ['ACL', 'SETUSER', 'reader', 'on', '>read', '~*', '+@read', '+select'],

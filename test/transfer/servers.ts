@@ -1,19 +1,11 @@
 /** A real Redis and a real node for the tests of one file. Both are empty when a test begins. */
-import { spawn } from 'node:child_process';
+
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { Failure, type RespValue } from '../../src/protocol/resp-client.js';
 import { Redis } from '../../src/transfer/redis.js';
-import {
-  freePort,
-  hangMs,
-  NodePlace,
-  removeDirectory,
-  runProgram,
-  temporaryDirectory,
-  until,
-  watchOver,
-} from '../support/cluster.js';
+import { spawnRedis } from '../redis/redis-server.js';
+import { freePort, NodePlace, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
 
 /** Sends command lines, and resolves with the last reply. Arguments are bytes as Latin-1 text. */
 export type Send = (...lines: string[]) => Promise<RespValue>;
@@ -27,14 +19,7 @@ export async function send(port: number, lines: readonly string[]): Promise<Resp
 
 /** Resolves with the function that stops it. */
 export async function startRedis(port: number, folder: string, ...args: string[]): Promise<() => void> {
-  const server = spawn('redis-server', ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', ...args], {
-    cwd: folder,
-  });
-  watchOver(server);
-  let output = '';
-  server.stdout.on('data', (text) => (output += text));
-  await until('Redis is ready', hangMs, () => output.includes('Ready to accept connections'));
-  return () => void server.kill();
+  return (await spawnRedis(port, folder, args)).stop;
 }
 
 export async function useServers() {

@@ -2,7 +2,8 @@
  * RDB files and payloads between a node and real servers. Redis 7.0 runs here. The files beside this one were written
  * by newer servers: start an empty one, and run this test with RDB_RECORD=name:port.
  */
-import { execFile, spawn } from 'node:child_process';
+
+import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +19,8 @@ import { jsonFormat } from '../../../src/transfer/export-formats.js';
 import { fileOf, recordOf } from '../../commands/rdb/samples.js';
 import { request } from '../../redis/fixtures.js';
 import { RespConnection } from '../../redis/play.js';
-import { freePort, removeDirectory, runProgram, temporaryDirectory, until, watchOver } from '../../support/cluster.js';
+import { spawnRedis } from '../../redis/redis-server.js';
+import { freePort, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
 
 type Words = readonly string[];
 const beside = (name: string) => fileURLToPath(new URL(name, import.meta.url));
@@ -114,16 +116,7 @@ beforeAll(async () => {
   node = await startTestServer();
   [ours, redis] = [parseAddress(node.address).port, await freePort()];
   const flags = '--enable-debug-command yes --sanitize-dump-payload yes --repl-diskless-sync-delay 0';
-  const server = spawn('redis-server', [...`--bind 127.0.0.1 --port ${redis} ${flags} --save`.split(' '), ''], {
-    cwd: folder,
-  });
-  watchOver(server);
-  stopRedis = () => server.kill();
-  let log = '';
-  server.stdout.on('data', (text) => {
-    log += text;
-  });
-  await until('Redis is ready', 30_000, () => log.includes('Ready to accept'));
+  stopRedis = (await spawnRedis(redis, folder, flags.split(' '))).stop;
   const [name, port] = process.env.RDB_RECORD?.split(':') ?? [];
   if (!port) return;
   await ask(Number(port), [...data, ...newer]);

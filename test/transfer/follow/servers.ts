@@ -2,22 +2,15 @@
  * A real Redis, a cluster and the importer between them. FOLLOW_REDIS names another server program than
  * `redis-server`, such as that of Redis 8 or Valkey.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, onTestFinished } from 'vitest';
 import { Failure, type RespValue, respRequest, respValue } from '../../../src/protocol/resp-client.js';
 import { POSITION_KEY } from '../../../src/transfer/position.js';
 import { RespConnection } from '../../redis/play.js';
-import {
-  Cluster,
-  freePort,
-  hangMs,
-  Program,
-  runProgram,
-  temporaryDirectory,
-  until,
-  watchOver,
-} from '../../support/cluster.js';
+import { spawnRedis } from '../../redis/redis-server.js';
+import { Cluster, freePort, hangMs, Program, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { runOnTerminal } from '../terminal.js';
 
 export type Args = readonly (string | number)[];
@@ -72,20 +65,14 @@ export async function killRedis(redis: Client): Promise<void> {
 const servers = new Map<number, ChildProcess>();
 
 export async function startRedisAt(port: number, ...args: string[]): Promise<Client> {
-  const settings = `--port ${port} --bind 127.0.0.1 --repl-diskless-sync-delay 0 --repl-backlog-size 256mb`;
-  const server = spawn(process.env.FOLLOW_REDIS ?? 'redis-server', [...settings.split(' '), '--save', '', ...args], {
-    cwd: temporaryDirectory(),
+  const settings = '--repl-diskless-sync-delay 0 --repl-backlog-size 256mb'.split(' ');
+  const { child: server } = await spawnRedis(port, temporaryDirectory(), [...settings, ...args], {
+    program: process.env.FOLLOW_REDIS,
     // SORT ALPHA follows the locale in Redis, and compares bytes here.
     env: { ...process.env, LC_ALL: 'C' },
   });
-  watchOver(server);
   servers.set(port, server);
   onTestFinished(() => void server.kill('SIGKILL'));
-  let log = '';
-  server.stdout.on('data', (bytes) => {
-    log += bytes;
-  });
-  await until('Redis starts', hangMs, () => log.includes('Ready to accept connections'));
   return new Client(port);
 }
 
