@@ -2,7 +2,12 @@
  * The suffix of a test file selects its project, and the project decides when the file runs: see
  * docs/internals/testing.md. `npx vitest run FILE` runs any file.
  */
+import { posix } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { normalizePath, type Plugin } from 'vite';
 import { configDefaults, defineConfig } from 'vitest/config';
+
+const suffixes = 'lint,smoke,portable,mocked,proc,long,load';
 
 const files = (pattern: string, ...except: readonly string[]) => ({
   include: [`test/${pattern}.test.ts`],
@@ -19,24 +24,46 @@ const group = (groupOrder: number, maxWorkers: number) => ({ maxWorkers, sequenc
 const notRepeated = 'cluster/{rotation,login-storm,upgrade,arenas}.*';
 const setupFiles = ['test/support/encrypted.ts'];
 
-export default defineConfig({
+const root = normalizePath(fileURLToPath(new URL('.', import.meta.url)));
+
+/**
+ * Resolves imports of src/ to dist/, which Node.js runs without Vitest's indirection at each use of an import. Only
+ * commands that build first may ask for it, with `--mode built`. The web page is built as a bundle, not as modules.
+ */
+const compiledModules: Plugin = {
+  name: 'compiled-modules',
+  enforce: 'pre',
+  resolveId(source, importer) {
+    if (!importer || !source.startsWith('.')) return undefined;
+    const path = posix.relative(root, posix.join(posix.dirname(importer), source));
+    return /^src\/(?!ui\/page\/)/.test(path) ? posix.join(root, path.replace('src', 'dist')) : undefined;
+  },
+};
+
+/** Without isolation the files of a worker share their modules, so that it loads them once. They cannot mock one. */
+const sharedModules = { isolate: false, server: { deps: { external: [/\/dist\/.*\.js$/] } } };
+
+export default defineConfig(({ mode }) => ({
   test: {
     // This ends a test that hangs. It does not judge speed, because a busy machine takes ten times as long.
     testTimeout: 600_000,
     hookTimeout: 300_000,
-    // Keeps compiled files for the next run.
-    experimental: { fsModuleCache: true, fsModuleCachePath: '.cache/vitest' },
+    // Keeps compiled files for the next run. Their imports are resolved, so they depend on the mode.
+    experimental: { fsModuleCache: true, fsModuleCachePath: `.cache/vitest/${mode}` },
+    setupFiles: ['test/support/seed-fast-check.ts'],
+    tags: [{ name: 'slow', description: 'An expensive case, which the gate leaves to .ci/full.' }],
     projects: [
-      // Three workers keep two cores busy while one test waits for a socket. Without isolation the files of a worker
-      // share their modules, so that it loads them once.
-      { name: 'smoke', ...files('**/*.smoke'), isolate: false, ...group(0, 3) },
-      { name: 'portable', ...files('**/*.portable'), isolate: false, ...group(0, 3) },
-      { name: 'unit', ...files('**/*', '**/*.{smoke,portable,proc,long,load}'), isolate: false, ...group(0, 3) },
-      { name: 'proc', ...files('**/*.proc'), ...group(1, 2) },
-      { name: 'long', ...files('**/*.long'), ...group(2, 2) },
-      { name: 'tls', ...files('cluster/*', '**/*.load', notRepeated), setupFiles, ...group(2, 2) },
-      { name: 'load', ...files('**/*.load'), ...group(3, 1) },
-      { name: 'tls-load', ...files('cluster/*.load', notRepeated), setupFiles, ...group(3, 1) },
-    ].map((test) => ({ extends: true, test })),
+      // Three workers keep two cores busy while one test waits for a socket.
+      { name: 'lint', ...files('**/*.lint'), ...group(0, 3) },
+      { name: 'smoke', ...files('**/*.smoke'), ...sharedModules, ...group(0, 3) },
+      { name: 'portable', ...files('**/*.portable'), ...sharedModules, ...group(0, 3) },
+      { name: 'unit', ...files('**/*', `**/*.{${suffixes}}`), ...sharedModules, ...group(0, 3) },
+      { name: 'mocked', ...files('**/*.mocked'), ...group(0, 3) },
+      { name: 'proc', ...files('**/*.proc'), ...group(0, 3) },
+      { name: 'long', ...files('**/*.long'), ...group(1, 2) },
+      { name: 'tls', ...files('cluster/*', '**/*.load', notRepeated), setupFiles, ...group(1, 2) },
+      { name: 'load', ...files('**/*.load'), ...group(2, 1) },
+      { name: 'tls-load', ...files('cluster/*.load', notRepeated), setupFiles, ...group(2, 1) },
+    ].map((test) => ({ extends: true, test, plugins: mode === 'built' && 'isolate' in test ? [compiledModules] : [] })),
   },
-});
+}));

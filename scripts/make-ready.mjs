@@ -3,6 +3,7 @@
  * second. It runs before `npm start` and `npm test`, so it uses only Node.js itself. With `--runtime` it installs and
  * builds only what a node needs to run, in a third of the time, and with `--tools` also tools/. With `--page` it builds
  * the web page, with `--package` what the package holds, and without a flag all, with the packages of tests.
+ * `--smoke` leaves out only the kernels with test exports, which `npm test` does not load.
  *
  * Contents decide what is outdated, never the times of files, because a check-out, a copy or another clock changes
  * those:
@@ -59,7 +60,8 @@ const buildsByFlag = {
   '--page': ['page'],
   '--package': packageBuilds,
 };
-const wanted = buildsByFlag[flag] ?? allBuilds(root);
+const testBuilds = allBuilds(root).filter((build) => flag !== '--smoke' || !build.startsWith('test-'));
+const wanted = buildsByFlag[flag] ?? testBuilds;
 const needsVite = wanted.includes('page') || wanted.includes('bundle');
 const needed = buildsByFlag[flag] && (needsVite ? compilersWithPage : compilers);
 const stale = () => wanted.filter((build) => !isBuilt(root, build));

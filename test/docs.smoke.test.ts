@@ -44,9 +44,10 @@ describe('the docs', () => {
     expect(pages.slice(1).filter((page) => !readme.includes(`](${page})`))).toEqual([]);
   });
 
-  it('keep the README within 150 lines, and the overview within 240', () => {
-    expect(read('README.md').split('\n').length).toBeLessThanOrEqual(150);
-    expect(read('ARCHITECTURE.md').split('\n').length).toBeLessThanOrEqual(260);
+  it('keep the README within 1,125 words, and the overview within 3,700', () => {
+    const words = (page: string) => read(page).match(/\S+/g)!.length;
+    expect(words('README.md')).toBeLessThanOrEqual(1_125);
+    expect(words('ARCHITECTURE.md')).toBeLessThanOrEqual(3_700);
   });
 
   it('have no table cell of more than 240 characters', () => {

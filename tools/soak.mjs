@@ -30,7 +30,7 @@ const sampled = {
   'test/log/flips.long.test.ts': { LOG_FLIP_EVERY: '1' },
   'test/log/crash-states.test.ts': { LOG_CRASH_STATES: '5000' },
   'test/protocol/fuzz.long.test.ts': { FUZZ_INPUTS: '2000000' },
-  'test/store/differential.long.test.ts': { DIFFERENTIAL_OPS: '5000000' },
+  'test/store/differential.test.ts': { DIFFERENTIAL_OPS: '5000000' },
   'test/kernel/order-run.long.test.ts': { ORDER_OPS: '5000000' },
   'test/kernel/reader-threads.long.test.ts': { READER_SECONDS: '180' },
 };

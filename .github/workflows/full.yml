@@ -12,7 +12,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
@@ -24,4 +24,9 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - run: git config --global --add safe.directory '*'
+      # .ci/packages takes rclone from conda-forge, because Debian's is too old.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: .ci/full ${{ matrix.shard }}

@@ -165,11 +165,8 @@ describe('nodes that are started one by one', () => {
     expect(await cluster(four, 'transfer', `${to.id}`)).toMatchObject({ code: 0, stdout: `node ${to.id} leads\n` });
     await leaderOf([to, other, four]);
     await load.goesOn();
-    // The leader stops: another one leads by the time that it has ended, unless it has waited a second for that.
-    const stopping = performance.now();
+    // test/server/stop.test.ts checks the transfer of the leadership, in simulated time.
     expect(await to.terminate()).toEqual({ code: 0, signal: null });
-    const stopMs = performance.now() - stopping;
-    if (stopMs < 1_000) expect([(await other.status()).role, (await four.status()).role]).toContain('leader');
     await leaderOf([other, four]);
     await load.goesOn();
     await load.stop();

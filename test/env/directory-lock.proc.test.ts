@@ -14,12 +14,12 @@ import {
 import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
-import ts from 'typescript6';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { DataDirLock } from '../../src/env/env.js';
 import { LOCK_FILE, lockByProcessId, lockDataDir } from '../../src/env/locks/directory-lock.js';
 import { quickStart, removeDirectory, temporaryDirectory, until, watchOver } from '../support/cluster.js';
 import { ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
+import { ts } from '../support/syntax.js';
 
 const root = temporaryDirectory();
 const children: ChildProcess[] = [];

@@ -1,22 +1,23 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { putU32 } from '../../src/base/bytes.js';
 import { HEADER_BYTES } from '../../src/base/format.js';
+import type { Proposal, Role } from '../../src/raft/types.js';
 import { Gathering } from '../../src/replica/gathering.js';
 import { GroupCommit } from '../../src/replica/group-commit.js';
-import type { Replica } from '../../src/replica/replica.js';
 import type { Forward } from '../../src/transport/types.js';
+import { fake } from '../support/fake.js';
 
 // These rules hold while gathering pauses. latency.test.ts has the others.
 beforeEach(() => void vi.spyOn(Gathering.prototype, 'holds').mockReturnValue(false));
 
 /** A node whose first round took `roundMs`. Its second one, of `commands` as well, is in flight at the time 5. */
-function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
+function setUp({ role = 'leader' as Role, roundMs = 1, commands = 10 } = {}) {
   const raft = { role, term: 1, commit: 0, lastPersisted: 0, lastIndex: 0 };
   const store = { openCommands: 0, openBytes: 0 };
   const sent: (number | 'own')[] = [];
-  const append = (what: number | 'own'): void => {
+  const append = (what: number | 'own'): number => {
     sent.push(what);
-    raft.lastIndex++;
+    return ++raft.lastIndex;
   };
   const outbox = {
     canSeal: () => store.openCommands > 0,
@@ -25,19 +26,21 @@ function setUp({ role = 'leader', roundMs = 1, commands = 10 } = {}) {
       store.openCommands = 0;
     },
   };
-  const consensus = { propose: ({ sequence }: Forward) => append(sequence) };
-  const group = new GroupCommit({
-    raft,
-    store,
-    outbox,
-    consensus,
-    env: {},
-    accepts: () => true,
-    application: {
-      forwarder: { canSeal: false, waitingRuns: 0, seal: () => 0 },
-      rounds: { canProceed: false, wants: () => false, proceed: () => {} },
-    },
-  } as unknown as Replica);
+  const consensus = { propose: (proposal: Proposal) => append((proposal as Forward).sequence) };
+  const group = new GroupCommit(
+    fake({
+      raft,
+      store,
+      outbox,
+      consensus,
+      env: {},
+      accepts: () => true,
+      application: {
+        forwarder: { canSeal: false, waitingRuns: 0, seal: () => 0 },
+        rounds: { canProceed: false, wants: () => false, proceed: () => {} },
+      },
+    }),
+  );
   const write = (now: number, count = 1): void => {
     store.openCommands += count;
     group.send(now);

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
 import { Outbox } from '../../src/replica/outbox.js';
-import type { SealedEntry, Store } from '../../src/store/store.js';
+import type { SealedEntry } from '../../src/store/store.js';
+import { fake } from '../support/fake.js';
 
 /** The part of a store that an outbox uses. */
 class Sealer {
@@ -39,7 +40,7 @@ function setUp() {
   const sent: { sequence: number; record: Uint8Array }[] = [];
   const state = { way: 'sent' as 'sent' | 'proposed' | 'no-leader' };
   const outbox = new Outbox(
-    store as unknown as Store,
+    fake(store),
     ({ sequence, record }) => {
       if (state.way === 'no-leader') return 'no-leader';
       // A leader fills in the header of the record.

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { ReadBarrier } from '../../src/replica/read-barrier.js';
-import type { Store } from '../../src/store/store.js';
 import { fake } from '../support/fake.js';
 
 function setUp() {
@@ -36,7 +35,7 @@ function setUp() {
   const barrier = new ReadBarrier(
     fake({
       options: { read: 'quorum', heartbeatMs: 100 },
-      store: store as unknown as Store,
+      store,
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
       applier: { canServeRead: (index) => index <= store.applied, awaitsChain: false },
       meters: { read() {} },

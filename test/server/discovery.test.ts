@@ -1,10 +1,11 @@
 /** How Redis clients find the leader when the one that they used has died. */
+
 import { expect, it } from 'vitest';
 import { clusterCommands } from '../../src/server/commands/discovery.js';
 import type { Request } from '../../src/server/commands/handler.js';
-import type { Node } from '../../src/server/node.js';
 import { SimCluster } from '../../src/sim/cluster.js';
 import { versions } from '../../src/store/store.js';
+import { fake } from '../support/fake.js';
 
 it('after the leader dies, clients learn the new leader, and no dead member is reported as alive', async () => {
   const cluster = new SimCluster('discovery', ['wasm', 'wasm', 'wasm']);
@@ -51,6 +52,7 @@ it('a node runs one leader lookup at a time, however many clients wait', async (
     looks++;
     now += ms;
     setImmediate(callback);
+    return {};
   };
   const replica = {
     id: 1,
@@ -59,11 +61,10 @@ it('a node runs one leader lookup at a time, however many clients wait', async (
     links: { isUp: () => false },
     env: { timers: { after } },
     roster: { members: [] },
-    options: { id: 1, electionMs: [100, 200] },
+    options: { id: 1, electionMs: [100, 200] as const },
     address: 'a:1',
   };
-  const node = { ...replica, replica } as unknown as Node;
-  const request = { node, args: ['CLUSTER', 'SLOTS'] } as unknown as Request;
+  const request = fake<Request>({ node: { replica }, args: ['CLUSTER', 'SLOTS'] });
   const replies = await Promise.all(Array.from({ length: 1_000 }, () => clusterCommands.slots!(request)));
   expect(new Set(replies).size).toBe(1);
   expect(looks).toBe(60);

@@ -1,10 +1,12 @@
 /** TLS between nodes and for their clients, in a simulated world (src/sim/tls.ts). */
+
 import { describe, expect, it } from 'vitest';
 import type { Network } from '../../src/env/env.js';
 import { CertificateExpiry } from '../../src/replica/health/certificate-expiry.js';
 import { ClientCertificates } from '../../src/replica/health/client-certificates.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import type { SimCertificate, SimTls } from '../../src/sim/tls.js';
+import { fake } from '../support/fake.js';
 import { admit } from '../support/local-admin.js';
 import { aloneOptions, joining, kinds } from '../support/sim-clusters.js';
 
@@ -140,7 +142,7 @@ describe('the certificate of a node', () => {
 
   it('causes a daily warning from four weeks before it expires', () => {
     const dayMs = 86_400_000;
-    const network = { tls: { expires: 100 * dayMs } } as unknown as Network;
+    const network = fake<Network>({ tls: { expires: 100 * dayMs } });
     let now = 0;
     const lines: string[] = [];
     const clock = { monotonic: () => now, wall: () => now, cpu: () => 0 };
@@ -154,7 +156,7 @@ describe('the certificate of a node', () => {
   });
 
   it('the expiry warning names the CA if the CA certificate expires first', () => {
-    const network = { tls: { expires: 1_000, expiringAuthority: 'company' } } as unknown as Network;
+    const network = fake<Network>({ tls: { expires: 1_000, expiringAuthority: 'company' } });
     const lines: string[] = [];
     const clock = { monotonic: () => 0, wall: () => 0, cpu: () => 0 };
     new CertificateExpiry({ clock, network }, (_, text) => lines.push(text)).tick();

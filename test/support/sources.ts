@@ -1,13 +1,12 @@
-/** The files of the project as tests read them: their text, their syntax trees and their imports. */
+/** The files of the project as tests read them. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve, sep } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import ts from 'typescript6';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Tests compare these paths as text, so they use `/` on every platform. */
-const fromRoot = (path: string): string => relative(root, path).replaceAll(sep, '/');
+export const fromRoot = (path: string): string => relative(root, path).replaceAll(sep, '/');
 
 /** Paths of all files under a directory with one of the endings, relative to the root, without packages. */
 export function filesUnder(directory: string, ...endings: readonly string[]): string[] {
@@ -21,105 +20,9 @@ export function filesUnder(directory: string, ...endings: readonly string[]): st
 
 export const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
-const trees = new Map<string, ts.SourceFile>();
-
-function treeOf(path: string): ts.SourceFile {
-  const known = trees.get(path);
-  if (known) return known;
-  const tree = ts.createSourceFile(path, read(path), ts.ScriptTarget.Latest, true);
-  trees.set(path, tree);
-  return tree;
-}
-
-/** Every node of a file for which `broken` gives a reason, as `path:line reason`. */
-export function violations(path: string, broken: (node: ts.Node) => string | undefined): string[] {
-  const tree = treeOf(path);
-  const found: string[] = [];
-  const visit = (node: ts.Node): void => {
-    const reason = broken(node);
-    if (reason !== undefined)
-      found.push(`${path}:${tree.getLineAndCharacterOfPosition(node.getStart()).line + 1} ${reason}`);
-    ts.forEachChild(node, visit);
-  };
-  visit(tree);
-  return found;
-}
-
 /** Every line of a file that matches, as `path:line text`. */
 export function linesWith(path: string, pattern: RegExp): string[] {
   return read(path)
     .split('\n')
     .flatMap((line, i) => (pattern.test(line) ? [`${path}:${i + 1} ${line.trim()}`] : []));
-}
-
-export interface Import {
-  readonly path: string;
-  readonly from: string;
-  /** Only types: nothing is left of it at run time. */
-  readonly typeOnly: boolean;
-}
-
-export function importsOf(path: string): Import[] {
-  const found: Import[] = [];
-  const add = (specifier: ts.Expression | undefined, typeOnly: boolean): void => {
-    if (specifier && ts.isStringLiteral(specifier)) found.push({ path, from: specifier.text, typeOnly });
-  };
-  const visit = (node: ts.Node): void => {
-    if (ts.isImportDeclaration(node)) {
-      const clause = node.importClause;
-      const named = clause?.namedBindings;
-      const allTypes = named && ts.isNamedImports(named) && named.elements.every((element) => element.isTypeOnly);
-      const typeOnly = clause?.phaseModifier === ts.SyntaxKind.TypeKeyword || (allTypes === true && !clause?.name);
-      add(node.moduleSpecifier, typeOnly);
-    } else if (ts.isExportDeclaration(node)) add(node.moduleSpecifier, node.isTypeOnly);
-    else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword)
-      add(node.arguments[0], false);
-    ts.forEachChild(node, visit);
-  };
-  visit(treeOf(path));
-  return found;
-}
-
-/** The file that an import within the project names. */
-export const fileOf = ({ path, from }: Import): string =>
-  fromRoot(resolve(root, dirname(path), from)).replace(/(\.js)?$/, '.ts');
-
-/** The shortest circle of imports through each file, as `a.ts → b.ts → a.ts`. Types count on request. */
-export function importCircles(files: readonly string[], { withTypes = false } = {}): string[] {
-  const next = new Map(
-    files.map((path) => [
-      path,
-      importsOf(path)
-        .filter(({ from, typeOnly }) => from.startsWith('.') && (withTypes || !typeOnly))
-        .map(fileOf),
-    ]),
-  );
-  const found = new Map<string, string>();
-  for (const start of files) {
-    let paths = [[start]];
-    const seen = new Set<string>();
-    while (paths.length > 0) {
-      const longer = paths.flatMap((path) => (next.get(path.at(-1)!) ?? []).map((file) => [...path, file]));
-      const circle = longer.find((path) => path.at(-1) === start);
-      if (circle) {
-        found.set([...circle.slice(1)].sort().join(), circle.join(' → '));
-        break;
-      }
-      paths = longer.filter((path) => !seen.has(path.at(-1)!) && seen.add(path.at(-1)!));
-    }
-  }
-  return [...found.values()];
-}
-
-/** The number of files that import `path` and that it imports, directly or not, with types; 0 if it is in no cycle. */
-export function cycleSize(files: readonly string[], path: string): number {
-  const edges = files.flatMap(importsOf).map((found) => [found.path, fileOf(found)] as const);
-  const reachable = (from: 0 | 1, to: 0 | 1): Set<string> => {
-    const neighbours = (file: string) => edges.filter((edge) => edge[from] === file).map((edge) => edge[to]);
-    const found = new Set(neighbours(path));
-    for (const file of found) for (const next of neighbours(file)) found.add(next);
-    return found;
-  };
-  const importers = reachable(1, 0);
-  return [...reachable(0, 1)].filter((file) => importers.has(file)).length;
 }

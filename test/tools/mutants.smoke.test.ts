@@ -1,9 +1,14 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { filesUnder, read } from '../support/sources.js';
 
 interface Mutant {
   readonly name: string;
+  readonly checkers?: readonly string[];
+  readonly crash?: string;
+  readonly test?: string;
+  readonly title?: string;
   readonly edits: readonly { readonly file: string; readonly search: string; readonly replace: string }[];
 }
 const mutants = JSON.parse(readFileSync('tools/mutants.json', 'utf8')) as Mutant[];
@@ -12,6 +17,18 @@ describe('the mutants that `npm run mutants` plants', () => {
   it('there are at least 25, with unique names', () => {
     expect(new Set(mutants.map((mutant) => mutant.name)).size).toBe(mutants.length);
     expect(mutants.length).toBeGreaterThanOrEqual(25);
+  });
+
+  it('each names the checkers, the crash or the test that must catch it', () => {
+    const simulation = filesUnder('tools/sim', '.ts').map(read).join('');
+    for (const { name, checkers = [], crash, test, title } of mutants) {
+      if (test) expect(title && read(test).includes(title), `${name}: title`).toBe(true);
+      else expect(checkers.length > 0 || crash !== undefined, `${name}: checkers`).toBe(true);
+      expect(
+        checkers.filter((checker) => !new RegExp(`['\`]${checker}[':]`).test(simulation)),
+        name,
+      ).toEqual([]);
+    }
   });
 
   it.each(

@@ -1,11 +1,12 @@
 /** `distributed ui` on a cluster of one node: its defences, and each request of the page. */
+
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client, connect } from '../../src/client/client.js';
 import type { Edit, Element } from '../../src/ui/api.js';
-import type { Link } from '../../src/ui/link.js';
 import { Locks } from '../../src/ui/locks.js';
 import { Cluster, runProgram, until } from '../support/cluster.js';
+import { fake } from '../support/fake.js';
 import { type Events, Served } from './served.js';
 
 let cluster: Cluster;
@@ -255,7 +256,7 @@ describe('locks', () => {
       return { keys: pages[Number(from)], next: Number(from) + 1 < pages.length ? `${Number(from) + 1}` : null };
     };
     const locks = new Locks();
-    const list = () => locks.list({ address: {}, read } as unknown as Link, '');
+    const list = () => locks.list(fake({ address: {}, read }), '');
     expect(await list()).toMatchObject({ isComplete: false, searched: 50, isCut: false });
     expect(await list()).toMatchObject({ isComplete: true, searched: 558, isCut: true });
     expect(await list()).toMatchObject({ isComplete: true, searched: 50 });

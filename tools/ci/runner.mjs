@@ -34,7 +34,7 @@ export class Runner {
     this.#child?.kill('SIGTERM');
   }
 
-  async #runStage({ name, command, env, isTest }) {
+  async #runStage({ name, command, isTest }) {
     console.log(`\n=== ${name}`);
     const [started, before] = [performance.now(), this.failures.length];
     const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
@@ -42,7 +42,6 @@ export class Runner {
     const reporters = isTest ? ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`] : [];
     this.#child = spawn('timeout', ['--verbose', '--kill-after=15', stageTimeout, ...command, ...reporters], {
       stdio: ['ignore', 'inherit', 'inherit'],
-      env: { ...process.env, ...env },
     });
     try {
       const [code, signal] = await once(this.#child, 'exit');

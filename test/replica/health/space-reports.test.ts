@@ -2,8 +2,8 @@
 
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterSpace } from '../../../src/replica/health/free-space.js';
-import type { Replica } from '../../../src/replica/replica.js';
 import type { SpaceNotice } from '../../../src/transport/types.js';
+import { fake } from '../../support/fake.js';
 
 /** Reports on their way. */
 let sent: SpaceNotice[];
@@ -28,11 +28,21 @@ class Member {
     const leader = (): number => this.leader;
     const consensus = { membership: { voters: [1, 2], outgoing: [], learners: [] }, sendToPeer };
     Object.defineProperties(consensus, { raft: { get: raft }, leader: { get: leader } });
-    this.freeSpace = new ClusterSpace({
-      ...{ id, options: { log: () => {} }, wake: () => {}, consensus, capacity: { own: 0 }, outbox: {}, reads: {} },
-      log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
-      store: { applied: 0, acceptOnlyDeletions: () => {} },
-    } as unknown as Replica);
+    this.freeSpace = new ClusterSpace(
+      fake({
+        ...{
+          id,
+          options: { log: () => {} },
+          wake: () => {},
+          consensus,
+          capacity: { ownCapacityBytes: 0 },
+          outbox: {},
+          reads: {},
+        },
+        log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
+        store: { applied: 0, acceptOnlyDeletions: () => {} },
+      }),
+    );
   }
 
   follow(leader: number, term: number): void {

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import type { Log } from '../../../src/log/log.js';
 import type { BootstrapRecord } from '../../../src/log/types.js';
 import { FirstStart } from '../../../src/replica/membership/bootstrap.js';
 import { Incarnations } from '../../../src/replica/membership/incarnations.js';
@@ -40,7 +39,7 @@ function member(id: number, options: MemberOptions = {}) {
     fake({
       options: { id },
       env: { timers: { after: () => ({ cancel() {} }) } },
-      log: log as unknown as Log,
+      log,
       store: { system: () => undefined },
       links: { connectSoon() {}, review() {} },
     }),
@@ -51,7 +50,7 @@ function member(id: number, options: MemberOptions = {}) {
       env: { random: { float: () => 0, bytes: (n) => new Uint8Array(n).fill(7) } },
       options: { id, peers: own },
       address,
-      log: log as unknown as Log,
+      log,
       store: { system: (key) => options.origins?.get(key) },
       roster,
     }),

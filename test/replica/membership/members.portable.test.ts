@@ -24,8 +24,8 @@ import {
   withoutMember,
   withPromoted,
 } from '../../../src/replica/membership/members.js';
-import type { Store } from '../../../src/store/store.js';
 import { drawing } from '../../log/drawing.js';
+import { fake } from '../../support/fake.js';
 
 const identityOf = (n: number) => new Uint8Array(16).fill(n);
 const three = toInitialMembers([3, 1, 2].map((id) => ({ id, address: `host${id}:80`, identity: identityOf(id) })));
@@ -33,7 +33,7 @@ const ids = (members: Members) => members.map(({ id, kind }) => [id, kind]);
 
 /** Raft on node 1, which leads, and what it knows of the others. */
 function leading(peers: readonly Partial<PeerStatus>[]): Raft {
-  return { peers: () => peers } as unknown as Raft;
+  return fake<Raft>({ peers: () => peers });
 }
 
 describe('a voter', () => {
@@ -166,25 +166,24 @@ describe('the membership that a node uses', () => {
 
 it('the leader proposes a memory limit change only once, even if the store lags behind the log', () => {
   const store = { applied: 3, limit: 0 };
-  const raft = { role: 'leader', membership: { index: 3, committed: true, membership: membershipOf(three) } };
+  const raft = { role: 'leader' as const, membership: { index: 3, committed: true, membership: membershipOf(three) } };
   const roster = { members: three, hasLearners: false, index: 3 };
   const proposed: number[] = [];
-  const changes = new Changes({
-    rejoining: { mayPromote: () => true },
-    ...{ id: 1, address: 'host1:80', options: { log: () => {} }, store, now: () => 0 },
-    roster,
-    consensus: {
-      raft,
-      proposeMembers: (_: unknown, { limitBytes }: { limitBytes: number }) => proposed.push(limitBytes),
-    },
-  } as unknown as ConstructorParameters<typeof Changes>[0]);
-  let isDone = false;
-  changes.add(
-    limitGoal({ stats: () => ({ limitBytes: store.limit }), system: () => undefined } as unknown as Store, 100),
-    () => {
-      isDone = true;
-    },
+  const changes = new Changes(
+    fake({
+      rejoining: { mayPromote: () => true },
+      ...{ id: 1, address: 'host1:80', options: { log: () => {} }, store, now: () => 0 },
+      roster,
+      consensus: {
+        raft,
+        proposeMembers: (_, { limitBytes }) => proposed.push(limitBytes!),
+      },
+    }),
   );
+  let isDone = false;
+  changes.add(limitGoal(fake({ stats: () => ({ limitBytes: store.limit }), system: () => undefined }), 100), () => {
+    isDone = true;
+  });
   expect(proposed).toEqual([100]);
   // The entry is committed, and the store has yet to apply it and some before it.
   raft.membership.index = 9;

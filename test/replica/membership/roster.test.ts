@@ -63,7 +63,7 @@ class Fixture {
       lastIndex: () => this.first + this.entries.length - 1,
       entries: (from: number) => [this.entries[from - this.first]!],
     };
-    return log as unknown as Log;
+    return fake<Log>(log);
   }
 
   /** Adds an entry to the log. */
@@ -83,12 +83,12 @@ class Fixture {
       defer: (action: () => void) => queueMicrotask(action),
     };
     const appliedIndex = (): number => this.appliedIndex;
-    const store = {
+    const store = fake<Store>({
       get applied() {
         return appliedIndex();
       },
       system: () => (this.applied ? formatMembers(this.applied) : undefined),
-    } as unknown as Store;
+    });
     const links = { connectSoon: () => this.events.push('changed'), review: () => this.events.push('review') };
     const { settings } = scanMembers(this.log);
     this.roster = new Roster(

@@ -7,7 +7,7 @@ function setUp(role: 'leader' | 'follower', leader = 1) {
   const state = { age: 0, hasSpace: true, commit: 7, did: [] as string[] };
   const consensus = {
     get raft() {
-      return { role, leader, term: 3, commit: state.commit, lastIndex: 7 } as unknown as Raft;
+      return fake<Raft>({ role, leader, term: 3, commit: state.commit, lastIndex: 7 });
     },
     logTime: { age: () => state.age },
     leading: () => (role === 'leader' ? { term: 3, logTime: 5_000 } : undefined),

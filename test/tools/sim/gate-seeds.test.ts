@@ -1,14 +1,25 @@
-/** The simulation seeds of the gate; simulation.long.test.ts runs hundreds. */
+/** The simulation seeds of the gate; `.ci/full simulation` runs hundreds. */
 import { expect, it } from 'vitest';
-import { simulateSeeds } from '../../support/simulate.js';
+import { gateSeeds, lowRates, type SeedReport } from '../../../tools/sim/coverage.js';
+import { simulate } from '../../../tools/simulate.mjs';
 
-// One process for each core: more would repeat the JIT warm-up.
-it.concurrent.each([10_001, 10_011])('ten seeds from %i pass every checker under faults', {
-  timeout: 1_800_000,
-}, async (first) => {
-  const { runs, faults, counts } = await simulateSeeds(first, first + 9);
-  expect(runs).toBe(10);
-  expect(Object.values(faults).reduce((sum, count) => sum + count, 0)).toBeGreaterThan(2 * runs);
+async function runTen(seeds: readonly number[]): Promise<SeedReport[]> {
+  const reports: SeedReport[] = [];
+  for await (const result of simulate(seeds)) {
+    if (result.checker) expect.fail(`npm run sim -- --seed ${result.seed}\n${result.checker}: ${result.message}`);
+    reports.push(result);
+  }
+  const sum = (numbers: readonly number[]) => numbers.reduce((total, number) => total + number, 0);
+  expect(reports).toHaveLength(10);
+  expect(sum(reports.flatMap(({ faults }) => Object.values(faults)))).toBeGreaterThan(20);
   for (const name of ['acknowledged', 'commits', 'mixed commits', 'mixed conflicts', 'elections', 'hashes'])
-    expect(counts[name], name).toBeGreaterThan(runs);
+    expect(sum(reports.map(({ counts }) => counts[name] ?? 0)), name).toBeGreaterThan(10);
+  return reports;
+}
+
+it('20 seeds pass every checker under faults, and reach half of each minimum', { timeout: 1_800_000 }, async () => {
+  const seeds = gateSeeds();
+  // One process for each core: more would repeat the JIT warm-up.
+  const reports = await Promise.all([runTen(seeds.slice(0, 10)), runTen(seeds.slice(10))]);
+  expect(lowRates(reports.flat(), 0.5)).toEqual([]);
 });

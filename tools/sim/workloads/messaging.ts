@@ -65,6 +65,7 @@ export class Messaging {
   readonly #random: SeededRandom;
   readonly #deliveredIds = new Set<string>();
   #padding = '';
+  #isStalled = false;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -185,10 +186,11 @@ export class Messaging {
       for await (const { id, fields } of db.consume(stream, { group, consumer, claimAfterMs: 1_000, signal })) {
         if (this.#deliveredIds.has(id)) this.counts['entries delivered again']++;
         this.#deliveredIds.add(id);
-        // A handler that fails leaves its entry pending.
-        if (!this.#context.over && this.#random.chance(0.5)) continue;
-        // A worker that stalls has its entry claimed by the other.
-        if (!this.#context.over && this.#random.chance(0.03)) await this.#sleep(2_000);
+        if (!this.#context.over && !this.#isStalled) {
+          // A handler that fails leaves its entry pending.
+          if (this.#random.chance(0.5)) continue;
+          await this.#stall();
+        }
         const isFirst = await db.transaction(async (tx) => {
           if ((await tx.xack(stream, group, [id])) === 0) return false;
           await tx.rpush(effects, [fields.value!.trim()]);
@@ -198,6 +200,13 @@ export class Messaging {
       }
     };
     for (; !signal.aborted; await this.#sleep()) await process().catch(tolerate);
+  }
+
+  /** A worker that stalls has its entry claimed by the other, which neither fails nor stalls meanwhile. */
+  async #stall(): Promise<void> {
+    this.#isStalled = true;
+    await this.#sleep(3_000);
+    this.#isStalled = false;
   }
 
   #subscription(): Promise<void> {

@@ -1,9 +1,9 @@
 /** A cluster whose record of the members is full of removed ones. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster.js';
-import type { ReplicaHost } from '../../../src/replica/host.js';
 import * as ask from '../../../src/replica/membership/ask.js';
 import { Kind, type Member, maxRecordBytes } from '../../../src/replica/membership/members.js';
+import type { ReplicaHost } from '../../../src/replica/replica.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import type { SimCluster } from '../../../src/sim/cluster.js';
 import { alone, change, joining, statusOf, voters } from '../../support/sim-clusters.js';
@@ -60,7 +60,6 @@ it.each([
   const own = await statusOf(cluster, node);
   const forgotten = { ...own.members[0]!, id: 9, address: 'node9:8080', identity: 'f'.repeat(32) };
   const stale: ClusterStatus = { ...own, id: 9, asOf: own.asOf + 9, committed: false, members: [forgotten] };
-  // Unit tests share their modules, so `vi.mock` would come too late for those that another file has loaded.
   const askStatus = vi.spyOn(ask, 'askStatus');
   onTestFinished(() => askStatus.mockRestore());
   askStatus.mockImplementationOnce((_env, _address, _ms, heard) => {

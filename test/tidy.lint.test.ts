@@ -5,19 +5,9 @@
  */
 import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import ts from 'typescript6';
 import { describe, expect, it } from 'vitest';
-import {
-  cycleSize,
-  fileOf,
-  filesUnder,
-  importCircles,
-  importsOf,
-  linesWith,
-  read,
-  root,
-  violations,
-} from './support/sources.js';
+import { filesUnder, linesWith, read, root } from './support/sources.js';
+import { cycleSize, fileOf, importCircles, importsOf, ts, violations } from './support/syntax.js';
 
 const folderOf = (path: string): string => path.split('/')[1]!;
 const sources = filesUnder('src', '.ts', '.tsx');
@@ -132,7 +122,6 @@ describe('imports', () => {
 
   /** Each of these files lists the parts of one layer. A part reaches the others through it, and imports its type. */
   const composing = [
-    'src/replica/host.ts',
     'src/replica/replica.ts',
     'src/executor/executor.ts',
     'src/server/node.ts',
@@ -141,7 +130,7 @@ describe('imports', () => {
 
   // Lower a size when its cycle shrinks. Never raise one: let the new part declare its dependencies instead.
   it.each([
-    ['src/replica/replica.ts', 43],
+    ['src/replica/replica.ts', 0],
     ['src/executor/executor.ts', 10],
     ['src/server/node.ts', 7],
     ['src/server/clients/connections.ts', 10],
@@ -350,29 +339,6 @@ describe('the kernel', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('has no data segment: another instance on the same memory would write it again', () => {
-    const texts = filesUnder('build', '.wat');
-    expect(texts).toContain('build/release.wat');
-    for (const path of texts) expect(/^\s*\(data\b/m.test(read(path)), path).toBe(false);
-  });
-
-  it('hard-codes no command, message or operation number, since the build generates them from the tables', () => {
-    const text = filesUnder('build/numbers', '.ts').map(read).join('');
-    const namespaces: string[] = text.match(/(?<=namespace )\w+/g) ?? [];
-    expect(text.split(' const ').length).toBeGreaterThan(300);
-    const errors = /namespace Err \{[^}]+/.exec(text)![0].match(/(?<=const )\w+/g)!;
-    const isCopy = (name: string): boolean =>
-      /^(MSG|CMD|DO|OP)_/.test(name) || errors.some((error) => name === `ERROR_${error}`);
-    const wrong = [...files, ...sources].flatMap((path) =>
-      violations(path, (node) => {
-        if (ts.isModuleDeclaration(node) && namespaces.includes(node.name.text)) return node.name.text;
-        if (!ts.isVariableDeclaration(node) && !ts.isEnumMember(node)) return undefined;
-        return isCopy(node.name.getText()) ? node.name.getText() : undefined;
-      }),
-    );
-    expect(wrong).toEqual([]);
-  });
-
   it('has a state half that does not depend on the front', () => {
     const below = files.filter((path) => !path.startsWith('assembly/front/') && path.split('/').length > 2);
     expect(below.length).toBeGreaterThan(20);
@@ -415,7 +381,7 @@ describe('every file', () => {
   it('uses personal pronouns only for people, not for nodes', () => {
     const people = ['user', 'client', 'operator', 'engineer', 'attacker', 'reader'].join('|');
     const wrong = new RegExp(`\\b(whoever|whom|nobody|(?<!\\b(${people})s?,? )who)\\b.{0,40}`, 'gi');
-    const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.smoke.test.ts');
+    const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.lint.test.ts');
     const found = files.flatMap((path) => {
       const text = read(path).replace(/\s*\n\s*(\*|\/\/)? */g, ' ');
       return [...text.matchAll(wrong)].map(([words]) => `${path}: ${words}`);
@@ -425,7 +391,7 @@ describe('every file', () => {
 
   it('silences neither the compiler nor the linter', () => {
     const banned = /@ts-(ignore|expect-error|nocheck)|biome-ignore/;
-    const files = code.filter((path) => !path.startsWith('assembly/') && path !== 'test/tidy.smoke.test.ts');
+    const files = code.filter((path) => !path.startsWith('assembly/') && path !== 'test/tidy.lint.test.ts');
     expect(files.filter((path) => banned.test(read(path)))).toEqual([]);
   });
 

@@ -70,7 +70,9 @@ const addUser = 'ACL SETUSER app on nopass ~a* &* +@all';
 const slowRead = "local\tv=redis.call('get',KEYS[1])for\ti=1,3e6\tdo\tend\treturn\tv";
 
 describe('client tracking', () => {
-  it.each([1, 2])('leaves no outdated reply in a cache, through partitions and snapshots: seed %i', async (seed) => {
+  it.each([1, 2])('leaves no outdated reply in a cache, through partitions and snapshots: seed %i', {
+    tags: ['slow'],
+  }, async (seed) => {
     const cluster = await Queues.start(`tracking ${seed}`, { snapshotLogBytes: 65_536, segmentBytes: 65_536 });
     const { random } = cluster;
     await cluster.run(addUser);
@@ -257,7 +259,9 @@ describe('keyspace events', () => {
     expect(clients.map(({ isClosed }) => isClosed)).toEqual([true, true, false]);
   });
 
-  it('an expired event is sent even if the expired key is overwritten before it is removed', async () => {
+  it('an expired event is sent even if the expired key is overwritten before it is removed', {
+    tags: ['slow'],
+  }, async () => {
     const cluster = await Queues.start('overwritten');
     const client = await connected(cluster, 2, 'CONFIG SET notify-keyspace-events Ex', 'PSUBSCRIBE __key*');
     await cluster.run("EVAL for\ti=1,9000\tdo\tredis.call('set',i,1,'px',500)end 0");
@@ -308,7 +312,7 @@ describe('FLUSHDB', () => {
     expect(clients[0]!.pushes).toEqual([['invalidate', ['1']]]);
   });
 
-  it('loses no keyspace event or change in another database whose keys keep expiring', async () => {
+  it('loses no keyspace event or change in another database whose keys keep expiring', { tags: ['slow'] }, async () => {
     const cluster = await Queues.start('flush', { changeRingBytes: 262_144 });
     const writer = await connected(cluster, 2, 'SELECT 1', fill(20_000), 'CONFIG SET notify-keyspace-events Ex');
     const subscriber = await connected(cluster, 2, 'PSUBSCRIBE __keyevent@*');

@@ -29,7 +29,9 @@ it('follows with TLS and a password, and status warns until the import is finish
   expect(await migration.run('--finish')).toMatchObject(refusal('no unfinished import'));
 });
 
-it('--follow replicates large commands, functions, flushes and distant expiry times, and reconnects without a Redis fork', async () => {
+it('--follow replicates large commands, functions, flushes and distant expiry times, and reconnects without a Redis fork', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration, target } = await start();
   const library = (name: string) => `#!lua name=${name}\nredis.register_function('${name}', function() return 7 end)`;
   await redis.all([
@@ -54,7 +56,9 @@ it('--follow replicates large commands, functions, flushes and distant expiry ti
   expect(await redis.info('sync_full')).toBe('1');
 });
 
-it('--follow on a Redis replica writes to the database that the primary selected, and survives the replica’s promotion', async () => {
+it('--follow on a Redis replica writes to the database that the primary selected, and survives the replica’s promotion', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, redis: primary, target } = await start();
   const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
   await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');
@@ -76,7 +80,9 @@ it('--follow on a Redis replica writes to the database that the primary selected
   expect(await replica.info('sync_full')).toBe('1');
 });
 
-it('a command that the cluster refuses stops the import until it is restarted with --replace', async () => {
+it('a command that the cluster refuses stops the import until it is restarted with --replace', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration, target } = await start();
   const importer = await migration.follow();
   await target.call('SET', 'list', 'of another client');
@@ -112,7 +118,7 @@ it('--finish requires --repair if another client has changed a copied value', as
   expect(await differences(redis, target)).toEqual({ keys: 1, different: [] });
 });
 
-it('says that --skip-compare has not compared the values', async () => {
+it('says that --skip-compare has not compared the values', { tags: ['slow'] }, async () => {
   const { redis, migration, target } = await start();
   await redis.call('SET', 'owner', 'Ada');
   expect(await migration.run('--follow', '--skip-compare')).toMatchObject({ code: 2 });
@@ -121,7 +127,9 @@ it('says that --skip-compare has not compared the values', async () => {
   expect(await migration.finish('--skip-compare')).toContain('the values were not compared');
 });
 
-it('--finish succeeds despite a redelivered stream entry, an idle consumer, an extended TTL and expiring keys', async () => {
+it('--finish succeeds despite a redelivered stream entry, an idle consumer, an extended TTL and expiring keys', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration, target } = await start();
   await redis.all([...deletedPending.slice(0, 3), ['SET', 'session', 'Ada', 'EX', 3_600]]);
   await migration.follow();
@@ -132,7 +140,9 @@ it('--finish succeeds despite a redelivered stream entry, an idle consumer, an e
   expect(await migration.finish()).toContain('finished');
 });
 
-it('compare does not report a key as extra while Redis has yet to replicate its expiry', async () => {
+it('compare does not report a key as extra while Redis has yet to replicate its expiry', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, redis, migration, target } = await start();
   await migration.follow();
   await target.call('SET', 'expired', 1, 'PX', SHIFT_MS - 1_000);
@@ -140,7 +150,7 @@ it('compare does not report a key as extra while Redis has yet to replicate its 
   expect(await runProgram(args)).toMatchObject({ code: 0 });
 });
 
-it('the import stops at the memory limit, and resumes once there is space', async () => {
+it('the import stops at the memory limit, and resumes once there is space', { tags: ['slow'] }, async () => {
   const { cluster, redis, migration, target } = await start();
   const limit = (size: string) => runProgram(['cluster', 'memory-limit', size, '--at', cluster.nodes[0]!.address]);
   expect(await limit('16MiB')).toMatchObject({ code: 0 });
@@ -152,7 +162,9 @@ it('the import stops at the memory limit, and resumes once there is space', asyn
   expect(await differences(redis, target)).toEqual({ keys: 300, different: [] });
 });
 
-it('the importer fails instead of starting a full resync if its offset has left the replication backlog', async () => {
+it('the importer fails instead of starting a full resync if its offset has left the replication backlog', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration } = await start('--repl-backlog-size', '16kb');
   const importer = await migration.follow();
   importer.signal('SIGKILL');
@@ -167,7 +179,7 @@ const deletedPending = ['XADD s 1 f v', 'XGROUP CREATE s g 0', 'XREADGROUP GROUP
   (line) => line.split(' '),
 );
 
-it('drops the pending ids of deleted stream entries only with --drop-deleted-pending', async () => {
+it('drops the pending ids of deleted stream entries only with --drop-deleted-pending', { tags: ['slow'] }, async () => {
   const { redis, migration } = await start();
   await redis.all(deletedPending);
   expect(await migration.run('--follow')).toMatchObject(refusal('"s": the id 1-0 .*--drop-deleted-pending'));
@@ -176,7 +188,9 @@ it('drops the pending ids of deleted stream entries only with --drop-deleted-pen
   expect(await migration.run('--finish')).toMatchObject({ code: 0, stdout: expect.stringContaining('1 pending id') });
 });
 
-it('an import with --scan also drops the pending ids of deleted entries only with --drop-deleted-pending', async () => {
+it('an import with --scan also drops the pending ids of deleted entries only with --drop-deleted-pending', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration } = await start(...withEvents);
   await redis.all(deletedPending);
   await migration.follow('--scan');
@@ -185,7 +199,9 @@ it('an import with --scan also drops the pending ids of deleted entries only wit
   await migration.finish('--drop-deleted-pending');
 });
 
-it('suggests --scan if PSYNC is blocked, and --finish repairs changes that had no event', async () => {
+it('suggests --scan if PSYNC is blocked, and --finish repairs changes that had no event', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, redis, migration, target } = await start('--rename-command', 'PSYNC', '');
   await redis.call('MSET', 'flushed', 1, 'kept', 1);
   expect(await migration.run('--follow')).toMatchObject(refusal('with --scan'));
@@ -212,7 +228,9 @@ it('suggests --scan if PSYNC is blocked, and --finish repairs changes that had n
   expect(await target.call('EXISTS', POSITION_KEY)).toBe(0);
 });
 
-it('keeps a hash field whose TTL is renewed while the import lags (needs a Redis with field TTLs)', async () => {
+it('keeps a hash field whose TTL is renewed while the import lags (needs a Redis with field TTLs)', {
+  tags: ['slow'],
+}, async () => {
   const { redis, migration, target } = await start();
   const expire = (ms: number, ...fields: string[]) => ['HPEXPIRE', 'cart', ms, 'FIELDS', fields.length, ...fields];
   await redis.all([['HSET', 'cart', 'old', 1, 'new', 2, 'gone', 3, 'plain', 4], expire(3_600_000, 'old')]);
@@ -241,7 +259,9 @@ it('refuses a cluster that may evict keys', async () => {
   expect(await migration.run('--follow', '--dry-run')).toMatchObject(refusal('may evict'));
 });
 
-it('finishes an import from a replica only once the replica has heard from its primary', async () => {
+it('finishes an import from a replica only once the replica has heard from its primary', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, redis: primary, target } = await start('--repl-ping-replica-period', '3600');
   const replica = await startRedis('--replicaof', '127.0.0.1', `${primary.port}`);
   await until('the replica is in sync', hangMs, async () => (await replica.info('master_link_status')) === 'up');

@@ -275,9 +275,11 @@ describe('both stores give the same bytes', () => {
   const count = Math.max(1, Math.round(calls / CALLS_A_SEED));
   const seeds = given === undefined ? Array.from({ length: count }, (_, i) => 1_000 + i) : [Number(given)];
 
-  const done = { checked: 0, jumps: 0 };
+  const gateSeeds = 4;
 
-  test.each(seeds)('for the random calls of seed %i', (seed) => {
+  const done = { seeds: 0, checked: 0, jumps: 0 };
+
+  function compare(seed: number): void {
     const build = seed % 4 === 0 ? 'debug' : 'release';
     const { pair, checked, jumps } = play(
       seed,
@@ -288,6 +290,7 @@ describe('both stores give the same bytes', () => {
           new WasmStore({ ...options, arenas: seed % 3 === 0 ? undefined : spillAll }, build),
         ),
     );
+    done.seeds++;
     done.checked += checked;
     done.jumps += jumps;
     const fresh = { ...testOptions(), identity: new Uint8Array(16).fill(200), seed: new Uint8Array(16).fill(9) };
@@ -295,10 +298,13 @@ describe('both stores give the same bytes', () => {
     for (const record of pair.records) for (const store of replay.stores) while (!store.stage(record)) store.apply();
     replay.apply();
     replay.compare();
-  });
+  }
+
+  for (const [i, seed] of seeds.entries())
+    test(`for the random calls of seed ${seed}`, { tags: i < gateSeeds ? [] : ['slow'] }, () => compare(seed));
 
   test('the random calls include snapshot writes and loads', () => {
-    const min = Math.floor(seeds.length / 2);
+    const min = Math.floor(done.seeds / 2);
     expect(done.checked).toBeGreaterThanOrEqual(min);
     expect(done.jumps).toBeGreaterThanOrEqual(min);
   });

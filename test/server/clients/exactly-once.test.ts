@@ -116,7 +116,9 @@ describe('a write with a sequence number', () => {
     'once',
     'twice',
     'thrice',
-  ])('takes effect once while leaders die, links break, nodes restart and snapshots replace logs: %s', async (seed) => {
+  ])('takes effect once while leaders die, links break, nodes restart and snapshots replace logs: %s', {
+    tags: ['slow'],
+  }, async (seed) => {
     const cluster = three(seed, { snapshotLogBytes: 32_768, segmentBytes: 8_192 });
     await cluster.leader();
     // A slow network, so that most faults hit a message on its way.
@@ -204,7 +206,9 @@ async function retried(cluster: SimCluster, session: string, line: string, dead:
 }
 
 describe('a session', () => {
-  it('survives a crash of all nodes, and expires after an hour of log time without use', async () => {
+  it('survives a crash of all nodes, and expires after an hour of log time without use', {
+    tags: ['slow'],
+  }, async () => {
     // Hours of simulated time are cheaper with few heartbeats.
     const cluster = three('hour', { heartbeatMs: 1_000, electionMs: [4_000, 6_000] });
     const [first, second] = cluster.nodes as [SimNode, SimNode, SimNode];

@@ -92,7 +92,9 @@ async function timeOf(cluster: SimCluster, work: () => Promise<unknown>): Promis
   return cluster.now - since;
 }
 
-it('while a script reserves keys for 30 s, writes to those keys wait without an error and other writes continue', async () => {
+it('while a script reserves keys for 30 s, writes to those keys wait without an error and other writes continue', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, leader, holder, other, ask } = await started('30 s');
   const { term } = JSON.parse((await cluster.ask(leader, 'STATUS'))!);
   // The run under the reservation takes 30 s, without the steps that this would take.
@@ -248,7 +250,7 @@ it('a script that reads different keys in each run still commits', async () => {
   await stop();
 });
 
-it("a reservation is released when its holder's node dies", async () => {
+it("a reservation is released when its holder's node dies", { tags: ['slow'] }, async () => {
   const { cluster, holder, other, ask } = await started('holder dies');
   void ask(holder, script(`redis.call('incr', 'hot') ${fill(30)} ${spin(1_000)}`));
   await cluster.sleep(200);
@@ -272,7 +274,9 @@ it('a client that disconnects while its pop waits for a reservation pops nothing
   expect(await ask(other, 'LLEN list')).toBe('(integer) 1');
 });
 
-it('a chain of entries applies atomically and once, at whatever moment the leader dies', async () => {
+it('a chain of entries applies atomically and once, at whatever moment the leader dies', {
+  tags: ['slow'],
+}, async () => {
   const outcomes = new Set<string | undefined>();
   for (let delayMs = 0; delayMs < 400; delayMs += 40) {
     const { cluster, leader, holder, other, ask } = await started(`chain ${delayMs}`, { appendBytes: 600 });
@@ -299,10 +303,9 @@ describe('a long script that lists by a pattern', () => {
     script(`${list} ${spin(500)} for _, key in ipairs(keys) do redis.call('unlink', key) end return #keys`);
   const seed = script("for i = 1, 100 do redis.call('mset', i .. ':a:', 1, i .. ':b:', 1) end");
 
-  it.each([
-    "local keys = redis.call('keys', '*:a:*')",
-    byScan,
-  ])('blocks writes only to matching keys: %s', async (list) => {
+  it.each(["local keys = redis.call('keys', '*:a:*')", byScan])('blocks writes only to matching keys: %s', {
+    tags: ['slow'],
+  }, async (list) => {
     const { cluster, leader, holder, other, ask } = await started('pattern');
     await ask(leader, seed);
     const stopPlain = repeat(cluster, other, 'line', 'SET 5:b:new 1', 'DEL 5:b:new', 'SET 6:b: 2');
@@ -314,7 +317,9 @@ describe('a long script that lists by a pattern', () => {
     expect((await stopMatching()).longestMs).toBeGreaterThan(200);
   });
 
-  it('detects a newly created matching key, even after a deletion and a second listing with another pattern', async () => {
+  it('detects a newly created matching key, even after a deletion and a second listing with another pattern', {
+    tags: ['slow'],
+  }, async () => {
     const { cluster, holder, other, ask } = await started('two patterns');
     await ask(other, 'MSET 1:a: 1 3:a: 1');
     const list = "redis.call('del', '1:a:', '3:a:') redis.call('keys', '*:a:*') local n = #redis.call('keys', '*:b:*')";

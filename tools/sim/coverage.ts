@@ -1,0 +1,220 @@
+/**
+ * What the simulation must reach. Its checkers pass trivially if a workload stops doing its work, so counters have
+ * minimums. Most workloads run in only some plans, and a minimum is an average over these eligible seeds.
+ */
+import { crossings } from './age.js';
+import { faultKinds } from './faults/faults.js';
+import { type Plan, planOf } from './plan.js';
+import type { RunReport } from './run.js';
+
+/** One line of `npm run sim -- --json`. */
+export type SeedReport = Omit<RunReport, 'plan'> & { readonly seed: number };
+
+interface Workload {
+  readonly name: string;
+  readonly appliesTo: (plan: Plan) => boolean;
+  /** For each counter or fault, the rate per eligible seed that it must exceed. A rare one needs `minRareCount`. */
+  readonly minimums: Readonly<Record<string, number | 'rare'>>;
+}
+
+/** The seeds of `.ci/full`, and those that it runs twice to check determinism. */
+export const fullSeeds = Array.from({ length: 720 }, (_, i) => i + 1);
+export const repeatedSeeds = fullSeeds.filter((seed) => seed % 36 === 0);
+/** Minimums for all of `fullSeeds` together. */
+const minRareCount = 4;
+const minSimulatedHours = 10;
+
+const gate = { firstSeed: 10_001, seeds: 20, seedsPerWorkload: 3 };
+
+const kinds = faultKinds.map(({ name }) => name);
+const allRare = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'rare' as const]));
+const isKernelOnly = (plan: Plan): boolean => !plan.stores.includes('js');
+const hasElements = (plan: Plan): boolean => plan.hasQueues && isKernelOnly(plan);
+const hasMessaging = (plan: Plan): boolean => hasElements(plan) && !plan.upgrade;
+
+/** A workload without minimums is listed so that the gate's seeds include it. */
+export const workloads: readonly Workload[] = [
+  {
+    name: 'every run',
+    appliesTo: () => true,
+    minimums: {
+      acknowledged: 1,
+      unknown: 1,
+      commits: 1,
+      conflicts: 1,
+      snapshots: 1,
+      ranges: 1,
+      execs: 1,
+      scripts: 1,
+      'scripts sent again': 1,
+      'libraries replaced': 1,
+      'function calls': 1,
+      elections: 1,
+      hashes: 1,
+      backups: 1,
+      'marks of log feeds': 1,
+      'calls answered': 1,
+      'calls of unknown outcome': 1,
+      'footprints reserved': 1,
+      'requests parked': 1,
+      'mixed commits': 10,
+      'mixed conflicts': 3,
+      'mixed commits with a fence': 1,
+      'mixed commits refused by a fence': 0.5,
+      'mixed commits confirmed by a retry': 1,
+      'queued appends that met another type': 0.5,
+      ...allRare(kinds),
+      refused: 'rare',
+      'deadlines passed': 'rare',
+      'backups from memory': 'rare',
+      'exclusive entries': 'rare',
+      'plain writes held': 'rare',
+      'log times held': 'rare',
+      'leader dies in a joint membership': 'rare',
+      'removed node returns': 'rare',
+      repaired: 'rare',
+      'stopped by itself': 'rare',
+      'up after its disk had lied': 'rare',
+    },
+  },
+  {
+    name: 'kernel only',
+    appliesTo: isKernelOnly,
+    minimums: {
+      locks: 1.1,
+      'fenced writes': 1.1,
+      'events watched': 1.1,
+      'calls that mix a pipeline': 1.1,
+      'local hits': 1.1,
+      'misses computed once': 1.1,
+      'cache writes made up for': 1.1,
+      'computations that outlasted an outage': 1.1,
+      'watch resets': 'rare',
+      'fenced writes refused': 'rare',
+    },
+  },
+  {
+    name: 'both stores',
+    appliesTo: (plan) => new Set(plan.stores).size === 2,
+    minimums: {
+      'scripts led by the store in JavaScript': 12.86,
+    },
+  },
+  {
+    name: 'queues',
+    appliesTo: (plan) => plan.hasQueues,
+    minimums: {
+      'elements delivered': 1.64,
+      'sleepers woken': 'rare',
+      'collections of 64 elements': 'rare',
+    },
+  },
+  {
+    name: 'elements',
+    appliesTo: hasElements,
+    minimums: {
+      'elements popped by connect': 1.81,
+    },
+  },
+  {
+    name: 'blocking pops',
+    appliesTo: hasMessaging,
+    minimums: {
+      'elements of blpop': 2.31,
+      'elements of blmove': 2.31,
+    },
+  },
+  {
+    name: 'consumers',
+    appliesTo: (plan) => hasMessaging(plan) && !plan.options.thresholds,
+    minimums: {
+      'entries consumed': 4.9,
+      'entries delivered again': 4.9,
+      'entries handled twice': 4.9,
+    },
+  },
+  {
+    name: 'subscriptions',
+    appliesTo: (plan) => hasMessaging(plan) && !plan.isSecure,
+    minimums: {
+      'messages received': 3.07,
+      'subscription resets': 3.07,
+    },
+  },
+  {
+    name: 'tiny thresholds',
+    appliesTo: (plan) => plan.options.thresholds !== undefined,
+    minimums: {
+      chains: 1.91,
+      'chains of several pieces': 1.91,
+      'large strings written': 1.91,
+      'chains interrupted': 'rare',
+      'subtrees cut': 'rare',
+    },
+  },
+  {
+    name: 'events',
+    appliesTo: (plan) => plan.hasEvents && isKernelOnly(plan),
+    minimums: { 'events of writes': 'rare' },
+  },
+  { name: 'field TTLs', appliesTo: (plan) => plan.hasFields, minimums: { 'fields seen expired': 'rare' } },
+  { name: 'databases', appliesTo: (plan) => plan.hasDatabases, minimums: { 'flushed databases': 'rare' } },
+  {
+    name: 'upgrade',
+    appliesTo: (plan) => plan.upgrade !== undefined,
+    minimums: { 'upgrades to large requests': 'rare' },
+  },
+  { name: 'aged', appliesTo: (plan) => plan.age !== 0, minimums: allRare(crossings) },
+  { name: 'nearly full', appliesTo: (plan) => plan.isNearlyFull, minimums: {} },
+  { name: 'eviction', appliesTo: (plan) => plan.hasCache, minimums: {} },
+];
+
+export const isEligible = ({ appliesTo }: Workload, seed: number): boolean => appliesTo(planOf(seed, { kinds }));
+
+/** The first seeds that run each workload often enough, filled up with their neighbours. */
+export function gateSeeds(): number[] {
+  const candidates = fullSeeds.map((_, i) => gate.firstSeed + i);
+  const chosen = new Set<number>();
+  const eligible = workloads.map((workload) => candidates.filter((seed) => isEligible(workload, seed)));
+  // The seeds of the rarest workloads serve common ones too.
+  for (const seeds of eligible.sort((a, b) => a.length - b.length))
+    for (const seed of seeds)
+      if (seeds.filter((one) => chosen.has(one)).length < gate.seedsPerWorkload) chosen.add(seed);
+  for (const seed of candidates) if (chosen.size < gate.seeds) chosen.add(seed);
+  return [...chosen].sort((a, b) => a - b);
+}
+
+function totalsOf(reports: readonly SeedReport[]) {
+  return workloads.flatMap((workload) => {
+    const eligible = reports.filter(({ seed }) => isEligible(workload, seed));
+    return Object.entries(workload.minimums).map(([counter, minimum]) => {
+      const total = eligible.reduce((sum, { counts, faults }) => sum + (counts[counter] ?? faults[counter] ?? 0), 0);
+      return { counter, minimum, total, seeds: eligible.length };
+    });
+  });
+}
+
+/** Describes the frequent counters that do not exceed this share of their minimum. */
+export function lowRates(reports: readonly SeedReport[], share = 1): string[] {
+  return totalsOf(reports).flatMap(({ counter, minimum, total, seeds }) =>
+    minimum === 'rare' || total > minimum * share * seeds
+      ? []
+      : `${counter}: ${total} in ${seeds} eligible seeds, expected more than ${minimum * share} per seed`,
+  );
+}
+
+/** Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. */
+export function shortfalls(reports: readonly SeedReport[], repeats: readonly SeedReport[]): string[] {
+  const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
+  const traces = new Map(reports.map(({ seed, traceHash }) => [seed, traceHash]));
+  return [
+    ...lowRates(reports),
+    ...totalsOf(reports)
+      .filter(({ minimum, total }) => minimum === 'rare' && total < minRareCount)
+      .map(({ counter, total }) => `${counter}: ${total} in all, expected at least ${minRareCount}`),
+    ...repeats
+      .filter(({ seed, traceHash }) => traces.get(seed) !== traceHash)
+      .map(({ seed }) => `seed ${seed} is not deterministic`),
+    ...(hours < minSimulatedHours ? [`${hours.toFixed(1)} simulated hours, expected ${minSimulatedHours}`] : []),
+  ];
+}
