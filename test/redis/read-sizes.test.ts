@@ -90,7 +90,9 @@ describe.each([
   });
 });
 
-it('answers a STRLEN pipelined after a write while another client grows the value to 64 MiB', async () => {
+it('answers a STRLEN pipelined after a write while another client grows the value to 64 MiB', {
+  tags: ['slow'],
+}, async () => {
   const writer = new RespConnection(cluster.nodes[0]!.port);
   await ask('DEL k');
   writer.send(respRequest(['SETRANGE', 'k', String(64 * MIB - 1), 'x']));

@@ -69,29 +69,37 @@ describe('a full cache', () => {
     ['small hashes', 12_000, 500, (n: number) => `HSET c/${n} f ${value}`],
     ['lists with pages', 600, 20, (n: number) => `RPUSH c/${n}${` ${value}`.repeat(20)}`],
     ['lists that grow while they are evicted', 12_000, 200, (n: number) => `RPUSH c/${n % 50} ${value}`],
-  ])('accepts %s without an error, and stays close to the memory limit', (_, writes, together, line) =>
-    withCache(4, async ({ client, count, stores }) => {
-      expect(await send(client, 1_000, sets('durable/'))).toEqual([]);
-      expect(await send(client, writes, line, together)).toEqual([]);
-      expect(await count('durable/')).toBe(1_000);
-      expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
-    }));
+  ])(
+    'accepts %s without an error, and stays close to the memory limit',
+    { tags: ['slow'] },
+    (_, writes, together, line) =>
+      withCache(4, async ({ client, count, stores }) => {
+        expect(await send(client, 1_000, sets('durable/'))).toEqual([]);
+        expect(await send(client, writes, line, together)).toEqual([]);
+        expect(await count('durable/')).toBe(1_000);
+        expect(stores[0]!.stats().logicalBytes / MIB).toSatisfy((used: number) => used > 3.5 && used <= 4);
+      }),
+  );
 
-  it('evicts for a write even while space is claimed for a larger write that is never retried', () =>
-    withCache(4, async ({ cluster, client }) => {
-      const leader = await cluster.leader();
-      await send(client, 4_500, sets('c/'));
-      const defers = vi.spyOn(Evictor.prototype, 'defers');
-      client.send('SETRANGE c/large 1000000 x', () => {});
-      await cluster.until(() => defers.mock.results.length > 0);
-      cluster.partition(cluster.node((leader.id % 3) + 1));
-      const rounds = vi.spyOn(Evictor.prototype, 'beginRound');
-      expect(await cluster.ask(leader, `SET c/medium ${'v'.repeat(900_000)}`)).toBe('OK');
-      expect(rounds.mock.calls.length).toBeLessThan(20);
-      vi.restoreAllMocks();
-      cluster.heal();
-      await cluster.sleep(5_000);
-    }));
+  it(
+    'evicts for a write even while space is claimed for a larger write that is never retried',
+    { tags: ['slow'] },
+    () =>
+      withCache(4, async ({ cluster, client }) => {
+        const leader = await cluster.leader();
+        await send(client, 4_500, sets('c/'));
+        const defers = vi.spyOn(Evictor.prototype, 'defers');
+        client.send('SETRANGE c/large 1000000 x', () => {});
+        await cluster.until(() => defers.mock.results.length > 0);
+        cluster.partition(cluster.node((leader.id % 3) + 1));
+        const rounds = vi.spyOn(Evictor.prototype, 'beginRound');
+        expect(await cluster.ask(leader, `SET c/medium ${'v'.repeat(900_000)}`)).toBe('OK');
+        expect(rounds.mock.calls.length).toBeLessThan(20);
+        vi.restoreAllMocks();
+        cluster.heal();
+        await cluster.sleep(5_000);
+      }),
+  );
 
   it('returns a disk-full error when a full disk prevents eviction', () =>
     withCache(
@@ -144,33 +152,39 @@ describe('a full cache', () => {
       expect(refused).toBe(1);
     }));
 
-  it('accepts a pipeline of cache writes that is larger than the space left by non-cache data', () =>
-    withCache(4, async ({ cluster, client }) => {
-      await send(client, 3_650, sets('d/'));
-      await cluster.sleep(1_100);
-      expect(await send(client, 200, (n) => `SET c/${n} ${'v'.repeat(16_000)}`, 200)).toEqual([]);
-    }));
+  it(
+    'accepts a pipeline of cache writes that is larger than the space left by non-cache data',
+    { tags: ['slow'] },
+    () =>
+      withCache(4, async ({ cluster, client }) => {
+        await send(client, 3_650, sets('d/'));
+        await cluster.sleep(1_100);
+        expect(await send(client, 200, (n) => `SET c/${n} ${'v'.repeat(16_000)}`, 200)).toEqual([]);
+      }),
+  );
 
-  it('accepts large values during a flood of small ones', () =>
+  it('accepts large values during a flood of small ones', { tags: ['slow'] }, () =>
     withCache(32, async ({ cluster, client }) => {
       await send(client, 32_000, sets('c/old'), 1_000);
       const flood = send(cluster.client(await cluster.leader(), 'resp'), 30_000, sets('c/new'), 1_000);
       expect(await send(client, 12, (n) => `SETRANGE c/large${n} ${3 * MIB} x`, 1)).toEqual([]);
       expect(await flood).toEqual([]);
-    }));
+    }),
+  );
 
-  it('evicts for a long script that has reserved all its keys', () =>
+  it('evicts for a long script that has reserved all its keys', { tags: ['slow'] }, () =>
     withCache(8, async ({ client, count }) => {
       await send(client, 9_000, sets('c/'));
       const script = `redis.call('keys','*')for\ti=1,3000\tdo\tredis.call('set','d/'..i,ARGV[1])end\tfor\ti=1,3e6\tdo\tend`;
       expect(await client.ask(`EVAL ${script} 0 ${value}`)).toBe('(nil)');
       expect(await count('d/')).toBe(3_000);
-    }));
+    }),
+  );
 
   it.each([
     ['SET', sets('d/')],
     ['HSET', (n: number) => `HSET d/${n} f ${value}`],
-  ])('non-cache writes evict cache keys, so %s fails only once the cache is empty', (_, line) =>
+  ])('non-cache writes evict cache keys, so %s fails only once the cache is empty', { tags: ['slow'] }, (_, line) =>
     withCache(2, async ({ client, count }) => {
       await send(client, 3_000, sets('c/'));
       let written = 0;
@@ -178,9 +192,10 @@ describe('a full cache', () => {
       expect(await count('c/')).toBe(0);
       expect(await count('d/')).toBeGreaterThanOrEqual(Math.max(written, 1_500));
       expect(await client.ask(line(1e6))).toMatch(/^ERR OOM /);
-    }));
+    }),
+  );
 
-  it.each(['SET c/page', 'HSET c/page f'])('evicts nothing for a %s that cannot fit', (command) =>
+  it.each(['SET c/page', 'HSET c/page f'])('evicts nothing for a %s that cannot fit', { tags: ['slow'] }, (command) =>
     withCache(4, async ({ client, count }) => {
       await send(client, 3_200, sets('d/'));
       await send(client, 10_000, (n) => `SET c/${n} 1`);
@@ -188,7 +203,8 @@ describe('a full cache', () => {
       expect(await client.ask(`${command} ${'v'.repeat(1e6)}`)).toMatch(/^ERR OOM /);
       expect([await count('c/'), before > 9_000]).toEqual([before, true]);
       expect(await client.ask(`${command} ${'v'.repeat(7e5)}`)).not.toMatch(/^ERR/);
-    }));
+    }),
+  );
 
   it("never evicts the client library's locks, even if all keys are declared a cache", () =>
     withCache(1, async ({ cluster, client, count }) => {
@@ -212,21 +228,22 @@ describe('a full cache', () => {
       expect(await cluster.ask(cluster.node(1), `CHANGES AFTER ${revision} c/`)).toContain('[["delete","c/');
     }));
 
-  it.each([
-    'SET c/n',
-    'RPUSH c/n',
-  ])('evicts keys for a %s that is logged directly after the memory limit is lowered', (command) =>
-    withCache(4, async ({ cluster, client }) => {
-      await send(client, 3_000, sets('c/'));
-      const leader = await cluster.leader();
-      const writer = cluster.client(leader, 'resp');
-      const replies: (string | undefined)[] = [];
-      cluster.client(leader).send(`@cluster {"request":"limit","bytes":${MIB}}`, () => {});
-      await cluster.until(() => leader.lines.some((line) => line.includes('the memory limit becomes')));
-      for (let n = 0; n < 20; n++) writer.send(`${command}${n} ${value}`, (reply) => replies.push(reply));
-      await cluster.until(() => replies.length === 20);
-      expect(replies.filter((reply) => reply !== 'OK' && reply !== '(integer) 1')).toEqual([]);
-    }));
+  it.each(['SET c/n', 'RPUSH c/n'])(
+    'evicts keys for a %s that is logged directly after the memory limit is lowered',
+    { tags: ['slow'] },
+    (command) =>
+      withCache(4, async ({ cluster, client }) => {
+        await send(client, 3_000, sets('c/'));
+        const leader = await cluster.leader();
+        const writer = cluster.client(leader, 'resp');
+        const replies: (string | undefined)[] = [];
+        cluster.client(leader).send(`@cluster {"request":"limit","bytes":${MIB}}`, () => {});
+        await cluster.until(() => leader.lines.some((line) => line.includes('the memory limit becomes')));
+        for (let n = 0; n < 20; n++) writer.send(`${command}${n} ${value}`, (reply) => replies.push(reply));
+        await cluster.until(() => replies.length === 20);
+        expect(replies.filter((reply) => reply !== 'OK' && reply !== '(integer) 1')).toEqual([]);
+      }),
+  );
 
   it('is no longer evicted once its declaration is removed', () =>
     withCache(1, async ({ cluster, client, count }) => {
@@ -242,7 +259,7 @@ describe('a lowered memory limit', () => {
   const pairs = (n: number) => Array.from({ length: 3_000 }, (_, i) => ` c/${n}.${i} 1`).join('');
   const limits = (stores: readonly WasmStore[]) => stores.map((store) => store.stats().limitBytes / MIB);
 
-  it('neither refuses nor delays writes while the cache shrinks', () =>
+  it('neither refuses nor delays writes while the cache shrinks', { tags: ['slow'] }, () =>
     withCache(
       64,
       async ({ cluster, client, stores }) => {
@@ -256,9 +273,10 @@ describe('a lowered memory limit', () => {
         expect(await lowered).toBe('{"done":true}');
       },
       1,
-    ));
+    ),
+  );
 
-  it('still takes effect after a leader change, while writes continue', () =>
+  it('still takes effect after a leader change, while writes continue', { tags: ['slow'] }, () =>
     withCache(4, async ({ cluster, client, stores }) => {
       await send(client, 12, (n) => `MSET${pairs(n)}`, 1);
       const leader = await cluster.leader();
@@ -270,7 +288,8 @@ describe('a lowered memory limit', () => {
       expect(limits(stores)).toContain(1);
       cluster.heal();
       await cluster.sleep(10_000);
-    }));
+    }),
+  );
 
   it('takes effect even if non-cache data alone exceeds it', () =>
     withCache(4, async ({ cluster, client, count }) => {
@@ -295,7 +314,7 @@ describe('eviction', () => {
     ['SET c/hot# 1', 'MGET absent c/hot#'],
     ['SET c/hot# 1', "EVAL return(redis.call('get','c/hot#')) 0"],
     ['HSET c/hot# f 1', 'HGET c/hot# f'],
-  ])('spares keys that are read on a follower: %s, %s', (write, read) =>
+  ])('spares keys that are read on a follower: %s, %s', { tags: ['slow'] }, (write, read) =>
     withCache(2, async ({ cluster, client, count }) => {
       await send(client, 100, (n) => write.replace('#', String(n)));
       for (let lap = 0; lap < 6; lap++) {
@@ -304,13 +323,14 @@ describe('eviction', () => {
         await send(client, 1_500, sets(`c/scan${lap}/`));
       }
       expect(await count('c/hot')).toBe(50);
-    }));
+    }),
+  );
 
   it.each([
     ['a lower limit', { request: 'limit', bytes: 3 * MIB }],
     ['a higher limit', { request: 'limit', bytes: 6 * MIB }],
     ['another leader', { request: 'transfer' }],
-  ])('spares keys that were read before %s', (_, change) =>
+  ])('spares keys that were read before %s', { tags: ['slow'] }, (_, change) =>
     withCache(5, async ({ cluster, client, count }) => {
       const reader = cluster.client(await cluster.leader(), 'resp');
       await send(client, 200, sets('c/hot'));
@@ -321,9 +341,12 @@ describe('eviction', () => {
       await client.ask('GET c/hot0000000');
       await send(client, 5_000, sets('c/new'));
       expect(await count('c/hot')).toBe(200);
-    }));
+    }),
+  );
 
-  it('examines about the same number of keys with or without a million non-cache keys', async () => {
+  it('examines about the same number of keys with or without a million non-cache keys', {
+    tags: ['slow'],
+  }, async () => {
     const keysExamined: number[] = [];
     for (const others of [0, 1_000_000]) {
       const program = async ({ cluster, client, stores }: Scene) => {
@@ -389,14 +412,18 @@ it.each([
   [200, 'big'],
   [200, 'large'],
   [600, 'hot0000300:'],
-])('a large write evicts an unread large value instead of %i hot keys (other keys named %s)', (hotKeys, name) =>
-  withCache(32, async ({ client, count }) => {
-    expect(await send(client, 15, (n) => `SET kept${n} ${'v'.repeat(MIB)}`, 1)).toEqual([]);
-    expect(await send(client, hotKeys, (n) => `SET c/hot${numbered(n)} ${value}${value}`)).toEqual([]);
-    for (let n = 0; n < 12; n++) {
-      await send(client, hotKeys, (n) => `GET c/hot${numbered(n)}`);
-      expect(await client.ask(`SET c/${name}${n} ${'v'.repeat(3 * MIB)}`)).toBe('OK');
-    }
-    const large = await count(`c/${name}`);
-    expect([large < 6, (await count('c/')) - large]).toEqual([true, hotKeys]);
-  }));
+])(
+  'a large write evicts an unread large value instead of %i hot keys (other keys named %s)',
+  { tags: ['slow'] },
+  (hotKeys, name) =>
+    withCache(32, async ({ client, count }) => {
+      expect(await send(client, 15, (n) => `SET kept${n} ${'v'.repeat(MIB)}`, 1)).toEqual([]);
+      expect(await send(client, hotKeys, (n) => `SET c/hot${numbered(n)} ${value}${value}`)).toEqual([]);
+      for (let n = 0; n < 12; n++) {
+        await send(client, hotKeys, (n) => `GET c/hot${numbered(n)}`);
+        expect(await client.ask(`SET c/${name}${n} ${'v'.repeat(3 * MIB)}`)).toBe('OK');
+      }
+      const large = await count(`c/${name}`);
+      expect([large < 6, (await count('c/')) - large]).toEqual([true, hotKeys]);
+    }),
+);

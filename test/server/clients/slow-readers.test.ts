@@ -64,7 +64,7 @@ const ordinary = [
   ],
 ] as const;
 
-it('no request with a reply of up to 2 MB waits for a slow reader', async () => {
+it('no request with a reply of up to 2 MB waits for a slow reader', { tags: ['slow'] }, async () => {
   const { cluster, send, timeOf } = await start('bystanders');
   const alone: number[] = [];
   for (const [, requests, bytes] of ordinary) alone.push(await timeOf(requests, bytes));
@@ -97,7 +97,7 @@ it.each([
   ['40 readers of streamed replies', 40, resp('MGET large large large'), 6e6],
   ['40 readers of replies of the kernel', 40, `MGET${' k'.repeat(12)}\n`, 6 * MIB],
   ['40 readers of replies of writes', 40, resp("EVAL redis.call('incr','n')return{('v'):rep(6e6)} 0"), 6e6],
-])('a request waits at most 15 s behind %s', async (name, count, requests, bytes) => {
+])('a request waits at most 15 s behind %s', { tags: ['slow'] }, async (name, count, requests, bytes) => {
   const { cluster, send, timeOf } = await start(name);
   await cluster.run(`SET k ${element}`);
   for (let i = 0; i < count; i++) send(requests, 100);
@@ -108,20 +108,24 @@ it.each([
 it.each([
   ['read', `MGET${' k'.repeat(14)}\n`, 4],
   ['transaction', resp('MULTI', `MGET${' k'.repeat(14)}`, 'EXEC'), 6],
-])('a %s that the kernel defers gets a fresh timeout, even if an earlier request had exceeded its timeout', async (name, requests, count) => {
-  const { cluster, send, timeOf } = await start(name);
-  await cluster.run(`SET k ${element}`);
-  for (const round of ['first', 'second']) {
-    const slow = Array.from({ length: count }, () => send(requests, 100));
-    await cluster.until(() => slow.every(({ bytes }) => bytes > 0));
-    await cluster.sleep(500);
-    expect(await timeOf(requests, 7 * MIB), round).toBeGreaterThan(5_000);
-    for (const { socket } of slow) socket.destroy();
-    await cluster.sleep(1_000);
-  }
-});
+])(
+  'a %s that the kernel defers gets a fresh timeout, even if an earlier request had exceeded its timeout',
+  { tags: ['slow'] },
+  async (name, requests, count) => {
+    const { cluster, send, timeOf } = await start(name);
+    await cluster.run(`SET k ${element}`);
+    for (const round of ['first', 'second']) {
+      const slow = Array.from({ length: count }, () => send(requests, 100));
+      await cluster.until(() => slow.every(({ bytes }) => bytes > 0));
+      await cluster.sleep(500);
+      expect(await timeOf(requests, 7 * MIB), round).toBeGreaterThan(5_000);
+      for (const { socket } of slow) socket.destroy();
+      await cluster.sleep(1_000);
+    }
+  },
+);
 
-it('a large read that has to wait for memory does not build its reply beforehand', async () => {
+it('a large read that has to wait for memory does not build its reply beforehand', { tags: ['slow'] }, async () => {
   const { cluster, send } = await start('unbuilt');
   const slow = send(resp('LRANGE l 0 -1'), slowBytesPerMs);
   await cluster.until(() => slow.bytes > 0);
@@ -132,7 +136,7 @@ it('a large read that has to wait for memory does not build its reply beforehand
   attempts.mockRestore();
 });
 
-it('fast readers all succeed within two attempts, even after queueing for over 30 s', async () => {
+it('fast readers all succeed within two attempts, even after queueing for over 30 s', { tags: ['slow'] }, async () => {
   const { cluster, send } = await start('turns');
   const attempts = vi.spyOn(scriptTask as { run: typeof scriptTask.run }, 'run');
   const since = cluster.now;

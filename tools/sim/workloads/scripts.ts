@@ -118,7 +118,7 @@ export class Scripts {
         if (context.random.chance(0.3)) this.#runWatchedTransaction(id, client, done);
         else this.#send(id, client, this.#pipeline(), done);
       };
-      startWorker(context, burst, 'resp', 1.5 * context.restMs);
+      startWorker(context, burst, 'resp', (hasBothStores ? 0.5 : 1.5) * context.restMs);
     }
   }
 
