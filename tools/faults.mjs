@@ -31,7 +31,7 @@ const kernelOf = (fault) => fault.kernel ?? (fault.test.startsWith('test/kernel/
 /** The build that a fault's test needs, or undefined if the test runs the source directly. */
 function buildOf(fault) {
   if (inKernel(fault)) return kernelOf(fault);
-  return /^test\/(embed|outages|soak)\/|\.proc\./.test(fault.test) ? 'program' : undefined;
+  return /^test\/(embed|outages|rest|soak)\/|\.proc\./.test(fault.test) ? 'program' : undefined;
 }
 
 /** A suite that runs on each kernel names it. A test outside a suite has one kernel. */

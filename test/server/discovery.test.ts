@@ -64,7 +64,7 @@ it('a node runs one leader lookup at a time, however many clients wait', async (
     options: { id: 1, electionMs: [100, 200] as const },
     address: 'a:1',
   };
-  const request = fake<Request>({ node: { replica }, args: ['CLUSTER', 'SLOTS'] });
+  const request = fake<Request>({ node: { ...replica, replica }, args: ['CLUSTER', 'SLOTS'] });
   const replies = await Promise.all(Array.from({ length: 1_000 }, () => clusterCommands.slots!(request)));
   expect(new Set(replies).size).toBe(1);
   expect(looks).toBe(60);

@@ -163,18 +163,24 @@ it('to free memory, the node disconnects a slow reader rather than a client that
 it.each([
   [2, ''],
   [20, '-TRYAGAIN too many requests are pipelined behind this blocking command'],
-])('a BLPOP pops nothing if its client disconnects with %i MiB pipelined behind it', async (mib, reply) => {
-  const { cluster, send } = await start('dead');
-  const client = send(resp('BLPOP jobs 0', ...Array(2 * mib).fill(`SET k ${element}`)));
-  client.socket.end();
-  await cluster.sleep(3_000);
-  await cluster.run('RPUSH jobs job');
-  await cluster.until(() => client.isClosed);
-  expect(await cluster.run('LLEN jobs')).toBe('(integer) 1');
-  expect(client.head.slice(0, reply.length)).toBe(reply);
-});
+])(
+  'a BLPOP pops nothing if its client disconnects with %i MiB pipelined behind it',
+  { tags: ['slow'] },
+  async (mib, reply) => {
+    const { cluster, send } = await start('dead');
+    const client = send(resp('BLPOP jobs 0', ...Array(2 * mib).fill(`SET k ${element}`)));
+    client.socket.end();
+    await cluster.sleep(3_000);
+    await cluster.run('RPUSH jobs job');
+    await cluster.until(() => client.isClosed);
+    expect(await cluster.run('LLEN jobs')).toBe('(integer) 1');
+    expect(client.head.slice(0, reply.length)).toBe(reply);
+  },
+);
 
-it('a live client with 2 MiB pipelined behind BLPOP gets its element and the later replies', async () => {
+it('a live client with 2 MiB pipelined behind BLPOP gets its element and the later replies', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, send } = await start('alive');
   const client = send(resp('BLPOP jobs 0', ...Array(4).fill(`SET k ${element}`)));
   await cluster.sleep(3_000);

@@ -50,6 +50,7 @@ describe.each([
     await restore();
   });
 
+  const options = { tags: bytes > 2 * MIB ? ['slow'] : [] };
   const replaces = /^(GETDEL|GETSET|SET)/;
   it.each([
     ...['GET k', 'GETRANGE k 0 -1', 'SUBSTR k 0 -1', 'GETEX k EX 9999', 'GETDEL k', 'GETSET k x', 'SET k x GET'].map(
@@ -62,7 +63,7 @@ describe.each([
     ['BITCOUNT k -1 -1', ':5\r\n'],
     ['BITPOS k 1', ':1\r\n'],
     ['BITFIELD_RO k GET u8 8', '*1\r\n:118\r\n'],
-  ])('RESP: %s', async (command, expected) => {
+  ])('RESP: %s', options, async (command, expected) => {
     for (const commands of [[command], ['INCR n', command], ['MULTI', command, 'EXEC']]) {
       expect(outline(await ask(...commands))).toBe(commands.length === 3 ? `*1\r\n${expected}` : expected);
       if (replaces.test(command)) await restore();
@@ -75,7 +76,7 @@ describe.each([
     ),
     [`MGET${eighths}`, 8] as const,
     [`ENTRY${eighths}`, 8] as const,
-  ])('line protocol: %s', async (command, values) => {
+  ])('line protocol: %s', options, async (command, values) => {
     const client = await cluster.nodes[0]!.connect();
     for (const before of [[], ['INCR n'], ['BEGIN']]) {
       const reply = outline((await client.askAll([...before, command])).at(-1)!);
