@@ -232,6 +232,18 @@ export interface Queue {
   readonly oldestMs: number | null;
 }
 
+/** A consumer group of a stream. An age is null if there is no such entry, or its id is no date. */
+export interface StreamGroup {
+  readonly key: Bytes;
+  readonly name: Bytes;
+  /** The entries that were never delivered. Null if deletions among them have made their number unknown. */
+  readonly waiting: number | null;
+  /** The entries that were delivered, but not acknowledged. */
+  readonly pending: number;
+  readonly oldestWaitingMs: number | null;
+  readonly oldestPendingMs: number | null;
+}
+
 export interface FailedJob {
   readonly id: Bytes;
   readonly name: Bytes;
@@ -374,6 +386,11 @@ export interface Requests {
   locks: {
     request: { prefix: Bytes };
     reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
+  };
+  /** Lists the consumer groups of streams. Each poll searches more keys, as for `locks`. */
+  streams: {
+    request: { prefix: Bytes };
+    reply: { groups: readonly StreamGroup[]; isComplete: boolean; isCut: boolean };
   };
   /** Lists BullMQ queues. Each poll searches more keys, as for `locks`. */
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };

@@ -101,6 +101,9 @@ export function prefixEnd(prefix: Bytes): Bytes {
   return bytes.map((byte) => String.fromCharCode(byte < 0x80 ? byte : 0xdc00 + byte)).join('');
 }
 
+/** The glob pattern that matches exactly this text. */
+export const globOf = (text: Bytes): Bytes => text.replace(/[*?[\]\\]/g, '\\$&');
+
 export interface KeyPage {
   readonly revision: number;
   readonly keys: readonly Bytes[];

@@ -1,11 +1,11 @@
 /** Counts the jobs of BullMQ's queues. It reads the sizes and the ends of collections, so a backlog costs nothing. */
 import type { Bytes, FailedJob, JobState, Queue, Requests } from './api.js';
+import { KeySearches, maxFound } from './key-search.js';
 import type { Link } from './link.js';
 import { hasReplyCode } from './problem.js';
-import { markField, maxQueues, QueueSearch } from './queue-search.js';
+import { markField, searchQueues } from './queue-search.js';
 
 const defaultPrefix = 'bull:';
-const maxSearches = 16;
 const maxFailedJobs = 10;
 const maxTextLength = 500;
 const maxPriorities = 16;
@@ -22,34 +22,23 @@ const states: readonly JobState[] = [
 ];
 
 export class Queues {
-  /** The searches in progress, by database and prefix. */
-  readonly #searches = new Map<string, QueueSearch>();
+  readonly #searches = new KeySearches(searchQueues);
 
   async list(link: Link, prefix: Bytes): Promise<Requests['queues']['reply']> {
     // Search `defaultPrefix` separately, so its queues appear at once, even if the user may read nothing else.
-    const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((firstInRange) =>
-      this.#search(link, firstInRange),
+    const searches = (prefix === '' ? [defaultPrefix, ''] : [prefix]).map((searched) =>
+      this.#searches.of(link, searched),
     );
     await Promise.all(searches.map((search) => search.advance(link)));
-    const bases = [...new Set(searches.flatMap((search) => [...search.bases]))].sort().slice(0, maxQueues);
+    const bases = [...new Set(searches.flatMap((search) => [...search.found]))].sort().slice(0, maxFound);
     const { denial, isComplete } = searches.at(-1)!;
     if (denial && bases.length === 0) throw denial;
     const skipForeign = (error: unknown) => (hasReplyCode(error, 'wrong-type') ? undefined : Promise.reject(error));
     const queues = await Promise.all(bases.map((base) => readQueue(link, base).catch(skipForeign)));
     for (const removedBase of bases.filter((_, i) => !queues[i]))
-      for (const search of searches) search.bases.delete(removedBase);
-    const isCut = bases.length === maxQueues || denial !== undefined;
+      for (const search of searches) search.found.delete(removedBase);
+    const isCut = bases.length === maxFound || denial !== undefined;
     return { queues: queues.filter((queue) => queue !== undefined), isComplete, isCut };
-  }
-
-  #search(link: Link, prefix: Bytes): QueueSearch {
-    const id = JSON.stringify([link.address.database, prefix]);
-    const search = this.#searches.get(id) ?? new QueueSearch(prefix);
-    // Re-insert to keep the map in LRU order.
-    this.#searches.delete(id);
-    this.#searches.set(id, search);
-    if (this.#searches.size > maxSearches) this.#searches.delete(this.#searches.keys().next().value!);
-    return search;
   }
 }
 

@@ -23,6 +23,7 @@ import { UiError } from './problem.js';
 import { Queues, readFailedJobs } from './queues.js';
 import * as check from './requests.js';
 import { readSource } from './scripts.js';
+import { Streams } from './streams.js';
 import { type Shell, Tab } from './tab.js';
 
 const maxTabs = 32;
@@ -69,6 +70,7 @@ class Api implements Routes {
   readonly #demo = new DemoLoad(() => this.#monitor.link());
   readonly #locks = new Locks();
   readonly #queues = new Queues();
+  readonly #streams = new Streams();
   readonly #usageTrackers = new UsageTrackers();
   readonly #activity: ActivityReader;
   readonly #clients: ClientReader;
@@ -111,6 +113,7 @@ class Api implements Routes {
       return {};
     },
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
+    streams: (request) => this.#streams.list(this.#link(request), check.bytes(request, 'prefix')),
     queues: (request) => this.#queues.list(this.#link(request), check.bytes(request, 'prefix')),
     console: (request) => this.#tabOf(request).run(check.line(request), check.database(request)),
     node: async (request) => {

@@ -406,6 +406,19 @@ describe('Queues', () => {
   const node = (): string => at.split(',')[0]!;
   const aged = (hours: number, more = {}) => ({ timestamp: Date.now() - hours * hourMs, ...more });
 
+  it('shows the backlog of each consumer group, also without BullMQ', async () => {
+    const adds = [5, 3, 2].map((hours) => `XADD outbox ${aged(hours).timestamp} a 1`);
+    await send(...adds, 'XADD plain * a 1', 'XGROUP CREATE outbox <img> 0', 'XGROUP CREATE outbox idle $');
+    await send('XREADGROUP GROUP <img> a COUNT 1 STREAMS outbox >');
+    await page.goto(served.url);
+    await go('Queues');
+    await shows(region('Queues'), /Pending\s+outbox <img>\s+3 h\s+2\s+5 h\s+1\s+outbox idle\s+–\s+0\s+–\s+0\s*$/i);
+    await send('XTRIM outbox MAXLEN 1');
+    await shows(region('Queues'), /outbox <img>\s+2 h\s+1\s/);
+    await send('DEL outbox plain');
+    await shows(region('Queues'), 'No queue was found');
+  });
+
   it('the view appears only once BullMQ keys exist, and counts each queue’s jobs by state', async () => {
     await send('HSET user:1:meta a 1', 'SET user:2:meta 1');
     expect(await served.post('queues', { prefix: '' })).toEqual({ queues: [], isComplete: true, isCut: false });

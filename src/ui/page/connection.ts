@@ -54,6 +54,7 @@ type Query =
   | 'value'
   | 'locks'
   | 'queues'
+  | 'streams'
   | 'failedJobs'
   | 'usage'
   | 'activity'

@@ -1,6 +1,7 @@
-/** The Queues view: the jobs of each queue of BullMQ, by state. It only reads. */
+/** The Queues view: the jobs of each BullMQ queue by state, and the backlog of each consumer group. It only reads. */
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { JobState, Queue } from '../api.js';
+import type { JobState, Queue, StreamGroup } from '../api.js';
 import { hashOf, type View, type ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, duration, fromInput, toInput } from './format.js';
@@ -16,11 +17,26 @@ const columns: readonly (readonly [label: string, ...JobState[]])[] = [
   ['Failed', 'failed'],
 ];
 
+const age = (ms: number | null) => (ms === null ? <span class="muted">–</span> : duration(ms));
+
+const groupColumns: readonly (readonly [label: string, (group: StreamGroup) => VNode | string])[] = [
+  ['Oldest waiting', ({ oldestWaitingMs }) => age(oldestWaitingMs)],
+  ['Waiting', ({ waiting }) => (waiting === null ? 'some' : count(waiting))],
+  ['Oldest pending', ({ oldestPendingMs }) => age(oldestPendingMs)],
+  ['Pending', ({ pending }) => count(pending)],
+];
+
 /** Whether to show the Queues tab: if a queue exists, or if the search is denied, so the user can type a prefix. */
 export function useHasQueues(view: View): boolean {
   const [isFound, setFound] = useState(false);
   const { reply, failure, refresh } = useQuery('queues', { prefix: '' }, { isActive: !isFound, intervalMs: 30_000 });
+  const streams = useQuery('streams', { prefix: '' }, { isActive: !isFound, intervalMs: 30_000 });
   useEffect(refresh, [view]);
+  useEffect(streams.refresh, [view]);
+  useEffect(() => {
+    if (streams.reply?.groups.length) setFound(true);
+    else if (streams.reply?.isComplete === false) streams.refresh();
+  }, [streams.reply]);
   useEffect(() => {
     if (view === 'Queues' || reply?.queues.length || failure?.code === 'denied') setFound(true);
     else if (reply?.isComplete === false) refresh();
@@ -30,30 +46,23 @@ export function useHasQueues(view: View): boolean {
 
 export function QueuesView({ place: { typed }, go }: ViewProps) {
   const { reply, failure } = useQuery('queues', { prefix: fromInput(typed) }, { isActive: true, intervalMs: 2000 });
+  const streams = useQuery('streams', { prefix: fromInput(typed) }, { isActive: true, intervalMs: 2000 });
+  const replies = [reply, streams.reply];
   return (
     <section class="card queues" aria-label="Queues">
       <h1 class="hidden">Queues</h1>
       <div class="toolbar">
         <PrefixInput value={typed} onInput={(text) => go({ typed: text }, 'replaceState')} />
       </div>
-      <Notice>{failure?.message}</Notice>
+      <Notice>{(failure ?? streams.failure)?.message}</Notice>
       <Loading reply={reply} failure={failure} />
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
-      {reply?.isComplete && reply.queues.length === 0 && (
-        <Empty title="No queue was found">The keys of a BullMQ queue begin with a prefix such as bull:mail:</Empty>
+      {replies.every((one) => one?.isComplete) && !reply?.queues.length && !streams.reply?.groups.length && (
+        <Empty title="No queue was found">
+          This view shows streams with consumer groups, and BullMQ queues, whose keys begin like bull:mail:
+        </Empty>
       )}
-      {reply && reply.queues.length > 0 && (
-        <table>
-          <thead>
-            <tr>
-              {['Queue', 'Oldest waiting', ...columns.map(([label]) => label)].map((label) => (
-                <th key={label}>{label}</th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>{reply.queues.map(row)}</tbody>
-        </table>
-      )}
+      <Table labels={['Queue', 'Oldest waiting', ...columns.map(([label]) => label)]} rows={reply?.queues.map(row)} />
       {reply?.queues
         .filter(({ jobs }) => jobs.failed > 0)
         .map(({ base }) => (
@@ -68,9 +77,53 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
             <FailedJobs base={base} />
           </Disclosure>
         ))}
-      {reply?.isComplete === false && <p class="muted">Searching the other keys. A prefix shortens the search.</p>}
-      {reply?.isCut && <p class="muted">There may be more queues than these. Type a prefix to see others.</p>}
+      <Table
+        labels={['Stream and group', ...groupColumns.map(([label]) => label)]}
+        rows={streams.reply?.groups.map(groupRow)}
+      />
+      {replies.some((one) => one?.isComplete === false) && (
+        <p class="muted">Searching the other keys. A prefix shortens the search.</p>
+      )}
+      {replies.some((one) => one?.isCut) && (
+        <p class="muted">There may be more queues than these. Type a prefix to see others.</p>
+      )}
     </section>
+  );
+}
+
+function Table({ labels, rows = [] }: { labels: readonly string[]; rows: VNode[] | undefined }) {
+  return rows.length === 0 ? null : (
+    <table>
+      <thead>
+        <tr>
+          {labels.map((label) => (
+            <th key={label}>{label}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>{rows}</tbody>
+    </table>
+  );
+}
+
+function groupRow(group: StreamGroup) {
+  const { key, name } = group;
+  return (
+    <tr key={JSON.stringify([key, name])}>
+      <td>
+        <a href={hashOf('Keys', { typed: toInput(key), key })}>
+          <Text bytes={key} />
+        </a>{' '}
+        <span class="muted">
+          <Text bytes={name} />
+        </span>
+      </td>
+      {groupColumns.map(([label, content]) => (
+        <td key={label} data-label={label}>
+          {content(group)}
+        </td>
+      ))}
+    </tr>
   );
 }
 
@@ -118,7 +171,7 @@ function row({ base, isPaused, jobs, oldestMs }: Queue) {
         </a>{' '}
         {isPaused && <span class="badge frozen">paused</span>}
       </td>
-      <td data-label="Oldest waiting">{oldestMs === null ? <span class="muted">–</span> : duration(oldestMs)}</td>
+      <td data-label="Oldest waiting">{age(oldestMs)}</td>
       {columns.map(cell)}
     </tr>
   );
