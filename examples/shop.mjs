@@ -38,7 +38,7 @@ const routes = {
       if (Number((await tx.hget('shop/stock', item)) ?? 0) < 1) return false;
       await tx.hincrby('shop/stock', item, -1);
       await tx.hset(`shop/orders/${order}`, { item, customer: session.name });
-      await tx.xadd('shop/outbox', { order, item }, { maxLength: 1_000_000 });
+      await tx.xadd('shop/outbox', { order, item });
       return true;
     });
     return isSold ? [201, { order }] : [409, 'sold out'];
@@ -60,7 +60,7 @@ async function serve(port) {
     await tx.hset('shop/prices', { apple: '0.50', pear: '0.70' });
     await tx.hset('shop/stock', { apple: '10000', pear: '3' });
   });
-  const updates = await db.json.subscribe(['shop/shipments']);
+  const updates = await db.json.subscribe(['shop/shipments'], { skipInvalid: true });
   /** @type {Set<ServerResponse>} */
   const browsers = new Set();
   const server = createServer(async (request, response) => {
@@ -89,7 +89,7 @@ function failed(error) {
 async function work() {
   for await (const { id, fields } of db.consume('shop/outbox', { group: 'shipping', claimAfterMs: 5_000 })) {
     const isFirst = await db.transaction(async (tx) => {
-      if ((await tx.xack('shop/outbox', 'shipping', [id])) === 0) return false;
+      if ((await tx.xack('shop/outbox', 'shipping', [id], { delete: true })) === 0) return false;
       await tx.json.rpush('shop/shipped', [fields]);
       return true;
     });

@@ -162,14 +162,53 @@ it.each([
   await prints(run, 'listening');
 });
 
-it('job queue: the worker that uses connect() processes and acknowledges the job', async () => {
-  const run = start('job-queue', (code) => code.replace(/await db.xack.*\)/, "console.log('acknowledged', $&)"));
-  await prints(run, 'welcome, ann\nacknowledged 1');
+it('job queue: two workers have each effect once, through three leader kills and a SIGTERM', async () => {
+  const db = connect(cluster.node(1).address, {
+    token: logins.get('job-queue')!.DISTRIBUTED_TOKEN,
+    timeoutMs: 120_000,
+  });
+  onTestFinished(() => db.close());
+  const workers = [0, 1].map(() => start('job-queue', undefined, 2));
+  const names: string[] = [];
+  const add = () => db.xadd('mail/jobs', { name: names[names.push(`n${names.length}`) - 1]!, text: '.'.repeat(4_000) });
+  /** Adds jobs until each worker is in the middle of some. */
+  const untilBusy = async () => {
+    const lengths = workers.map(({ stdout }) => stdout.length);
+    await until('both workers have jobs', 120_000, async () => {
+      if ((await db.command<number>('XLEN', 'mail/jobs')) < 200) await Promise.all(Array.from({ length: 200 }, add));
+      return workers.every(({ stdout }, at) => stdout.length > lengths[at]!);
+    });
+  };
+  for (let kills = 0; kills < 3; kills++) {
+    const leader = await cluster.leader(60_000);
+    await untilBusy();
+    await leader.kill();
+    await leader.start();
+  }
+  await untilBusy();
+  workers[0]!.signal('SIGTERM');
+  expect(await workers[0]!.finish(60_000), workers[0]!.stderr).toMatchObject({ code: 0 });
+  await until('all jobs are deleted', 120_000, async () => (await db.command('XLEN', 'mail/jobs')) === 0);
+  expect([(await db.lrange('mail/welcomed')).sort(), await db.exists('mail/dead')]).toEqual([names.sort(), false]);
+  // Only a handler that has reported an error may run again.
+  const count = (output: 'stdout' | 'stderr', pattern: RegExp) =>
+    workers.flatMap((run) => run[output].match(pattern) ?? []).length;
+  expect(count('stdout', /^welcome/gm)).toBeLessThanOrEqual(names.length + count('stderr', /^\d+-\d+ /gm));
+});
+
+it('job queue: the relay adds one BullMQ job for an entry that it gets twice', async () => {
+  const relay = blockOf('job-queue', 1)
+    .replace("'relay' }", "'relay', claimAfterMs: 200 }")
+    .replace('{ id, fields }', '{ id, fields, deliveries }')
+    .replace(/await db.xack.*;/, "if (deliveries > 1) { $& await queue.add('welcome', { name: 'last' }); }");
+  const run = start('job-queue', (code) => code.replace(/^await queue.add.*/m, '') + relay);
+  await prints(run, 'welcome, last');
+  expect(run.stdout).toMatch(/^welcome, bob\nwelcome, last/);
 });
 
 it('job queue: the BullMQ worker processes the job, and appears in getWorkers()', async () => {
   const listing = "while ((await queue.getWorkers()).length === 0); console.log('listed');";
-  const run = start('job-queue', (code) => code + listing, 1);
+  const run = start('job-queue', (code) => code + listing);
   await prints(run, 'welcome, ann');
   await prints(run, 'listed');
   expect(run.stderr).not.toContain('NOPERM');

@@ -1,5 +1,6 @@
 /**
  * Polls the cluster's changes for all watches, mirrors and waiting locks of one client, over one connection.
+ * Subscriptions that need no values share a second one, because they would download those of all keys in their prefix.
  *
  * Concept: each `Subscription` has prefixes and a cursor. The feed polls in rounds. Subscriptions that are up to date
  * share one `CHANGES`, from the lowest of their cursors on, and each drops what it already has. A subscription that is
@@ -51,6 +52,7 @@ export interface SubscriptionOptions {
   readonly triesAllNodes?: boolean;
   /** Whether the subscription ends after delivering its first changes. */
   readonly isOnce?: boolean;
+  readonly omitsValues?: boolean;
 }
 
 export class Subscription {
@@ -73,7 +75,7 @@ export class Subscription {
     signal.throwIfAborted();
     this.options = options;
     this.cursor = after;
-    this.#feed = Feed.of(core);
+    this.#feed = Feed.of(core, options.omitsValues === true);
     this.#stopListening = onAbort(signal, () => this.close(signal.reason));
     this.#feed.add(this);
   }
@@ -131,25 +133,29 @@ export class Subscription {
   }
 }
 
-const feeds = new WeakMap<Core, Feed>();
+const feedsWithValues = new WeakMap<Core, Feed>();
+const feedsWithoutValues = new WeakMap<Core, Feed>();
 
 class Feed {
   readonly #channel: Channel;
   readonly #subscriptions = new Set<Subscription>();
   /** Start revision of the last shared poll. A subscription with a lower cursor is polled separately. */
   #sharedCursor = 0;
+  #omitsValues: boolean;
   #isRunning = false;
   #isWaiting = false;
   #mustSwitchNode = false;
   /** Aborts when the last subscription ends. Otherwise its poll would keep the process alive in an outage. */
   #pollController = new AbortController();
 
-  private constructor(core: Core) {
+  private constructor(core: Core, omitsValues: boolean) {
+    this.#omitsValues = omitsValues;
     this.#channel = core.channel();
   }
 
-  static of(core: Core): Feed {
-    if (!feeds.has(core)) feeds.set(core, new Feed(core));
+  static of(core: Core, omitsValues: boolean): Feed {
+    const feeds = omitsValues ? feedsWithoutValues : feedsWithValues;
+    if (!feeds.has(core)) feeds.set(core, new Feed(core, omitsValues));
     return feeds.get(core)!;
   }
 
@@ -200,6 +206,7 @@ class Feed {
 
   async #poll(group: readonly Subscription[], waitMs: number): Promise<void> {
     const subscriptionIndex = new SubscriptionIndex(group);
+    const omitsValues = this.#omitsValues;
     try {
       const { revision, changes } = await this.#fetchChanges(lowestCursor(group), subscriptionIndex.prefixes, waitMs);
       for (const row of changes) subscriptionIndex.deliver(row);
@@ -208,8 +215,10 @@ class Feed {
         if (revision >= this.#sharedCursor || changes.length === 0) subscription.isPolledApart = false;
       }
     } catch (error) {
+      // Nodes of early releases lack NOVALUES.
+      if (omitsValues && hasCode(error, 'syntax')) this.#omitsValues = false;
       // Splitting cannot fix too many prefixes: each poll would succeed alone, then the shared one would fail again.
-      if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
+      else if (group.length === 1 || hasCode(error, 'too-large')) this.#fail(group.at(-1)!, error);
       else for (const subscription of group) subscription.isPolledApart = true;
     }
   }
@@ -224,8 +233,9 @@ class Feed {
   /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next poll. */
   async #fetchChanges(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
     const { signal } = this.#pollController;
+    const command = ['CHANGES', ...(this.#omitsValues ? ['NOVALUES'] : []), 'AFTER', `${after}`];
     const poll = async (...options: readonly string[]): Promise<Reply> =>
-      replyOf(await this.#channel.poll(['CHANGES', 'AFTER', `${after}`, ...options, ...prefixes], { signal }));
+      replyOf(await this.#channel.poll([...command, ...options, ...prefixes], { signal }));
     // WAIT is always given, so that a prefix cannot be taken for an option.
     let reply = await poll('WAIT', `${waitMs}`);
     let rows = reply.changes;

@@ -14,6 +14,8 @@ import { type Listener, Subscriber } from './subscriber.js';
 export interface SubscribeOptions extends CallOptions {
   /** Takes the names as glob patterns, such as `orders.*`. */
   readonly patterns?: boolean | undefined;
+  /** Skips a message that cannot be decoded, with a warning, instead of ending the iteration with `bad-value`. */
+  readonly skipInvalid?: boolean | undefined;
 }
 
 /** A pub/sub message, or a `reset`, which means that messages may have been missed but the subscription is active. */
@@ -118,7 +120,8 @@ export function subscribe<T, In>(
 ): Promise<AsyncIterableIterator<Message<T>>> {
   if (!Array.isArray(channels) || channels.length === 0)
     throw argumentError('channels', 'an array of at least one string', channels);
-  checkOptions('subscribe', options, 'patterns');
+  checkOptions('subscribe', options, 'patterns', 'skipInvalid');
+  isSet('skipInvalid', options.skipInvalid);
   const isPattern = isSet('patterns', options.patterns);
   const prefix = isPattern ? scope.prefix.replace(/[\\*?[]/g, '\\$&') : scope.prefix;
   const names = Array.from(channels, (name, at) => prefix + checkString(`channels[${at}]`, name));
@@ -126,7 +129,12 @@ export function subscribe<T, In>(
   return listen(scope, [...new Set(names.map((name) => Buffer.from(name).toString()))], isPattern, options);
 }
 
-async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPattern: boolean, options: CallOptions) {
+async function listen<T, In>(
+  scope: Scope<T, In>,
+  names: readonly string[],
+  isPattern: boolean,
+  options: SubscribeOptions,
+) {
   const { core } = scope;
   const { signal, timeoutMs = core.timeoutMs } = options;
   const wait = new Wait(core, { signal, timeoutMs: Number.POSITIVE_INFINITY }, () => unreachable(core, ''));
@@ -135,7 +143,7 @@ async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPa
   const timer = timeoutMs <= maxTimerMs ? core.after(timeoutMs, onTimeout) : undefined;
   await inbox.until(() => inbox.isConfirmed).finally(() => timer?.cancel());
   const end = (): void => wait.abort(new DistributedError('closed', 'the iteration was ended'));
-  const generator = messagesOf(scope, inbox, end);
+  const generator = messagesOf(scope, inbox, options.skipInvalid === true, end);
   const iterator: AsyncIterableIterator<Message<T>> = {
     next: () => generator.next(),
     return() {
@@ -148,19 +156,36 @@ async function listen<T, In>(scope: Scope<T, In>, names: readonly string[], isPa
 }
 
 /** Yields the inbox's messages, decoded. Closing the client ends the iteration without an error. */
-async function* messagesOf<T, In>({ prefix, codec }: Scope<T, In>, inbox: Inbox, end: () => void) {
+async function* messagesOf<T, In>(scope: Scope<T, In>, inbox: Inbox, skipsInvalid: boolean, end: () => void) {
   try {
     for (;;) {
-      const item = await inbox.take();
-      if (!('bytes' in item)) yield item;
-      else {
-        const value = codec.decode(item.bytes, item.channel);
-        yield { type: 'message', channel: item.channel.slice(prefix.length), value } as const;
-      }
+      const message = decode(scope, await inbox.take(), skipsInvalid);
+      if (message) yield message;
     }
   } catch (error) {
     if (!hasCode(error, 'closed')) throw error;
   } finally {
     end();
+  }
+}
+
+function decode<T, In>(
+  { core, prefix, codec }: Scope<T, In>,
+  item: InboxItem,
+  skipsInvalid: boolean,
+): Message<T> | undefined {
+  if (!('bytes' in item)) return item;
+  try {
+    return {
+      type: 'message',
+      channel: item.channel.slice(prefix.length),
+      value: codec.decode(item.bytes, item.channel),
+    };
+  } catch (error) {
+    const { message, cause } = error as Error;
+    if (!skipsInvalid)
+      throw new DistributedError('bad-value', `${message}; to skip such messages, pass skipInvalid: true`, { cause });
+    core.warn(`a subscription has skipped a message: ${message}`, 'invalid message');
+    return undefined;
   }
 }

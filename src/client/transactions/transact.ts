@@ -19,7 +19,7 @@ import { OutsideWrites } from './outside-writes.js';
 
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
-/** The client's own functions make no writes outside their transaction, so they are never checked for those. */
+/** The client's own functions are not checked for mistakes, so only their deadline ends the retries. */
 type Author = 'application' | 'client';
 
 /** Ordinary contention rarely causes this many conflicts, because the node queues a client after three. */
@@ -109,7 +109,7 @@ class TransactionCall<R> {
     const trace = this.#options[parentTrace];
     for (;;) {
       if (trace) trace.attempts++;
-      const isSuspect = this.#author === 'application' && this.#counts.conflicts >= conflictsBeforeRecording;
+      const isSuspect = this.#counts.conflicts >= conflictsBeforeRecording;
       const outsideWrites = isSuspect ? new OutsideWrites() : undefined;
       const attempt = new Attempt(engine, pipeline, this.#options, outsideWrites);
       this.#attempt = attempt;
@@ -133,6 +133,7 @@ class TransactionCall<R> {
   #countFailure(failure: DistributedError, outsideWrites: OutsideWrites | undefined): void {
     const counts = this.#counts;
     this.#conflict = failure.code === 'conflict' ? failure : undefined;
+    if (this.#author === 'client') return;
     if (this.#attempt!.wasIdle && ++counts.idleRollbacks === maxIdleRollbacks)
       throw new DistributedError('timeout', idleMessage);
     if (!this.#conflict) return;

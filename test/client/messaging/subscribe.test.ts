@@ -160,3 +160,14 @@ it('all waiting calls work for a user with the documented permissions, and a den
     await cluster.until(() => messages.end.isSettled);
     expect(messages.end.error).toMatchObject({ code: 'denied' });
   }));
+
+it('a message that is not JSON ends a subscription with an error that names skipInvalid, which skips it', () =>
+  inCluster(async (cluster) => {
+    const { db, warnings } = tapped(cluster);
+    const strict = collect(await db.json.subscribe(['c']));
+    const lenient = collect(await db.json.subscribe(['c'], { skipInvalid: true }));
+    for (const text of ['{', '{', '1']) await db.publish('c', text);
+    await cluster.until(() => lenient.items.length === 1);
+    expect(strict.end.error).toMatchObject({ code: 'bad-value', message: expect.stringContaining('skipInvalid') });
+    expect([lenient.items, warnings]).toMatchObject([[{ value: 1 }], [expect.stringContaining('"c" is not JSON')]]);
+  }));

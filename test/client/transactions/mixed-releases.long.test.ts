@@ -1,4 +1,4 @@
-/** Transactions in every combination of release 0.8 and this program as the client, its node and the leader. */
+/** Transactions and workers in every combination of release 0.8 and this program as client, node and leader. */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -39,6 +39,22 @@ async function sellOut(db: Db, prefix: string): Promise<void> {
   expect(totals, prefix).toEqual([{ 0: 0, 1: 0 }, 30, 30, 'wrong-type']);
 }
 
+/** Relays 40 long entries from a stream through a list, with loops of all clients under the same consumer name. */
+async function relay(clients: readonly Db[], key: string): Promise<void> {
+  const stop = new AbortController();
+  const loops = clients.map((db) =>
+    together(4, async () => {
+      for await (const { id, fields } of db.consume(key, { group: 'g', signal: stop.signal }))
+        await db.transaction(async (tx) => (await tx.xack(key, 'g', [id])) && tx.rpush(`${key}/list`, [fields.n!]));
+    }),
+  );
+  await together(40, (n) => clients[0]!.xadd(key, { n: String(n).padEnd(2_000) }));
+  const popped = await together(40, (n) => clients[n % clients.length]!.blpop(`${key}/list`));
+  stop.abort();
+  expect(await Promise.all(loops.map(rejectionOf))).toMatchObject(clients.map(() => ({ code: 'cancelled' })));
+  expect([new Set(popped).size, await clients[0]!.llen(`${key}/list`)]).toEqual([40, 0]);
+}
+
 it.each([
   ['the leader', 1],
   ['the follower', 2],
@@ -47,9 +63,10 @@ it.each([
   const cluster = await Cluster.start({ size: 2, steady: true, each: async (id) => (id === oldId ? { program } : {}) });
   onTestFinished(() => cluster.stop());
   const oldClient = await import(pathToFileURL(join(old, 'dist/client/client.js')).href);
-  for (const [name, open] of Object.entries<typeof connect>({ old: oldClient.connect, new: connect }))
-    for (const { id, address } of cluster.nodes) {
-      const db = open(address, { timeoutMs: hangMs });
-      await sellOut(db, `${name} client, node ${id}/`).finally(() => db.close());
-    }
+  for (const { id, address } of cluster.nodes) {
+    const clients = [oldClient.connect, connect].map((open): Db => open(address, { timeoutMs: hangMs }));
+    for (const [at, db] of clients.entries()) await sellOut(db, `${['old', 'new'][at]} client, node ${id}/`);
+    await relay(clients, `stream ${id}`);
+    await Promise.all(clients.map((db) => db.close()));
+  }
 });
