@@ -131,7 +131,16 @@ export const workloads: readonly Workload[] = [
       'entries consumed': 4.9,
       'entries delivered again': 4.9,
       'entries handled twice': 4.9,
+      'jobs done': 8,
+      'dead letters': 1.5,
+      'graceful stops checked': 4,
+      'repeats timed': 0.5,
     },
+  },
+  {
+    name: 'transactions of connect',
+    appliesTo: (plan) => plan.hasJournal && isKernelOnly(plan) && !plan.upgrade,
+    minimums: { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 },
   },
   {
     name: 'subscriptions',

@@ -6,12 +6,20 @@ import { SeededRandom } from '../../../src/sim/random.js';
 import { Violation } from '../check/violation.js';
 import type { WorkloadContext } from './worker.js';
 
+/** After the last fault, a workload must have accounted for its work within this time. */
+const settleMs = 20_000;
 export const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
 
 /** Returns undefined after the errors that faults and deadlines explain. */
 export function tolerate(error: unknown): undefined {
   const codes = ['unreachable', 'timeout', 'cancelled', 'lost', 'conflict', 'disk-full', 'out-of-memory'] as const;
   if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
+}
+
+export function requireDistinct(checker: string, what: string, items: readonly string[]): void {
+  const seen = new Set<string>();
+  for (const item of items)
+    if (seen.size === seen.add(item).size) throw new Violation(checker, `${what} ${item.trim()} came twice`);
 }
 
 export class DbClients {
@@ -31,6 +39,16 @@ export class DbClients {
         resolve();
       }),
     );
+  }
+
+  /** Waits until `problem` finds none. */
+  async settle(checker: string, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
+    const { world } = this.#context.stage;
+    for (const until = world.now + settleMs; ; await this.sleep(200)) {
+      const text = await problem();
+      if (text === undefined) return;
+      if (world.now > until) throw new Violation(checker, text);
+    }
   }
 
   /** The nodes for a new client, beginning with a random one. */

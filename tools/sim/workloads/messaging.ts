@@ -7,11 +7,9 @@
  * - no message overtakes an earlier write of its client, or an earlier message through the same node.
  */
 import type { Core } from '../../../src/client/core/core.js';
-import { hasCode } from '../../../src/client/core/errors.js';
 import type { Db } from '../../../src/client/db/db.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../src/sim/random.js';
 import { Violation } from '../check/violation.js';
+import { DbClients, noTimeout, requireDistinct, tolerate } from './db-clients.js';
 import { Publisher } from './publisher.js';
 import type { WorkloadContext } from './worker.js';
 
@@ -22,15 +20,6 @@ const [waiting, moved, stream, effects] = [
   'consumed-effects',
 ] as const;
 const [group, channel] = ['workers', 'numbers'];
-/** After the last fault, entries must be processed and messages accounted for within this time. */
-const settleMs = 20_000;
-const noTimeout = { timeoutMs: Number.POSITIVE_INFINITY };
-
-/** Returns undefined after the errors that faults and deadlines explain. */
-function tolerate(error: unknown): undefined {
-  const codes = ['unreachable', 'timeout', 'cancelled', 'lost', 'conflict', 'disk-full', 'out-of-memory'] as const;
-  if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
-}
 
 /** Returns a function that names the node on which the client has last subscribed. */
 function watchSubscriberNode(db: Db): () => string {
@@ -42,12 +31,6 @@ function watchSubscriberNode(db: Db): () => string {
     return openWire(address);
   };
   return () => host;
-}
-
-function requireDistinct(checker: string, what: string, items: readonly string[]): void {
-  const seen = new Set<string>();
-  for (const item of items)
-    if (seen.size === seen.add(item).size) throw new Violation(checker, `${what} ${item.trim()} came twice`);
 }
 
 export class Messaging {
@@ -62,14 +45,14 @@ export class Messaging {
   };
   readonly keys = [waiting, moved, stream, effects];
   readonly #context: WorkloadContext;
-  readonly #random: SeededRandom;
+  readonly #clients: DbClients;
   readonly #deliveredIds = new Set<string>();
   #padding = '';
   #isStalled = false;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
-    this.#random = new SeededRandom(`${context.stage.world.seed}/messaging`);
+    this.#clients = new DbClients(context, 'messaging');
   }
 
   /**
@@ -86,74 +69,45 @@ export class Messaging {
     all.then(() => context.active--, context.stage.fail);
   }
 
-  #sleep(ms = this.#random.between(0, 8 * this.#context.restMs)): Promise<void> {
-    const { cluster, world } = this.#context.stage;
-    return new Promise((resolve) =>
-      cluster.clients.timers.after(ms, () => {
-        world.settlesNext = true;
-        resolve();
-      }),
-    );
-  }
-
-  /** The nodes for a new client, beginning with a random one. */
-  #nodes(): SimNode[] {
-    const { nodes } = this.#context.stage;
-    const first = this.#random.pick(nodes);
-    return [first, ...nodes.filter((node) => node !== first)];
-  }
-
-  /** Runs work with a client of its own. */
-  async #withDb<R>(work: (db: Db) => Promise<R>, options = {}): Promise<R> {
-    const db = this.#context.stage.cluster.db({ nodes: this.#nodes(), ...options });
-    const result = await work(db);
-    await db.close();
-    return result;
-  }
-
   /** Sends numbered values until the run is over. Resolves with those that were acknowledged. */
   #produce(send: (db: Db, value: string) => Promise<unknown>): Promise<string[]> {
-    return this.#withDb(async (db) => {
+    return this.#clients.withDb(async (db) => {
       const acknowledged: string[] = [];
-      for (let n = 0; !this.#context.over; await this.#sleep()) {
-        const value = `${n++}${this.#random.chance(0.3) ? this.#padding : ''}`;
+      for (let n = 0; !this.#context.over; await this.#clients.sleep()) {
+        const value = `${n++}${this.#clients.random.chance(0.3) ? this.#padding : ''}`;
         await send(db, value).then(() => acknowledged.push(value), tolerate);
       }
       return acknowledged;
     });
   }
 
-  async #settle(checker: string, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
-    const { world } = this.#context.stage;
-    for (const until = world.now + settleMs; ; await this.#sleep(200)) {
-      const text = await problem();
-      if (text === undefined) return;
-      if (world.now > until) throw new Violation(checker, text);
-    }
-  }
-
   async #pops(): Promise<void> {
+    const pairOf = (value: string) => [value, `after ${value.trim()}`];
     const mayBeRemoved = new Set<string>();
     const take = (call: (db: Db, options: { timeoutMs: number }) => Promise<string>) =>
-      this.#withDb(async (db) => {
+      this.#clients.withDb(async (db) => {
         const taken: string[] = [];
-        while (!this.#context.over)
-          await call(db, { timeoutMs: this.#random.pick([5, 50, 1_000, 1_000]) }).then(
-            (element) => taken.push(element),
-            (error) => {
-              if (Buffer.isBuffer(error.cause)) mayBeRemoved.add(String(error.cause));
-              return tolerate(error) ?? this.#sleep();
-            },
-          );
+        const loop = async () => {
+          while (!this.#context.over)
+            await call(db, { timeoutMs: this.#clients.random.pick([5, 50, 1_000, 1_000]) }).then(
+              (element) => taken.push(element),
+              (error) => {
+                if (Buffer.isBuffer(error.cause)) mayBeRemoved.add(String(error.cause));
+                return tolerate(error) ?? this.#clients.sleep();
+              },
+            );
+        };
+        await Promise.all([loop(), loop()]);
         return taken;
       });
     const [pushed, popped, movedByCalls] = await Promise.all([
-      this.#produce((db, value) => db.rpush(waiting, [value])),
-      take((db, options) => db.blpop(waiting, options)),
+      // Elements come in pairs, so that a client's waiters share commits.
+      this.#produce((db, value) => db.rpush(waiting, pairOf(value))).then((values) => values.flatMap(pairOf)),
+      take((db, options) => db.blpop([`${waiting}-empty`, waiting], options).then(({ value }) => value)),
       take((db, options) => db.blmove(waiting, moved, 'left', 'right', options)),
     ]);
     const read = (db: Db) => db.transaction((tx) => Promise.all([tx.lrange(waiting), tx.lrange(moved)]));
-    const [left, arrived] = await this.#withDb(read, noTimeout);
+    const [left, arrived] = await this.#clients.withDb(read, noTimeout);
     requireDistinct('blocking pops', 'the element', [...popped, ...left, ...arrived]);
     requireDistinct('blocking pops', 'the moved element', movedByCalls);
     const accounted = new Set([...popped, ...left, ...arrived, ...mayBeRemoved]);
@@ -165,18 +119,20 @@ export class Messaging {
 
   async #consumers(): Promise<void> {
     const stop = new AbortController();
-    const workers = [undefined, 'named'].map((name) => this.#withDb((db) => this.#consume(db, name, stop.signal)));
+    const workers = [undefined, 'named'].map((name) =>
+      this.#clients.withDb((db) => this.#consume(db, name, stop.signal)),
+    );
     for (const worker of workers) worker.catch(this.#context.stage.fail);
     const added = await this.#produce((db, value) => db.xadd(stream, { value }));
     const check = (db: Db) =>
-      this.#settle('consume', async () => {
+      this.#clients.settle('consume', async () => {
         const done = await db.lrange(effects);
         requireDistinct('consume', 'the effect of the entry', done);
         this.counts['entries consumed'] = done.length;
         const missing = added.find((value) => !done.includes(value.trim()));
         return missing && `the entry ${missing.trim()} has had no effect`;
       });
-    await this.#withDb(check, noTimeout);
+    await this.#clients.withDb(check, noTimeout);
     stop.abort();
     await Promise.all(workers);
   }
@@ -188,7 +144,7 @@ export class Messaging {
         this.#deliveredIds.add(id);
         if (!this.#context.over && !this.#isStalled) {
           // A handler that fails leaves its entry pending.
-          if (this.#random.chance(0.5)) continue;
+          if (this.#clients.random.chance(0.5)) continue;
           await this.#stall();
         }
         const isFirst = await db.transaction(async (tx) => {
@@ -199,19 +155,19 @@ export class Messaging {
         if (!isFirst) this.counts['entries handled twice']++;
       }
     };
-    for (; !signal.aborted; await this.#sleep()) await process().catch(tolerate);
+    for (; !signal.aborted; await this.#clients.sleep()) await process().catch(tolerate);
   }
 
   /** A worker that stalls has its entry claimed by the other, which neither fails nor stalls meanwhile. */
   async #stall(): Promise<void> {
     this.#isStalled = true;
-    await this.#sleep(3_000);
+    await this.#clients.sleep(3_000);
     this.#isStalled = false;
   }
 
   #subscription(): Promise<void> {
-    return this.#withDb(async (db) => {
-      const publisher = new Publisher(this.#context.stage.cluster, this.#nodes(), channel, tolerate);
+    return this.#clients.withDb(async (db) => {
+      const publisher = new Publisher(this.#context.stage.cluster, this.#clients.nodes(), channel, tolerate);
       const currentNode = watchSubscriberNode(db);
       const deliveries: string[] = [];
       let sinceReset: string[] = [];
@@ -232,10 +188,10 @@ export class Messaging {
         }
       };
       listen(await db.subscribe([channel], noTimeout)).catch(this.#context.stage.fail);
-      for (; !this.#context.over; await this.#sleep(this.#random.between(0, 3 * this.#context.restMs)))
+      for (; !this.#context.over; await this.#clients.sleep(this.#clients.random.between(0, 3 * this.#context.restMs)))
         await publisher.burst(this.#padding);
       await publisher.close();
-      await this.#settle('subscribe', () => {
+      await this.#clients.settle('subscribe', () => {
         const received = new Set(stretches.flat());
         const missed = [...publisher.acknowledged].find(([value, since]) => since > resetAt && !received.has(value));
         return missed && `the message ${missed[0].trim()} was missed without a reset`;
