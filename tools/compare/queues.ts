@@ -21,6 +21,7 @@ interface Queue {
   add(name: string, data: object): Promise<unknown>;
   addBulk(jobs: readonly object[]): Promise<unknown>;
   waitUntilReady(): Promise<unknown>;
+  close(): Promise<void>;
 }
 
 interface Worker {
@@ -31,7 +32,7 @@ interface Worker {
   close(): Promise<void>;
 }
 
-interface BullMq {
+export interface BullMq {
   Queue: new (name: string, options: object) => Queue;
   Worker: new (name: string, processor: () => Promise<number>, options: object) => Worker;
   createPostgresBackend: unknown;
