@@ -7,7 +7,7 @@ import { pad4 } from '../base/format.js';
 import { type Latin1Buffer, latin1View } from '../base/latin1.js';
 import type { Kernel } from '../kernel/kernel.js';
 import { MAX_STORED_KEY_BYTES } from '../protocol/databases.js';
-import type { ValueType } from './collections.js';
+import { ValueType } from './collections.js';
 import {
   type KeyRange,
   type LiveRecord,
@@ -144,6 +144,13 @@ export class WasmKeys {
   /** See `Store.typeOf`. */
   typeOf(key: string, timeMs: number): LiveRecord['type'] | undefined {
     return this.revisionOf(key, timeMs) === 0 ? undefined : (this.u32[this.argsAt / 4 + 1] as ValueType);
+  }
+
+  /** See `Store.stringLength`. */
+  stringLength(key: string, timeMs: number): number | undefined {
+    if (key.length > MAX_STORED_KEY_BYTES) return undefined;
+    const length = this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0, 1);
+    return length >= 0 && this.u32[this.argsAt / 4 + 1] === ValueType.string ? length : undefined;
   }
 
   /** See `Store.revisionOf`. */

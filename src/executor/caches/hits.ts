@@ -38,6 +38,11 @@ export class Hits {
       },
       noteLookup: (key, isFound) => this.#noteLookup(caches.cacheOf(key), isFound),
       revisionOf: (key, timeMs) => store.revisionOf(key, timeMs),
+      stringLength: (key, timeMs) => {
+        const length = store.stringLength(key, timeMs);
+        if (length !== undefined && caches.cacheOf(key)) this.#recordHit(hashOfText(key));
+        return length;
+      },
       page: (key) => store.page(key),
       keys: (from, to, limit, timeMs, onSkip) => store.keys(from, to, limit, timeMs, onSkip),
       count: (timeMs) => store.count(timeMs),
