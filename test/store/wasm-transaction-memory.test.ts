@@ -139,6 +139,16 @@ describe('a large transaction that waits for its turn', () => {
   });
 });
 
+test('a large transaction waits while an undecided replay fills the budget', () => {
+  const h = started();
+  const waiter = begin(h, `SET a ${value}\n`);
+  h.store.countReplay!(8 * MIB);
+  expect(h.send(waiter, 'SET b 1\nCOMMIT\n')).toBe('');
+  expect(h.send(begin(h), 'SET small 1\nCOMMIT\n')).toBe('OK\nOK\n');
+  h.store.countReplay!(-8 * MIB);
+  expect(h.send(waiter, '')).toBe('OK\nOK\n');
+});
+
 test('a transaction does not count as idle while the node is holding back its input', () => {
   const h = started();
   const [withheld, idle] = [begin(h), begin(h)];

@@ -4,13 +4,15 @@
  * - *Their buffers.* While clients exceed their budget, a large transaction waits before it grows. One transaction at a
  *   time may exceed the budget until it ends, so partial transactions cannot deadlock. If it stalls, another
  *   transaction is admitted too, because the stalled client may be waiting for a reply on another connection.
+ *   A replay (hosted.ts) counts until it is decided, because its writes come back to the heap as an entry.
  * - *Their snapshots,* which retain every record that is overwritten or evicted meanwhile. When less than a quarter of
  *   the heap is free, large transactions lose their old snapshots but stay open (txn.ts). A small transaction keeps its
  *   snapshot until the next entry needs that memory.
  *
- * Invariants: connections wait only while `front.overdraftTxn` is set. COMMIT and ROLLBACK never wait here.
+ * Invariants: connections wait only while `front.overdraftTxn` is set or a replay is counted. COMMIT and ROLLBACK
+ * never wait here.
  */
-import { Cause, conn } from '../conn';
+import { Cause, conn, connWakeWaiting } from '../conn';
 import { front } from '../front';
 import { freeHeapBytes } from '../heap';
 import { activeGateCount } from './gates';
@@ -30,12 +32,19 @@ const SEARCH_BYTES: u64 = 1 << 20;
 /** Whether a large transaction may take more memory now. If not, hold its connection with Cause.BUDGET. */
 export function admitGrowth(txn: Transaction): bool {
   releaseOldSnapshots(heapBytes() / 4);
-  if (txn.mayOverdraw || fronts.clientBytes <= clientBudget()) return true;
-  if (front.overdraftTxn != null) return false;
+  if (txn.mayOverdraw || fronts.clientBytes + front.replayingBytes <= clientBudget()) return true;
+  if (front.overdraftTxn != null || front.replayingBytes != 0) return false;
   front.overdraftTxn = txn;
   front.overdrawingSince = front.now;
   txn.mayOverdraw = true;
   return true;
+}
+
+/** Counts a replay that the host begins, or with negative `bytes`, one that it has decided. */
+export function countReplay(bytes: i32): void {
+  if (<u32>abs(bytes) < LARGE_BYTES) return;
+  front.replayingBytes += bytes;
+  if (bytes < 0) connWakeWaiting();
 }
 
 /** Frees memory before a large request is buffered. The request would be lost if old versions filled the heap. */
