@@ -198,6 +198,7 @@ it.each([
       cluster.sleep(3_300).then(() => ack(db, entry)),
     );
     await cluster.sleep(7_000);
+    expect([runs[0], await pendingCount(db)]).toEqual([0, 0]);
     expect([runs.length > 1, warnings]).toEqual([
       isRepeated,
       isRepeated ? [expect.stringContaining('renewForMs')] : [],

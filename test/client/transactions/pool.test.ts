@@ -88,17 +88,21 @@ describe('contention', () => {
     }));
 
   it('wastes few attempts in a queue that is longer than a second', () =>
-    withCluster(async (db, cluster) => {
-      cluster.node(1).disk.latency = () => 60;
-      let [runs, commits] = [0, 0];
-      await together(25, async () => {
-        for (; commits < 150; commits++)
-          await db.transaction((tx) => {
-            if (commits >= 50 && commits < 150) runs++;
-            return tx.increment('hot');
-          });
-      });
-      expect(await db.get('hot')).toBe(String(commits));
-      expect(runs).toBeLessThan(150);
-    }));
+    withCluster(
+      async (db, cluster) => {
+        cluster.node(1).disk.latency = () => 60;
+        let [runs, commits] = [0, 0];
+        await together(25, async () => {
+          for (; commits < 150; commits++)
+            await db.transaction((tx) => {
+              if (commits >= 50 && commits < 150) runs++;
+              return tx.increment('hot');
+            });
+        });
+        expect(await db.get('hot')).toBe(String(commits));
+        expect(runs).toBeLessThan(150);
+      },
+      {},
+      { poolSize: 64 },
+    ));
 });
