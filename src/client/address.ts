@@ -1,6 +1,8 @@
 /** Reads and writes addresses: `host:port`, or `[::1]:8080` for IPv6. */
+
 import { isIPv4, isIPv6 } from 'node:net';
 import { inspect } from 'node:util';
+import { recognizeAcrossCopies } from '../base/error-brand.js';
 import { formatAddress, isLoopback, type Address as PlainAddress, readAddress } from '../protocol/address.js';
 import type { TlsOptions } from './tls.js';
 
@@ -24,6 +26,7 @@ export const defaultAddress: Address = { host: '127.0.0.1', port: 8080 };
 export class AddressError extends Error {
   override readonly name = 'AddressError';
 }
+recognizeAcrossCopies(AddressError, 'AddressError');
 
 /** Reads `host:port`; throws AddressError. */
 export function parseAddress(text: string): Address {

@@ -1,4 +1,5 @@
 /** The options of a node (declared in option-table.ts), and the errors that it reports to its user. */
+import { recognizeAcrossCopies } from '../base/error-brand.js';
 import type { LogEvent } from '../env/log-event.js';
 import { isLoopback, parseAddress } from '../protocol/address.js';
 import type { Store, StoreOptions } from '../store/store.js';
@@ -72,6 +73,7 @@ export class NodeError extends Error {
     this.code = code;
   }
 }
+recognizeAcrossCopies(NodeError, 'NodeError');
 
 /** The cluster knows the node at another port. */
 export class WrongPortError extends NodeError {

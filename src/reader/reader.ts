@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { markAsUntransferable, threadId } from 'node:worker_threads';
+import { recognizeAcrossCopies } from '../base/error-brand.js';
 import { pad4 } from '../base/format.js';
 import { attachKernel, type Kernel, type SharedKernel } from '../kernel/kernel.js';
 import {
@@ -41,11 +42,13 @@ export interface ReaderHandle {
 export class NotReadyError extends Error {
   override readonly name = 'NotReadyError';
 }
+recognizeAcrossCopies(NotReadyError, 'NotReadyError');
 
 /** The key holds a hash, list, set, sorted set or stream, and a reader reads only strings. */
 export class WrongTypeError extends Error {
   override readonly name = 'WrongTypeError';
 }
+recognizeAcrossCopies(WrongTypeError, 'WrongTypeError');
 
 /** A key, or a value: bytes, or a string that stands for its UTF-8. */
 export type Bytes = string | Uint8Array;
