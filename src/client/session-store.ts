@@ -4,13 +4,17 @@
  *
  * A session is one key with its JSON, as connect-redis stores it, so servers with either store share their sessions.
  * A session id is a secret, and appears in no error message.
+ *
+ * Invariant: a session object that was loaded is written only while its key exists, so no request can undo a logout.
  */
 /// <reference types="node" preserve="true" />
 import { EventEmitter } from 'node:events';
+import { ObservedPromise } from './core/observed-promise.js';
 import { argumentError, checkNames, checkString, checkTtl, maxTtlMs } from './db/arguments.js';
 import { jsonCodec } from './db/codecs.js';
 import type { Db } from './db/db.js';
 import { isSet } from './db/keys.js';
+import { type ExpressClasses, generatedClasses, loadedClasses, type SessionRequest } from './express-classes.js';
 
 export interface SessionStoreOptions {
   /** A session's key is this prefix and its id. Default: `sess:`. */
@@ -32,21 +36,10 @@ interface StoredSession {
   cookie?: CookieData;
 }
 
-/** The fields that express-session keeps on a request. */
-interface SessionRequest {
-  sessionID: string;
-  session: { readonly cookie: object };
-}
-
-/** express-session's classes. For cookies only the prototype is available, because it has no `constructor`. */
-interface ExpressClasses {
-  readonly Session: new (request: object, data: object) => SessionRequest['session'];
-  readonly cookiePrototype: object;
-}
-
 /** Unlike the codec of `db.space`, this one does not warn about the Date in each cookie. */
 const codec = jsonCodec<StoredSession>();
 const dayMs = 86_400_000;
+const pageSessions = 200;
 
 /**
  * Writes a session only if its generation is unchanged. Takes the id, the expected generation, the session and its TTL.
@@ -69,6 +62,8 @@ class SessionStore extends EventEmitter {
   readonly #prefix: string;
   readonly #ttlMs: number;
   readonly #isTouchEnabled: boolean;
+  /** The session objects that are known to have been stored, with their id and their cookie's date at that time. */
+  readonly #stored = new WeakMap<object, { readonly id: string; readonly expires: unknown }>();
   #classes: ExpressClasses | undefined;
 
   constructor(db: Db, options: SessionStoreOptions) {
@@ -83,79 +78,125 @@ class SessionStore extends EventEmitter {
   }
 
   /** Reads a session, or null if there is none. The result is not validated against `Data`. */
-  get<Data>(id: string, callback: Callback<Data | null>): void {
-    checkCallback(callback);
-    settle(callback, () => this.#read(id) as Promise<Data | null>);
+  get<Data>(id: string): Promise<Data | null>;
+  get<Data>(id: string, callback: Callback<Data | null>): void;
+  get(id: string, callback?: Callback<StoredSession | null>): unknown {
+    return settle(callback, 'read', () => this.#read(id));
   }
 
-  set(id: string, session: object, callback?: Callback): void {
-    settle(callback, async () => {
-      const [key, ttlMs] = [this.#key(id), this.#ttlOf(session)];
-      await (ttlMs > 0 ? this.#db.set(key, codec.encode(session) as string, { ttlMs }) : this.#db.delete(key));
+  /** Does nothing if this session object was loaded, and the session has ended since, as by a logout. */
+  set(id: string, session: object): Promise<void>;
+  set(id: string, session: object, callback?: Callback): void;
+  set(id: string, session: StoredSession, callback?: Callback): unknown {
+    return settle(callback, 'write', async () => {
+      const [key, ttlMs] = [this.#key(id), this.#renewedTtlOf(session)];
+      const condition = this.#stored.get(session)?.id === id ? ['XX'] : [];
+      if (ttlMs <= 0) return void (await this.#db.delete(key));
+      await this.#db.command('SET', key, codec.encode(session), 'PX', ttlMs, ...condition);
+      if (isOfExpress(session)) this.#remember(id, session);
     });
   }
 
   /** Renews the TTL. It does not bring back a session that was destroyed meanwhile. */
-  touch(id: string, session: object, callback?: Callback): void {
-    settle(callback, async () => {
+  touch(id: string, session: object): Promise<void>;
+  touch(id: string, session: object, callback?: Callback): void;
+  touch(id: string, session: object, callback?: Callback): unknown {
+    return settle(callback, 'write', async () => {
       if (!this.#isTouchEnabled) return;
-      const ttlMs = this.#ttlOf(session);
+      const ttlMs = this.#renewedTtlOf(session);
       await (ttlMs > 0 ? this.#db.expire(this.#key(id), { ttlMs }) : this.#db.delete(this.#key(id)));
     });
   }
 
-  destroy(id: string, callback?: Callback): void {
-    settle(callback, async () => void (await this.#db.delete(this.#key(id))));
+  destroy(id: string): Promise<void>;
+  destroy(id: string, callback?: Callback): void;
+  destroy(id: string, callback?: Callback): unknown {
+    return settle(callback, 'write', async () => void (await this.#db.delete(this.#key(id))));
+  }
+
+  /** All sessions, each with its `id`. */
+  all<Data>(): Promise<(Data & { id: string })[]>;
+  all<Data>(callback: Callback<(Data & { id: string })[]>): void;
+  all(callback?: Callback<{ id: string }[]>): unknown {
+    return settle(callback, 'read', async () => {
+      const [ids, sessions] = [await this.ids(), [] as { id: string }[]];
+      // Unlike `get`, `getMany` passes over a collection. With one key, large sessions cannot overfill its reply.
+      const add = async (id: string): Promise<void> => {
+        const session = this.#parse(id, ...(await this.#db.getMany([this.#key(id)])));
+        if (session) sessions.push(Object.assign(session, { id }));
+      };
+      for (let at = 0; at < ids.length; at += pageSessions)
+        await Promise.all(ids.slice(at, at + pageSessions).map(add));
+      return sessions;
+    });
+  }
+
+  ids(): Promise<string[]>;
+  ids(callback: Callback<string[]>): void;
+  ids(callback?: Callback<string[]>): unknown {
+    return settle(callback, 'read', async () => {
+      const ids: string[] = [];
+      for await (const id of this.#db.space(this.#prefix).keys()) ids.push(id);
+      return ids;
+    });
+  }
+
+  length(): Promise<number>;
+  length(callback: Callback<number>): void;
+  length(callback?: Callback<number>): unknown {
+    return settle(callback, 'read', async () => {
+      let count = 0;
+      for await (const _ of this.#db.keys(this.#prefix)) count++;
+      return count;
+    });
+  }
+
+  /** Deletes all keys with the store's prefix, which must not be empty. */
+  clear(): Promise<void>;
+  clear(callback?: Callback): void;
+  clear(callback?: Callback): unknown {
+    return settle(callback, 'write', async () => void (await this.#db.deletePrefix(this.#prefix)));
   }
 
   /** For @fastify/session: fails with the code `ENOENT` if the session was destroyed or regenerated meanwhile. */
-  compareAndSet(id: string, generation: string, session: object, callback?: Callback): void {
-    settle(callback, async () => {
+  compareAndSet(id: string, generation: string, session: object): Promise<void>;
+  compareAndSet(id: string, generation: string, session: object, callback?: Callback): void;
+  compareAndSet(id: string, generation: string, session: object, callback?: Callback): unknown {
+    return settle(callback, 'write', async () => {
       const args = [id, checkString('generation', generation), codec.encode(session), this.#ttlOf(session)];
       if (await this.#db.command('EVAL', compareAndSetScript, 1, this.#key(id), ...args)) return;
       throw Object.assign(new Error('the session has expired, or was destroyed or regenerated'), { code: 'ENOENT' });
     });
   }
 
-  /** For express-session: replaces the session of a request with a new one. */
+  /** For express-session: replaces the session of a request with a new one, even if deleting the old one fails. */
   regenerate(request: object, callback: Callback): void {
-    this.destroy((request as SessionRequest).sessionID, (error) => {
-      this.#generate(request);
-      callback(error);
-    });
+    // Pass a callback, because a wrapper of `destroy` may not return its promise.
+    const destroy = new Promise<undefined>((resolve, reject) =>
+      this.destroy((request as SessionRequest).sessionID, (error) => (error ? reject(error) : resolve(undefined))),
+    );
+    void settle(callback, 'write', () => destroy.finally(() => this.#generate(request)));
   }
 
   /** For express-session: like `get`, but the result has the methods of a session, or is undefined. */
-  load<Session>(id: string, callback: Callback<Session>): void {
-    checkCallback(callback);
-    settle(callback, async () => {
-      const storedSession = await this.#read(id);
-      if (storedSession)
-        return this.createSession<Session>({ sessionID: id, sessionStore: this, headers: {} }, storedSession);
-      return undefined;
+  load<Session>(id: string): Promise<Session | undefined>;
+  load<Session>(id: string, callback: Callback<Session>): void;
+  load(id: string, callback?: Callback<unknown>): unknown {
+    return settle(callback, 'read', async () => {
+      const data = await this.#read(id);
+      return data ? this.createSession({ sessionID: id, sessionStore: this, headers: {} }, data) : undefined;
     });
   }
 
   /** For express-session: gives a request the session that `get` has read. */
-  createSession<Session>(request: object, data: object): Session {
-    this.#classes ??= this.#findClasses(request as SessionRequest);
-    const storedSession = data as StoredSession;
-    storedSession.cookie = restoreCookie(this.#classes.cookiePrototype, storedSession.cookie);
-    const session = new this.#classes.Session(request, storedSession);
-    (request as SessionRequest).session = session;
-    return session as Session;
-  }
-
-  /** Gets express-session's classes by generating a throwaway session. The request keeps its session id. */
-  #findClasses(request: SessionRequest): ExpressClasses {
-    const { sessionID } = request;
-    try {
-      this.#generate(request);
-    } finally {
-      request.sessionID = sessionID;
-    }
-    const { constructor: Session, cookie } = request.session;
-    return { Session, cookiePrototype: Object.getPrototypeOf(cookie) } as ExpressClasses;
+  createSession<Session>(givenRequest: object, givenData: object): Session {
+    const [request, data] = [givenRequest as SessionRequest, givenData as StoredSession];
+    this.#classes ??= loadedClasses() ?? generatedClasses(request, () => this.#generate(request));
+    data.cookie = restoreCookie(this.#classes.cookiePrototype, data.cookie);
+    request.session = new this.#classes.Session(request, data);
+    const stored = this.#stored.get(data);
+    if (stored) this.#remember(stored.id, request.session);
+    return request.session as Session;
   }
 
   #generate(request: object): void {
@@ -164,8 +205,33 @@ class SessionStore extends EventEmitter {
   }
 
   async #read(id: string): Promise<StoredSession | null> {
-    const text = await this.#db.get(this.#key(id));
-    return text ? codec.decode(Buffer.from(text), `${this.#prefix}<session id>`) : null;
+    return this.#parse(id, await this.#db.get(this.#key(id)));
+  }
+
+  #parse(id: string, text?: string): StoredSession | null {
+    const session = text ? codec.decode(Buffer.from(text), `${this.#prefix}<session id>`) : null;
+    if (session && typeof session === 'object') this.#remember(id, session);
+    return session;
+  }
+
+  #remember(id: string, session: StoredSession): void {
+    this.#stored.set(session, { id, expires: session.cookie?.expires });
+  }
+
+  /**
+   * `touch` renews only the key's TTL, so the date in a stored cookie falls behind, and may have passed. Unless the
+   * application has set another date, this renews it, as express-session does at the end of each request.
+   */
+  #renewedTtlOf(session: StoredSession): number {
+    const [{ cookie }, stored] = [session, this.#stored.get(session)];
+    const originalMaxAge = cookie?.originalMaxAge;
+    // The cookies of express-session update `originalMaxAge` whenever their date is set.
+    const isRenewable = isOfExpress(session) || (stored !== undefined && stored.expires === cookie?.expires);
+    if (cookie?.expires && typeof originalMaxAge === 'number' && isRenewable) {
+      Object.assign(cookie, { expires: new Date(Date.now() + originalMaxAge), originalMaxAge });
+      if (stored) this.#remember(stored.id, session);
+    }
+    return this.#ttlOf(session);
   }
 
   #key(id: string): string {
@@ -186,16 +252,24 @@ function restoreCookie(prototype: object, { expires = null, originalMaxAge = nul
   return Object.assign(Object.create(prototype) as CookieData, { path: '/', httpOnly: true }, fields, expiryFields);
 }
 
-function checkCallback(callback: unknown): void {
-  if (typeof callback !== 'function') throw argumentError('callback', 'a function', callback);
-}
+const isOfExpress = (session: object): boolean => typeof Reflect.get(session, 'resetMaxAge') === 'function';
 
-/** Calls back exactly once. Without a callback, as in `request.session.destroy()`, a failure is a process warning. */
-function settle<Result>(callback: Callback<Result> | undefined, work: () => Promise<Result | undefined>): void {
-  new Promise<Result | undefined>((resolve) => resolve(work())).then(
-    (result) => callback?.(null, result),
-    (error: Error) => (callback ? callback(error) : process.emitWarning(`a session write failed: ${error.message}`)),
+/**
+ * Reports the outcome to the callback, or else through the promise. A failure that has no observer, as in
+ * `request.session.destroy()`, is a process warning.
+ */
+function settle<Result>(callback: Callback<Result> | undefined, kind: 'read' | 'write', work: () => Promise<unknown>) {
+  if (callback && typeof callback !== 'function') throw argumentError('callback', 'a function', callback);
+  const outcome = work() as Promise<Result>;
+  // As in connect-redis, a callback that throws is called again with its exception, which it can pass on to Express.
+  if (callback)
+    return outcome.then((result) => void callback(null, result)).catch((error: Error) => void callback(error));
+  const observation = { hasSubscriber: false };
+  outcome.catch(({ message }: Error) =>
+    // `await` subscribes in a later microtask.
+    process.nextTick(() => observation.hasSubscriber || process.emitWarning(`a session ${kind} failed: ${message}`)),
   );
+  return ObservedPromise.of(observation, outcome);
 }
 
 export type { SessionStore };

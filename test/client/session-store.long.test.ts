@@ -98,18 +98,42 @@ it.each([
 });
 
 it.each([
-  ['logout', []],
-  ['login', [100]],
-])('a Fastify request in flight does not undo a %s', async (route, visits) => {
+  ['fastify', 'logout', []],
+  ['fastify', 'login', [100]],
+  ['express', 'logout', []],
+  ['express', 'login', [100]],
+  ['express', 'deletePrefix', []],
+])('with %s, a request in flight does not undo a %s', async (server, route, visits) => {
   const ann = browser();
-  await ann.get('fastify', 'visit');
-  const slow = ann.copy().get('fastify', 'slow');
-  await until('the slow request', hangMs, async () => (await browser().get('fastify', 'waiting')) === 1);
-  await ann.get('fastify', route);
-  await browser().get('fastify', 'resume');
+  await ann.get(server, 'visit');
+  const slow = ann.copy().get(server, 'slow');
+  await until('the slow request', hangMs, async () => (await browser().get(server, 'waiting')) === 1);
+  await (route === 'deletePrefix' ? db.deletePrefix('sess:') : ann.get(server, route));
+  await browser().get(server, 'resume');
   await slow;
   const sessions = await db.space<{ visits: number }>('').getMany(await storedKeys());
   expect(sessions.map((session) => session?.visits)).toEqual(visits);
+});
+
+it('save keeps the session of a user who has been active for longer than maxAge', async () => {
+  const ann = browser();
+  await ann.get('express', 'visit');
+  const [key] = await storedKeys();
+  await db.set(key!, (await db.get(key!))!.replace(/"expires":"\d+/, '"expires":"2001'));
+  expect([await ann.get('express', 'save'), await ann.get('express', 'peek')]).toEqual([2, 2]);
+});
+
+it.each([
+  'express',
+  'express, connect-redis',
+])('with %s, the callback of save gets its own exception', async (server) => {
+  expect(await browser().get(server, 'throwing')).toBe('TypeError');
+});
+
+it('load does not call the options genid and cookie', async () => {
+  const ann = browser();
+  await ann.get('express', 'visit');
+  expect(await ann.get('express', 'loadFirst')).toBe(true);
 });
 
 it('load returns an express-session Session object', async () => {
@@ -150,6 +174,28 @@ describe('the store alone', () => {
     expect(await storedKeys()).toEqual([]);
   });
 
+  it('lists, counts and clears more sessions than fit a page, and no other keys', async () => {
+    const store = sessionStore(db);
+    const ids = Array.from({ length: 1_100 }, (_, n) => String(n)).sort();
+    await Promise.all([db.set('session', 'other'), ...ids.map((id) => store.set(id, { user: id }))]);
+    expect([await store.ids(), await store.length()]).toEqual([ids, ids.length]);
+    expect(await store.all()).toEqual(ids.map((id) => ({ id, user: id })));
+    await expect(sessionStore(db, { prefix: '' }).clear()).rejects.toThrow('prefix must not be empty');
+    await store.clear();
+    expect(await storedKeys()).toEqual(['session']);
+  });
+
+  it('writes back the result of get only while it exists, whatever date its cookie has', async () => {
+    const store = sessionStore(db);
+    await db.set('sess:id', JSON.stringify({ cookie: { expires: new Date(1), originalMaxAge: 600_000 } }));
+    const session = (await store.get<object>('id'))!;
+    await store.set('id', Object.assign(session, { role: 'admin' }));
+    expect(await store.get('id')).toMatchObject({ role: 'admin' });
+    await store.destroy('id');
+    await Promise.all([store.set('id', session), store.set('copy', session)]);
+    expect(await store.ids()).toEqual(['copy']);
+  });
+
   it('touch does not recreate a deleted session', async () => {
     await call('touch', 'id', {});
     expect(await storedKeys()).toEqual([]);
@@ -165,15 +211,17 @@ describe('the store alone', () => {
   it('warns of a failed write that has no callback', async () => {
     const closed = connect(cluster.node(1).address);
     await closed.close();
+    const warning = once(process, 'warning');
+    await expect(sessionStore(closed).get('id')).rejects.toMatchObject({ code: 'closed' });
     sessionStore(closed).destroy('id');
-    expect(String(await once(process, 'warning'))).toContain('a session write failed');
+    expect(String(await warning)).toContain('a session write failed');
   });
 
   it('refuses wrong arguments', () => {
     expect(() => sessionStore({ client: db } as never)).toThrow('db must be the result of connect()');
     expect(() => sessionStore(db, { ttl: 60 } as never)).toThrow("no option 'ttl'; it has prefix, ttlMs, touch");
     expect(() => sessionStore(db, { ttlMs: 0 })).toThrow('ttlMs must be an integer');
-    expect(() => sessionStore(db).get('id', undefined as never)).toThrow('callback must be a function');
+    expect(() => sessionStore(db).get('id', {} as never)).toThrow('callback must be a function');
   });
 
   it('does not depend on any session library', () => {

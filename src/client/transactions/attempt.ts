@@ -15,13 +15,14 @@ import { traceOfCall } from '../core/call.js';
 import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, replyOf } from '../core/errors.js';
+import { ObservedPromise } from '../core/observed-promise.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
 import { callTracer, parentTrace, traceSending } from '../core/tracing.js';
 import { lockLost } from '../db/atomic.js';
 import type { Target } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
-import { finalArgs, finalReply, fixedReply, type HeldWrite, HeldWrites, WritePromise } from './held-writes.js';
+import { finalArgs, finalReply, fixedReply, type HeldWrite, HeldWrites } from './held-writes.js';
 import type { OutsideWrites } from './outside-writes.js';
 
 export type AttemptOptions = RequestOptions & { readonly signal: AbortSignal };
@@ -128,7 +129,7 @@ export class Attempt implements Target {
 
   expose<R>(call: Promise<Answer>, result: Promise<R>): Promise<R> {
     const write = this.#held.last;
-    if (write?.call === call) return WritePromise.of(write, result);
+    if (write?.call === call) return ObservedPromise.of(write, result);
     result.catch(ignore);
     return result;
   }

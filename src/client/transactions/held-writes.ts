@@ -7,39 +7,17 @@
  */
 import { canBeFinal, maxFinalArgs, maxFinalWrites } from '../../protocol/final-writes.js';
 import { lineCommands } from '../../protocol/line-commands.js';
+import type { Observation } from '../core/observed-promise.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';
 
 const maxHeldLength = 64 * 1024;
 
-export interface HeldWrite {
+export interface HeldWrite extends Observation {
   readonly args: readonly Word[];
   /** The call and its resolver. Both are undefined if the write has already got its `fixedReply`. */
   call: Promise<Answer> | undefined;
   resolve: ((answer: Promise<Answer>) => void) | undefined;
-  hasSubscriber: boolean;
-}
-
-/** The promise that the application gets for a held write. It notices `await`, which calls `then` of a subclass. */
-export class WritePromise<T> extends Promise<T> {
-  static override readonly [Symbol.species] = Promise;
-  #write: HeldWrite | undefined;
-
-  /** The promise is marked as handled, which does not count as a subscription. */
-  static of<T>(write: HeldWrite, result: Promise<T>): Promise<T> {
-    const promise = new WritePromise<T>((resolve, reject) => result.then(resolve, reject));
-    promise.catch(() => {});
-    promise.#write = write;
-    return promise;
-  }
-
-  override then<A = T, B = never>(
-    onValue?: ((value: T) => A | PromiseLike<A>) | null,
-    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    if (this.#write) this.#write.hasSubscriber = true;
-    return super.then(onValue, onError);
-  }
 }
 
 /** The reply of a held write that has only one, unless it fails. A failure prevents the commit in any case. */

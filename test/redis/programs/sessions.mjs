@@ -33,6 +33,9 @@ const routes = {
     return { isSame: id === sessionID, visits, header: cookie.serialize('name', 'value').replace(/Expires=.*?; /, '') };
   },
   slow: (request) => once(gate, 'resume').then(() => routes.visit(request)),
+  save: (request) => routes.visit(request) && call(request.session, 'save').then(() => request.session.visits),
+  throwing: ({ session }) =>
+    new Promise((resolve) => session.save((error) => resolve(error ? error.name : session.no.such))),
   resume: () => gate.emit('resume'),
   waiting: () => gate.listenerCount('resume'),
 };
@@ -52,6 +55,14 @@ function withFastify(plugin, store) {
   app.get('/:route', async (request) => JSON.stringify(await routes[request.params.route](request)));
   return app.listen({ port: 0, host: '127.0.0.1' });
 }
+
+/** Loads a session through a store that has seen no request, and whose function options need a real one. */
+routes.loadFirst = async ({ sessionID }) => {
+  const store = sessionStore(db);
+  const [genid, cookie] = [(request) => request.get('id'), (request) => ({ domain: request.get('host') })];
+  expressSession({ store, secret, genid, cookie, resave: false, saveUninitialized: false });
+  return (await call(store, 'load', sessionID)) instanceof expressSession.Session;
+};
 
 const urls = {
   express: await withExpress(sessionStore(db)),
