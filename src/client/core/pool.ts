@@ -51,6 +51,7 @@ export class Pool {
 
   release(pipeline: Pipeline): void {
     this.inDoubt.delete(pipeline);
+    pipeline.resetReplyTimeout();
     const [waiter] = this.#waiters;
     if (pipeline.hasWriteInDoubt) this.inDoubt.add(pipeline);
     else if (waiter && pipeline.isConnected) waiter(pipeline);

@@ -4,34 +4,42 @@
  * After each second without a reply the client probes the node on a second connection. If the probe gets no answer or
  * shows no leader, the client moves to the first other member that knows a leader. Even if the probe succeeds, the
  * client reconnects after a timeout of some seconds, because only the first connection may be dead. This timeout
- * doubles until a call gets its reply; otherwise a slow cluster could never answer in time.
+ * doubles until a call, or a whole transaction, has ended; otherwise a slow cluster could never answer in time.
  *
- * A node holds a write back while a long request has its key reserved, and its greeting tells of the reservation.
- * Every other node would do the same, so that delay does not count.
+ * Two delays do not count, because every other node would cause them too: the node is running this connection's long
+ * request, or holds a write back while a long request has its key reserved. Its greeting tells of both.
  *
- * If `limitMs` is set, the client probes only its own node, once the limit passes, and leaves it unless a reservation
+ * If `limitMs` is set, the client probes only its own node, once the limit passes, and leaves it unless one of these
  * is the cause.
  */
 
-import { isFound } from './discovery.js';
+import { isFound, type Outcome } from './discovery.js';
 import type { FoundNode } from './greeting.js';
 import type { Link } from './link.js';
 import type { Members } from './members.js';
 import type { Timer, Wire } from './platform.js';
+
+export type Delay = 'long request' | 'reservation';
 
 interface WatchdogHost {
   readonly limitMs: number | undefined;
   /** Asks the node for a sign of life on the connection itself. Returns false if that is not possible. */
   ping(): boolean;
   /**
-   * Called when the node holds writes back. Returns true if that explains the missing reply, because the oldest
-   * unanswered call is a write that its caller still awaits.
+   * Called when the node reports a delay. Returns true if that explains the missing reply to the oldest unanswered
+   * call, and its caller still awaits it.
    */
-  held(): boolean;
+  held(delay: Delay): boolean;
+  /** The node's name for the connection. */
+  connection(): string | undefined;
+  /** Whether the oldest unanswered call is, or is likely to be, a long request. */
+  mayBeLong(): boolean;
   leave(reason: string): void;
 }
 
 const probeMs = 1_000;
+/** A node that runs a long request may be slow to answer a probe. With this, a frozen one is still left within 2 s. */
+const busyHeadStartMs = 900;
 const minTimeoutMs = 3_000;
 /** How much younger than the wait a key reservation may be and still explain it, as a node may learn of it late. */
 const reservationLagMs = 500;
@@ -43,7 +51,7 @@ export class Watchdog {
   #timer: Timer | undefined;
   /** When the client began to wait for a reply. */
   #waitingSinceMs = 0;
-  /** When a reservation last explained a missing reply. */
+  /** When a `Delay` last explained a missing reply. */
   #lastHeldMs = Number.NEGATIVE_INFINITY;
   /** The time of the next check. `stop` keeps it; otherwise calls with short deadlines would never trigger a probe. */
   #nextCheckMs = 0;
@@ -96,9 +104,12 @@ export class Watchdog {
     else if (!this.#host.ping()) this.#probe(wire, unresponsiveMs);
   }
 
-  /** Whether one reservation spans the whole wait. Between two reservations, the node would have replied. */
-  #isHeld({ reservedMs }: FoundNode, unresponsiveMs: number): boolean {
-    return reservedMs !== undefined && reservedMs + reservationLagMs >= unresponsiveMs && this.#host.held();
+  #isHeld({ reservedMs, workingFor }: FoundNode, unresponsiveMs: number): boolean {
+    if (workingFor.includes(this.#host.connection() ?? '')) return this.#host.held('long request');
+    // One reservation must span the whole wait. Between two reservations, the node would have replied.
+    return (
+      reservedMs !== undefined && reservedMs + reservationLagMs >= unresponsiveMs && this.#host.held('reservation')
+    );
   }
 
   #leaveUnlessHeld(wire: Wire, unresponsiveMs: number, limitMs: number): void {
@@ -115,7 +126,7 @@ export class Watchdog {
     const nowMs = this.#members.options.platform.now();
     const isOverdue = Math.min(unresponsiveMs, nowMs - this.#lastHeldMs) >= this.#timeoutMs;
     const others = this.#members.others(address);
-    this.#link.probe(isOverdue ? [...others, address] : [address, ...others], (found) => {
+    const onProbed = (found: Outcome): void => {
       if (!isFound(found)) {
         // Leave the node, so that the search for a new connection can determine whether the cluster is gone.
         if (isOverdue && this.#members.permanentError(found)) this.#host.leave('it is silent');
@@ -129,6 +140,8 @@ export class Watchdog {
       if (isOverdue) this.#timeoutMs *= 2;
       this.#link.leave();
       this.#link.adopt(found);
-    });
+    };
+    if (isOverdue) this.#link.probe([...others, address], onProbed);
+    else this.#link.probe([address, ...others], onProbed, this.#host.mayBeLong() ? busyHeadStartMs : undefined);
   }
 }

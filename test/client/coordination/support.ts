@@ -1,4 +1,5 @@
 import type { Engine } from '../../../src/client/core/engine.js';
+import type { Wire } from '../../../src/client/core/platform.js';
 import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
 import { clientPlatform } from '../../../src/sim/client-platform.js';
 import { SimDisk } from '../../../src/sim/disk.js';
@@ -25,6 +26,7 @@ export interface Tapped {
   /** The connections on which it has polled. */
   readonly polling: Set<object>;
   readonly warnings: string[];
+  readonly wires: Wire[];
 }
 
 let hosts = 0;
@@ -34,9 +36,11 @@ export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = clu
   const env = host.env(new SimDisk({ schedule: () => {}, random: () => 0 }));
   const platform = clientPlatform(cluster.world, () => env);
   const packets: string[] = [];
+  const wires: Wire[] = [];
   const polling = new Set<object>();
   const open: typeof platform.open = async (address, timeoutMs) => {
     const wire = await platform.open(address, timeoutMs);
+    wires.push(wire);
     const { send } = wire;
     wire.send = (bytes) => {
       packets.push(Buffer.from(bytes).toString());
@@ -50,7 +54,7 @@ export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = clu
   const addresses = nodes.map((node) => ({ host: node.host.name, port: 8080 }));
   const engine = startEngine('db', { platform: { ...platform, open, warn }, addresses }, options);
   const sent = (command: string) => packets.join('').split(`${command} `).length - 1;
-  return { db: new Db(engine), engine, host, packets, polling, warnings, sent };
+  return { db: new Db(engine), engine, host, packets, polling, warnings, wires, sent };
 }
 
 /** Cuts a machine off from all nodes. */
