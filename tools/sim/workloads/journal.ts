@@ -71,7 +71,7 @@ export class Journal {
     const { random } = this.#clients;
     const draw = (names: readonly OperationName[], min: number, max: number): Operation[] =>
       Array.from({ length: random.integer(min, max) }, () => ({ name: random.pick(names), item: random.pick(items) }));
-    const awaited = [...draw(readNames, 1, 2), ...draw([...readNames, ...writeNames], 0, 2)];
+    const awaited = [...draw(readNames, 1, 2), ...draw(writeNames, 0, 2), ...draw(readNames, 0, 2)];
     return this.#transact(db, awaited, draw(writeNames, 0, 3), random.pick([30, 3_000, 3_000, 3_000, 10_000]));
   }
 
