@@ -152,6 +152,8 @@ export interface Tls {
   readonly asksClients: boolean;
   /** SHA-256 of this node's certificate, as `AB:CD:…`. */
   readonly fingerprint: string;
+  /** The CAs that may sign the certificates of nodes, as PEM. */
+  readonly nodeCa?: string;
   /** The earliest expiry time in this node's certificate chain, in Unix milliseconds. */
   readonly expires: number;
   /** The CA's name, if a CA certificate expires before the node's own. */
@@ -293,7 +295,10 @@ export interface ThreadTask<Input, Output> {
   readonly stackMb: number;
 }
 
-export type ThreadEnd = { readonly end: 'time' | 'memory' } | { readonly end: 'error'; readonly message: string };
+/** `replaced`: the program's files have changed since the process started, so no new thread may load them. */
+export type ThreadEnd =
+  | { readonly end: 'time' | 'memory' | 'replaced' }
+  | { readonly end: 'error'; readonly message: string };
 export type ThreadResult<Output> = { readonly output: Output } | ThreadEnd;
 
 export interface Thread<Input, Output> {

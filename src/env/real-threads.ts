@@ -1,7 +1,12 @@
-/** Worker threads for the interface in env.ts. What runs on them is in real-thread-main.ts. */
+/**
+ * Worker threads for the interface in env.ts. What runs on them is in real-thread-main.ts.
+ *
+ * Invariant: a thread gets input, which may share the kernel's memory, only if it has loaded this process's release.
+ */
 import { Worker } from 'node:worker_threads';
 import { MIB } from '../base/sizes.js';
 import type { Thread, ThreadEnd, ThreadResult, Threads, ThreadTask } from './env.js';
+import { watchInstallation } from './installation.js';
 import { memoryOfProcess } from './memory.js';
 
 export interface ThreadData {
@@ -30,7 +35,10 @@ const maxStartMs = 20_000;
 
 class RealThread<Input, Output> implements Thread<Input, Output> {
   readonly #data: ThreadData;
+  readonly #isReplaced = watchInstallation();
   #worker: Worker | undefined;
+  /** The call that waits for the worker to start. */
+  #firstCall: { readonly input: Input; readonly maxMs: number } | undefined;
   /** Resolves when the workers before the present one have ended. Until then they may write to shared memory. */
   #previousWorkersEnded = Promise.resolve();
   #onResult: ((result: ThreadResult<Output>) => void) | undefined;
@@ -47,14 +55,29 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
   call(input: Input, maxMs: number, done: (result: ThreadResult<Output>) => void): void {
     this.#onResult = done;
     try {
-      const startMs = this.#worker ? 0 : maxStartMs;
-      this.#worker ??= this.#start(maxMs);
-      const worker = this.#worker;
-      this.#previousWorkersEnded.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
-      this.#setTimeLimit(startMs + maxMs);
+      if (this.#worker) this.#send(this.#worker, input, maxMs);
+      else if (this.#isReplaced()) this.#timer = setTimeout(() => this.#finish({ end: 'replaced' }), 0);
+      else {
+        this.#worker = this.#start();
+        this.#firstCall = { input, maxMs };
+        this.#setTimeLimit(maxStartMs + maxMs);
+      }
     } catch (error) {
       this.#timer = setTimeout(() => this.#finish(endOf(error)), 0);
     }
+  }
+
+  #send(worker: Worker, input: Input, maxMs: number): void {
+    this.#previousWorkersEnded.then(() => worker.postMessage(input)).catch((error) => this.#fail(worker, error));
+    this.#setTimeLimit(maxMs);
+  }
+
+  /** Checks the files again, because they may have changed while the worker loaded them. */
+  async #onStarted(worker: Worker): Promise<void> {
+    const { input, maxMs } = this.#firstCall!;
+    this.#firstCall = undefined;
+    if (this.#isReplaced()) this.#finish({ end: 'replaced' });
+    else this.#send(worker, input, maxMs);
   }
 
   #setTimeLimit(ms: number): void {
@@ -62,8 +85,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     this.#timer = setTimeout(() => this.#finish({ end: 'time' }), ms);
   }
 
-  /** Starts the worker. `maxMs` is the time limit of the first call. */
-  #start(maxMs: number): Worker {
+  #start(): Worker {
     const { heapMb, stackMb, memoryBytes } = this.#data;
     const maxYoungGenerationSizeMb = Math.min(maxYoungMb, Math.ceil((youngShare * memoryBytes) / 1024 ** 2));
     const worker = new Worker(new URL('./real-thread-main.js', import.meta.url), {
@@ -78,7 +100,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
     });
     worker.on('message', (message: ThreadResult<Output> | 'started') => {
       if (worker !== this.#worker) return;
-      if (message === 'started') this.#setTimeLimit(maxMs);
+      if (message === 'started') this.#onStarted(worker).catch((error) => this.#fail(worker, error));
       else this.#finish(message);
     });
     worker.on('error', (error) => this.#fail(worker, error));
@@ -109,7 +131,7 @@ class RealThread<Input, Output> implements Thread<Input, Output> {
         this.#releaseMemory(),
       );
     this.#releaseMemory();
-    this.#worker = this.#onResult = undefined;
+    this.#worker = this.#onResult = this.#firstCall = undefined;
   }
 }
 
@@ -121,6 +143,8 @@ function endOf(error: unknown): ThreadEnd {
 export function realThreads(memoryBytes?: number): Threads {
   const largeOwner = new Int32Array(new SharedArrayBuffer(4));
   let id = 0;
+  // Note the files now, because recovering a long log delays the first thread.
+  watchInstallation();
   return {
     open: (task) => new RealThread(task, { memoryBytes: memoryBytes ?? memoryOfProcess(), id: ++id, largeOwner }),
   };
