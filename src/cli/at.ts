@@ -12,7 +12,7 @@ import { DATABASE_COUNT } from '../protocol/databases.js';
 import { defaultNodes } from '../terminal/call.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { option } from './flag.js';
-import { addLogin, chooseDataDir, localNodes } from './login.js';
+import { addLogin, chooseDataDir, localNodes, trustOtherMembers } from './login.js';
 import { addTls } from './tls.js';
 import * as values from './values.js';
 
@@ -54,6 +54,7 @@ export function addAt(command: Command, role: Role, connects = () => true): Comm
   command.hook('preAction', async () => {
     if (!connects()) return;
     target = explicitTarget(command, role) ?? (await discoverTarget(role));
+    if (role === 'client' && target.usesDataDir) trustOtherMembers();
     command.setOptionValue('at', target.nodes);
   });
   addLogin(command, () => role === 'administrator' || target.usesDataDir === true, connects);

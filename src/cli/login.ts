@@ -192,10 +192,21 @@ function adminFileOf(host: string, port: number): AdminFile | undefined {
   return files.toSorted((a, b) => isExact(b) - isExact(a) || b.file.writtenMs - a.file.writtenMs)[0]?.file;
 }
 
-/** Verifies a local node by the certificate fingerprint in its data directory. */
+/** Kept from the last local node that was used, because a node that stops deletes its file. */
+let otherMembersTls: TlsOptions | undefined;
+let mayUseOtherMembers = false;
+
+/** Lets a command that has found its cluster through a data directory fail over to members whose directory it lacks. */
+export function trustOtherMembers(): void {
+  mayUseOtherMembers = true;
+}
+
+/** Verifies a local node by the certificate fingerprint in its data directory, and other members by that node's CA. */
 function localTls(host: string, port: number): TlsOptions | undefined {
-  const fingerprint = adminFileOf(host, port)?.fingerprint;
-  return fingerprint ? { fingerprint } : undefined;
+  const file = adminFileOf(host, port);
+  if (!file) return otherMembersTls;
+  if (mayUseOtherMembers) otherMembersTls = file.ca ? { ca: file.ca } : undefined;
+  return file.fingerprint ? { fingerprint: file.fingerprint } : undefined;
 }
 
 function localLogin({ host, port }: Address): Login | undefined {

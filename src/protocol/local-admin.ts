@@ -12,6 +12,8 @@ export interface AdminFile {
   readonly secret: string;
   /** SHA-256 of the node's certificate; null: it has none. */
   readonly fingerprint: string | null;
+  /** The CAs of the other members' certificates, as PEM, if the node reaches them with TLS. */
+  readonly ca?: string | undefined;
 }
 
 /** Builds the proof `time.nonce.signature`. `sign` is HMAC-SHA-256 with the secret, and `time` is in Unix ms. */

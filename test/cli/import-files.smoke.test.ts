@@ -45,6 +45,12 @@ describe('JSON Lines', () => {
     expect(await read(content)).toEqual(items);
   });
 
+  it('name their types in any letter case', async () => {
+    const file = (hash: string, text: string) =>
+      `{"key":"h","type":"${hash}","value":[["a","1"]]}\n{"key":"s","type":"${text}","value":"a"}`;
+    expect(await read(file('HASH', 'String'))).toEqual(await read(file('hash', 'string')));
+  });
+
   it('are refused if they form an array that is truncated between two objects', async () => {
     await expect(read(`[${lines[0]},\n${lines[1]},`)).rejects.toThrow(/line 2: the array has no end/);
   });

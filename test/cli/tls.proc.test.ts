@@ -3,7 +3,15 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
-import { Cluster, removeDirectory, runProgram, temporaryDirectory } from '../support/cluster.js';
+import {
+  Cluster,
+  hangMs,
+  Program,
+  removeDirectory,
+  runProgram,
+  temporaryDirectory,
+  until,
+} from '../support/cluster.js';
 
 const folder = temporaryDirectory();
 const certs = join(folder, 'certs');
@@ -143,4 +151,13 @@ it('speaks TLS to a URL with rediss://', async () => {
   const args = ['set', 'url', '1', '--at', `rediss://${cluster.node(1).address}`];
   expect(await runProgram(args)).toMatchObject({ code: 3, stderr: expect.stringContaining('certificate') });
   expect(await runProgram([...args, ...flagsOf('app')])).toMatchObject({ code: 0 });
+});
+
+it('cli --data-dir goes on at another member when its node stops', async () => {
+  const cli = new Program(['cli', '--data-dir', cluster.node(3).directory], { keepsInputOpen: true });
+  cli.child.stdin!.write('INCR moved\n');
+  await until('the first reply', hangMs, () => cli.stdout !== '' || cli.exit !== undefined);
+  await cluster.node(3).terminate();
+  cli.child.stdin!.end('INCR moved\n');
+  expect([await cli.finish(), cli.stdout], cli.stderr).toMatchObject([{ code: 0 }, '(integer) 1\n(integer) 2\n']);
 });

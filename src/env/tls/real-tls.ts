@@ -63,6 +63,11 @@ export class RealTls implements Tls {
     return this.#credentials.current.fingerprint;
   }
 
+  get nodeCa(): string {
+    const { nodeCas, ca } = this.#credentials.current;
+    return nodeCas?.join('') ?? ca;
+  }
+
   get expires(): number {
     return this.#credentials.current.expires;
   }

@@ -27,8 +27,8 @@ export class LocalAdmin {
   readonly #secret: Uint8Array;
   /** The nonces of accepted proofs, with their times, to prevent replays. */
   readonly #usedNonces = new Map<string, number>();
-  /** The certificate fingerprint in the file; undefined if the file was not written. */
-  #writtenFingerprint: string | null | undefined;
+  /** The content of the file; undefined if it was not written. */
+  #writtenText: string | undefined;
   /** The wall-clock time at which this process first wrote the file. */
   #firstWrittenAt: number | undefined;
 
@@ -39,18 +39,26 @@ export class LocalAdmin {
 
   /** Writes the admin file with the secret. On a full disk the node runs without that file. */
   begin(): void {
-    const { env, options, listens } = this.#node;
-    const fingerprint = env.network.tls?.fingerprint ?? null;
-    const file: AdminFile = { address: listens, secret: Buffer.from(this.#secret).toString('hex'), fingerprint };
-    const bytes = Buffer.from(`${JSON.stringify(file)}\n`);
-    const failure = catchDiskError(() => writeAtomically(env.disk, options.dataDir, ADMIN_FILE, bytes));
-    this.#writtenFingerprint = failure ? undefined : fingerprint;
+    const [{ env, options }, text] = [this.#node, this.#fileText()];
+    const failure = catchDiskError(() => writeAtomically(env.disk, options.dataDir, ADMIN_FILE, Buffer.from(text)));
+    this.#writtenText = failure ? undefined : text;
     if (!failure) this.#firstWrittenAt ??= env.clock.wall();
+  }
+
+  #fileText(): string {
+    const { tls } = this.#node.env.network;
+    const file: AdminFile = {
+      address: this.#node.listens,
+      secret: Buffer.from(this.#secret).toString('hex'),
+      fingerprint: tls?.fingerprint ?? null,
+      ca: tls?.dials ? tls.nodeCa : undefined,
+    };
+    return `${JSON.stringify(file)}\n`;
   }
 
   /** Called every second. Rewrites the file after a certificate rotation, because local commands check it. */
   tick(): void {
-    if (this.#writtenFingerprint !== (this.#node.env.network.tls?.fingerprint ?? null)) this.begin();
+    if (this.#writtenText !== this.#fileText()) this.begin();
   }
 
   /** Deletes the file when the node stops. */
