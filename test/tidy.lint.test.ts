@@ -358,7 +358,8 @@ describe('every file', () => {
     ...code,
     ...filesUnder('docs', '.md'),
     ...readdirSync(root).filter((name) => /\.(md|json|ts)$/.test(name)),
-    ...filesUnder('.ci', ''),
+    // Git ignores what `.ci/full` writes.
+    ...filesUnder('.ci', '').filter((path) => !/^\.ci\/(logs|results)/.test(path)),
   ];
 
   /** The next three rules do not cover the tests of store and kernel. */
