@@ -47,6 +47,25 @@ it('a script of 20 s runs once, even if its node is slow to answer probes, and i
     expect([await result, sent('EVAL'), threads.mock.calls.length, lock.held]).toEqual([1, 1, 1, true]);
   }));
 
+it('a worker keeps its claim while its client waits for a script, and then closes all its connections', () =>
+  inCluster(
+    async (cluster) => {
+      const [{ db }, { db: other }] = [tapped(cluster), tapped(cluster)];
+      slowThreads(20_000);
+      await db.xadd('s', { n: '1' });
+      for await (const _ of db.consume('s', { group: 'g', claimAfterMs: 6_000, renewForMs: 60_000 })) {
+        const result = script(db);
+        await cluster.sleep(15_000);
+        expect(await other.command('XPENDING', 's', 'g', 'IDLE', 3_000, '-', '+', 1)).toEqual([]);
+        await result;
+        break;
+      }
+      await db.close().then(() => cluster.sleep(100));
+      expect((await other.command<string>('CLIENT', 'LIST')).trim().split('\n')).toHaveLength(1);
+    },
+    { nodes: 1 },
+  ));
+
 it('a commit of 20 s runs once', () =>
   inCluster(async (cluster) => expect(await longCommit(tapped(cluster).db, 20_000)).toBe(1), { nodes: 1 }));
 
