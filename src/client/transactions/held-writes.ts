@@ -67,6 +67,8 @@ export class HeldWrites {
 
   /** Returns undefined if the write cannot be held. The caller must then `take` the others, to keep the order. */
   add(givenArgs: readonly Word[]): HeldWrite | undefined {
+    // The leader takes a final INCRBY for INCR, which emits another keyspace event.
+    if (givenArgs[0] === 'INCRBY') return undefined;
     this.#argCount += 1 + givenArgs.length;
     for (const arg of givenArgs) this.#length += arg.length;
     if (this.#writes.length === maxFinalWrites || this.#argCount > maxFinalArgs || this.#length > maxHeldLength)

@@ -2,6 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { CallOptions, Trace, Transaction } from '../../../src/client/client.js';
+import { collect } from '../coordination/support.js';
 import { withDb } from '../simulated.js';
 import { rejectionOf, together, withCluster } from './support.js';
 
@@ -114,6 +115,21 @@ describe('a write that travels with the commit', () => {
         }
     }));
 
+  it('emits the keyspace events of a write that is sent by itself', () =>
+    withCluster(async (db, cluster) => {
+      await db.command('CONFIG', 'SET', 'notify-keyspace-events', 'KA');
+      const { items } = collect(await db.subscribe(['__keyspace@0__:k']));
+      const eventsOf = async (line: string, options: CallOptions) => {
+        await db.set('k', '1').then(() => cluster.sleep(100));
+        items.length = 0;
+        await db.transaction((tx) => void tx.command(...(line.split(' ') as [string]), options));
+        await cluster.sleep(100);
+        return items.splice(0);
+      };
+      for (const line of ['INCRBY k 2', 'INCR k 2', 'PEXPIRE k 9000 NX', 'PEXPIRE k 0', 'SET k 2 PX 9000', 'DEL k k'])
+        expect.soft(await eventsOf(line, {}), line).toEqual(await eventsOf(line, { timeoutMs: 5_000 }));
+    }));
+
   it('causes no conflict, and resolves with its result after the commit', () =>
     withCluster(async (db) => {
       let runs = 0;
@@ -192,9 +208,9 @@ describe('a write that travels with the commit', () => {
   it('is traced like any call', () =>
     withCluster(async (db) => {
       const traces: Trace[] = [];
-      const [name, collect] = ['tracing:distributed:call:asyncEnd', (trace: unknown) => traces.push(trace as Trace)];
-      subscribe(name, collect);
-      onTestFinished(() => void unsubscribe(name, collect));
+      const [name, record] = ['tracing:distributed:call:asyncEnd', (trace: unknown) => traces.push(trace as Trace)];
+      subscribe(name, record);
+      onTestFinished(() => void unsubscribe(name, record));
       await db.transaction((tx) => void [tx.set('a', '1'), tx.hincrby('h', 'n')]);
       const common = { outcome: 'ok', attempts: 1, serverAddress: 'node1' };
       expect(traces).toMatchObject(
