@@ -7,7 +7,8 @@ import type { SimCluster, SimNode } from '../../src/sim/sim.js';
 import { inCluster, tapped, track } from './coordination/support.js';
 
 const patient = { timeoutMs: 120_000 };
-const script = (db: Db) => db.command('EVAL', "for i = 1, 3e6 do end return redis.call('incr', 'n')", 0, patient);
+const script = (db: Db, options = patient) =>
+  db.command('EVAL', "for i = 1, 3e6 do end return redis.call('incr', 'n')", 0, options);
 
 /** Each run on a thread takes this long. */
 function slowThreads(ms: number) {
@@ -95,6 +96,31 @@ it.each<[string, number, (cluster: SimCluster, leader: SimNode) => void]>([
     await cluster.sleep(boundMs);
     expect(result.value).toBe(1);
   }));
+
+it('later calls do not wait for a script whose deadline has passed', () =>
+  inCluster(
+    async (cluster) => {
+      const { db } = tapped(cluster);
+      slowThreads(20_000);
+      await expect(script(db, { timeoutMs: 5_000 })).rejects.toMatchObject({ definite: false });
+      expect(await db.increment('a', 1, { timeoutMs: 4_500 })).toBe(1);
+    },
+    { nodes: 1 },
+  ));
+
+it('the doubled reply timeout ends with its transaction', () =>
+  inCluster(
+    async (cluster) => {
+      const { db, wires } = tapped(cluster);
+      const increment = () => db.transaction((tx) => tx.increment('a'), { timeoutMs: 4_500 });
+      await db.set('a', '0').then(increment);
+      for (const sum of [2, 3]) {
+        wires.at(-1)!.send = () => {};
+        expect(await increment()).toBe(sum);
+      }
+    },
+    { nodes: 1 },
+  ));
 
 it("a client leaves a connection that is silently dropped, although its node runs another client's script", () =>
   inCluster(

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type Db } from '../../src/client/client.js';
 import { sessionStore } from '../../src/client/session-store.js';
 import { newestVersion } from '../redis/server.js';
@@ -115,6 +115,14 @@ it.each([
   expect(sessions.map((session) => session?.visits)).toEqual(visits);
 });
 
+it('the request that has created a session does not undo its logout', async () => {
+  const slow = browser().get('express', 'saveThenSlow');
+  await until('the slow request', hangMs, async () => (await browser().get('express', 'waiting')) === 1);
+  await sessionStore(db).clear();
+  await browser().get('express', 'resume');
+  expect([await slow, await storedKeys()]).toEqual([2, []]);
+});
+
 it('save keeps the session of a user who has been active for longer than maxAge', async () => {
   const ann = browser();
   await ann.get('express', 'visit');
@@ -194,6 +202,24 @@ describe('the store alone', () => {
     await store.destroy('id');
     await Promise.all([store.set('id', session), store.set('copy', session)]);
     expect(await store.ids()).toEqual(['copy']);
+  });
+
+  it('keeps a date that the application has set on the result of get', async () => {
+    const store = sessionStore(db);
+    await db.set('sess:id', JSON.stringify({ cookie: { expires: new Date(1), originalMaxAge: 600_000 } }));
+    const session = (await store.get<{ cookie: { expires: Date } }>('id'))!;
+    session.cookie.expires = new Date(0);
+    await store.set('id', session);
+    expect(await storedKeys()).toEqual([]);
+  });
+
+  it('regenerate replaces the session even if the old one cannot be deleted', async () => {
+    const closed = connect(cluster.node(1).address);
+    await closed.close();
+    const store = Object.assign(sessionStore(closed), { generate: vi.fn() });
+    const error = await new Promise((resolve) => store.regenerate({ sessionID: 'id' }, resolve));
+    expect(error).toMatchObject({ code: 'closed' });
+    expect(store.generate).toHaveBeenCalledOnce();
   });
 
   it('touch does not recreate a deleted session', async () => {

@@ -1,9 +1,9 @@
 /** Blocking pops with many waiters, several keys, competitors and oversized elements. */
 import { expect, it } from 'vitest';
-import type { Db, MoveOptions } from '../../../src/client/client.js';
+import { type Db, DistributedError, type MoveOptions } from '../../../src/client/client.js';
 import { collect, tapped } from '../coordination/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
-import { addOversized, onOneNode } from './support.js';
+import { addOversized, onOneNode, untilArrived } from './support.js';
 
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => String(n));
 
@@ -83,6 +83,26 @@ it('a starving blpop names the contention and the option that ends it', () =>
     expect(await rejectionOf(db.blpop('q', { timeoutMs: 400 }))).toMatchObject({ code: 'timeout', message: advice });
     expect(warnings).toEqual([advice]);
     expect(await db.blpop('q', { timeoutMs: 400, transactional: false })).toMatch(/^\d+$/);
+  }));
+
+it('blpop does not blame past contention for an empty list', () =>
+  onOneNode(async ({ db, sent }, cluster) => {
+    const { db: other } = tapped(cluster);
+    cluster.node(1).slowDisk(5, 5);
+    await other.rpush('q', numbers(100));
+    const pop = rejectionOf(db.blpop('q', { timeoutMs: 2_000 }));
+    await together(100, (at) => cluster.sleep(at).then(() => other.lpop('q')));
+    expect((await pop).message).toContain('no element came');
+    expect(sent('LPOP')).toBeGreaterThan(5);
+  }));
+
+it('if the outcome of a shared commit is unknown, each waiter gets its element as the cause', () =>
+  onOneNode(async (client, cluster) => {
+    await client.db.rpush('q', numbers(3));
+    const errors = together(3, () => rejectionOf(client.db.blpop('q')));
+    await untilArrived(cluster, client, 'COMMIT');
+    client.engine.end(new DistributedError('closed', 'the client has ended'));
+    expect(await errors).toMatchObject(numbers(3).map((text) => ({ definite: false, cause: Buffer.from(text) })));
   }));
 
 it('blpop behind a full pool names poolSize', () =>

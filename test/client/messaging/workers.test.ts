@@ -1,5 +1,5 @@
 /** `consume` with many loops, stops, bad entries, slow handlers and trimming, on a simulated cluster. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type ConsumeOptions, type Db, type Delivery, DistributedError } from '../../../src/client/client.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, type Tapped, tapped, track } from '../coordination/support.js';
@@ -211,6 +211,30 @@ it('renewal ends with the handler, so that an entry that it has not acknowledged
     const { runs } = work(db, 1, { claimAfterMs: 1_000, renewForMs: Number.POSITIVE_INFINITY }, () => {});
     await cluster.sleep(1_900);
     expect(runs).toEqual([0, 0]);
+  }));
+
+it('renewal counts no delivery, and ends when the loop is left', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 1);
+    const options = { claimAfterMs: 1_000, renewForMs: Number.POSITIVE_INFINITY };
+    await work(db, 1, options, () => cluster.sleep(2_000).then(() => Promise.reject(new Error('failure')))).ended;
+    const next = track(db.consume('s', { group: 'g', ...options }).next());
+    await cluster.sleep(1_900);
+    expect(next.value?.value.deliveries).toBe(2);
+  }));
+
+it('a claimed entry is skipped if its previous worker has just acknowledged it', () =>
+  onOneNode(async ({ db, engine }, cluster) => {
+    await add(db, 1);
+    const { value: entry } = await db.consume('s', { group: 'g' }).next();
+    await cluster.sleep(1_500);
+    const write = engine.write.bind(engine);
+    vi.spyOn(engine, 'write').mockImplementation((args, options) =>
+      write(args, options).finally(() => args[0] === 'XAUTOCLAIM' && ack(db, entry)),
+    );
+    const { runs } = work(db, 1, { claimAfterMs: 1_000 }, () => {});
+    await cluster.sleep(500);
+    expect([runs, await pendingCount(db)]).toEqual([[], 0]);
   }));
 
 describe('retention', () => {

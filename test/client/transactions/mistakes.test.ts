@@ -1,6 +1,7 @@
 /** Ordinary mistakes in a transaction's function get errors that name them. */
 import { describe, expect, it } from 'vitest';
 import type { Db, Transaction } from '../../../src/client/client.js';
+import { withDb } from '../simulated.js';
 import { collectWarnings, rejectionOf, withCluster } from './support.js';
 
 describe('a missing await', () => {
@@ -20,6 +21,18 @@ describe('a missing await', () => {
       const message = expect.stringContaining('an await is missing: SET');
       expect(await rejectionOf(call)).toMatchObject({ code: 'closed', definite: true, message });
       expect(await db.command('EXISTS', 'other', 'a', 'b', 'count')).toBe(0);
+    }));
+
+  it('is noticed even if the connection breaks before the write', () =>
+    withDb(async (db, loseReply) => {
+      let runs = 0;
+      const update = async (tx: Transaction) => {
+        await tx.get('a');
+        if (++runs === 1) loseReply();
+        await tx.set('a', `${await tx.get('b')}`);
+      };
+      await expect(db.transaction((tx) => void update(tx).catch(() => {}))).rejects.toThrow('an await is missing');
+      expect(runs).toBe(2);
     }));
 
   it('causes one warning if the writes come after the commit', () =>

@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
+import { Pool } from '../../../src/client/core/pool.js';
 import { together, withCluster } from './support.js';
 
 function spyOnStorage(method: 'run' | 'disable') {
@@ -30,6 +31,10 @@ describe('the pool', () => {
         await together(callers, () => nest(3));
         expect(await db.get('n')).toBe(String(3 * callers));
         expect(disable.mock.invocationCallOrder.at(-1)).toBeGreaterThan(run.mock.invocationCallOrder.at(-1)!);
+        run.mockClear();
+        await nest(1);
+        // The last slot is always followed.
+        expect(run).toHaveBeenCalledTimes(poolSize === 1 ? 1 : 0);
       },
       {},
       { poolSize },
@@ -47,13 +52,16 @@ describe('the pool', () => {
   it('shares the connections that it has if the node accepts no more', () =>
     withCluster(
       async (db) => {
+        const take = vi.spyOn(Pool.prototype, 'take');
+        onTestFinished(() => take.mockRestore());
         await together(100, () => db.transaction((tx) => void tx.increment('n')));
         expect(await db.get('n')).toBe('100');
+        expect(new Set(take.mock.results.map(({ value }) => value)).size).toBeLessThanOrEqual(64);
       },
       { options: { maxConnections: 5 } },
     ));
 
-  it('keeps committing near its capacity under twice the load', () =>
+  it('keeps committing near its capacity under twice the load, and has all its slots afterwards', () =>
     withCluster(
       async (db, cluster) => {
         const outcomes: Promise<boolean>[] = [];
@@ -65,6 +73,7 @@ describe('the pool', () => {
         }
         const tenLateSeconds = (await Promise.all(outcomes)).slice(16 * 15, 16 * 25);
         expect(tenLateSeconds.filter(Boolean).length).toBeGreaterThan(72);
+        await together(4, () => db.transaction(() => cluster.sleep(2_000)));
       },
       {},
       { poolSize: 4, timeoutMs: 3_000 },

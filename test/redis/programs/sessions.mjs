@@ -34,6 +34,7 @@ const routes = {
   },
   slow: (request) => once(gate, 'resume').then(() => routes.visit(request)),
   save: (request) => routes.visit(request) && call(request.session, 'save').then(() => request.session.visits),
+  saveThenSlow: (request) => routes.save(request).then(() => routes.slow(request)),
   throwing: ({ session }) =>
     new Promise((resolve) => session.save((error) => resolve(error ? error.name : session.no.such))),
   resume: () => gate.emit('resume'),
