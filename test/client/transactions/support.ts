@@ -3,17 +3,18 @@ import type { Db, DistributedError } from '../../../src/client/client.js';
 import { type SimCluster, type SimDbOptions, type SimulateOptions, simulate } from '../../../src/sim/sim.js';
 
 /** Runs a test with a client of a simulated cluster, by default of one node, that has all its commands. */
-export const withCluster = (
+export async function withCluster(
   test: (db: Db, cluster: SimCluster) => Promise<void>,
   options: SimulateOptions = {},
   dbOptions: SimDbOptions = {},
-) =>
-  simulate({ nodes: 1, ...options }, async (cluster) => {
+): Promise<void> {
+  await simulate({ nodes: 1, ...options }, async (cluster) => {
     const db = cluster.db({ nodes: [await cluster.leader()], ...dbOptions });
     await db.hset('ready', { a: '1' }, { timeoutMs: 30_000 });
     await test(db, cluster);
     await db.close();
   });
+}
 
 /** Starts `count` calls together. */
 export const together = <R>(count: number, work: (at: number) => Promise<R>): Promise<R[]> =>
