@@ -136,6 +136,15 @@ it('cancels a blocking command on Ctrl-C, without popping an element', async () 
   expect(await ask('LPOP queue')).toEqual(['"a"']);
 });
 
+it('says after an error that the transaction is still open', async () => {
+  const { ask } = await open(80);
+  await ask('BEGIN');
+  expect((await ask('INCR json')).at(-1)).toBe('(the transaction is still open; ROLLBACK discards it)');
+  expect(await ask('PING')).toEqual(['PONG']);
+  await ask('ROLLBACK');
+  expect((await ask('INCR json')).join(' ')).not.toContain('ROLLBACK');
+});
+
 it('prints unformatted protocol replies with --raw, and no colours with NO_COLOR', async () => {
   const { terminal, ask } = await open(80, ['--raw'], { NO_COLOR: '1' });
   expect(await ask('MGET json "user:3 x"')).toEqual([String.raw`["{\"a\":[1]}",${odd}]`]);

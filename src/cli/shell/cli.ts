@@ -1,13 +1,12 @@
 /** Runs `distributed cli`: a prompt on a terminal; on a pipe, a filter that turns commands into replies. */
 
 import { onSignals } from '../../terminal/signals.js';
-import type { ClusterClientOptions } from './cluster-client.js';
 import { historyPath } from './history.js';
-import { runPiped } from './pipe.js';
+import { type PipeOptions, runPiped } from './pipe.js';
 import { Terminal } from './terminal.js';
 
 /** Resolves with the exit code; rejects if no node answers. */
-export async function runCli(options: ClusterClientOptions, isRaw: boolean): Promise<number> {
+export async function runCli(options: PipeOptions, isRaw: boolean): Promise<number> {
   const { stdin: input, stdout: output } = process;
   if (!input.isTTY || !output.isTTY) return await runPiped(options, input, output);
   const terminal = new Terminal({ ...options, input, output, isRaw, historyPath: historyPath() });

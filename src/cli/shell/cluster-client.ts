@@ -94,6 +94,8 @@ export interface ClusterClientHandlers {
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
+  /** Called when a COMMIT succeeds although a command in its transaction got an error. */
+  partialCommit?(): void;
   /** Called after each new connection. */
   connected?(): void;
   /** Whether the sender has already committed to further lines, without waiting for replies. */
@@ -161,7 +163,7 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
-  /** Whether a command in the open transaction got an error. */
+  /** Whether a command in the latest transaction got an error. It outlasts a failover, as the COMMIT may too. */
   #hasFailedCommand = false;
   /** The last AUTH that the node has accepted on the present connection. */
   authLine: Buffer | undefined;
@@ -434,14 +436,21 @@ export class ClusterClient {
     if (item.selects !== undefined && line.equals(ok)) this.#membersOptions.database = item.selects;
     if (item.kind === 'constant' && line.equals(ok) && nameOf(item.line.toString()) === 'AUTH')
       this.authLine = item.line;
-    this.#hasFailedCommand = this.inTransaction && (this.#hasFailedCommand || isErrorReply(replyStart));
-    if (item.kind === 'begin' && item.answer === undefined) this.#onBeginReply(replyStart);
-    if (item.kind === 'commit' || item.kind === 'rollback') this.inTransaction = false;
+    this.#trackTransaction(item, replyStart);
     this.#handlers.reply(outcomeOf(item, line), item.line);
     if (item.kind === 'quit' && line.equals(ok)) this.#quit();
     if (!this.full || this.unanswered > maxLines / 2 || this.#pendingBytes > maxBytes / 2) return;
     this.full = false;
     this.#handlers.drain();
+  }
+
+  #trackTransaction({ kind, answer }: PendingLine, reply: string): void {
+    if (this.inTransaction) this.#hasFailedCommand ||= isErrorReply(reply);
+    else if (kind === 'begin') this.#hasFailedCommand = false;
+    if (kind === 'begin' && answer === undefined) this.#onBeginReply(reply);
+    if (kind === 'commit' || kind === 'rollback') this.inTransaction = false;
+    const hasCommitted = kind === 'commit' && !isErrorReply(reply) && reply !== '(nil)';
+    if (hasCommitted && this.#hasFailedCommand) this.#handlers.partialCommit?.();
   }
 
   #onBeginReply(reply: string): void {

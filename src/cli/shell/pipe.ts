@@ -1,6 +1,6 @@
 /**
  * The CLI on a pipe. It reads commands from standard input, one on each line, and prints only their replies on standard
- * output. It sends commands without waiting for earlier replies.
+ * output. It sends commands without waiting for earlier replies, except with --bail, which stops at the first error.
  *
  * A subscription or MONITOR (streams.ts) begins when all earlier lines have their replies. Later lines run only if it
  * fails.
@@ -10,6 +10,7 @@
  */
 import { fstatSync, type Stats } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
+import { Fifo } from '../../base/fifo.js';
 import { LineSplitter } from '../../client/lines.js';
 import { cannotWrite, isReaderGone, printNotice } from '../../terminal/report.js';
 import { Utf8 } from '../../terminal/utf8.js';
@@ -26,12 +27,25 @@ const listStart = '['.charCodeAt(0);
 /** Maximum number of KEYS hints per CLI process, so that a script with KEYS in a loop does not flood stderr. */
 const maxAdvice = 10;
 const rollbackAdvice = 'it was rolled back; end it with COMMIT to keep what it wrote';
+const partialCommitWarning =
+  'COMMIT committed a transaction in which a command had failed; pass --bail to roll back at the first error';
+
+export interface PipeOptions extends ClusterClientOptions {
+  /** Awaits each reply before sending the next line, and stops at the first error. */
+  readonly bail?: boolean | undefined;
+}
+
+interface InputLine {
+  readonly number: number;
+  /** Undefined if the line exceeds `maxLineBytes`. */
+  readonly command: Buffer | undefined;
+}
 
 /**
  * Runs until the input ends, a QUIT is answered, no node can be reached, or the output fails. Resolves with the exit
  * code. Rejects if no node answers at the start.
  */
-export async function runPiped(options: ClusterClientOptions, input: Readable, output: Writable): Promise<number> {
+export async function runPiped(options: PipeOptions, input: Readable, output: Writable): Promise<number> {
   const runner = new PipeRunner(options, input, output);
   return await runner.run();
 }
@@ -41,6 +55,10 @@ class PipeRunner {
   readonly #output: Writable;
   /** Whether the input is a file. */
   readonly #isFile: boolean;
+  readonly #bail: boolean;
+  /** The lines that were read but not yet sent. The input is paused while there are any. */
+  readonly #unsent = new Fifo<InputLine>();
+  #lastSentLineNumber = 0;
   readonly #client: ClusterClient;
   readonly #done: Promise<number>;
   #finish: (code: number) => void = () => {};
@@ -52,19 +70,21 @@ class PipeRunner {
   /** Whether the input so far ends within a line. */
   #isMidLine = false;
   #adviceCount = 0;
-  /** The subscription or MONITOR that runs or waits for its turn, and the lines that were read after it. */
-  #stream: { readonly command: StreamCommand; readonly later: (() => void)[]; running?: AbortController } | undefined;
+  /** The subscription or MONITOR that runs or waits for its turn. */
+  #stream: { readonly command: StreamCommand; running?: AbortController } | undefined;
 
-  constructor(options: ClusterClientOptions, input: Readable, output: Writable) {
+  constructor(options: PipeOptions, input: Readable, output: Writable) {
     this.#input = input;
     this.#output = output;
     this.#isFile = statsOf(input)?.isFile() === true;
+    this.#bail = options.bail === true;
     this.#done = new Promise((resolve) => {
       this.#finish = resolve;
     });
     this.#client = new ClusterClient(options, {
       reply: (line, sent) => this.#onReply(line, sent),
       note: printNotice,
+      partialCommit: () => printNotice(partialCommitWarning),
       isAhead: () => this.#isAhead(),
       drain: () => this.#readMore(),
       quit: () => this.#quit(),
@@ -81,20 +101,20 @@ class PipeRunner {
     const text = new Utf8();
     const script = new Script(printNotice);
     const take = (line: Buffer, isLast = false): void => {
-      for (const command of script.commands(line, isLast)) this.#send(command);
+      for (const command of script.commands(line, isLast)) this.#enqueue({ number: script.lineNumber, command });
     };
     const lines = new LineSplitter(maxLineBytes, {
       line: take,
       tooLong: () => {
         script.skip();
-        this.#refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
+        this.#enqueue({ number: script.lineNumber, command: undefined });
       },
     });
     this.#input.on('data', (chunk: Buffer) => {
       const bytes = text.push(chunk);
       if (bytes.length > 0) this.#isMidLine = bytes.at(-1) !== newline[0];
       lines.push(bytes);
-      if (this.#client.full || this.#stream) this.#input.pause();
+      if (this.#client.full || this.#mustWait) this.#input.pause();
     });
     this.#input.once('error', (error) => {
       printNotice(`cannot read the input: ${error.message}`);
@@ -115,21 +135,32 @@ class PipeRunner {
     return await this.#done;
   }
 
-  #send(line: Buffer): void {
-    if (this.#stream) return void this.#stream.later.push(() => this.#send(line));
-    const command = streamCommandIn(line);
-    if (!command) return void this.#client.send(line);
-    this.#stream = { command, later: [] };
+  /** Whether an earlier line keeps the next one from being sent. */
+  get #mustWait(): boolean {
+    return this.#stream !== undefined || (this.#bail && (this.#failed || this.#client.unanswered > 0));
+  }
+
+  #enqueue(line: InputLine): void {
+    this.#unsent.push(line);
+    this.#sendUnsent();
+  }
+
+  #sendUnsent(): void {
+    while (this.#unsent.length > 0 && !this.#mustWait) this.#send(this.#unsent.shift()!);
+  }
+
+  #send({ number, command }: InputLine): void {
+    this.#lastSentLineNumber = number;
+    if (!command)
+      return void this.#client.refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
+    const streamCommand = streamCommandIn(command);
+    if (!streamCommand) return void this.#client.send(command);
+    this.#stream = { command: streamCommand };
     this.#continueIfAnswered();
   }
 
-  #refuse(reply: string): void {
-    if (this.#stream) this.#stream.later.push(() => this.#refuse(reply));
-    else this.#client.refuse(reply);
-  }
-
   #readMore(): void {
-    if (!this.#client.full && !this.#stream) this.#input.resume();
+    if (!this.#client.full && !this.#mustWait) this.#input.resume();
   }
 
   async #runStream(): Promise<void> {
@@ -139,7 +170,7 @@ class PipeRunner {
       line: print,
       message: (_channel, _value, line) => print(line),
       started: () => {
-        if (stream.later.length > 0)
+        if (this.#unsent.length > 0)
           printNotice(`${stream.command.name} runs until Ctrl-C, so the lines after it do not run`);
       },
       note: printNotice,
@@ -150,7 +181,7 @@ class PipeRunner {
     if (error === undefined || this.#isFinished) return;
     this.#stream = undefined;
     this.#client.refuse(error);
-    for (const take of stream.later) take();
+    this.#sendUnsent();
     this.#readMore();
   }
 
@@ -166,7 +197,7 @@ class PipeRunner {
     this.#print(line);
     if (line[0] === listStart && this.#adviceCount < maxAdvice) this.#explainList(sent, line);
     // Deferred, because this may be the reply to a QUIT, which the client reports next.
-    if ((this.#hasInputEnded || this.#stream) && this.#client.unanswered === 0)
+    if ((this.#hasInputEnded || this.#stream || this.#bail) && this.#client.unanswered === 0)
       queueMicrotask(() => this.#continueIfAnswered());
   }
 
@@ -212,11 +243,13 @@ class PipeRunner {
     this.#end();
   }
 
-  /** Once all lines have replies, starts the pending subscription or MONITOR, or finishes if the input has ended. */
+  /** Once all sent lines have replies, starts the pending subscription or MONITOR, sends more lines, or finishes. */
   #continueIfAnswered(): void {
     if (this.#isFinished || this.#client.unanswered > 0 || this.#stream?.running) return;
     if (this.#stream) return void (this.#hasOutput ? this.#runStream() : this.#end());
-    if (!this.#hasInputEnded) return;
+    if (this.#bail && this.#failed) return void this.#stopAtError();
+    if (this.#unsent.length > 0) return void this.#sendUnsent();
+    if (!this.#hasInputEnded) return void this.#readMore();
     if (this.#client.lacksCommit) {
       printNotice(`the input ended in a transaction: ${rollbackAdvice}`);
       this.#failed = true;
@@ -224,10 +257,17 @@ class PipeRunner {
     this.#end();
   }
 
-  /** Handles QUIT. Inside a transaction it sets exit code 1 only if the input has ended, as existing scripts expect. */
+  /** Sends no ROLLBACK, because closing the connection has the same effect and cannot fail. */
+  #stopAtError(): void {
+    const rollbackNote = this.#client.lacksCommit ? '; the transaction was rolled back' : '';
+    this.#end();
+    printNotice(`stopped at the error in line ${this.#lastSentLineNumber}${rollbackNote}`);
+  }
+
+  /** Without --bail, QUIT in a transaction sets exit code 1 only if the input has ended, as existing scripts expect. */
   #quit(): void {
     if (this.#client.lacksCommit) printNotice(`QUIT came in a transaction: ${rollbackAdvice}`);
-    this.#failed ||= this.#client.lacksCommit && this.#hasInputEnded;
+    this.#failed ||= this.#client.lacksCommit && (this.#hasInputEnded || this.#bail);
     this.#end();
   }
 

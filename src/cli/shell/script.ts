@@ -29,13 +29,21 @@ export class Script {
     this.#warn = warn;
   }
 
+  /** The number of the latest line that was yielded or skipped, counted from 1. */
+  get lineNumber(): number {
+    return this.#lineNumber;
+  }
+
   /**
-   * Returns the commands in one LF-terminated line (`isLast`: terminated by end of input). A bare CR separates commands
+   * Yields the commands in one LF-terminated line (`isLast`: terminated by end of input). A bare CR separates commands
    * only where it cannot be data: after a comment, or in input without any LF.
    */
-  commands(text: Buffer, isLast = false): Buffer[] {
+  *commands(text: Buffer, isLast = false): Generator<Buffer> {
     const splitsAtCr = hasInnerCr(text) && ((isLast && this.#lineNumber === 0) || isComment(text.toString('latin1')));
-    return (splitsAtCr ? splitAtCrs(text) : [text]).flatMap((line) => this.command(line) ?? []);
+    for (const line of splitsAtCr ? splitAtCrs(text) : [text]) {
+      const command = this.command(line);
+      if (command) yield command;
+    }
   }
 
   /** The command in the next line; undefined for a blank line or a comment. */

@@ -11,12 +11,13 @@
  */
 import type { ReadStream, WriteStream } from 'node:tty';
 import { blockMsOf } from '../../client/command-kind.js';
+import { isErrorReply } from '../../client/error-reply.js';
 import { noteCluster, withInvocation } from '../../terminal/call.js';
 import { printable } from '../../terminal/report.js';
 import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
 import { quoted, quoteIfAmbiguous } from '../display/words.js';
-import { adviceFor } from './advice.js';
+import { adviceFor, rollbackAdvice } from './advice.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';
 import { type EditorHandlers, LineEditor } from './editor.js';
@@ -231,6 +232,7 @@ export class Terminal {
     this.#print(this.#linesOf(command, reply));
     const advice = adviceFor(command, reply);
     if (advice !== undefined) this.#printNote(advice);
+    if (this.#client.inTransaction && isErrorReply(reply)) this.#printNote(rollbackAdvice(reply));
     this.#command = undefined;
     // Deferred, because after the reply to QUIT the terminal closes and must not show another prompt.
     queueMicrotask(() => this.#next());
