@@ -1,4 +1,4 @@
-/** Explains the flags of redis-cli and etcdctl, which users pass to this program's clients out of habit. */
+/** Explains the flags of redis-cli and etcdctl, which users pass to this program out of habit. */
 import type { Command } from 'commander';
 import { withoutLogin } from '../client/address.js';
 import { CliError } from '../terminal/report.js';
@@ -15,12 +15,16 @@ const hints: Readonly<Record<string, string>> = {
   '--endpoints': 'name the nodes with --at HOST:PORT,…',
 };
 
-/** Throws a CliError with a hint if a command that takes `--at` gets a redis-cli or etcdctl flag that it lacks. */
+/** Throws a CliError with a hint if a node, `up` or a client gets a redis-cli or etcdctl flag that it lacks. */
 export function refuseForeignFlags(program: Command, args: readonly string[]): void {
   const [command, words] = commandIn(program, args);
   const ownFlags = command.options.flatMap(({ short, long }) => [short, long]);
-  if (!ownFlags.includes('--at')) return;
   const flags = flagsIn(command, words);
+  const listenFlag = ownFlags.find((name) => name === '--port' || name === '--ports');
+  if (!ownFlags.includes('--at')) {
+    if (listenFlag && flags.has('-p')) throw new CliError(`unknown option '-p'; use ${listenFlag}`, 2);
+    return;
+  }
   // Without a value, -h asks for help.
   if (flags.get('-h') === undefined) flags.delete('-h');
   const flag = [...flags.keys()].find(

@@ -75,6 +75,9 @@ export class NodeError extends Error {
 }
 recognizeAcrossCopies(NodeError, 'NodeError');
 
+/** Another process holds the data directory. */
+export class DirectoryInUseError extends NodeError {}
+
 /** The cluster knows the node at another port. */
 export class WrongPortError extends NodeError {
   /** The message without its advice, which applies only to a node that was started by hand. */

@@ -7,6 +7,7 @@
  */
 
 import {
+  DirectoryInUseError,
   flagsToMatchAddress,
   hostFlags,
   isHostName,
@@ -71,13 +72,15 @@ export async function openDataDir(
     return log;
   } catch (error) {
     if (error instanceof NodeError) throw error;
+    if (isLocked(error)) throw new DirectoryInUseError(error.message);
     if (error instanceof LogError) throw new NodeError(error.message);
     throw new NodeError(`cannot open the data directory ${dataDir}: ${(error as Error).message}`);
   }
 }
 
+const isLocked = (error: unknown): error is LogError => error instanceof LogError && error.code === 'locked';
+
 function openWhenFree(env: Env, options: LogOptions): Promise<Log> {
-  const isLocked = (error: unknown) => error instanceof LogError && error.code === 'locked';
   return acquireWithRetry(env, lockTimeoutMs, () => openLog(options), isLocked);
 }
 

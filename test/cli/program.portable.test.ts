@@ -38,6 +38,8 @@ describe('usage errors print one line and exit with 2', () => {
     ['cli GET a', /^distributed: 'GET' is invalid\. The arguments are addresses; .*: echo 'GET …' \| distributed cli$/],
     ['start', /^distributed: unknown command 'start'; distributed up starts three nodes/],
     ['--ui', /^distributed: unknown option '--ui'; use distributed up --ui/],
+    ['-p 8081', /^distributed: unknown option '-p'; use --port$/],
+    ['up -p8081', /^distributed: unknown option '-p'; use --ports$/],
     ['--prot 1', /^distributed: unknown option '--prot' \(Did you mean --port\?\)$/],
     ['--port', /^distributed: option '--port <n>' argument missing$/],
     ['--port 65536', /'65536' is invalid\. It should be a whole number from 0 to 65535\.$/],

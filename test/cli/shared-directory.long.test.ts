@@ -30,7 +30,7 @@ describe('two nodes in containers that share one data directory', () => {
     const refused = second.spawn();
     expect(await refused.finish()).toEqual({ code: 1, signal: null });
     expect(refused.stdout).toBe('');
-    expect(refused.stderr).toContain(`distributed: ${directory} is in use by another process\n`);
+    expect(refused.stderr).toContain(`distributed: ${directory} is in use by another process; stop that process`);
     second.spawn();
     await first.kill();
     await second.ready();

@@ -226,6 +226,17 @@ describe('a node that cannot start says why in one line, and exits', () => {
     expect(await reply(node, 'SET a 1')).toBe('OK\n');
   });
 
+  it('with code 1, naming --id, if the default data directory is in use', async () => {
+    const cwd = temporaryDirectory();
+    folders.push(cwd);
+    const node = new NodePlace({ id: 1, port: await freePort(), directory: join(cwd, 'data', 'node-1') });
+    places.push(node);
+    await node.start();
+    const run = await runProgram(['--port', String(await freePort())], { cwd });
+    expect(run.code).toBe(1);
+    expectOneLine(run.stderr, /node-1 is in use by another process; .*--id 2.*--data-dir/);
+  });
+
   it('with code 1, naming the file, if the log is damaged', async () => {
     const node = await single();
     await node.start();

@@ -152,7 +152,7 @@ describe('the end of a connection', () => {
   });
 });
 
-describe('a connection that starts with a foreign protocol gets one error line and is closed, and runs no command', () => {
+describe('a connection that starts with a foreign protocol gets an error and is closed, and runs no command', () => {
   const evil = 'SET evil 1\n';
   const tls = Uint8Array.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
   const first: readonly (readonly [string, string | Uint8Array])[] = [
@@ -161,18 +161,20 @@ describe('a connection that starts with a foreign protocol gets one error line a
     ['TLS', tls],
     ['binary', Uint8Array.from([0x00, 0xff, 0x01, 0x80, 0x0a])],
   ];
-  it.each(first)('%s', async (_name, bytes) => {
+  it.each(first)('%s', async (name, bytes) => {
     const node = cluster.nodes[0]!;
     const all = Buffer.concat([Buffer.from(bytes), Buffer.from(evil)]);
     const { text, endedByServer } = await exchange(node.port, [all], { fin: false });
     expect(endedByServer).toBe(true);
-    expect(text).toMatch(/^ERR [a-z-]+ [^\n]+\n$/);
+    expect(text).toMatch(name.startsWith('HTTP') ? /^HTTP\/1\.1 400 / : /^ERR [a-z-]+ [^\n]+\n$/);
     expect((await exchange(node.port, ['GET evil\n'])).text).toBe('(nil)\n');
   });
 
-  it('the node logs a hint when an HTTP client connects', async () => {
+  it('an HTTP client can read the refusal, and the node logs a hint', async () => {
     const node = cluster.nodes[1]!;
-    await expect(fetch(`http://${node.address}/get/key`)).rejects.toThrow();
+    const response = await fetch(`http://${node.address}/get/key`);
+    expect(response.status).toBe(400);
+    expect(await response.text()).toMatch(/^ERR protocol for HTTP use --rest-port .*GET key\n.*distributed ui.*\n$/);
     await until('the warning', 60_000, () => node.run!.stderr.includes('for HTTP use --rest-port'));
   });
 });
