@@ -69,6 +69,25 @@ describe('plain calls', () => {
       expect(await listed({ reverse: true, limit: 1_100 })).toEqual(keys.toReversed().slice(0, 1_100));
     }));
 
+  it.each([false, true])('list and keys continue after any key, with reverse: %s', (reverse) =>
+    withDb(async (db) => {
+      // In byte order, which differs from JavaScript's for the last two.
+      const sorted = ['', 'a', 'k/', 'k/1', 'k/1\0', 'k/10', 'k/2', 'k0', 'z'.repeat(65_534), '\uffff', '😀'];
+      const keys = reverse ? sorted.toReversed() : sorted;
+      const stored = keys.filter((key) => key !== 'k/10');
+      await Promise.all([db.set('s', ''), db.set('t', ''), ...stored.map((key) => db.set(`s/${key}`, '1'))]);
+      for (const prefix of ['', 'k/'])
+        for (const [at, after] of keys.entries()) {
+          const rest = keys.slice(at + 1).filter((key) => stored.includes(key) && key.startsWith(prefix));
+          expect(await all(db.space('s/').keys(prefix, { after, reverse }))).toEqual(rest);
+          const page = await db.transaction((tx) => all(tx.space('s/').list(prefix, { after, reverse, limit: 2 })));
+          expect(page.map(({ key }) => key)).toEqual(rest.slice(0, 2));
+        }
+      expect(await all(db.keys('', { after: '', reverse, limit: 1 }))).toEqual(reverse ? [] : ['s']);
+      expect(await all(db.keys('', { after: 's/', reverse, limit: 1 }))).toEqual([reverse ? 's' : 's/a']);
+      expect(() => db.keys('', { after: 1 as never })).toThrow('after must be a string, not 1');
+    }));
+
   it('continue in order after a write is refused', () =>
     withDb(async (db) => {
       const results = await Promise.allSettled([
