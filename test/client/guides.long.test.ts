@@ -22,6 +22,7 @@ import { read, root } from '../support/sources.js';
 const entries = JSON.parse(read('package.json')).exports;
 
 const guides = [
+  'first-application',
   'transactions',
   'sessions',
   'job-queue',
@@ -72,6 +73,14 @@ async function prints(run: Program, text: string): Promise<void> {
   await until(text, 60_000, () => run.stdout.includes(text) || run.exit !== undefined);
   expect(run.stdout, run.stderr).toContain(text);
 }
+
+it('first application: prints what the guide shows, also beside the data of an earlier run', async () => {
+  const shown = /```text\n(.*?)```/s.exec(read('docs/guides/first-application.md'))![1];
+  for (let runs = 0; runs < 2; runs++) {
+    const run = start('first-application');
+    expect([await run.finish(60_000), run.stdout, run.stderr]).toMatchObject([{ code: 0 }, shown, '']);
+  }
+});
 
 it('transactions: three of five orders are sold, and each is shipped once', async () => {
   const shipped: string[] = [];
