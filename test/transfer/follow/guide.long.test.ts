@@ -9,8 +9,9 @@ import { Client, startCluster, startRedis } from './servers.js';
 it("the migration guide's steps to follow Redis, compare, switch and roll back all work", async () => {
   const [cluster, redis, newPort] = await Promise.all([startCluster(1), startRedis(), freePort()]);
   const [node, cwd] = [await cluster.leader(), temporaryDirectory()];
-  const env = { ...process.env, ...(await addGuideUser('beside-redis', node.address)) };
-  const lines = read('docs/guides/beside-redis.md').match(/^(distributed|redis-server) .*/gm)!;
+  const env = { ...process.env, ...(await addGuideUser('moving-from-redis', node.address, 1)) };
+  const [, following] = read('docs/guides/moving-from-redis.md').split('## Follow a live Redis');
+  const lines = following!.match(/^(distributed|redis-server) .*/gm)!;
   const startNext = () => {
     const line = lines
       .shift()!
