@@ -223,6 +223,18 @@ it('renewal counts no delivery, and ends when the loop is left', () =>
     expect(next.value?.value.deliveries).toBe(2);
   }));
 
+it.each([
+  ['leaves a trimmed entry pending, and warns', ['XTRIM', 's', 'MAXLEN', '0'], 1],
+  ['does not warn of an entry that its xack has deleted', ['XACKDEL', 's', 'g', 'IDS', '1', '1-1'], 0],
+] as const)('renewal %s', (_, [command, ...args], count) =>
+  onOneNode(async ({ db, warnings }, cluster) => {
+    await db.command('XADD', 's', '1-1', 'n', '0');
+    const { value: entry } = await db.consume('s', { group: 'g', claimAfterMs: 1_000, renewForMs: 5_000 }).next();
+    await db.command(command, ...args);
+    await cluster.sleep(2_000);
+    expect([await ack(db, entry), warnings]).toEqual([count, count ? [expect.stringContaining('was trimmed')] : []]);
+  }));
+
 it('a claimed entry is skipped if its previous worker has just acknowledged it', () =>
   onOneNode(async ({ db, engine }, cluster) => {
     await add(db, 1);
