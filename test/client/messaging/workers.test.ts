@@ -103,6 +103,17 @@ describe('stopping', () => {
       expect([await pendingCount(tapped(cluster).db), warnings.length]).toEqual([lost, lost]);
     }));
 
+  it('close allows work after a later xack, and its warning blames the loop that has not continued', () =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      await add(db, 1);
+      const { value: entry } = await db.consume('s', { group: 'g' }).next();
+      const closed = db.close();
+      await cluster.sleep(1_000).then(() => ack(db, entry));
+      await cluster.sleep(5_000).then(() => db.set('after', '1'));
+      await closed;
+      expect(warnings).toEqual([expect.stringContaining(`a loop was still at entry ${entry.id}`)]);
+    }));
+
   it('ends within timeoutMs if the cluster is unreachable', () =>
     onOneNode(async ({ db, host }, cluster) => {
       const stop = new AbortController();
