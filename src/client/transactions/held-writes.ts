@@ -37,10 +37,21 @@ const inRedisForm = (args: readonly Word[]): readonly Word[] =>
 
 const commandsByName = new Map(lineCommands.map((row) => [row.name, row]));
 
-/** Only a command that is sent by itself gets the `syntax` error that shows its usage. */
-function hasValidArity(args: readonly Word[]): boolean {
+/**
+ * The leader parses a final write as Redis does, which accepts other arguments and has other errors. For the commands
+ * that differ, these patterns match the arguments from `start` on that are valid in both protocols.
+ */
+const commonForms = new Map<Word | undefined, { readonly start: number; readonly pattern: RegExp }>([
+  ['SET', { start: 3, pattern: /^(NX|(NX )?PX [1-9]\d{0,12}|PX [1-9]\d{0,12} NX)?$/i }],
+  ['INCR', { start: 2, pattern: /^(0|-?[1-9]\d{0,17})?$/ }],
+]);
+
+/** Only a command that is sent by itself gets the line protocol's error, such as the one that shows its usage. */
+function isWellFormed(args: readonly Word[]): boolean {
   const { min, max } = commandsByName.get(args[0] as string)!;
-  return args.length > min && args.length <= max + 1;
+  if (args.length <= min || args.length > max + 1) return false;
+  const form = commonForms.get(args[0]);
+  return !form || form.pattern.test(args.slice(form.start).join(' '));
 }
 
 /** The arguments that add these writes to a COMMIT. */
@@ -75,7 +86,7 @@ export class HeldWrites {
       return undefined;
     // Copy bytes, because the caller may reuse its buffer.
     const args = givenArgs.map((arg) => (typeof arg === 'string' ? arg : Buffer.from(arg)));
-    if (!canBeFinal(inRedisForm(args)) || !hasValidArity(args)) return undefined;
+    if (!canBeFinal(inRedisForm(args)) || !isWellFormed(args)) return undefined;
     this.#writes.push({ args, call: undefined, resolve: undefined, hasSubscriber: false });
     return this.last;
   }

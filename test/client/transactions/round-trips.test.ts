@@ -218,3 +218,18 @@ describe('a write that travels with the commit', () => {
       );
     }));
 });
+
+it.each([
+  'SET a v NX NX',
+  'SET a v PX 007000',
+  'SET a v PX 0',
+  'SET a v PX 10000000000001',
+  'SET a v 5',
+  'INCR a 007',
+])('the malformed last write %s fails as it does outside a transaction', (line) =>
+  withDb(async (db) => {
+    const [name, ...args] = line.split(' ');
+    const { code, message } = await rejectionOf(db.command(name!, ...args));
+    await expect(db.transaction((tx) => void tx.command(name!, ...args))).rejects.toMatchObject({ code, message });
+    expect(await db.get('a')).toBeUndefined();
+  }));
