@@ -9,13 +9,14 @@ import { configPayload, u64 } from './payloads.js';
 
 const conflict = 'ERR conflict key "hot" has changed since BEGIN; nothing was written\n';
 
-/** A store, and two clients that have lost three transactions each. */
-function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two: number } {
+/** A store, and `count` clients that have lost three transactions each. */
+function contested(protocol: Protocol = 'line', count = 2) {
   const h = new Harness(new WasmStore(testOptions(), 'debug'));
   h.commitPayload(configPayload({ key: 'version', value: u64(2n) }), EntryType.config);
   h.applyAll();
-  const [winner, one, two] = [h.open(), h.open(protocol), h.open(protocol)];
-  for (const slot of [one, two])
+  const winner = h.open();
+  const losers = Array.from({ length: count }, () => h.open(protocol));
+  for (const slot of losers)
     for (let i = 0; i < 3; i++) {
       const begin = protocol === 'line' ? 'BEGIN\nGET hot\nSET hot 1\n' : 'WATCH hot\r\nMULTI\r\nSET hot 1\r\n';
       h.send(slot, begin);
@@ -24,7 +25,7 @@ function contested(protocol: Protocol = 'line'): { h: Harness; one: number; two:
         protocol === 'line' ? conflict : '*-1\r\n',
       );
     }
-  return { h, one, two };
+  return { h, losers, one: losers[0]!, two: losers[1]! };
 }
 
 describe('a client whose last three transactions conflicted', () => {
@@ -82,6 +83,19 @@ describe('a client whose last three transactions conflicted', () => {
     h.nowMs += 1;
     h.run();
     expect(h.take(two)).toBe('OK\n');
+  });
+
+  test('waits for up to 2.5 seconds in a queue that advances', () => {
+    const { h, losers } = contested('line', 60);
+    for (const slot of losers) h.send(slot, 'BEGIN\n');
+    for (const slot of losers.slice(0, 49)) {
+      h.nowMs += 50;
+      h.send(slot, 'SET hot 1\nCOMMIT\n');
+    }
+    expect(h.take(losers.at(-1)!)).toBe('');
+    h.nowMs += 51;
+    h.run();
+    expect(h.take(losers.at(-1)!)).toBe('OK\n');
   });
 
   test('can disconnect while it waits', () => {

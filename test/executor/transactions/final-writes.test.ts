@@ -13,6 +13,12 @@ it('final writes run after the other writes, and cause no conflict', async () =>
   expect(await a(`COMMIT ${writes}`, 'MGET n k')).toEqual(['[11,3,"QUEUED","OK",null]', '["3","v"]']);
 });
 
+it('final writes have the same replies when the commit runs on a thread', async () => {
+  const { a } = await start('final long', { thresholds: { roundBytes: 2_000, pieceBytes: 500, optimisticKeys: 20 } });
+  await a('SESSION', 'BEGIN', ...Array.from({ length: 300 }, (_, n) => `ZADD z${n % 30} ${n} m${n}`));
+  expect(await a(`SEQ 1 COMMIT ${withWrites('SADD s m', 'SET k v')}`)).toEqual(['[1,"OK"]']);
+});
+
 it('a conflict, a failing final write or an invalid list writes nothing, and ends the transaction', async () => {
   const { a, b } = await start('final errors');
   await a('BEGIN', 'GET text');
