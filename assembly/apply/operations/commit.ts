@@ -17,7 +17,7 @@ import { committedKind, freedBy, liveIn, recordIn, growthError, sizeOf, writeOpe
 import { isWrongType, stepHolds } from './step';
 import { HEAD, operationBytes } from '../validate';
 import { Op, OpFlag } from '../../format';
-import { allocWindow, fillWindow, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
+import { allocWindow, fillWindow, firstCheck, touchWindow, WINDOW, windowEntry, windowSlot } from './window';
 import { COMMIT_STATE } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { hashKey } from '../../table/hash';
@@ -117,7 +117,7 @@ function commitBegin(at: u32): bool {
   state.growth = state.residentGrowth = 0;
   const body = at + HEAD;
   const isGuarded = <u32>asOperation(at).flags == OpFlag.GUARD;
-  startPass(CHECKS_PASS, isGuarded ? body + operationBytes(body) : body);
+  startPass(CHECKS_PASS, firstCheck(at));
   if (!isGuarded) return true;
   const keyLen = asOperation(body).keyLength;
   const record = liveIn(locate(hashKey(body + HEAD, keyLen), body + HEAD, keyLen));
