@@ -4,7 +4,7 @@
  * A COMMIT goes through its body in three passes. The first compares the checks with the current state, and the first
  * check that fails names the conflict. The second compares the ranges, and adds up how each operation alone would
  * change the logical size. The third does the writes, all at one revision. Nothing changes before the third pass. Every
- * pass can stop after any window and continue in a later slice.
+ * pass can stop after any window and continue in a later slice. The second is skipped if it cannot fail.
  *
  * The guard is checked before all passes, so that a client that has lost its lock is told so instead of getting a
  * conflict and retrying.
@@ -48,6 +48,8 @@ const WRITE_PASS: u32 = 3;
 const STEPS_PASS: u32 = 4;
 /** Work units charged for comparing one batch of keys of a RANGE. */
 const RANGE_UNITS: i32 = 256;
+/** The most bytes of operations that `cannotFail` examines. It cannot pause. */
+const MAX_ESTIMATED_BYTES: u32 = 16 << 10;
 
 /** A check: u32 key length, u64 revision, key. */
 const CHECK_REVISION: u32 = 4;
@@ -98,7 +100,6 @@ export function commitSome(at: u32, budget: i32): i32 {
       command.endDone();
       return budgetLeft - 1;
     } else if (limitError() == 0) {
-      state.revision = nextRevision();
       startPass(WRITE_PASS, state.operations);
     } else {
       endCommit(at);
@@ -140,7 +141,21 @@ function endSteps(at: u32): void {
 /** Ends the checks pass and starts on the operations at `place`. */
 function endChecks(at: u32, place: u32): void {
   if (hasSteps(at)) list.listBegin(place, state.end, <u32>asOperation(at).flags == OpFlag.LIST);
-  startPass(hasSteps(at) ? STEPS_PASS : SIZE_PASS, place);
+  startPass(hasSteps(at) ? STEPS_PASS : cannotFail(place) ? WRITE_PASS : SIZE_PASS, place);
+}
+
+/**
+ * Whether the operations from `first` have no RANGE, and fit the limits even if they free nothing. That needs no
+ * lookup. Invariant: a record's resident size is at most its logical size.
+ */
+function cannotFail(first: u32): bool {
+  if (state.end - first > MAX_ESTIMATED_BYTES) return false;
+  let maxGrowth: i64 = 0;
+  for (let p = first; p != state.end; p += operationBytes(p)) {
+    if (isRange(p)) return false;
+    maxGrowth += <i64>logicalSize(asOperation(p).keyLength + asOperation(p).valueLength);
+  }
+  return growthError(maxGrowth, maxGrowth, 0) == 0;
 }
 
 function hasSteps(at: u32): bool {
@@ -161,6 +176,7 @@ export function isValidatingSteps(): bool {
 
 function startPass(pass: u32, place: u32): void {
   if (pass == SIZE_PASS) state.operations = place;
+  if (pass == WRITE_PASS) state.revision = nextRevision();
   state.pass = pass;
   state.place = place;
 }
