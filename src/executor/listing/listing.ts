@@ -1,6 +1,6 @@
 /**
- * KEYS, SCAN, DBSIZE and RANDOMKEY outside scripts and EXEC. They read the store behind the read barrier, a page at a
- * time, so that the node serves others meanwhile.
+ * KEYS, SCAN, DBSIZE and RANDOMKEY outside scripts and EXEC. The caller has passed the read barrier. They read the
+ * store a page at a time, so that the node serves others meanwhile.
  *
  * Invariant: only keys that the client may read are ever listed, not filtered out afterwards. So no other key affects a
  * reply, be it through a cursor, the size of a page or a limit.
@@ -50,7 +50,6 @@ type Listing = (
 
 function listing(list: (args: readonly string[], context: ListingContext) => Promise<Reply | undefined>): Listing {
   return async (args, executor, permissions, recordDuration, database = 0) => {
-    await executor.reading.behindBarrier(() => {}, false);
     const startedAt = executor.replica.now();
     const reply = await list(args, { executor, permissions, database });
     if (reply !== undefined) recordDuration?.(Math.round(1_000 * (executor.replica.now() - startedAt)));
