@@ -28,13 +28,14 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { type Machine, machine, machineLine } from './machine.js';
-import { formatCompact, median, progress, spread, table } from './statistics.js';
+import { machine } from './machine.js';
+import { ProgressBar } from './progress-bar.js';
+import { formatCompact, median, progress, spread } from './statistics.js';
 import type { CheckResult, FillResult, Measurement, Request, StoreKind } from './store-child.js';
+import { formatChart, formatTable, type Paint, type StoreReport, type StoreRow } from './store-report.js';
 import { type BenchOperation, benchOperations } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
-const kinds: readonly StoreKind[] = ['wasm', 'js', 'map'];
 const ROUNDS = 5;
 const TURN_SECONDS = 0.1;
 
@@ -42,35 +43,31 @@ export interface BenchStoreOptions {
   readonly keys: number;
   readonly valueSize: number;
   /** How long each store is measured in one round, for each operation and batch size. */
-  readonly seconds: number;
-  /** Operations to measure; default all. */
+  readonly seconds?: number;
+  /** Operations to measure. */
   readonly only?: readonly BenchOperation[];
   /** Print the report as JSON instead of a table. */
   readonly json?: boolean;
+  /** Measure everything and print the table, even on a terminal. */
+  readonly full?: boolean;
 }
 
-interface StoreRow {
-  readonly store: StoreKind;
-  readonly op: BenchOperation;
-  readonly batch: number;
-  readonly keys: number;
-  readonly valueSize: number;
-  readonly opsPerSecond: number;
-  /** (largest − smallest) / median of the rounds' throughput. */
-  readonly spread: number;
-  /** The throughput in each round. */
-  readonly rounds: readonly number[];
-  readonly p99Micros: number;
-  readonly bytesPerKey: number;
-  readonly maxPauseMs: number;
+/** What to measure, and how to report progress. */
+interface Plan extends Required<Pick<BenchStoreOptions, 'keys' | 'valueSize' | 'seconds' | 'only'>> {
+  readonly kinds: readonly StoreKind[];
+  readonly batches: readonly number[];
+  readonly log?: (text: string) => void;
+  readonly onRound?: () => void;
 }
 
-export interface StoreReport {
-  readonly machine: Machine;
-  readonly results: readonly StoreRow[];
-  /** Measurements of filling the empty stores. */
-  readonly loads: readonly ({ readonly store: StoreKind } & FillResult)[];
-}
+const fullPlan = { kinds: ['wasm', 'js', 'map'], only: benchOperations, batches, seconds: 0.3, log: progress } as const;
+/** Takes about half a minute. */
+const shortPlan = {
+  kinds: ['wasm', 'js'],
+  only: ['set', 'get', 'txn', 'encode'],
+  batches: [1, 128],
+  seconds: 0.15,
+} as const;
 
 /** A child process that handles requests one at a time. */
 export class Worker {
@@ -105,51 +102,62 @@ export class Worker {
 }
 
 /** Measures and prints the report. Rejects if the stores' replies differ. */
-export async function benchStore(options: BenchStoreOptions): Promise<void> {
-  const { keys, valueSize, seconds, only = benchOperations, json } = options;
-  const workers = kinds.map((kind) => new Worker(kind));
+export async function benchStore(options: BenchStoreOptions, paint: Paint): Promise<void> {
+  if (options.json || options.full || !process.stdout.isTTY) {
+    const report = await measure({ ...fullPlan, ...options });
+    process.stdout.write(options.json ? `${JSON.stringify(report)}\n` : formatTable(report));
+    return;
+  }
+  const plan = { ...shortPlan, ...options };
+  const bar = new ProgressBar(plan.only.length * plan.batches.length * (ROUNDS + 1));
+  const report = await measure({ ...plan, onRound: () => bar.step() }).finally(() => bar.clear());
+  process.stdout.write(formatChart(report, paint));
+}
+
+async function measure(plan: Plan): Promise<StoreReport> {
+  const { keys, valueSize, only, batches } = plan;
+  const workers = plan.kinds.map((kind) => new Worker(kind));
   try {
-    const loads = await load(workers, keys, valueSize);
-    await check(workers, only);
+    const loads = await load(workers, plan);
+    await check(workers, plan);
     const results: StoreRow[] = [];
     for (const op of only) {
       for (const batch of batches) {
-        const measurements = await measureRow(workers, op, batch, seconds);
+        const measurements = await measureRow(workers, op, batch, plan);
         results.push(...measurements.map((runs, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, runs)));
       }
     }
-    const report = { machine: machine(), results, loads };
-    process.stdout.write(json ? `${JSON.stringify(report)}\n` : formatStoreReport(report));
+    return { machine: machine(), results, loads };
   } finally {
     for (const worker of workers) worker.stop();
   }
 }
 
-async function load(workers: readonly Worker[], keys: number, valueSize: number) {
+async function load(workers: readonly Worker[], { keys, valueSize, log }: Plan) {
   const loads: ({ store: StoreKind } & FillResult)[] = [];
   for (const worker of workers) {
     const fillResult = await worker.ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
-    progress(`${worker.kind}: filled with ${keys} keys, ${formatCompact(fillResult.opsPerSecond)}/s`);
+    log?.(`${worker.kind}: filled with ${keys} keys, ${formatCompact(fillResult.opsPerSecond)}/s`);
     loads.push({ store: worker.kind, ...fillResult });
   }
   return loads;
 }
 
 /** Runs all operations without timing. All stores must return the same bytes, and end in the same state. */
-async function check(workers: readonly Worker[], only: readonly BenchOperation[]): Promise<void> {
+async function check(workers: readonly Worker[], { only, batches, log }: Plan): Promise<void> {
   for (const operation of only) {
     for (const batch of batches) {
       const answers: CheckResult[] = [];
       for (const worker of workers) answers.push(await worker.ask<CheckResult>({ type: 'check', operation, batch }));
-      const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult];
+      const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult?];
       const rowLabel = `${operation} in batches of ${batch}`;
       if (wasm.results !== js.results) throw new Error(`bench store: ${rowLabel}: the stores' results differ`);
       if (wasm.state !== js.state) throw new Error(`bench store: ${rowLabel}: the stores' state hashes differ`);
-      if (operation !== 'encode' && wasm.results !== map.results) {
+      if (map && operation !== 'encode' && wasm.results !== map.results) {
         throw new Error(`bench store: ${rowLabel}: the bare map's results differ from the stores'`);
       }
     }
-    progress(`${operation}: results are the same, byte for byte`);
+    log?.(`${operation}: results are the same, byte for byte`);
   }
 }
 
@@ -157,28 +165,29 @@ async function measureRow(
   workers: readonly Worker[],
   operation: BenchOperation,
   batch: number,
-  seconds: number,
+  plan: Plan,
 ): Promise<Measurement[][]> {
   const runs: Measurement[][] = workers.map(() => []);
   for (const worker of workers) await worker.ask<null>({ type: 'prepare', operation, batch });
-  await measureRound(workers, seconds);
+  await measureRound(workers, plan);
   for (let n = 1; n <= ROUNDS; n++) {
-    const measurements = await measureRound(workers, seconds);
+    const measurements = await measureRound(workers, plan);
     for (const [i, run] of measurements.entries()) runs[i]!.push(run);
     const figures = workers.map((worker, i) => `${worker.kind} ${formatCompact(measurements[i]!.opsPerSecond)}/s`);
-    progress(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
+    plan.log?.(`${operation} in batches of ${batch}, ${n} of ${ROUNDS}: ${figures.join(', ')}`);
   }
   return runs;
 }
 
 /** Lets the stores take turns until each has run for `seconds`. */
-async function measureRound(workers: readonly Worker[], seconds: number): Promise<Measurement[]> {
+async function measureRound(workers: readonly Worker[], { seconds, onRound }: Plan): Promise<Measurement[]> {
   const count = Math.ceil(seconds / TURN_SECONDS);
   const turns: Measurement[][] = workers.map(() => []);
   for (let n = 1; n <= count; n++) {
     const request: Request = { type: 'measure', seconds: seconds / count, hasMoreTurns: n < count };
     for (const [i, worker] of workers.entries()) turns[i]!.push(await worker.ask<Measurement>(request));
   }
+  onRound?.();
   return turns.map((workerTurns) => ({
     // The mean, because a median would leave out the turns with a garbage collection.
     opsPerSecond: workerTurns.reduce((sum, turn) => sum + turn.opsPerSecond, 0) / count,
@@ -207,51 +216,4 @@ function summarise(
 
 function round(value: number, digits: number): number {
   return Number(value.toFixed(digits));
-}
-
-function formatStoreReport(report: StoreReport): string {
-  const head = ['op', 'batch', 'wasm/s', '±', 'js/s', '±', 'map/s', '±', 'wasm:js', '±', 'wasm:map', 'js:map'];
-  const rows: string[][] = [[...head, 'p99 us', 'js', 'map', 'longest ms', 'js', 'map']];
-  for (let i = 0; i < report.results.length; i += kinds.length) {
-    const [wasm, js, map] = report.results.slice(i, i + kinds.length) as [StoreRow, StoreRow, StoreRow];
-    const all = [wasm, js, map];
-    rows.push([
-      wasm.op,
-      String(wasm.batch),
-      ...all.flatMap((row) => [formatCompact(row.opsPerSecond), percent(row.spread)]),
-      ratio(wasm, js),
-      percent(spread(ratios(wasm, js))),
-      ratio(wasm, map),
-      ratio(js, map),
-      ...all.map((row) => row.p99Micros.toFixed(1)),
-      ...all.map((row) => row.maxPauseMs.toFixed(1)),
-    ]);
-  }
-  const [first] = report.results;
-  const size = first ? `${first.keys} keys, values of ${first.valueSize} bytes; commands a second of CPU time\n` : '';
-  return [
-    `${machineLine(report.machine)}\n`,
-    size,
-    '\n',
-    table(rows),
-    '\n',
-    ...report.loads.map((l) => `${memoryLine(l)}\n`),
-  ].join('');
-}
-
-function memoryLine(l: { store: StoreKind } & FillResult): string {
-  const pause = `longest pause while filling ${l.maxPauseMs.toFixed(1)} ms`;
-  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${formatCompact(l.opsPerSecond)}/s, ${pause}`;
-}
-
-function ratios(a: StoreRow, b: StoreRow): number[] {
-  return a.rounds.map((rate, i) => rate / b.rounds[i]!);
-}
-
-function ratio(a: StoreRow, b: StoreRow): string {
-  return b.opsPerSecond === 0 ? '-' : `${median(ratios(a, b)).toPrecision(3)}x`;
-}
-
-function percent(fraction: number): string {
-  return `${Math.round(fraction * 100)}%`;
 }

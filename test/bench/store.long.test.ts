@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { StoreReport } from '../../src/bench/store.js';
+import type { StoreReport } from '../../src/bench/store-report.js';
 import { runProgram } from '../support/cluster.js';
 
 it('distributed bench store reports one row for each store, operation and batch size', async () => {
@@ -36,6 +36,7 @@ it('distributed bench store prints a table of the requested operations', async (
   expect(firstWords.filter((word) => word === 'txn').length).toBe(3);
   expect(firstWords).not.toContain('set');
   expect(run.stdout).toMatch(/^wasm +\d+ bytes a key/m);
+  expect(run.stdout).toMatch(/\nLegend:\n.* times as fast as /s);
 });
 
 it('distributed bench store names a flag that is out of range', async () => {

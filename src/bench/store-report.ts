@@ -1,0 +1,145 @@
+/** The results of `bench store`, as a chart for a terminal or as the full table. */
+import { type Machine, machineLine } from './machine.js';
+import { formatCompact, median, spread, table } from './statistics.js';
+import type { FillResult, StoreKind } from './store-child.js';
+import type { BenchOperation } from './workload.js';
+
+export interface StoreRow {
+  readonly store: StoreKind;
+  readonly op: BenchOperation;
+  readonly batch: number;
+  readonly keys: number;
+  readonly valueSize: number;
+  readonly opsPerSecond: number;
+  /** (largest − smallest) / median of the rounds' throughput. */
+  readonly spread: number;
+  /** The throughput in each round. */
+  readonly rounds: readonly number[];
+  readonly p99Micros: number;
+  readonly bytesPerKey: number;
+  readonly maxPauseMs: number;
+}
+
+export interface StoreReport {
+  readonly machine: Machine;
+  readonly results: readonly StoreRow[];
+  /** Measurements of filling the empty stores. */
+  readonly loads: readonly ({ readonly store: StoreKind } & FillResult)[];
+}
+
+export type Paint = (style: 'bold' | 'dim' | 'green', text: string) => string;
+
+const BAR_COLUMNS = 26;
+
+const titles: Readonly<Record<BenchOperation, string>> = {
+  set: 'Hash table: SET',
+  get: 'Hash table: GET',
+  delete: 'Hash table: DEL',
+  mixed: 'Hash table: half SET, half GET',
+  txn: 'Conflict checks: a commit of two keys',
+  encode: 'Log encoding: from a SET line to a log entry',
+};
+
+const legend = `Legend:
+  wasm, js, map  the WebAssembly store, the same in TypeScript, and a bare Map
+  mixed          half set, half get
+  txn            a commit that checks two keys for conflicts, and writes them
+  encode         from a SET line to a log entry
+  batch          commands in one call
+  /s             commands a second of CPU time; the median of five rounds
+  ±              the whole range of those rounds, relative to the median
+  wasm:js        how many times as fast wasm was as js
+  p99 us         99th percentile of a call in microseconds, for wasm, js and map
+  longest ms     the longest pause in milliseconds, for wasm, js and map
+`;
+
+/** The results of the two stores, for each operation and batch size. */
+function pairsOf({ results }: StoreReport): [wasm: StoreRow, js: StoreRow][] {
+  return results.flatMap((row, i) => (row.store === 'wasm' ? [[row, results[i + 1]!]] : []));
+}
+
+function conclusion(report: StoreReport): string {
+  const factors = pairsOf(report).map(([wasm, js]) => median(ratios(wasm, js)));
+  const range = (values: number[]) =>
+    [...new Set([Math.min(...values), Math.max(...values)].map((value) => Number(value.toPrecision(2))))].join(' to ');
+  const slowerCount = factors.filter((factor) => factor < 1).length;
+  if (slowerCount === factors.length)
+    return `TypeScript was ${range(factors.map((factor) => 1 / factor))} times as fast as WebAssembly.`;
+  const exceptions = slowerCount === 0 ? '' : `\nIt was slower in ${slowerCount} of ${factors.length} measurements.`;
+  return `WebAssembly was ${range(factors)} times as fast as TypeScript.${exceptions}`;
+}
+
+/** Fits 80 columns. The bars of one operation share a scale. */
+export function formatChart(report: StoreReport, paint: Paint): string {
+  const { keys, valueSize } = report.results[0]!;
+  const machine = machineLine(report.machine);
+  const lines = [
+    machine.length > 80 ? machine.replace(/, (?=[\d.]+ GiB)/, ',\n') : machine,
+    `${keys.toLocaleString('en-US')} keys, values of ${valueSize} bytes. Both stores gave the same results.`,
+    'Commands a second of CPU time: the median of five rounds, ± half their range.',
+  ];
+  for (const op of new Set(report.results.map((row) => row.op))) {
+    const pairs = pairsOf(report).filter(([wasm]) => wasm.op === op);
+    const fastest = Math.max(...pairs.flat().map((row) => row.opsPerSecond));
+    const bar = (row: StoreRow) =>
+      '█'.repeat(Math.max(1, Math.round((BAR_COLUMNS * row.opsPerSecond) / fastest))).padEnd(BAR_COLUMNS);
+    const rate = (row: StoreRow) => `${formatCompact(row.opsPerSecond).padStart(6)} ±${percent(row.spread / 2)}`;
+    lines.push('', paint('bold', titles[op]));
+    for (const [wasm, js] of pairs) {
+      const label = (wasm.batch === 1 ? '  one at a time' : `  batches of ${wasm.batch}`).padEnd(18);
+      lines.push(
+        `${label}WebAssembly ${paint('green', bar(wasm))} ${rate(wasm).padEnd(12)} ${paint('bold', ratio(wasm, js))}`,
+        `${' '.repeat(label.length)}TypeScript  ${paint('dim', bar(js))} ${rate(js)}`,
+      );
+    }
+  }
+  return `${lines.join('\n')}\n\n${paint('bold', conclusion(report))}\n`;
+}
+
+export function formatTable(report: StoreReport): string {
+  const head = ['op', 'batch', 'wasm/s', '±', 'js/s', '±', 'map/s', '±', 'wasm:js', '±', 'wasm:map', 'js:map'];
+  const rows: string[][] = [[...head, 'p99 us', 'js', 'map', 'longest ms', 'js', 'map']];
+  for (let i = 0; i < report.results.length; i += report.loads.length) {
+    const [wasm, js, map] = report.results.slice(i, i + report.loads.length) as [StoreRow, StoreRow, StoreRow];
+    const all = [wasm, js, map];
+    rows.push([
+      wasm.op,
+      String(wasm.batch),
+      ...all.flatMap((row) => [formatCompact(row.opsPerSecond), percent(row.spread)]),
+      ratio(wasm, js),
+      percent(spread(ratios(wasm, js))),
+      ratio(wasm, map),
+      ratio(js, map),
+      ...all.map((row) => row.p99Micros.toFixed(1)),
+      ...all.map((row) => row.maxPauseMs.toFixed(1)),
+    ]);
+  }
+  const [first] = report.results;
+  const size = first ? `${first.keys} keys, values of ${first.valueSize} bytes; commands a second of CPU time\n` : '';
+  return [
+    `${machineLine(report.machine)}\n`,
+    size,
+    '\n',
+    table(rows),
+    '\n',
+    ...report.loads.map((l) => `${memoryLine(l)}\n`),
+    `\n${legend}\n${conclusion(report)}\n`,
+  ].join('');
+}
+
+function memoryLine(l: { store: StoreKind } & FillResult): string {
+  const pause = `longest pause while filling ${l.maxPauseMs.toFixed(1)} ms`;
+  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${formatCompact(l.opsPerSecond)}/s, ${pause}`;
+}
+
+function ratios(a: StoreRow, b: StoreRow): number[] {
+  return a.rounds.map((rate, i) => rate / b.rounds[i]!);
+}
+
+function ratio(a: StoreRow, b: StoreRow): string {
+  return b.opsPerSecond === 0 ? '-' : `${median(ratios(a, b)).toPrecision(3)}x`;
+}
+
+function percent(fraction: number): string {
+  return `${Math.round(fraction * 100)}%`;
+}
