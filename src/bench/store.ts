@@ -66,7 +66,7 @@ const shortPlan = {
   kinds: ['wasm', 'js'],
   only: ['set', 'get', 'txn', 'encode'],
   batches: [1, 128],
-  seconds: 0.15,
+  seconds: 0.1,
 } as const;
 
 /** A child process that handles requests one at a time. */
@@ -133,6 +133,10 @@ async function measure(plan: Plan): Promise<StoreReport> {
   }
 }
 
+/** The stores work at the same time, so the request must not be a measurement. */
+const askAll = <T>(workers: readonly Worker[], request: Request): Promise<T[]> =>
+  Promise.all(workers.map((worker) => worker.ask<T>(request)));
+
 async function load(workers: readonly Worker[], { keys, valueSize, log }: Plan) {
   const loads: ({ store: StoreKind } & FillResult)[] = [];
   for (const worker of workers) {
@@ -147,8 +151,7 @@ async function load(workers: readonly Worker[], { keys, valueSize, log }: Plan) 
 async function check(workers: readonly Worker[], { only, batches, log }: Plan): Promise<void> {
   for (const operation of only) {
     for (const batch of batches) {
-      const answers: CheckResult[] = [];
-      for (const worker of workers) answers.push(await worker.ask<CheckResult>({ type: 'check', operation, batch }));
+      const answers = await askAll<CheckResult>(workers, { type: 'check', operation, batch });
       const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult?];
       const rowLabel = `${operation} in batches of ${batch}`;
       if (wasm.results !== js.results) throw new Error(`bench store: ${rowLabel}: the stores' results differ`);
@@ -168,7 +171,7 @@ async function measureRow(
   plan: Plan,
 ): Promise<Measurement[][]> {
   const runs: Measurement[][] = workers.map(() => []);
-  for (const worker of workers) await worker.ask<null>({ type: 'prepare', operation, batch });
+  await askAll(workers, { type: 'prepare', operation, batch });
   await measureRound(workers, plan);
   for (let n = 1; n <= ROUNDS; n++) {
     const measurements = await measureRound(workers, plan);
