@@ -72,26 +72,26 @@ function unquoted(arg: string): string {
 const nameOf = (line: Uint8Array): string | undefined => firstArgs(line, 1)[0];
 
 /**
- * Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value] [WITH write…]`. Any other COMMIT is a usage
- * error.
+ * Whether a line is `[SEQ n [FROM m] [ORDERED]] COMMIT [IFVALUE key value] [WITH write…]`. Any other COMMIT is a
+ * usage error.
  */
 function isCommit(line: Uint8Array): boolean {
   const args = firstArgs(line, 8);
   let at = args[0] !== 'SEQ' ? 0 : args[2] === 'FROM' ? 4 : 2;
   if (at > 0 && args[at] === 'ORDERED') at++;
   if (args[at] !== 'COMMIT') return false;
-  const starts = argStarts(line);
   const end = at + (args[at + 1] === 'IFVALUE' ? 4 : 1);
+  const starts = argStarts(line, end + 2);
   return starts.length === end || (starts.length > end + 1 && nameOf(line.subarray(starts[end])) === 'WITH');
 }
 
-/** The offsets of a line's arguments, as the node would split them. Empty if a quoted argument is malformed. */
-function argStarts(line: Uint8Array): number[] {
+/** The offsets of the first `count` arguments, as the node would split them. Empty if any argument is malformed. */
+function argStarts(line: Uint8Array, count: number): number[] {
   const end = line.at(-1) === 0x0d ? line.length - 1 : line.length;
   const starts: number[] = [];
   for (let at = 0; at < end; at++) {
     if (isBlank(line[at])) continue;
-    starts.push(at);
+    if (starts.length < count) starts.push(at);
     if (line[at] !== 0x22) {
       while (at < end && !isBlank(line[at])) at++;
       continue;
