@@ -129,7 +129,8 @@ export function formatTable(report: StoreReport): string {
 
 function memoryLine(l: { store: StoreKind } & FillResult): string {
   const pause = `longest pause while filling ${l.maxPauseMs.toFixed(1)} ms`;
-  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, filled at ${formatCompact(l.opsPerSecond)}/s, ${pause}`;
+  const rate = `filled at ${formatCompact(l.opsPerSecond)}/s`;
+  return `${l.store.padEnd(4)}  ${Math.round(l.bytesPerKey)} bytes a key, ${rate}, ${pause}`;
 }
 
 function ratios(a: StoreRow, b: StoreRow): number[] {

@@ -227,7 +227,8 @@ class PopQueue {
     const answer = await this.#core.write(args, this.#options);
     this.#oversizedDigest = String(answer);
     if (answer === 0) throw lockLost();
-    const text = `an element of ${JSON.stringify(this.#key)} is too large, and was moved to ${JSON.stringify(deadLetterKey)}`;
+    const [source, target] = [JSON.stringify(this.#key), JSON.stringify(deadLetterKey)];
+    const text = `an element of ${source} is too large, and was moved to ${target}`;
     if (answer === 1) this.#core.warn(text, text);
   }
 }
