@@ -80,8 +80,8 @@ class PopQueue {
     const { wasReached, failureSummary, slots } = this.#core;
     if (!wasReached || failureSummary !== undefined)
       return new DistributedError('unreachable', `the cluster did not answer in time (${failureSummary})`);
-    if (this.#needsSlot && slots.hasWaiters)
-      return new DistributedError('timeout', 'transactions held all connections until the deadline; raise poolSize');
+    if (this.#needsSlot && slots.client.hasWaiters)
+      return new DistributedError('timeout', 'pops of other lists held all connections; raise poolSize');
     if (this.#losses > 1) return new DistributedError('timeout', `the deadline has passed: ${this.#contentionText}`);
     const names = this.#keys.map((key) => JSON.stringify(key)).join(' or ');
     return new DistributedError('timeout', `no element came to ${names} before the deadline`);

@@ -9,7 +9,7 @@ import type { Fence } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
-import type { SlotRequest } from '../core/slots.js';
+import type { SlotRequest, Slots } from '../core/slots.js';
 import { parentTrace, type Trace, transactionTracer } from '../core/tracing.js';
 import { argumentError, checkOptions, fenceOf } from '../db/arguments.js';
 import { jsonCodecOf } from '../db/codecs.js';
@@ -58,6 +58,7 @@ class TransactionCall<R> {
   /** Aborts at the deadline, or with the caller's signal. */
   readonly #controller = new AbortController();
   readonly #options: AttemptOptions;
+  readonly #slots: Slots;
   readonly #request: SlotRequest;
   #attempt: Attempt | undefined;
   /** The conflict that has ended the previous attempt. */
@@ -72,6 +73,7 @@ class TransactionCall<R> {
     this.#engine = engine;
     this.#body = body;
     this.#author = author;
+    this.#slots = engine.slots[author];
     this.#fence = fenceOf(options);
     this.#options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
     const hasCallerSignal = callerSignal !== undefined && author === 'application';
@@ -87,7 +89,7 @@ class TransactionCall<R> {
       ? this.#engine.after(timeoutMs, () => this.#abort(this.#timeoutError(), true))
       : undefined;
     try {
-      return await this.#engine.withPipeline(this.#request, (pipeline) => this.#runWithRetries(pipeline));
+      return await this.#engine.withPipeline(this.#slots, this.#request, (pipeline) => this.#runWithRetries(pipeline));
     } catch (error) {
       if (!own.aborted || !hasCode(error, 'cancelled') || error.cause !== own.reason) throw error;
       const reason = own.reason as DistributedError;
@@ -100,7 +102,7 @@ class TransactionCall<R> {
   }
 
   #abort(reason: DistributedError, isTimeout: boolean): void {
-    if (isTimeout) this.#engine.slots.timedOut(this.#request);
+    if (isTimeout) this.#slots.timedOut(this.#request);
     this.#controller.abort(reason);
   }
 
@@ -165,12 +167,12 @@ class TransactionCall<R> {
 
   /** Creates the error for a missed deadline, with the settings that would help. */
   #withRemedy(code: 'conflict' | 'timeout' | 'unreachable', problem: string): DistributedError {
-    const { slots, failureSummary } = this.#engine;
+    const { failureSummary } = this.#engine;
     const { waitedMs, timeoutMs } = this.#request;
     const remedy =
       waitedMs > timeoutMs / 10 && failureSummary === undefined
         ? `it waited ${Math.round(Math.min(waitedMs, timeoutMs))} of its ${timeoutMs} ms for other transactions: ` +
-          `raise poolSize (now ${slots.size}) or timeoutMs`
+          `raise poolSize (now ${this.#slots.size}) or timeoutMs`
         : 'raise timeoutMs';
     const clauses = [problem, this.#counts.idleRollbacks > 0 ? idleMessage : remedy, this.#outsideWritesText];
     return new DistributedError(code, clauses.filter(Boolean).join('; '));

@@ -105,13 +105,23 @@ it('if the outcome of a shared commit is unknown, each waiter gets its element a
     expect(await errors).toMatchObject(numbers(3).map((text) => ({ definite: false, cause: Buffer.from(text) })));
   }));
 
-it('blpop behind a full pool names poolSize', () =>
+it.each([1, 4, 64])('blpop works while %i transactions fill the pool and wait for the same list', (poolSize) =>
+  onOneNode(async (_, cluster) => {
+    const { db } = tapped(cluster, { poolSize });
+    const outside = db.blpop('q');
+    const inside = together(poolSize + 1, () => db.transaction(() => db.blpop('q')));
+    await cluster.sleep(500);
+    await db.rpush('q', numbers(poolSize + 2));
+    expect([...(await inside), await outside].sort()).toEqual(numbers(poolSize + 2).sort());
+  }));
+
+it('blpop behind the pops of many other lists names poolSize', () =>
   onOneNode(async (_, cluster) => {
     const { db } = tapped(cluster, { poolSize: 1 });
-    await db.rpush('q', ['a']);
-    const slow = db.transaction(() => cluster.sleep(1_000));
-    await expect(db.blpop('q', { timeoutMs: 500 })).rejects.toThrow('raise poolSize');
-    await slow;
+    await together(101, (n) => db.rpush(`q${n}`, ['a']));
+    const others = together(100, (n) => db.blpop(`q${n}`));
+    await expect(db.blpop('q100', { timeoutMs: 10 })).rejects.toThrow('raise poolSize');
+    await others;
   }));
 
 it("a waiter does not download its neighbours' values, and a watch beside it still gets its own", () =>
