@@ -83,6 +83,7 @@ it('the results show failed, flaky, outdated and pending jobs, versions and opti
 describe('the inputs of jobs', () => {
   const tree = Object.entries({
     'test/plain.test.ts': '',
+    'test/tools/bugs.test.ts': '',
     'test/guide.test.ts': "import './helper.js';",
     'test/helper.ts': "read('docs/a.md', process.env.SIZE, process.env.TOKEN);",
     'tools/sim/main.ts': "import '../../src/raft.js';",
@@ -92,17 +93,19 @@ describe('the inputs of jobs', () => {
   const hashes = (inputs: Inputs): Record<string, string> => ({
     plain: inputs.ofTest('test/plain.test.ts'),
     guide: inputs.ofTest('test/guide.test.ts'),
+    bugs: inputs.ofTest('test/tools/bugs.test.ts'),
     seeds: inputs.ofSimulation('tools/simulate.mjs'),
   });
 
   it.each([
-    ['src/raft.ts', ['plain', 'guide', 'seeds']],
-    ['assembly/a.ts', ['plain', 'guide', 'seeds']],
-    ['src/cli.ts', ['plain', 'guide']],
+    ['src/raft.ts', ['plain', 'guide', 'bugs', 'seeds']],
+    ['assembly/a.ts', ['plain', 'guide', 'bugs', 'seeds']],
+    ['src/cli.ts', ['plain', 'guide', 'bugs']],
     ['test/plain.test.ts', ['plain']],
     ['docs/a.md', ['guide']],
     ['docs/how-it-is-tested.md', []],
     ['tools/mutants.json', []],
+    ['tools/faults.json', ['bugs']],
   ])('a change of %s outdates %j', (path, outdated) => {
     const before = hashes(new Inputs(new Map(tree)));
     const after = hashes(new Inputs(new Map([...tree, [path, '"seed": 7,']])));

@@ -46,13 +46,14 @@ export class Inputs {
     return [...this.#modulesOf([test], 'test/')].map((path) => this.#texts.get(path)).join('\n');
   }
 
-  /** All files, except other tests and the manual if the test does not read them. */
+  /** All files, except other tests, the lists of planted bugs and the manual if the test does not read them. */
   ofTest(test) {
     const listsFiles = /filesUnder\(|ls-files|readTree\(/.test(this.#texts.get(test));
     const code = this.#codeOf(test).replace(/^\s*(\/\/|\/?\*).*/gm, '');
     const readsManual = listsFiles || /\.md\b|\b(docs|pack|tarball|clone)\b/.test(code);
     return this.#hash((path) => {
       if (path.endsWith('.test.ts')) return path === test || listsFiles;
+      if (/^tools\/(mutants|faults)\.json$/.test(path)) return listsFiles || test.startsWith('test/tools/');
       return readsManual || !path.endsWith('.md');
     });
   }
