@@ -51,6 +51,7 @@ const writes = (space: Space<unknown>, options: WriteOptions) => [
   space.zpopmin('none', options),
   space.xadd('x', { a: 1 }, options).then((id) => /^\d+-0$/.test(id)),
   space.xack('x', 'g', ['1-0'], options),
+  space.xdel('x', ['1-0'], options),
   space.sadd('h', [1], options).catch(({ code }) => Promise.reject({ code })),
 ];
 

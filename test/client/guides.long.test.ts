@@ -205,6 +205,19 @@ it('job queue: two workers have each effect once, through three leader kills and
   expect(count('stdout', /^welcome/gm)).toBeLessThanOrEqual(names.length + count('stderr', /^\d+-\d+ /gm));
 });
 
+it('job queue: three runs at once put each dead letter back once', async () => {
+  const token = logins.get('job-queue')!.DISTRIBUTED_TOKEN;
+  const db = connect(cluster.node(1).address, { token, timeoutMs: 120_000 });
+  onTestFinished(() => db.close());
+  const jobs = [{ name: 'ann' }, { name: 'bob' }];
+  for (const job of jobs) await db.xadd('mail/old/dead', { ...job, sourceId: await db.xadd('mail/old/jobs', job) });
+  const [connecting] = blockOf('job-queue', 2).split('const stop');
+  const runs = [1, 2, 3].map(() => start('job-queue', (code) => connecting + code.replaceAll('mail/', 'mail/old/'), 3));
+  for (const run of runs) expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
+  expect((await db.xrange('mail/old/jobs')).map(({ fields }) => fields)).toEqual(jobs);
+  expect(await db.xlen('mail/old/dead')).toBe(0);
+});
+
 it('job queue: the relay adds one BullMQ job for an entry that it gets twice', async () => {
   const relay = blockOf('job-queue', 1)
     .replace("'relay' }", "'relay', claimAfterMs: 200 }")

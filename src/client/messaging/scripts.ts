@@ -2,13 +2,16 @@
 
 /**
  * KEYS: stream, dead letters. ARGV: group, id, encoded id. It adds first, so that a failure leaves the entry pending.
- * Lua cannot pass on more than about 8,000 values, so the dead letter of a wider entry has only the id.
+ * Lua cannot pass on more than about 8,000 values, so the dead letter of a wider entry has only the id. The id comes
+ * last, so that it overrides the `sourceId` of a dead letter that was put back.
  */
 export const moveEntry = `
 if #redis.call('xpending', KEYS[1], ARGV[1], ARGV[2], ARGV[2], 1) == 0 then return 0 end
 local row = redis.call('xrange', KEYS[1], ARGV[2], ARGV[2])[1]
 local fields = row and #row[2] <= 7000 and row[2] or {}
-redis.call('xadd', KEYS[2], '*', 'sourceId', ARGV[3], unpack(fields))
+table.insert(fields, 'sourceId')
+table.insert(fields, ARGV[3])
+redis.call('xadd', KEYS[2], '*', unpack(fields))
 return redis.call('xack', KEYS[1], ARGV[1], ARGV[2])`;
 
 /** Returns 1 if this user may run `moveEntry` on these KEYS. */

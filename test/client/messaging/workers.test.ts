@@ -146,7 +146,7 @@ describe('a bad entry', () => {
         await cluster.sleep(3_000);
         crash();
       }
-      const letters = deadLetter ? [['sourceId', poisonId, 'n', '0', 'pad', '']] : [];
+      const letters = deadLetter ? [['n', '0', 'pad', '', 'sourceId', poisonId]] : [];
       expect([handled.size, await deadLetters(admin), await pendingCount(admin)]).toEqual([
         20,
         letters,
@@ -175,7 +175,7 @@ describe('a bad entry', () => {
       await cluster.sleep(2_000);
       expect([items, end.isSettled]).toEqual([[], false]);
       expect(await deadLetters(db)).toEqual([
-        ['sourceId', ids[0], 'n', '{'],
+        ['n', '{', 'sourceId', ids[0]],
         ['sourceId', ids[1]],
       ]);
     }));
