@@ -4,6 +4,8 @@
 import type { Timer } from '../env/env.js';
 import type { SimHost } from './world.js';
 
+const nothing = (): void => {};
+
 export class SimEvent implements Timer {
   time: number;
   sequence: number;
@@ -11,7 +13,7 @@ export class SimEvent implements Timer {
   /** The host's process incarnation when the event was scheduled. */
   readonly life: number;
   readonly what: string;
-  readonly callback: () => void;
+  callback: () => void;
   cancelled = false;
 
   constructor(time: number, sequence: number, host: SimHost | undefined, what: string, callback: () => void) {
@@ -25,6 +27,8 @@ export class SimEvent implements Timer {
 
   cancel(): void {
     this.cancelled = true;
+    // The event stays queued until its time. It must not keep what the callback refers to alive for that long.
+    this.callback = nothing;
   }
 
   before(other: SimEvent): boolean {

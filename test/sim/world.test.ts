@@ -12,6 +12,14 @@ function hostOf(world: World, name = 'a'): { host: SimHost; env: Env } {
 }
 
 describe('the simulated world', () => {
+  it('does not keep the callback of a cancelled timer', () => {
+    const callback = (): void => {};
+    const timer = hostOf(new World(1)).env.timers.after(10, callback);
+    expect(Object.values(timer)).toContain(callback);
+    timer.cancel();
+    expect(Object.values(timer)).not.toContain(callback);
+  });
+
   it('runs events in time order, and simultaneous ones in scheduling order', () => {
     const world = new World(1);
     const { env } = hostOf(world);
