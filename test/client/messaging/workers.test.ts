@@ -114,6 +114,29 @@ describe('stopping', () => {
       expect(warnings).toEqual([expect.stringContaining(`a loop was still at entry ${entry.id}`)]);
     }));
 
+  it.each([
+    ['until it ends', 3_000, false, 3],
+    ['for at most timeoutMs', 12_000, false, 10],
+    ['unless it has acknowledged', 3_000, true, 0],
+  ])('close keeps the lock of a handler %s, but no lease', (_, handlerMs, acksFirst, seconds) =>
+    onOneNode(async ({ db }, cluster) => {
+      const other = cluster.db();
+      const [lock] = await Promise.all([db.lock('a', { ttlMs: 2_000 }), db.lease('alive', '1'), add(db, 1)]);
+      const { ended } = work(db, 2, {}, async (entry) => {
+        if (acksFirst) await ack(db, entry);
+        await cluster.sleep(handlerMs);
+        await db.xack('s', 'g', [entry.id], { fence: lock });
+      });
+      await cluster.sleep(100);
+      const [startMs, closed] = [cluster.now, db.close()];
+      await cluster.sleep(100);
+      expect([lock.signal.reason.code, await other.get('alive')]).toEqual(['closed', undefined]);
+      await other.lock('a');
+      expect(Math.round((cluster.now - startMs) / 1_000)).toBe(seconds);
+      await Promise.all([closed, ended]);
+      expect(await pendingCount(other)).toBe(Number(seconds === 10));
+    }));
+
   it('ends within timeoutMs if the cluster is unreachable', () =>
     onOneNode(async ({ db, host }, cluster) => {
       const stop = new AbortController();
