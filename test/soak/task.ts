@@ -148,6 +148,23 @@ export class Task {
     }
   }
 
+  /** Keeps a loop of `consume` running, except in the quiet phase: an idle one still writes, to claim entries. */
+  worker(consume: (signal: AbortSignal) => Promise<void>): void {
+    void this.#work(consume);
+  }
+
+  async #work(consume: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    for (; this.scene.phase !== 'over'; await sleep(2 * tickMs)) {
+      if (this.scene.phase === 'quiet') continue;
+      const stopping = new AbortController();
+      const timer = setInterval(() => this.scene.phase === 'quiet' && stopping.abort(), 2 * tickMs);
+      await consume(stopping.signal).catch((error) =>
+        this.expect('consume ends only on request', stopping.signal.aborted, `${error}`),
+      );
+      clearInterval(timer);
+    }
+  }
+
   get isWarm(): boolean {
     return this.#cold.size === 0;
   }

@@ -1,12 +1,10 @@
 /** Mixed transactions with an outbox, and a worker in `consume` that acknowledges an entry together with its effect. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
 export const start: Workload = async (task) => {
   const db = connect(task.scene.addresses, { timeoutMs });
   const acknowledged: string[] = [];
-  let stopping = new AbortController();
 
   const ship = (id: string, order: string) =>
     db.transaction(async (tx) => {
@@ -14,24 +12,10 @@ export const start: Workload = async (task) => {
       await tx.hincrby('shop/shipped', order);
     });
 
-  async function consume(): Promise<void> {
-    stopping = new AbortController();
-    const options = { group: 'shipping', claimAfterMs: 5_000, signal: stopping.signal };
-    for await (const { id, fields } of db.consume('shop/outbox', options))
+  task.worker(async (signal) => {
+    for await (const { id, fields } of db.consume('shop/outbox', { group: 'shipping', claimAfterMs: 5_000, signal }))
       await task.attempt(() => ship(id, fields.order!));
-  }
-
-  async function work(): Promise<void> {
-    for (; task.scene.phase !== 'over'; await sleep(200))
-      if (task.scene.phase !== 'quiet')
-        await consume().catch((error) =>
-          task.expect('consume ends only on request', stopping.signal.aborted, `${error}`),
-        );
-  }
-
-  // An idle worker still writes, when it looks for entries to claim.
-  const timer = setInterval(() => task.scene.phase === 'quiet' && stopping.abort(), 200);
-  void work();
+  });
   for (const buyer of ['ann', 'bob'])
     task.every(500, async (n) => {
       const order = `${buyer}-${n}`;
@@ -53,10 +37,6 @@ export const start: Workload = async (task) => {
       for (const [order, times] of await shipped())
         task.expect('each order is shipped once', stored.has(order) && times === '1', { order, times });
     },
-    stop() {
-      clearInterval(timer);
-      stopping.abort();
-      return db.close();
-    },
+    stop: () => db.close(),
   };
 };

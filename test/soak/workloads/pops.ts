@@ -2,11 +2,14 @@
 import { connect } from '../../../src/client/client.js';
 import { timeoutMs, type Workload } from '../task.js';
 
+const keys = ['pops/urgent', 'pops/other'];
+
 export const start: Workload = async (task) => {
   const open = () => connect(task.scene.addresses, { timeoutMs });
   const [producer, worker] = [open(), open()];
   task.every(300, async (n) => {
-    const [element] = await Promise.all([worker.blpop('pops', { timeoutMs }), producer.rpush('pops', [`${n}`])]);
+    const popped = worker.blpop(keys, { timeoutMs, transactional: n % 3 > 0, deadLetter: { key: 'pops/dead' } });
+    const [{ value: element }] = await Promise.all([popped, producer.rpush(keys[n % 2]!, [`${n}`])]);
     task.expect('each element is popped once, in order', element === `${n}`, { element, n });
   });
   return { stop: () => Promise.all([producer.close(), worker.close()]) };
