@@ -16,8 +16,9 @@ export function pinForReader(): f64 {
     readers.epoch = 1;
     readers.isTemporary = 1;
     returnReaders();
-    nextEpoch();
   }
+  // Suspended reads resume with the next publication, but after a snapshot load an idle cluster has none.
+  if ((readers.epoch & 1) != 0) nextEpoch();
   readers.pins++;
   return <f64>pin();
 }

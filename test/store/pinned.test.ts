@@ -6,6 +6,7 @@ import { PinnedReader } from '../../src/store/pinned.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { testOptions } from './harness.js';
 import { del, join, joinAll, set, setFor } from './payloads.js';
+import { load, take } from './snapshots.js';
 import { wipe } from './steps.js';
 
 const newStore = () => new WasmStore(testOptions(), 'debug');
@@ -37,6 +38,15 @@ it('loading a snapshot invalidates a pinned state', () => {
   const pin = store.pin(0);
   store.loadBegin();
   expect(pin.release()).toBe(false);
+});
+
+it.each(['embedded', 'standalone'])('a state pinned right after a snapshot load is readable: %s', (kind) => {
+  const [source, store] = [newStore(), newStore()];
+  source.run(set('a', '1'));
+  if (kind === 'embedded') store.allowReaders();
+  expect(load(store, take(source))).toBe('ok');
+  const reader = new PinnedReader(store.pin(0).state, store.newReaderSlot());
+  expect([reader.read('a')?.value, reader.keys('', '', 9)]).toEqual(['1', ['a']]);
 });
 
 it('a pinned state stays the same for another thread while later versions are written and freed', async () => {
