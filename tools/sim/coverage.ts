@@ -6,6 +6,7 @@ import { crossings } from './age.js';
 import { faultKinds } from './faults/faults.js';
 import { type Plan, planOf } from './plan.js';
 import type { RunReport } from './run.js';
+import type { WorkloadName } from './workloads/table.js';
 
 /** One line of `npm run sim -- --json`. */
 export type SeedReport = Omit<RunReport, 'plan'> & { readonly seed: number };
@@ -29,8 +30,16 @@ const gate = { firstSeed: 10_001, seeds: 20, seedsPerWorkload: 3 };
 const kinds = faultKinds.map(({ name }) => name);
 const allRare = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'rare' as const]));
 const isKernelOnly = (plan: Plan): boolean => !plan.stores.includes('js');
-const hasElements = (plan: Plan): boolean => plan.hasQueues && isKernelOnly(plan);
-const hasMessaging = (plan: Plan): boolean => hasElements(plan) && !plan.upgrade;
+const hasTinyThresholds = (plan: Plan): boolean => plan.options.thresholds !== undefined;
+
+/** The minimums of the runs that have a workload and meet the `condition`. */
+function ofWorkload(
+  workload: WorkloadName,
+  minimums: Workload['minimums'],
+  { name = workload, condition = () => true }: { name?: string; condition?: Workload['appliesTo'] } = {},
+): Workload {
+  return { name, appliesTo: (plan) => plan.workloads.includes(workload) && condition(plan), minimums };
+}
 
 /** A workload without minimums is listed so that the gate's seeds include it. */
 export const workloads: readonly Workload[] = [
@@ -40,34 +49,12 @@ export const workloads: readonly Workload[] = [
     minimums: {
       acknowledged: 1,
       unknown: 1,
-      commits: 1,
-      conflicts: 1,
-      snapshots: 1,
-      ranges: 1,
-      execs: 1,
-      scripts: 1,
-      'scripts sent again': 1,
-      'libraries replaced': 1,
-      'function calls': 1,
       elections: 1,
       hashes: 1,
-      backups: 1,
-      'marks of log feeds': 1,
-      'calls answered': 1,
-      'calls of unknown outcome': 1,
       'footprints reserved': 1,
       'requests parked': 1,
-      'mixed commits': 10,
-      'mixed conflicts': 3,
-      'mixed commits with a fence': 1,
-      'mixed commits refused by a fence': 0.5,
-      'mixed commits confirmed by a retry': 1,
-      'queued appends that met another type': 0.5,
       ...allRare(kinds),
       refused: 'rare',
-      'deadlines passed': 'rare',
-      'backups from memory': 'rare',
-      'exclusive entries': 'rare',
       'plain writes held': 'rare',
       'log times held': 'rare',
       'leader dies in a joint membership': 'rare',
@@ -77,82 +64,56 @@ export const workloads: readonly Workload[] = [
       'up after its disk had lied': 'rare',
     },
   },
-  {
-    name: 'kernel only',
-    appliesTo: isKernelOnly,
-    minimums: {
-      locks: 1.1,
-      'fenced writes': 1.1,
-      'events watched': 1.1,
-      'calls that mix a pipeline': 1.1,
-      'local hits': 1.1,
-      'misses computed once': 1.1,
-      'cache writes made up for': 1.1,
-      'computations that outlasted an outage': 1.1,
-      'watch resets': 'rare',
-      'fenced writes refused': 'rare',
-    },
-  },
-  {
-    name: 'both stores',
-    appliesTo: (plan) => new Set(plan.stores).size === 2,
-    minimums: {
-      'scripts led by the store in JavaScript': 12.86,
-    },
-  },
-  {
-    name: 'queues',
-    appliesTo: (plan) => plan.hasQueues,
-    minimums: {
-      'elements delivered': 1.64,
-      'sleepers woken': 'rare',
-      'collections of 64 elements': 'rare',
-    },
-  },
-  {
-    name: 'elements',
-    appliesTo: hasElements,
-    minimums: {
-      'elements popped by connect': 1.81,
-    },
-  },
-  {
-    name: 'blocking pops',
-    appliesTo: hasMessaging,
-    minimums: {
-      'elements of blpop': 2.31,
-      'elements of blmove': 2.31,
-    },
-  },
-  {
-    name: 'consumers',
-    appliesTo: (plan) => hasMessaging(plan) && !plan.options.thresholds,
-    minimums: {
-      'entries consumed': 4.9,
-      'entries delivered again': 4.9,
-      'entries handled twice': 4.9,
-      'jobs done': 8,
-      'dead letters': 1.5,
-      'graceful stops checked': 4,
-      'repeats timed': 0.5,
-    },
-  },
-  {
-    name: 'transactions of connect',
-    appliesTo: (plan) => plan.hasJournal && isKernelOnly(plan) && !plan.upgrade,
-    minimums: { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 },
-  },
-  {
-    name: 'subscriptions',
-    appliesTo: (plan) => hasMessaging(plan) && !plan.isSecure,
-    minimums: {
-      'messages received': 3.07,
-      'subscription resets': 3.07,
-    },
-  },
+  ofWorkload('lists', { commits: 1, conflicts: 1, snapshots: 1, ranges: 1 }),
+  ofWorkload('scripts', { execs: 1, scripts: 1, 'scripts sent again': 1 }),
+  ofWorkload(
+    'scripts',
+    { 'scripts led by the store in JavaScript': 12.86 },
+    { name: 'both stores', condition: (plan) => new Set(plan.stores).size === 2 },
+  ),
+  ofWorkload('functions', { 'libraries replaced': 1, 'function calls': 1 }),
+  ofWorkload('mixed', {
+    'mixed commits': 10,
+    'mixed conflicts': 3,
+    'mixed commits with a fence': 1,
+    'mixed commits refused by a fence': 0.5,
+    'mixed commits confirmed by a retry': 1,
+    'queued appends that met another type': 0.5,
+  }),
+  ofWorkload('backups', { backups: 2.5, 'marks of log feeds': 2.5, 'backups from memory': 'rare' }),
+  ofWorkload('calls', { 'calls answered': 1, 'calls of unknown outcome': 1 }),
+  ofWorkload('calls', { 'calls that mix a pipeline': 1.1 }, { name: 'mixed pipelines', condition: isKernelOnly }),
+  ofWorkload('coordination', {
+    locks: 1.1,
+    'fenced writes': 1.1,
+    'events watched': 1.1,
+    'watch resets': 'rare',
+    'fenced writes refused': 'rare',
+  }),
+  ofWorkload('client caches', {
+    'local hits': 3.15,
+    'misses computed once': 3.15,
+    'cache writes made up for': 3.15,
+    'computations that outlasted an outage': 3.15,
+  }),
+  ofWorkload('queues', { 'elements delivered': 1.64, 'sleepers woken': 'rare', 'collections of 64 elements': 'rare' }),
+  ofWorkload('elements', { 'elements popped by connect': 1.81 }),
+  ofWorkload('messaging', { 'elements of blpop': 2.31, 'elements of blmove': 2.31 }),
+  ofWorkload(
+    'messaging',
+    { 'entries consumed': 4.9, 'entries delivered again': 4.9, 'entries handled twice': 4.9 },
+    { name: 'consumers', condition: (plan) => !hasTinyThresholds(plan) },
+  ),
+  ofWorkload(
+    'messaging',
+    { 'messages received': 3.07, 'subscription resets': 3.07 },
+    { name: 'subscriptions', condition: (plan) => !plan.isSecure },
+  ),
+  ofWorkload('deployments', { 'jobs done': 8, 'dead letters': 1.5, 'graceful stops checked': 4, 'repeats timed': 0.5 }),
+  ofWorkload('journal', { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 }),
   {
     name: 'tiny thresholds',
-    appliesTo: (plan) => plan.options.thresholds !== undefined,
+    appliesTo: hasTinyThresholds,
     minimums: {
       chains: 1.91,
       'chains of several pieces': 1.91,
@@ -161,21 +122,18 @@ export const workloads: readonly Workload[] = [
       'subtrees cut': 'rare',
     },
   },
-  {
-    name: 'events',
-    appliesTo: (plan) => plan.hasEvents && isKernelOnly(plan),
-    minimums: { 'events of writes': 'rare' },
-  },
-  { name: 'field TTLs', appliesTo: (plan) => plan.hasFields, minimums: { 'fields seen expired': 'rare' } },
-  { name: 'databases', appliesTo: (plan) => plan.hasDatabases, minimums: { 'flushed databases': 'rare' } },
+  ofWorkload('deadlines', { 'deadlines passed': 'rare' }),
+  ofWorkload('events', { 'events of writes': 'rare' }),
+  ofWorkload('fields', { 'fields seen expired': 'rare' }),
+  ofWorkload('databases', { 'flushed databases': 'rare' }),
+  ofWorkload('bulk', { 'exclusive entries': 'rare' }),
+  ofWorkload('caches', {}),
   {
     name: 'upgrade',
     appliesTo: (plan) => plan.upgrade !== undefined,
     minimums: { 'upgrades to large requests': 'rare' },
   },
   { name: 'aged', appliesTo: (plan) => plan.age !== 0, minimums: allRare(crossings) },
-  { name: 'nearly full', appliesTo: (plan) => plan.isNearlyFull, minimums: {} },
-  { name: 'eviction', appliesTo: (plan) => plan.hasCache, minimums: {} },
 ];
 
 export const isEligible = ({ appliesTo }: Workload, seed: number): boolean => appliesTo(planOf(seed, { kinds }));

@@ -42,8 +42,6 @@ export class Stage {
   readonly rude = { vanishInCommit: 0, idleInTransaction: 0 };
   /** The nodes that led at their last report. */
   readonly leaders = new Set<SimNode>();
-  /** Called when a period begins in which stale reads are most likely, with its length. */
-  onStaleReadRisk: (ms: number) => void = () => {};
   /** Called when a node's disk has forgotten what it acknowledged. */
   onLost: (node: SimNode) => void = () => {};
   /** Called when the log of a follower ends inside a chain of entries. A fault sets it. */

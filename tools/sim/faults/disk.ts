@@ -66,6 +66,23 @@ function stuckDisk(_stage: Stage, _random: SeededRandom, { disk }: SimNode): Hea
   return () => disk.letGo();
 }
 
+/** All machines lose power while they write an entry of several sectors. */
+function tearLargeWrite(stage: Stage): Heal | undefined {
+  const leader = stage.nodes.find((node) => stage.leads(node));
+  if (!leader) return undefined;
+  const ends = stage.nodes.map((node) => node.slowDisk(200, 300));
+  const client = stage.cluster.client(leader);
+  client.send(`SET junk ${'x'.repeat(3_000)}`, () => client.close());
+  const power = stage.world.schedule(150, undefined, 'power loss', () => {
+    for (const node of stage.nodes) stage.crash(node, 'tear');
+  });
+  return () => {
+    power.cancel();
+    for (const end of ends) end();
+    for (const node of stage.nodes) stage.revive(node);
+  };
+}
+
 interface Bit {
   readonly path: string;
   readonly bit: number;
@@ -229,6 +246,7 @@ export const diskFaults: readonly FaultKind[] = [
       };
     },
   },
+  { name: 'torn large write', inject: tearLargeWrite },
   nodeFault('stuck disk', stuckDisk, { strikes: ['stuck'] }),
   bitFlip('bit flip in the log', /^wal-/),
   bitFlip('bit flip in a snapshot', /\.snap$/),

@@ -37,3 +37,20 @@ export function nodeFault(
     },
   };
 }
+
+/** Calls `done` every `everyMs` until it returns true or `ms` have passed. Then calls `then` with the last result. */
+export function pollUntil(
+  stage: Stage,
+  everyMs: number,
+  ms: number,
+  done: () => boolean,
+  then: (held: boolean) => void,
+): void {
+  const until = stage.world.now + ms;
+  const look = (): void => {
+    const held = done();
+    if (held || stage.world.now >= until) then(held);
+    else stage.world.schedule(everyMs, undefined, 'watch', look);
+  };
+  look();
+}

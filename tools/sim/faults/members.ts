@@ -5,9 +5,8 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import { SimDisk } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, nodeFault } from './fault.js';
+import { type FaultKind, type Heal, nodeFault, pollUntil } from './fault.js';
 import { onLine } from './identity.js';
-import { pollUntil } from './snapshots.js';
 
 /**
  * A node loses its data directory while it is down. It starts as before, and the cluster replaces the old directory by

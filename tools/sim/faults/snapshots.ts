@@ -7,7 +7,7 @@ import type { SimNode } from '../../../src/sim/cluster.js';
 import type { CrashMode } from '../../../src/sim/disk.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
-import { type FaultKind, type Heal, nodeFault } from './fault.js';
+import { type FaultKind, type Heal, nodeFault, pollUntil } from './fault.js';
 
 const dataDir = '/data';
 /** The longest time for which the node stays down, and for which its return is observed. */
@@ -30,23 +30,6 @@ const stagesWithNodeDown = new WeakSet<Stage>();
 /** The newest generation of log files in the directory of a node. */
 function generation(node: SimNode): number {
   return Math.max(0, ...files(node, /^wal-/).map((name) => Number(name.slice(4, 14))));
-}
-
-/** Calls `done` every `everyMs` until it returns true or `ms` have passed. Then calls `then` with the last result. */
-export function pollUntil(
-  stage: Stage,
-  everyMs: number,
-  ms: number,
-  done: () => boolean,
-  then: (held: boolean) => void,
-): void {
-  const until = stage.world.now + ms;
-  const look = (): void => {
-    const held = done();
-    if (held || stage.world.now >= until) then(held);
-    else stage.world.schedule(everyMs, undefined, 'watch', look);
-  };
-  look();
 }
 
 /**
@@ -162,6 +145,20 @@ function crashDuringSnapshot(stage: Stage, random: SeededRandom, node: SimNode):
   };
 }
 
+/** A follower misses a few large entries, which the others may drop from their logs. No crash follows its return. */
+function leaveBehind(stage: Stage, random: SeededRandom): Heal | undefined {
+  const leader = stage.nodes.find((node) => stage.leads(node));
+  const follower = leader && stage.other(random, leader);
+  if (!follower) return undefined;
+  stage.crash(follower, 'kill');
+  let left = random.integer(6, 12);
+  fill(stage, smallFill, () => left-- <= 0);
+  return () => {
+    left = 0;
+    stage.revive(follower);
+  };
+}
+
 const traps: readonly Trap[] = [
   {
     name: 'crash while a snapshot arrives',
@@ -192,5 +189,6 @@ const traps: readonly Trap[] = [
 
 export const snapshotFaults: readonly FaultKind[] = [
   ...traps.map(laggingNodeFault),
+  { name: 'follower left behind', inject: leaveBehind },
   nodeFault('crash while a snapshot is taken', crashDuringSnapshot, { countsItself: true }),
 ];

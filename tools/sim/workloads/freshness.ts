@@ -1,7 +1,7 @@
 /**
  * Workload: reads at moments when stale ones are most likely.
  *
- * When such a fault begins, two clients on each node send many commands a second for a while. One increments a key of
+ * Around each fault that risks them, two clients on each node send many commands a second. One increments a key of
  * its own, and the other reads the keys of all nodes. No read may return less than what was acknowledged before the
  * read was sent. Each time, the keys are new, because an unanswered write of an earlier time may still take effect.
  */
@@ -14,6 +14,8 @@ import type { WorkloadContext } from './worker.js';
 const everyMs = 40;
 /** The largest number of commands of one client without a reply. */
 const maxOpen = 3;
+/** The clients begin this long before such a fault, so that it meets their writes in flight. */
+const leadMs = 300;
 /** The clients continue for this time after the last such fault. */
 const lingerMs = 600;
 
@@ -29,7 +31,12 @@ export class Freshness {
 
   constructor(context: WorkloadContext) {
     this.#context = context;
-    context.stage.onStaleReadRisk = (ms) => this.#activate(ms);
+  }
+
+  /** Schedules the clients around these faults, whose times are in ms from now. */
+  start(faults: readonly { readonly at: number; readonly lasts: number }[]): void {
+    const { timers } = this.#context.stage.cluster.clients;
+    for (const { at, lasts } of faults) timers.after(Math.max(0, at - leadMs), () => this.#activate(leadMs + lasts));
   }
 
   #activate(ms: number): void {

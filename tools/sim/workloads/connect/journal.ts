@@ -2,12 +2,19 @@
  * Workload: concurrent transactions of `connect` with field reads, pops, sets, TTLs and listings. Some writes are not
  * awaited, so that they travel with the COMMIT, as the append to the journal (check/journal.ts) always does.
  */
-import type { DistributedError } from '../../../src/client/core/errors.js';
-import type { Db } from '../../../src/client/db/db.js';
-import type { Transaction } from '../../../src/client/db/transaction.js';
-import { checkJournal, type Operation, type OperationName, type Run, readNames, writeNames } from '../check/journal.js';
+import type { DistributedError } from '../../../../src/client/core/errors.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import type { Transaction } from '../../../../src/client/db/transaction.js';
+import {
+  checkJournal,
+  type Operation,
+  type OperationName,
+  type Run,
+  readNames,
+  writeNames,
+} from '../../check/journal.js';
+import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, tolerate } from './db-clients.js';
-import type { WorkloadContext } from './worker.js';
 
 const [journal, hash, list, set, prefix] = ['journal', 'journal-hash', 'journal-list', 'journal-set', 'journal/'];
 const items = ['a', 'b'];

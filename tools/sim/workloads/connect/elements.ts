@@ -2,12 +2,12 @@
  * Workload: a client of `connect` pushes and pops the elements of one list, in pipelines. A push or pop that resolves
  * has happened exactly once, and an element is lost only with a rejection that is not definite.
  */
-import { hasCode } from '../../../src/client/core/errors.js';
-import type { Db } from '../../../src/client/db/db.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import { ElementChecker } from '../check/elements.js';
-import { Violation } from '../check/violation.js';
-import type { WorkloadContext } from './worker.js';
+import { hasCode } from '../../../../src/client/core/errors.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import { SeededRandom } from '../../../../src/sim/random.js';
+import { ElementChecker } from '../../check/elements.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 
 const key = 'called-list';
 /** Makes the reply of a pop too long for a session to keep. */

@@ -8,14 +8,16 @@
  * A write that an outage has failed outdates values for its own client at once, and for the others when that client has
  * no pending deletions left. Computations are slow at times, throw, or return nothing. Callers change what they get.
  */
-import type { Cache } from '../../../src/client/cache/cache.js';
-import { DistributedError, hasCode, withoutCluster } from '../../../src/client/core/errors.js';
-import type { Db } from '../../../src/client/db/db.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import { Violation } from '../check/violation.js';
-import type { WorkloadContext } from './worker.js';
+import type { Cache } from '../../../../src/client/cache/cache.js';
+import { DistributedError, hasCode, withoutCluster } from '../../../../src/client/core/errors.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import type { SimNode } from '../../../../src/sim/cluster.js';
+import { SeededRandom } from '../../../../src/sim/random.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 
 const prefix = 'local/';
+const keys = ['a', 'b', 'c'];
 const maxStaleMs = 600;
 /** A stampede that ends within this time cannot have outlived a lease, even with clock drift. */
 const undisturbedMs = 2_500;
@@ -76,9 +78,26 @@ export class ClientCaches {
     };
   }
 
-  /** Starts the workload in 35 % of the runs. */
   start(): void {
-    if (this.#random.chance(0.35)) this.#run().catch(this.#context.stage.fail);
+    const { stage } = this.#context;
+    this.#run().catch(stage.fail);
+    for (const node of stage.nodes) this.#keepReading(this.#connect([node])).catch(stage.fail);
+  }
+
+  #connect(nodes: readonly SimNode[]): Client {
+    const db = this.#context.stage.cluster.db({ nodes });
+    return { db, cache: db.cache(prefix, { ttlMs: 20_000, maxStaleMs, maxWaitMs: 3_000 }) };
+  }
+
+  /**
+   * Reads without waiting for replies. The other callers block at their first miss or write when their node fails, so
+   * they rarely look at a copy while it is going stale.
+   */
+  async #keepReading(client: Client): Promise<void> {
+    await this.#repeat(100, async () => {
+      this.#get(client, this.#random.pick(keys)).catch(withoutCluster).catch(this.#context.stage.fail);
+    });
+    await client.db.close();
   }
 
   get #now(): number {
@@ -86,12 +105,9 @@ export class ClientCaches {
   }
 
   async #run(): Promise<void> {
-    const { cluster, nodes } = this.#context.stage;
+    const { nodes } = this.#context.stage;
     this.#context.active++;
-    for (let at = 0; at < 3; at++) {
-      const db = cluster.db({ nodes: [...nodes.slice(at), ...nodes.slice(0, at)] });
-      this.#clients.push({ db, cache: db.cache(prefix, { ttlMs: 20_000, maxStaleMs, maxWaitMs: 3_000 }) });
-    }
+    for (let at = 0; at < 3; at++) this.#clients.push(this.#connect([...nodes.slice(at), ...nodes.slice(0, at)]));
     const callers = [...this.#clients, ...this.#clients].map((client) => this.#repeat(600, () => this.#call(client)));
     await Promise.all([...callers, this.#repeat(4_000, () => this.#stampede())]);
     await Promise.all(this.#clients.map(({ db }) => db.close()));
@@ -113,7 +129,7 @@ export class ClientCaches {
   }
 
   async #call(client: Client): Promise<void> {
-    const key = this.#random.pick(['a', 'b', 'c']);
+    const key = this.#random.pick(keys);
     this.#noteRepairs(client);
     if (this.#random.chance(0.15)) await this.#write(client, key);
     const choice = this.#random.float();

@@ -8,10 +8,10 @@
  * Checks that fenced writes never overlap, that tokens rise, that no two locks are held at once, that the watch has no
  * gap and no duplicate, and that the mirror shows only whole transactions. In the end, both have the cluster's state.
  */
-import type { Db, Lock, Mirror, WatchEvent } from '../../../src/client/client.js';
-import { hasCode } from '../../../src/client/core/errors.js';
-import { Violation } from '../check/violation.js';
-import type { WorkloadContext } from './worker.js';
+import type { Db, Lock, Mirror, WatchEvent } from '../../../../src/client/client.js';
+import { hasCode } from '../../../../src/client/core/errors.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 
 const contenders = 3;
 const name = 'coordinated/lock';

@@ -1,10 +1,10 @@
 /** What the workloads on `connect` share: their clients, their pauses, and the errors that they accept. */
-import { hasCode } from '../../../src/client/core/errors.js';
-import type { Db, DbOptions } from '../../../src/client/db/db.js';
-import type { SimNode } from '../../../src/sim/cluster.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import { Violation } from '../check/violation.js';
-import type { WorkloadContext } from './worker.js';
+import { hasCode } from '../../../../src/client/core/errors.js';
+import type { Db, DbOptions } from '../../../../src/client/db/db.js';
+import type { SimNode } from '../../../../src/sim/cluster.js';
+import { SeededRandom } from '../../../../src/sim/random.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 
 /** After the last fault, a workload must have accounted for its work within this time. */
 const settleMs = 20_000;

@@ -3,13 +3,13 @@
  * have short deadlines or are cancelled, so that writes are given up in the middle of a pipeline. Mixed pipelines
  * also have commands of the executor, so a write may run in a round and its retry in the kernel, or the reverse.
  */
-import type { CallOptions } from '../../../src/client/core/core.js';
-import { hasCode } from '../../../src/client/core/errors.js';
-import type { Db } from '../../../src/client/db/db.js';
-import { SeededRandom } from '../../../src/sim/random.js';
-import { CallChecker } from '../check/calls.js';
-import { Violation } from '../check/violation.js';
-import type { WorkloadContext } from './worker.js';
+import type { CallOptions } from '../../../../src/client/core/core.js';
+import { hasCode } from '../../../../src/client/core/errors.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import { SeededRandom } from '../../../../src/sim/random.js';
+import { CallChecker } from '../../check/calls.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 
 /** All transactions write this key too, so that they conflict. */
 const sharedKey = 'called-shared';

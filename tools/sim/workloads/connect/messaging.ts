@@ -6,12 +6,12 @@
  * - a subscriber gets no message twice from one node, and misses none without a later `reset`;
  * - no message overtakes an earlier write of its client, or an earlier message through the same node.
  */
-import type { Core } from '../../../src/client/core/core.js';
-import type { Db } from '../../../src/client/db/db.js';
-import { Violation } from '../check/violation.js';
+import type { Core } from '../../../../src/client/core/core.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, requireDistinct, tolerate } from './db-clients.js';
 import { Publisher } from './publisher.js';
-import type { WorkloadContext } from './worker.js';
 
 const [waiting, moved, stream, effects] = [
   'waiting-list',

@@ -6,10 +6,10 @@
  * - a graceful stop leaves no entry taken that has not reached a handler;
  * - each entry ends with exactly one effect or exactly one dead letter, and none stays pending.
  */
-import type { Db } from '../../../src/client/db/db.js';
-import { Violation } from '../check/violation.js';
+import type { Db } from '../../../../src/client/db/db.js';
+import { Violation } from '../../check/violation.js';
+import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, requireDistinct, tolerate } from './db-clients.js';
-import type { WorkloadContext } from './worker.js';
 
 const [stream, deadLetters, effects, group] = ['deployed-stream', 'deployed-dead', 'deployed-effects', 'workers'];
 const loops = 4;

@@ -1,0 +1,67 @@
+/** Turns a scenario (scenarios.ts) and a seed into a plan, and checks that its run has done what it is for. */
+import { SeededRandom } from '../../src/sim/random.js';
+import { Violation } from './check/violation.js';
+import { type Plan, type PlannedFault, planOf } from './plan.js';
+import type { RunReport } from './run.js';
+import type { WorkloadName } from './workloads/table.js';
+
+export interface Scenario {
+  readonly workloads: readonly WorkloadName[];
+  /** These kinds follow each other in a cycle. Each fault lasts about `lastsMs`, after a pause of about `pauseMs`. */
+  readonly faults: readonly [string, ...string[]];
+  readonly lastsMs: number;
+  readonly pauseMs: number;
+  /** The duration of the faults, in simulated ms. */
+  readonly ms: number;
+  /** What differs from `plainCluster`, or must not be left to the seed. */
+  readonly plan?: Partial<Omit<Plan, 'seed' | 'workloads' | 'ms' | 'options' | 'faults'>>;
+  readonly options?: Partial<Plan['options']>;
+  /** Counters or faults that each run must reach, so that it cannot pass by doing nothing. */
+  readonly reaches: readonly [string, ...string[]];
+}
+
+const plainCluster = {
+  stores: ['wasm', 'wasm', 'wasm'],
+  bootstrap: 'together',
+  age: 0,
+  upgrade: undefined,
+  isSecure: false,
+  isNearlyFull: false,
+  diskSegments: 0,
+  clients: 2,
+  restMs: 50,
+} satisfies Partial<Plan>;
+
+/** `only` has the numbers of the faults to keep. Default: all. */
+export function planOfScenario(scenario: Scenario, seed: number | string, only?: readonly number[]): Plan {
+  const { workloads, ms } = scenario;
+  // Without this, one seed would give all scenarios the same delays, timeouts and sizes.
+  const drawn = planOf(`${seed}/${workloads}/${scenario.faults}`, { kinds: scenario.faults });
+  const { thresholds: _, ...options } = drawn.options;
+  return {
+    ...drawn,
+    ...plainCluster,
+    ...scenario.plan,
+    seed,
+    workloads,
+    ms,
+    options: { ...options, ...scenario.options },
+    faults: cycleOfFaults(scenario, seed).filter(({ number }) => only?.includes(number) ?? true),
+  };
+}
+
+function cycleOfFaults({ faults: kinds, lastsMs, pauseMs, ms }: Scenario, seed: number | string): PlannedFault[] {
+  const random = new SeededRandom(`${seed}/cycle`);
+  const about = (mean: number): number => mean * random.between(0.75, 1.25);
+  const faults: PlannedFault[] = [];
+  for (let at = about(pauseMs); at < ms; at += faults.at(-1)!.lasts + about(pauseMs)) {
+    const number = faults.length;
+    faults.push({ number, kind: kinds[number % kinds.length]!, at, lasts: about(lastsMs), seed: random.word() });
+  }
+  return faults;
+}
+
+export function checkReached({ reaches }: Scenario, { counts, faults }: Pick<RunReport, 'counts' | 'faults'>): void {
+  const missed = reaches.filter((counter) => !(counts[counter] ?? faults[counter]));
+  if (missed.length > 0) throw new Violation('coverage', `the run has not reached: ${missed.join('; ')}`);
+}

@@ -1,0 +1,58 @@
+/** The workloads of the simulation, and the random runs that can have each. run.ts starts them. */
+import type { Thresholds } from '../../../src/config/options.js';
+
+/** The properties of a run that decide which workloads it can have. */
+export interface Setting {
+  /** Whether no node has the JavaScript store, which lacks watches, users and most Redis commands. */
+  readonly isKernelOnly: boolean;
+  readonly isSecure: boolean;
+  readonly isNearlyFull: boolean;
+  readonly hasSmallDisks: boolean;
+  /** A cluster that is being upgraded refuses streams and transactions on lists at first. */
+  readonly hasUpgrade: boolean;
+  readonly thresholds: Partial<Thresholds> | undefined;
+}
+
+interface Workload {
+  /** The fraction of the suitable runs that have it. Default: all. */
+  readonly share?: number;
+  readonly suits?: (setting: Setting) => boolean;
+}
+
+const onKernel = ({ isKernelOnly }: Setting): boolean => isKernelOnly;
+const onCurrentKernel = ({ isKernelOnly, hasUpgrade }: Setting): boolean => isKernelOnly && !hasUpgrade;
+
+const table = {
+  // Each backup makes a node take a snapshot.
+  backups: { share: 0.4 },
+  bulk: { suits: ({ isNearlyFull }) => isNearlyFull },
+  caches: { share: 0.25, suits: ({ hasSmallDisks, isNearlyFull }) => !hasSmallDisks && !isNearlyFull },
+  calls: {},
+  'client caches': { share: 0.35, suits: onKernel },
+  coordination: { suits: onKernel },
+  databases: { share: 0.35 },
+  // Each expiry makes the leader write an additional entry.
+  deadlines: { share: 0.4 },
+  deployments: { share: 0.6, suits: (setting) => onCurrentKernel(setting) && !setting.thresholds },
+  elements: { share: 0.6, suits: onKernel },
+  // The user of a secure run may not subscribe.
+  events: { share: 0.35, suits: ({ isKernelOnly, isSecure }) => isKernelOnly && !isSecure },
+  fields: { share: 0.5 },
+  freshness: {},
+  functions: {},
+  journal: { share: 0.6, suits: onCurrentKernel },
+  large: { suits: ({ thresholds }) => thresholds !== undefined },
+  lists: {},
+  messaging: { share: 0.6, suits: onCurrentKernel },
+  mixed: {},
+  // The pages of collections make every snapshot larger.
+  queues: { share: 0.6 },
+  registers: {},
+  retries: {},
+  scripts: {},
+  singles: {},
+} satisfies Record<string, Workload>;
+
+export type WorkloadName = keyof typeof table;
+export const workloadTable: Readonly<Record<WorkloadName, Workload>> = table;
+export const workloadNames = Object.keys(table) as readonly WorkloadName[];
