@@ -1,0 +1,73 @@
+/** Applications of job queues. A call adds a job, and waits until one of `workers` workers has finished it. */
+import type { Application, Call, Context } from './cell.js';
+import type { KeyOf } from './transactions.js';
+
+interface Job {
+  readonly id: string;
+  /** The counter that the job increments. */
+  readonly key: string;
+}
+
+interface Queue {
+  add(caller: number, job: Job): Promise<unknown>;
+  /** Handles jobs until the shutdown, and calls `finished` for each. */
+  work(worker: number, finished: (job: Job) => void): Promise<void>;
+}
+
+function startWorkers(context: Context, queue: Queue, workers: number, keyOf: KeyOf): Call {
+  const waiting = new Map<string, () => void>();
+  let jobs = 0;
+  for (let worker = 0; worker < workers; worker++)
+    queue
+      .work(worker, ({ id }) => waiting.get(id)?.())
+      .catch((error) => context.shutdown.aborted || context.spawn(Promise.reject(error)));
+  return (caller) => {
+    const job = { id: `${jobs++}`, key: keyOf(caller) };
+    const finished = new Promise<void>((resolve) => waiting.set(job.id, resolve));
+    return context.totals.track(job.key, Promise.all([queue.add(caller, job), finished]));
+  };
+}
+
+/** The worker of the guide: it acknowledges a job in the transaction that has its writes, so they happen once. */
+export const streamWorkers =
+  (workers: number, keyOf: KeyOf, workMs: number): Application =>
+  (context) => {
+    const { db, sleep, spawn, shutdown: signal } = context;
+    const group = 'workers';
+    const commit = (worker: number, entry: string, { key }: Job) =>
+      db(worker).transaction(async (tx) => {
+        if ((await tx.xack('jobs', group, [entry])) === 0) return;
+        await tx.set(key, `${Number((await tx.get(key)) ?? 0) + 1}`);
+      });
+    const queue: Queue = {
+      add: (caller, job) => db(caller).xadd('jobs', { ...job }),
+      async work(worker, finished) {
+        for await (const { id, fields } of db(worker).consume('jobs', { group, claimAfterMs: 5_000, signal })) {
+          const job = { id: fields.id!, key: fields.key! };
+          await sleep(workMs);
+          const committed = commit(worker, id, job).then(() => finished(job));
+          spawn(committed);
+          await Promise.allSettled([committed]);
+        }
+      },
+    };
+    return startWorkers(context, queue, workers, keyOf);
+  };
+
+export const listWorkers =
+  (workers: number, keyOf: KeyOf, workMs: number): Application =>
+  (context) => {
+    const { db, sleep, shutdown: signal } = context;
+    const queue: Queue = {
+      add: (caller, job) => db(caller).space<Job>('list/').rpush('jobs', [job]),
+      async work(worker, finished) {
+        for (;;) {
+          const job = await db(worker).space<Job>('list/').blpop('jobs', { signal });
+          await sleep(workMs);
+          await db(worker).increment(job.key);
+          finished(job);
+        }
+      },
+    };
+    return startWorkers(context, queue, workers, keyOf);
+  };
