@@ -358,8 +358,8 @@ describe('every file', () => {
     ...code,
     ...filesUnder('docs', '.md'),
     ...readdirSync(root).filter((name) => /\.(md|json|ts)$/.test(name)),
-    // Git ignores what `.ci/full` writes.
-    ...filesUnder('.ci', '').filter((path) => !/^\.ci\/(logs|results)/.test(path)),
+    // Git ignores what `.ci/full` and `.ci/search` write.
+    ...filesUnder('.ci', '').filter((path) => !path.startsWith('.ci/results/')),
   ];
 
   /** The next three rules do not cover the tests of store and kernel. */

@@ -17,7 +17,10 @@ jobs:
       fail-fast: false
       matrix:
         node: [20, 24]
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
+        # The other stages need Kubernetes or an idle machine.
+        stage:
+          [lint, types, tests, long-1, long-2, long-3, load-1, load-2, load-3,
+           seeds, mutants, faults, regressions, redis-diff]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
@@ -29,4 +32,4 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/full ${{ matrix.shard }}
+      - run: .ci/full ${{ matrix.stage }}

@@ -20,6 +20,9 @@ jobs:
   full:
     uses: ./.github/workflows/full.yml
 
+  search:
+    uses: ./.github/workflows/search.yml
+
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 20
@@ -60,7 +63,7 @@ jobs:
           fi
 
   image-and-chart:
-    needs: [checks, full, verify-npm]
+    needs: [checks, full, search, verify-npm]
     runs-on: ubuntu-latest
     timeout-minutes: 40
     permissions:

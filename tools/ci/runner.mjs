@@ -1,85 +1,128 @@
-/** Runs stages and prints their summary. Only tests count as passed, but every kind of failure counts as failed. */
+/**
+ * Runs stages and prints their summary. Only tests count as passed, but every kind of failure counts as failed.
+ *
+ * A stage has a `name` and a `command`, and optionally `env`, `timeout` and `report`, which names the JSON file that
+ * the command writes. In a list of stages, an inner list is a group that runs side by side.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 
 /** This timeout only catches a hung stage; it is not a performance check. */
-const stageTimeout = '45m';
+const defaultTimeout = '45m';
 
-export class Runner {
-  passed = 0;
-  failures = [];
-  #stageTimes = [];
-  #fileTimes = [];
-  #child;
-  #isInterrupted = false;
+function readTests({ testResults, numPassedTests }) {
+  const failures = [];
+  const files = testResults.map((file) => {
+    const name = relative('.', file.name);
+    // A test stays pending if its worker dies.
+    const failed = file.assertionResults.filter(({ status }) => status === 'failed' || status === 'pending');
+    for (const test of failed) failures.push(`${name}: ${test.fullName} (${test.status})`);
+    if (file.status === 'failed' && failed.length === 0) failures.push(`${name}: failed outside its tests`);
+    return { name, ms: file.endTime - file.startTime };
+  });
+  if (numPassedTests === 0 && failures.length === 0) failures.push('no test ran');
+  return { tests: numPassedTests, files, failures };
+}
 
-  /** Runs stages until one fails. Returns whether all passed. */
-  async run(stages) {
-    const before = this.failures.length;
-    for (const stage of stages) {
-      if (this.#isInterrupted) return false;
-      await this.#runStage(stage);
-      if (this.failures.length > before) return false;
-    }
-    return true;
+function readBugs(verdicts) {
+  const failures = verdicts.flatMap(({ name, isCaught }) => (isCaught ? [] : `not caught: ${name}`));
+  const bugs = verdicts.map(({ name, isCaught }) => ({ name, isCaught }));
+  return { bugs, failures: bugs.length > 0 ? failures : ['no bug was tried'] };
+}
+
+/** For each kind of report: the flags that ask for it, and what it adds to the result of the stage. */
+const reports = {
+  tests: { flags: (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`], read: readTests },
+  bugs: { flags: (file) => ['--json', file], read: readBugs },
+  seeds: { flags: (file) => ['--json', file], read: ({ seeds, hours, failures }) => ({ seeds, hours, failures }) },
+};
+
+/** Aborts when the process is told to end. */
+export function interruption() {
+  const interrupt = new AbortController();
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => interrupt.abort(name));
+  return interrupt.signal;
+}
+
+/** Returns the exit code, or the signal that has ended the command. */
+async function execute({ command, env, timeout = defaultTimeout }, flags, output, signal) {
+  const child = spawn('timeout', ['--verbose', '--kill-after=15', timeout, ...command, ...flags], {
+    stdio: ['ignore', output, output],
+    env: { ...process.env, ...env },
+  });
+  // `timeout` forwards the signal to the stage's whole process group.
+  const stop = () => child.kill('SIGTERM');
+  signal.addEventListener('abort', stop);
+  const [code, killedBy] = await once(child, 'exit').finally(() => signal.removeEventListener('abort', stop));
+  return code ?? killedBy;
+}
+
+/** With `isQuiet`, the output is returned instead of printed. */
+async function runStage(stage, signal, isQuiet) {
+  const started = performance.now();
+  const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
+  const [file, log] = [join(directory, 'report.json'), join(directory, 'output')];
+  const report = reports[stage.report];
+  // A pipe would stay open as long as any process that a test has left behind.
+  const descriptor = openSync(log, 'w');
+  if (!isQuiet) console.log(`\n=== ${stage.name}`);
+  let result = { failures: [] };
+  try {
+    const code = await execute(stage, report?.flags(file) ?? [], isQuiet ? descriptor : 'inherit', signal);
+    if (report) result = report.read(JSON.parse(readFileSync(file, 'utf8')));
+    if (code !== 0 && result.failures.length === 0) result.failures.push(`exited with ${code}`);
+  } catch (error) {
+    result.failures = [`no result: ${error.message}`];
   }
+  if (signal.aborted) result.failures.push(`interrupted by ${signal.reason}`);
+  closeSync(descriptor);
+  const output = isQuiet ? `\n=== ${stage.name}\n${readFileSync(log, 'utf8')}` : '';
+  rmSync(directory, { recursive: true });
+  return { result: { name: stage.name, ms: performance.now() - started, ...result }, output };
+}
 
-  interrupt(signal) {
-    this.#isInterrupted = true;
-    this.failures.push(`interrupted by ${signal}`);
-    // `timeout` forwards the signal to the stage's whole process group.
-    this.#child?.kill('SIGTERM');
-  }
+/** Runs a stage or a group, and returns the results. Only the first stage of a group prints while it runs. */
+export async function runGroup(group, signal) {
+  const ended = await Promise.all([group].flat().map((stage, i) => runStage(stage, signal, i > 0)));
+  for (const { output } of ended) process.stdout.write(output);
+  return ended.map(({ result }) => result);
+}
 
-  async #runStage({ name, command, isTest }) {
-    console.log(`\n=== ${name}`);
-    const [started, before] = [performance.now(), this.failures.length];
-    const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
-    const report = join(directory, 'report.json');
-    const reporters = isTest ? ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`] : [];
-    this.#child = spawn('timeout', ['--verbose', '--kill-after=15', stageTimeout, ...command, ...reporters], {
-      stdio: ['ignore', 'inherit', 'inherit'],
-    });
-    try {
-      const [code, signal] = await once(this.#child, 'exit');
-      if (isTest) this.#count(name, JSON.parse(readFileSync(report, 'utf8')));
-      if (code !== 0 && this.failures.length === before) this.failures.push(`${name}: exited with ${code ?? signal}`);
-    } catch (error) {
-      this.failures.push(`${name}: no result: ${error.message}`);
-    }
-    rmSync(directory, { recursive: true });
-    this.#stageTimes.push({ name, ms: performance.now() - started });
-  }
+export const failuresOf = (results) =>
+  results.flatMap(({ name, failures }) => failures.map((one) => `${name}: ${one}`));
 
-  #count(stage, { testResults, numPassedTests }) {
-    const before = this.failures.length;
-    this.passed += numPassedTests;
-    for (const file of testResults) {
-      const name = `${stage}: ${relative('.', file.name)}`;
-      this.#fileTimes.push({ name, ms: file.endTime - file.startTime });
-      // A test stays pending if its worker dies.
-      const failed = file.assertionResults.filter(({ status }) => status === 'failed' || status === 'pending');
-      for (const test of failed) this.failures.push(`${name}: ${test.fullName} (${test.status})`);
-      if (file.status === 'failed' && failed.length === 0) this.failures.push(`${name}: failed outside its tests`);
-    }
-    if (numPassedTests === 0 && this.failures.length === before) this.failures.push(`${stage}: no test ran`);
-  }
+export const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
 
-  printSummary() {
-    const row = ({ name, ms }) => `${(ms / 1000).toFixed(0).padStart(5)} s  ${name}`;
-    const sections = {
-      'slowest files': this.#fileTimes
-        .toSorted((a, b) => b.ms - a.ms)
-        .slice(0, 20)
-        .map(row),
-      stages: [...this.#stageTimes, { name: 'total', ms: performance.now() }].map(row),
-      failures: this.failures,
-    };
-    for (const [title, lines] of Object.entries(sections))
-      if (lines.length > 0) console.log(`\n=== ${title}\n${lines.join('\n')}`);
-    console.log(`\n${this.passed} passed, ${this.failures.length} failed`);
+/** Runs stages until one fails, and returns the results. */
+export async function runUntilFailure(stages, signal) {
+  const results = [];
+  for (const group of stages) {
+    results.push(...(await runGroup(group, signal)));
+    if (failuresOf(results).length > 0) break;
   }
+  return results;
+}
+
+/** Prints the results, and returns the exit code. */
+export function summarize(results) {
+  const row = ({ name, ms }) => `${(ms / 1000).toFixed(0).padStart(5)} s  ${name}`;
+  const files = results.flatMap((stage) =>
+    (stage.files ?? []).map(({ name, ms }) => ({ name: `${stage.name}: ${name}`, ms })),
+  );
+  const failures = failuresOf(results);
+  const sections = {
+    'slowest files': files
+      .sort((a, b) => b.ms - a.ms)
+      .slice(0, 20)
+      .map(row),
+    stages: [...results, { name: 'total', ms: performance.now() }].map(row),
+    failures,
+  };
+  for (const [title, lines] of Object.entries(sections))
+    if (lines.length > 0) console.log(`\n=== ${title}\n${lines.join('\n')}`);
+  console.log(`\n${sum(results, 'tests')} passed, ${failures.length} failed`);
+  return failures.length === 0 ? 0 : 1;
 }

@@ -18,7 +18,8 @@ import { defects, regressions } from './verdict.js';
 const usage = `npm run regressions -- [PATTERN ...] [flags]
 
 Runs the cells whose names match one of the regular expressions, or all cells.
-A program is ${Object.keys(commits).join(', ')}, ${workingTree} (this checkout), or the directory of another built checkout.
+A program is ${Object.keys(commits).join(', ')}, ${workingTree} (this checkout),
+or the directory of another built checkout.
 
   --before A,B  the programs to compare with (default: ${lastRelease})
   --after C     the program that must not be worse (default: ${workingTree})
@@ -49,7 +50,8 @@ export async function compare(cell: Cell, before: readonly Program[], after: Pro
 function describe({ cell, measurements, failures }: Comparison): string {
   const figures = measurements.map(({ program, perSecond, succeeded, errors, wrong }) => {
     const failed = Object.entries(errors).map(([code, count]) => `, ${count} ${code}`);
-    return `${program}: ${perSecond.toFixed(1)}/s, ${succeeded} ok${failed.join('')}${wrong.length > 0 ? ', wrong' : ''}`;
+    if (wrong.length > 0) failed.push(', wrong');
+    return `${program}: ${perSecond.toFixed(1)}/s, ${succeeded} ok${failed.join('')}`;
   });
   const head = `${failures.length > 0 ? 'FAIL' : 'ok  '} ${cell.padEnd(54)} ${figures.join(' | ')}`;
   return [head, ...failures.slice(0, 5).map((text) => `       ${text}`)].join('\n');

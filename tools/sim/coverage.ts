@@ -18,7 +18,7 @@ interface Workload {
   readonly minimums: Readonly<Record<string, number | 'rare'>>;
 }
 
-/** The seeds of `.ci/full`, and those that it runs twice to check determinism. */
+/** The fixed seeds of `.ci/search`, and those that it runs twice to check determinism. */
 export const fullSeeds = Array.from({ length: 720 }, (_, i) => i + 1);
 export const repeatedSeeds = fullSeeds.filter((seed) => seed % 36 === 0);
 /** Minimums for all of `fullSeeds` together. */
@@ -171,7 +171,11 @@ export function lowRates(reports: readonly SeedReport[], share = 1): string[] {
 }
 
 /** Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. */
-export function shortfalls(reports: readonly SeedReport[], repeats: readonly SeedReport[]): string[] {
+export function shortfalls(
+  reports: readonly SeedReport[],
+  repeats: readonly SeedReport[],
+  minHours = minSimulatedHours,
+): string[] {
   const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
   const traces = new Map(reports.map(({ seed, traceHash }) => [seed, traceHash]));
   return [
@@ -182,6 +186,6 @@ export function shortfalls(reports: readonly SeedReport[], repeats: readonly See
     ...repeats
       .filter(({ seed, traceHash }) => traces.get(seed) !== traceHash)
       .map(({ seed }) => `seed ${seed} is not deterministic`),
-    ...(hours < minSimulatedHours ? [`${hours.toFixed(1)} simulated hours, expected ${minSimulatedHours}`] : []),
+    ...(hours < minHours ? [`${hours.toFixed(1)} simulated hours, expected ${minHours}`] : []),
   ];
 }

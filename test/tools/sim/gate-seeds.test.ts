@@ -1,4 +1,4 @@
-/** The simulation seeds of the gate; `.ci/full simulation` runs hundreds. */
+/** The simulation seeds of the gate; `.ci/full` runs hundreds. */
 import { expect, it } from 'vitest';
 import { gateSeeds, lowRates, type SeedReport } from '../../../tools/sim/coverage.js';
 import { simulate } from '../../../tools/simulate.mjs';

@@ -1,0 +1,53 @@
+/** Which seeds `.ci/full` and `.ci/search` run, and what makes them fail. The simulation is replaced by its reports. */
+import { expect, it } from 'vitest';
+import { seedSets } from '../../tools/ci/seed-sets.mjs';
+import { workloads } from '../../tools/sim/coverage.js';
+import { scenarios } from '../../tools/sim/scenarios.js';
+
+const counters = workloads.flatMap(({ minimums }) => Object.keys(minimums));
+const counts = Object.fromEntries(counters.map((counter) => [counter, 1e9]));
+const range = (first: number, length: number) => Array.from({ length }, (_, i) => first + i);
+
+/** `change` alters the report of a seed, which by default reaches every minimum in a simulated minute. */
+async function run(set: keyof typeof seedSets, change = (_seed: number, _isRepeat: boolean): object => ({})) {
+  const ran: string[] = [];
+  async function* simulate(seeds: readonly number[], { flags }: { flags: readonly string[] }) {
+    for (const seed of seeds) {
+      const name = [seed, ...flags].join(' ');
+      yield { seed, simulatedMs: 60_000, traceHash: 'a', faults: {}, counts, ...change(seed, ran.includes(name)) };
+      ran.push(name);
+    }
+  }
+  const { failures } = await seedSets[set](simulate, 5_000);
+  const seeds = [...new Set(ran.map((name) => Number.parseInt(name, 10)))].sort((a, b) => a - b);
+  return { failures, seeds, runs: ran.length };
+}
+
+it.each([
+  ['release', range(1, 240), 246],
+  ['search', range(1, 720), 740],
+  ['fresh', range(5_000, 240), 240],
+  ['scenarios', range(5_000, 10), 10 * Object.keys(scenarios).length],
+] as const)('the set %s has its seeds, and names one that fails', async (set, seeds, runs) => {
+  expect(await run(set)).toEqual({ failures: [], seeds, runs });
+  const { failures } = await run(set, (seed) => (seed === seeds[4] ? { checker: 'locks', message: 'two' } : {}));
+  expect(failures[0]).toMatch(new RegExp(`^npm run sim -- --seed ${seeds[4]}( --scenario \\S+)?: locks: two$`));
+});
+
+it('a release runs further seeds until a rare counter is reached, and fails if none reaches it', async () => {
+  const refusedFrom = (first: number) => (seed: number) => ({ counts: { ...counts, refused: seed < first ? 0 : 1 } });
+  expect(await run('release', refusedFrom(300))).toMatchObject({ failures: [], seeds: range(1, 320) });
+  expect(await run('release', refusedFrom(721))).toMatchObject({
+    failures: ['refused: 0 in all, expected at least 4'],
+    seeds: range(1, 720),
+  });
+});
+
+it.each(['release', 'search'] as const)('the set %s fails if a repeated seed has another trace', async (set) => {
+  const { failures } = await run(set, (seed, isRepeat) => (seed === 36 && isRepeat ? { traceHash: 'b' } : {}));
+  expect(failures).toEqual(['seed 36 is not deterministic']);
+});
+
+it('the search needs ten simulated hours', async () => {
+  expect((await run('search', () => ({ simulatedMs: 30_000 }))).failures).toEqual(['6.0 simulated hours, expected 10']);
+});

@@ -1,0 +1,63 @@
+/**
+ * Runs a suite, which is `.ci/full` or `.ci/search`. It starts before the install, so it uses only Node.js itself.
+ *
+ * Unlike the gate, a suite goes on after a failed stage, and resumes after an interruption (progress.mjs). Only a run
+ * in which every stage has ended on the same files writes the results page (report.mjs), with its failures.
+ */
+import { Progress } from './progress.mjs';
+import { describeRun, writeSection } from './report.mjs';
+import { failuresOf, interruption, runGroup, runUntilFailure, summarize } from './runner.mjs';
+
+/** These variables change the sizes, seeds or programs of tests, so a run with one would not be what the page says. */
+const testOptions = [
+  /^(SOAK|LOG_CRASH|LOG_FLIP|FUZZ|DIFFERENTIAL|ORDER|READER|STEPS|RDB)_/,
+  /(^|_)(SEEDS?|MIB)$/,
+  /^(TEST_SIZE|CASES|DISASTERS|FULL_SIZE|FOLLOW_REDIS|GOLDEN)$/,
+];
+
+const usage = (name, stages) => `.ci/${name} [STAGE ...]
+
+Runs the stages that have not passed on the present files, and writes the results into "How it is tested".
+With names, it runs only these stages, and writes nothing.
+
+Stages: ${stages.join(' ')}
+
+Exit codes: 0 all passed, 1 a stage has failed or not ended, 2 wrong usage.`;
+
+async function runStages(groups, progress, signal) {
+  for (const group of groups) {
+    const remaining = group.filter(({ name }) => progress.latest(name)?.failures.length !== 0);
+    if (remaining.length === 0) continue;
+    const results = signal.aborted ? [] : await runGroup(remaining, signal);
+    if (signal.aborted) throw new Error(`interrupted by ${signal.reason}; the same command resumes`);
+    progress.add(results);
+  }
+}
+
+/** `stagesOf` takes a fresh seed, and `format` writes the page's section on a finished run. Returns the exit code. */
+export async function runSuite({ name, preparation, stagesOf, format }, args) {
+  const progress = new Progress(`.ci/results/${name}.json`);
+  const all = stagesOf(progress.freshSeed);
+  const names = all.flat().map((stage) => stage.name);
+  if (args.some((arg) => !names.includes(arg))) {
+    console.log(usage(name, names));
+    return args.includes('--help') ? 0 : 2;
+  }
+  const groups = all.map((group) => group.filter((stage) => args.length === 0 || args.includes(stage.name)));
+  const latest = () => groups.flat().flatMap((stage) => progress.latest(stage.name) ?? []);
+  for (const variable of Object.keys(process.env))
+    if (testOptions.some((pattern) => pattern.test(variable))) delete process.env[variable];
+  const signal = interruption();
+  const prepared = await runUntilFailure(preparation, signal);
+  if (failuresOf(prepared).length > 0) return summarize(prepared);
+  try {
+    await runStages(groups, progress, signal);
+    if (args.length > 0) return summarize(latest());
+    writeSection(name, format(describeRun(latest(), progress)));
+  } catch (error) {
+    return summarize([...latest(), { name: 'unfinished', ms: 0, failures: [error.message] }]);
+  }
+  const code = summarize(latest());
+  if (code === 0) progress.clear();
+  return code;
+}
