@@ -1,10 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { filesUnder, read } from '../support/sources.js';
+import { checkers } from '../../tools/sim/check/violation.js';
+import { scenarios } from '../../tools/sim/scenarios.js';
+import { read } from '../support/sources.js';
 
 interface Mutant {
   readonly name: string;
+  readonly scenario?: string;
   readonly checkers?: readonly string[];
   readonly crash?: string;
   readonly test?: string;
@@ -19,16 +22,22 @@ describe('the mutants that `npm run mutants` plants', () => {
     expect(mutants.length).toBeGreaterThanOrEqual(25);
   });
 
-  it('each names the checkers, the crash or the test that must catch it', () => {
-    const simulation = filesUnder('tools/sim', '.ts').map(read).join('');
-    for (const { name, checkers = [], crash, test, title } of mutants) {
+  it('each names a test, or a scenario and the checkers or the crash that must catch it', () => {
+    for (const { name, scenario, checkers: named = [], crash, test, title } of mutants) {
       if (test) expect(title && read(test).includes(title), `${name}: title`).toBe(true);
-      else expect(checkers.length > 0 || crash !== undefined, `${name}: checkers`).toBe(true);
-      expect(
-        checkers.filter((checker) => !new RegExp(`['\`]${checker}[':]`).test(simulation)),
-        name,
-      ).toEqual([]);
+      else expect(named.length > 0 || crash !== undefined, `${name}: checkers`).toBe(true);
+      expect(test ? [undefined] : Object.keys(scenarios), `${name}: scenario`).toContain(scenario);
+      expect(checkers, name).toEqual(expect.arrayContaining([...named]));
     }
+  });
+
+  it('each checker has one that it alone must catch', () => {
+    const alone = mutants.flatMap(({ checkers: named, crash }) => (named?.length === 1 && !crash ? named : []));
+    expect(checkers.filter((checker) => !alone.includes(checker))).toEqual([]);
+  });
+
+  it('each scenario has one', () => {
+    expect(Object.keys(scenarios).filter((name) => !mutants.some(({ scenario }) => scenario === name))).toEqual([]);
   });
 
   it.each(

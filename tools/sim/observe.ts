@@ -1,5 +1,4 @@
 /** Reports the steps of a node to the Raft checker. If the checker finds an error, the run fails, not the node. */
-import { getU32 } from '../../src/base/bytes.js';
 import type { NodeObserver } from '../../src/config/observer.js';
 import type { Entry, Membership } from '../../src/raft/types.js';
 import type { SimNode } from '../../src/sim/cluster.js';
@@ -8,8 +7,12 @@ import type { LargeRequestStats } from './census.js';
 import type { EntryMark, RaftChecker } from './check/raft.js';
 import type { Stage } from './stage.js';
 
-/** The offset of a record's checksum. It covers the header, which includes the checksum of the payload. */
-const CRC_AT = 4;
+/** FNV-1a. A record's own checksums would not do, because they still look right after a torn write. */
+function hashOf(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193);
+  return hash >>> 0;
+}
 
 export function observerFor(
   node: SimNode,
@@ -20,7 +23,7 @@ export function observerFor(
 ): NodeObserver {
   const id = stage.checkerIdOf(node);
   const at = (index: number): number => checker.position(index);
-  const mark = ({ index, term, bytes }: Entry): EntryMark => ({ index: at(index), term, id: getU32(bytes, CRC_AT) });
+  const mark = ({ index, term, bytes }: Entry): EntryMark => ({ index: at(index), term, id: hashOf(bytes) });
   const guarded = (check: () => void): void => {
     try {
       check();

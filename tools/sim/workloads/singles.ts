@@ -2,6 +2,7 @@
  * Workload: counters and write-once keys, each written by only one client. Checked for exactly-once execution and
  * durability.
  */
+import type { SimClient } from '../../../src/sim/client.js';
 import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
 import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
@@ -23,6 +24,11 @@ export class Singles {
     for (let id = 0; id < clients; id++) this.#client(id);
   }
 
+  /** Starts a client without a counter, whose checker would see most errors first. */
+  startWriteOnce(): void {
+    startWorker(this.#context, (client, done) => this.#writeOnce(client, done));
+  }
+
   #client(id: number): void {
     const { random, counts } = this.#context;
     let uses = 0;
@@ -40,14 +46,18 @@ export class Singles {
           one();
         });
       }
-      const once = `once-${++this.#written}`;
-      const value = `v${this.#written}`;
-      client.send(`SET ${once} ${value}`, (reply) => {
-        const outcome = countReply(counts, reply);
-        if (outcome === 'acknowledged' && reply !== 'OK') throw new Violation('replies', `SET was answered ${reply}`);
-        this.#once.written(once, value, outcome);
-        one();
-      });
+      this.#writeOnce(client, one);
+    });
+  }
+
+  #writeOnce(client: SimClient, done: () => void): void {
+    const key = `once-${++this.#written}`;
+    const value = `v${this.#written}`;
+    client.send(`SET ${key} ${value}`, (reply) => {
+      const outcome = countReply(this.#context.counts, reply);
+      if (outcome === 'acknowledged' && reply !== 'OK') throw new Violation('replies', `SET was answered ${reply}`);
+      this.#once.written(key, value, outcome);
+      done();
     });
   }
 

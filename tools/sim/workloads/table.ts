@@ -51,6 +51,7 @@ const table = {
   retries: {},
   scripts: {},
   singles: {},
+  'write once': { share: 0.2 },
 } satisfies Record<string, Workload>;
 
 export type WorkloadName = keyof typeof table;

@@ -194,7 +194,10 @@ export class Coordination {
       const keys = [counter, ...slots];
       const values = await db.getMany(keys, { timeoutMs: Number.POSITIVE_INFINITY });
       const state = describe(new Map(keys.flatMap((key, i) => (values[i] === undefined ? [] : [[key, values[i]]]))));
-      const views = Object.entries({ mirror, watch: this.#watched });
+      const views = [
+        ['mirror', mirror],
+        ['watch', this.#watched],
+      ] as const;
       const [view, shown] = views.find(([, keys]) => describe(keys) !== state) ?? [];
       if (view === undefined) return;
       if (waitedMs > catchUpMs) throw new Violation(view, `it has ${describe(shown!)}, and the cluster ${state}`);
@@ -203,7 +206,7 @@ export class Coordination {
   }
 }
 
-function checkSlots(view: string, keys: ReadonlyMap<string, string>): void {
+function checkSlots(view: 'mirror' | 'watch', keys: ReadonlyMap<string, string>): void {
   const values = [...keys].filter(([key]) => key !== counter).map(([, value]) => value);
   if (values.length !== 0 && (values.length !== 2 || values[0] !== values[1]))
     throw new Violation(view, `no transaction has left ${describe(keys)}`);

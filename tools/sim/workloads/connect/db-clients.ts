@@ -3,7 +3,7 @@ import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db, DbOptions } from '../../../../src/client/db/db.js';
 import type { SimNode } from '../../../../src/sim/cluster.js';
 import { SeededRandom } from '../../../../src/sim/random.js';
-import { Violation } from '../../check/violation.js';
+import { type Checker, Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 
 /** After the last fault, a workload must have accounted for its work within this time. */
@@ -16,7 +16,7 @@ export function tolerate(error: unknown): undefined {
   if (!hasCode(error, ...codes)) throw new Violation('replies', `a call of connect was rejected with ${String(error)}`);
 }
 
-export function requireDistinct(checker: string, what: string, items: readonly string[]): void {
+export function requireDistinct(checker: Checker, what: string, items: readonly string[]): void {
   const seen = new Set<string>();
   for (const item of items)
     if (seen.size === seen.add(item).size) throw new Violation(checker, `${what} ${item.trim()} came twice`);
@@ -42,7 +42,7 @@ export class DbClients {
   }
 
   /** Waits until `problem` finds none. */
-  async settle(checker: string, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
+  async settle(checker: Checker, problem: () => Promise<string | undefined> | string | undefined): Promise<void> {
     const { world } = this.#context.stage;
     for (const until = world.now + settleMs; ; await this.sleep(200)) {
       const text = await problem();
