@@ -43,13 +43,8 @@ function copyCommand(c: Connection): void {
   // Skip unknown commands: a mistyped AUTH would reveal a password.
   if (currentCommand() == 0) return;
   unmapKeys();
-  monitorArgs(c, 0, argCount());
-}
-
-/** Records `count` arguments, from index `first` on, as one command. */
-export function monitorArgs(c: Connection, first: u32, count: u32): void {
+  const count = argCount();
   const buffer: usize = front.monitorBuffer;
-  if (buffer == 0) return;
   if (load<u32>(buffer) + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
     store<u32>(buffer, load<u32>(buffer, 4) + 1, 4);
     return;
@@ -58,7 +53,7 @@ export function monitorArgs(c: Connection, first: u32, count: u32): void {
   store<u32>(at, connSlot(c));
   store<u32>(at, count, 4);
   at += 8;
-  for (let i = first, end = first + min(count, MONITOR_ARGS); i < end; i++) {
+  for (let i: u32 = 0, end = min(count, MONITOR_ARGS); i < end; i++) {
     const keptBytes = min(argAt(i).length, MONITOR_ARG_BYTES);
     store<u32>(at, argAt(i).length);
     memory.copy(at + 4, argAt(i).start, keptBytes);

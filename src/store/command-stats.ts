@@ -60,6 +60,7 @@ const commandNames: Names = [
 ];
 /** The names of the commands of both protocols, by their numbers in the kernel. */
 export const commandsByNumber = new Map(commandNames.slice(1));
+export const numbersOfRedisCommands = new Map(redisCommands.map(({ name }, at) => [name, RESP_BASE + at]));
 const errorNames: Names = [
   ...messageNames.map((name, at) => [at, kindInTable(messages[name])] as const),
   ...respMessageNames.map((name, at) => [FIRST_RESP_MESSAGE + at, kindInTable(respMessages[name])] as const),

@@ -67,6 +67,19 @@ it('a worker keeps its claim while its client waits for a script, and then close
     { nodes: 1 },
   ));
 
+it('a client moves on from a node where its script only waits for a thread', () =>
+  inCluster(
+    async (cluster) => {
+      const node = await cluster.leader();
+      const threads = slowThreads(60_000);
+      track(script(tapped(cluster, {}, [node]).db));
+      await cluster.until(() => threads.mock.calls.length > 0);
+      threads.mockRestore();
+      expect(await script(tapped(cluster, {}, [node]).db, { timeoutMs: 10_000 })).toBe(1);
+    },
+    { options: { memoryBytes: 256 * 1024 ** 2, scriptTimeoutMs: 100_000 } },
+  ));
+
 it('a commit of 20 s runs once', () =>
   inCluster(async (cluster) => expect(await longCommit(tapped(cluster).db, 20_000)).toBe(1), { nodes: 1 }));
 

@@ -98,6 +98,43 @@ describe('a client whose last three transactions conflicted', () => {
     expect(h.take(losers.at(-1)!)).toBe('OK\n');
   });
 
+  test('waits with RETRY for as long as the queue advances, while others behind it bypass the queue', () => {
+    const { h, losers } = contested('line', 72);
+    const [retrying, plain, later] = [losers.slice(0, 70), losers[70]!, losers[71]!];
+    for (const slot of retrying) h.send(slot, 'BEGIN RETRY 0\n');
+    h.send(plain, 'BEGIN\n');
+    for (const [at, slot] of retrying.entries()) {
+      expect([h.take(slot), h.store.isContending!(retrying.at(-1)!)]).toEqual([at === 0 ? '' : 'OK\n', at < 69]);
+      h.nowMs += 50;
+      if (at === 60) expect([h.take(plain), h.send(later, 'BEGIN RETRY 0\n')]).toEqual(['OK\n', '']);
+      h.send(slot, 'SET hot 1\nCOMMIT\n');
+    }
+    expect(h.take(later)).toBe('OK\n');
+  });
+
+  test('may be idle for longer if RETRY states a longer attempt', () => {
+    const { h, one, two } = contested();
+    h.send(one, 'BEGIN RETRY 200\n');
+    h.send(two, 'BEGIN\n');
+    const replies = [400, 1].map((ms) => {
+      h.nowMs += ms;
+      h.run();
+      return h.take(two);
+    });
+    expect(replies).toEqual(['', 'OK\n']);
+  });
+
+  test('does not wait after BEGIN NEW, nor in its next transaction', () => {
+    const { h, one, two } = contested();
+    h.send(one, 'BEGIN\n');
+    expect(h.send(two, 'BEGIN NEW\nROLLBACK\nBEGIN\n')).toBe('OK\nOK\nOK\n');
+  });
+
+  test.each(['OLD', 'NEW 1', 'RETRY', 'RETRY -1', 'RETRY x', 'RETRY 1 2'])('is refused BEGIN %s', (option) => {
+    const { h, one } = contested();
+    expect(h.send(one, `BEGIN ${option}\n`)).toMatch(/^ERR syntax/);
+  });
+
   test('can disconnect while it waits', () => {
     const { h, one, two } = contested();
     h.send(one, 'BEGIN\nGET hot\n');

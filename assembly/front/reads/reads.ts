@@ -52,9 +52,10 @@ export function readsShowTime(): u32 {
 }
 
 /** Answers one slice of the reads in flight, or defers them. */
-export function evalReads(): u32 {
+export function evalReads(isStale: u32): u32 {
   const list: usize = front.inFlight;
   if (list == 0) return ALL;
+  front.readsAreStale = isStale;
   const beginCount = front.flightBegins;
   if (beginCount != 0 && !mayHold(beginCount)) return ASK;
   sliceBegin();

@@ -1,15 +1,11 @@
 /**
- * The arguments after WITH in a COMMIT (src/protocol/final-writes.ts). The leader validates and authorizes them. The
+ * The arguments after WITH in a COMMIT (src/protocol/final-writes.ts). Only the host parses them. The
  * front hides them, so that permission checks and key mapping see only the key after IFVALUE.
  */
-import { countCommand } from '../command-stats';
-import { Connection } from '../conn';
-import { isNumber, isOption, numberIn } from '../input/arguments';
+import { isOption } from '../input/arguments';
 import { argAt, argCount, argsBytes, hiddenArgCount, hideArgs, putArgs } from '../input/arg-list';
 import { longArg } from '../line/redis';
-import { monitorArgs } from '../monitor';
-import { RESP_BASE } from '../permissions';
-import { indexOf, redisCommand } from '../redis/names';
+import { equal } from '../../memory/memory';
 
 /** Must exceed `maxFinalArgs` by the arguments of COMMIT itself. */
 const MAX_COMMIT_ARGS: u32 = 1024;
@@ -34,16 +30,9 @@ export function putFinalArgs(at: usize): void {
   putArgs(at, argCount() + 1, finalArgCount());
 }
 
-/** Shows each final write to statistics and monitors as a command of its own. Stops at one that is malformed. */
-export function countFinalWrites(c: Connection): void {
-  const end = argCount() + hiddenArgCount();
-  for (let i = argCount() + 1; i < end; ) {
-    const count = isNumber(argAt(i)) ? numberIn(argAt(i)) : 0;
-    if (count < 1 || count >= <i64>(end - i)) return;
-    const command = redisCommand(argAt(i + 1));
-    if (command == null) return;
-    countCommand(RESP_BASE + indexOf(command));
-    monitorArgs(c, i + 1, <u32>count);
-    i += 1 + <u32>count;
-  }
+/** Whether any argument after WITH equals these bytes, as the key of a final write does. */
+export function hasFinalArg(start: u32, length: u32): bool {
+  for (let i = argCount() + 1, end = i + finalArgCount(); i < end; i++)
+    if (argAt(i).length == length && equal(<u32>argAt(i).start, start, length)) return true;
+  return false;
 }

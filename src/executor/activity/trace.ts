@@ -64,6 +64,8 @@ export class Trace {
   readonly wait: Stopwatch;
   readonly reservation: Stopwatch;
   touched: Touched | undefined;
+  /** Whether the request has got a thread. It may have returned it since, to wait for memory for its reply. */
+  hasThread = false;
   #reservedKeys = 0;
   #digest: string | undefined;
 

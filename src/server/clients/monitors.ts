@@ -9,6 +9,7 @@
 import { commandNamed, subcommandNamed } from '../../commands/table/lookup.js';
 import type { Client } from '../../executor/client.js';
 import type { ReplicaApi } from '../../replica/api.js';
+import { excerptOf, monitoredSize } from '../../store/excerpts.js';
 
 const escapes: Readonly<Record<string, string>> = {
   '\\': '\\\\',
@@ -61,7 +62,7 @@ export class Monitors {
   readonly #clients: Clients;
   readonly #monitorClients = new Set<Client>();
   /** The pending lines, without their timestamps. */
-  #lines: string[] = [];
+  #lines: { readonly slot: number; readonly text: string }[] = [];
 
   constructor(replica: ReplicaApi, clients: Clients) {
     this.#replica = replica;
@@ -87,7 +88,7 @@ export class Monitors {
     if (this.#monitorClients.size === 0) return;
     const droppedCount = this.#replica.store.takeMonitored!(this.#add);
     // Use a dummy address, because clients such as redis-py expect a host and a port in every line.
-    if (droppedCount > 0) this.#lines.push(`[0 0.0.0.0:0] "(dropped)" "${droppedCount}"`);
+    if (droppedCount > 0) this.#lines.push({ slot: -1, text: `[0 0.0.0.0:0] "(dropped)" "${droppedCount}"` });
   }
 
   /** Adds a command that was too large for the store. */
@@ -95,15 +96,25 @@ export class Monitors {
     if (this.#monitorClients.size > 0 && commandNamed(args[0]!)) this.#add(slot, args);
   }
 
+  /** Adds the final writes of a COMMIT, which is the last command of its connection, before that COMMIT. */
+  addFinalWrites(slot: number, writes: readonly (readonly string[])[]): void {
+    if (this.#monitorClients.size === 0) return;
+    const commitAt = this.#lines.findLastIndex((line) => line.slot === slot);
+    const laterLines = commitAt < 0 ? [] : this.#lines.splice(commitAt);
+    for (const args of writes) this.#add(slot, excerptOf(args, monitoredSize));
+    for (const line of laterLines) this.#lines.push(line);
+  }
+
   readonly #add = (slot: number, args: readonly string[]): void => {
     const client = this.#clients.inSlot(slot);
-    if (client && !client.isMonitor) this.#lines.push(`[${client.database} ${client.remote}] ${textOf(args)}`);
+    if (client && !client.isMonitor)
+      this.#lines.push({ slot, text: `[${client.database} ${client.remote}] ${textOf(args)}` });
   };
 
   send(): void {
     if (this.#lines.length === 0) return;
     const linePrefix = `+${(this.#replica.env.clock.wall() / 1_000).toFixed(3)}000 `;
-    const bytes = `${linePrefix}${this.#lines.join(`\r\n${linePrefix}`)}\r\n`;
+    const bytes = this.#lines.map(({ text }) => `${linePrefix}${text}\r\n`).join('');
     this.#lines = [];
     for (const client of this.#monitorClients) this.#clients.push(client, bytes);
   }

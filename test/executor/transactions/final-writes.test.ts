@@ -108,3 +108,16 @@ it('MONITOR and the statistics show each final write, and a replayed read counts
   expect(info).toMatch(/cmdstat_sadd:calls=2,/);
   expect(info).toMatch(/keyspace_hits:1\b/);
 });
+
+it.each([
+  ['03 SADD s a 3.0 sadd s b', 2],
+  ['3 SADD s a 3 GETSET s b', 0],
+])('the statistics count the writes that run after WITH %s', async (writes, count) => {
+  const { a, b } = await start('final counts');
+  await a('BEGIN', `COMMIT WITH ${writes}`);
+  const [info] = await a('INFO everything');
+  expect([await b('SCARD s'), Number(/cmdstat_sadd:calls=(\d+)/.exec(info!)?.[1] ?? 0)]).toEqual([
+    [`(integer) ${count}`],
+    count,
+  ]);
+});

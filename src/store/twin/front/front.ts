@@ -7,7 +7,7 @@
 
 import { HEAD_BYTES, MAX_PERSISTS, MAX_SESSIONS, OpFlag, PAYLOAD_HEADER_BYTES, pad4 } from '../../../base/format.js';
 import { latin1View } from '../../../base/latin1.js';
-import { type Command, usageError } from '../../../protocol/commands.js';
+import { type Command, CommandClass, usageError } from '../../../protocol/commands.js';
 import { type DatabaseMode, hasDatabaseMark, storedKey } from '../../../protocol/databases.js';
 import { isSessionNumber } from '../../session-record.js';
 import { type GiveUpReason, StoreEvent, type StoreLimits } from '../../store.js';
@@ -578,6 +578,7 @@ export class Front {
     if (command.name === 'PING' || command.name === 'HELP' || controlCommands.has(command.name)) {
       return this.dispatchCommand(connection, command);
     }
+    if (command.class === CommandClass.write) transaction.hasWriteCommand = true;
     const refused = this.argumentError(command) ?? this.staleError(command);
     return this.replyConstant(connection, refused ?? this.parts.transactions.run(transaction, command, this.args));
   }
@@ -591,8 +592,8 @@ export class Front {
 
   private commit(connection: Connection, transaction: Transaction): boolean {
     if (this.args.length > 1) return this.refuseKernelOnly(connection, this.args[1]!, true);
-    const hasWrites = transaction.writes.size > 0;
-    if (!hasWrites && this.sequence === undefined) {
+    const { needsValidation } = transaction;
+    if (!needsValidation && this.sequence === undefined) {
       this.endTransaction(connection);
       return this.replyConstant(connection, this.parts.texts.fixed.ok);
     }
@@ -603,14 +604,15 @@ export class Front {
     }
     if (!this.entryOpen(connection)) return false;
     // A COMMIT with a sequence enters the log even without writes, so that a retry gets the same reply.
-    if (hasWrites) this.encode().commit(transaction);
+    if (needsValidation) this.encode().commit(transaction);
     else this.encode().emptyCommit();
     this.endTransaction(connection);
     return this.trackEncoded(connection);
   }
 
   private begin(connection: Connection): void {
-    connection.transaction = new Transaction(this.parts.table.pin(), this.parts.table.publishedTime, this.nowMs);
+    const { table, reads } = this.parts;
+    connection.transaction = new Transaction(table.pin(), table.publishedTime, this.nowMs, reads.areStale);
     this.inTransactions.add(connection);
     this.transactions++;
   }

@@ -37,6 +37,8 @@ export class Reads {
   /** Reads answered outside transactions. */
   answeredCount = 0;
   gathering = new ItemList();
+  /** Whether the last batch has skipped the read barrier. */
+  areStale = false;
   /** Called when a BEGIN is executed. */
   onBegin: (connection: Connection) => void = () => {};
   private readonly table: Table;
@@ -77,9 +79,10 @@ export class Reads {
   }
 
   /** See `Store.evalReads`. */
-  evaluate(): boolean {
+  evaluate(isStale: boolean): boolean {
     const { inFlightBatch } = this;
     if (inFlightBatch === undefined) return true;
+    this.areStale = isStale;
     let keysLeft = SLICE_KEYS;
     const { output } = this.replies;
     const outputLimit = output.queuedBytes + OUTPUT_LIMIT_BYTES;

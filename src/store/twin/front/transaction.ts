@@ -66,11 +66,21 @@ export class Transaction {
   lastMs: number;
   /** The transaction was idle too long and was rolled back. Its pin is released. */
   expired = false;
+  /** Whether a write command has run, even one that has changed nothing. */
+  hasWriteCommand = false;
+  /** Whether the snapshot has skipped the read barrier. */
+  private readonly isStale: boolean;
 
-  constructor(revision: number, time: number, nowMs: number) {
+  constructor(revision: number, time: number, nowMs: number, isStale: boolean) {
+    this.isStale = isStale;
     this.revision = revision;
     this.time = time;
     this.lastMs = nowMs;
+  }
+
+  /** Must agree with `needsValidation` in assembly/front/txn/txn.ts. */
+  get needsValidation(): boolean {
+    return this.writes.size > 0 || (this.isStale && this.hasWriteCommand);
   }
 }
 
