@@ -92,10 +92,12 @@ it.each(['get', 'rpush'])('a fenced write is denied to a user without permission
 it.each([
   ['Date', { at: [new Date(0)] }],
   ['Map', new Map([[1, 2]])],
+  ['NaN', { balance: Number.NaN }],
+  ['-Infinity', [{ toJSON: () => ({ low: Number.NEGATIVE_INFINITY }) }]],
 ])('a client warns once that JSON does not preserve the type %s', (type, value) =>
   inCluster(async (cluster) => {
     const { db, warnings } = tapped(cluster);
-    await db.json.set('k', { at: new Date(0).toISOString(), empty: {} });
+    await db.json.set('k', { at: new Date(0).toISOString(), empty: {}, none: null });
     expect(warnings).toEqual([]);
     await db.transaction((tx) => tx.space('p:').rpush('l', [value]));
     await db.space('q:').set('k', value);

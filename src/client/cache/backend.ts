@@ -25,7 +25,7 @@ export class Backend {
     const onLoss = (type: string) =>
       this.remote.warn(
         'json',
-        `stores JSON, which does not keep the type ${type}; convert it, or for Map, Set and bytes pass encoding: 'msgpack'`,
+        `stores JSON, which does not keep ${/NaN|Infinity/.test(type) ? '' : 'the type '}${type}; convert it, or for Map, Set and bytes pass encoding: 'msgpack'`,
       );
     this.group = group;
     this.settings = settings;

@@ -10,23 +10,33 @@ export function isOpaque(value: object): boolean {
   return ArrayBuffer.isView(value) || isNativeError(value) || Object.keys(value).length === 0;
 }
 
-/** Returns the name of a type in `root` that is lost in its JSON form `text`, if there is one. */
+/** Returns the name of a type or number in `root` that is lost in its JSON form `text`, if there is one. */
 export function lostTypeIn(root: unknown, text: string, countsDates: boolean): string | undefined {
-  // Every lossy type leaves one of these patterns in the JSON, so most values need no search.
-  if (!/\{(?:\}|"0":|"type":"Buffer")/.test(text) && !(countsDates && /\dZ"/.test(text))) return undefined;
-  let type: string | undefined;
-  // A replacer visits exactly what JSON stores, after any `toJSON`.
-  function visit(this: Record<string, unknown>, name: string, value: unknown): unknown {
-    if (countsDates && isDate(this[name])) type ??= 'Date';
-    if (type || typeof value !== 'object' || value === null) return undefined;
-    if (Buffer.isBuffer(this[name])) type = 'Buffer';
-    else if (isOpaque(value)) type = typeNameOf(value);
-    return type ? undefined : value;
-  }
+  // Every lossy value leaves one of these patterns in the JSON, so most values need no search.
+  if (!/\{(?:\}|"0":|"type":"Buffer")|null/.test(text) && !(countsDates && /\dZ"/.test(text))) return undefined;
   try {
-    JSON.stringify(root, visit);
+    return search(root, '', countsDates);
   } catch {
-    // Ignore errors: a replacer can overflow the stack on a value that was encoded successfully.
+    // The search can overflow the stack on a value that was encoded successfully.
+    return undefined;
   }
-  return type;
 }
+
+/** Visits what JSON stores, after any `toJSON`. */
+function search(given: unknown, name: string, countsDates: boolean): string | undefined {
+  if (typeof given !== 'object' || given === null) return lostNumberOf(given);
+  if (countsDates && isDate(given)) return 'Date';
+  if (Buffer.isBuffer(given)) return 'Buffer';
+  const value: unknown = 'toJSON' in given && typeof given.toJSON === 'function' ? given.toJSON(name) : given;
+  if (typeof value !== 'object' || value === null) return lostNumberOf(value);
+  if (isOpaque(value)) return typeNameOf(value);
+  for (const key of Object.keys(value)) {
+    const type = search((value as Record<string, unknown>)[key], key, countsDates);
+    if (type) return type;
+  }
+  return undefined;
+}
+
+/** JSON stores NaN and the infinities as null. */
+const lostNumberOf = (value: unknown): string | undefined =>
+  typeof value === 'number' && !Number.isFinite(value) ? String(value) : undefined;
