@@ -9,7 +9,7 @@
  */
 /// <reference types="node" preserve="true" />
 import { EventEmitter } from 'node:events';
-import { ObservedPromise } from './core/observed-promise.js';
+import { observed } from './core/observed-promise.js';
 import { argumentError, checkNames, checkString, checkTtl, maxTtlMs } from './db/arguments.js';
 import { jsonCodec } from './db/codecs.js';
 import type { Db } from './db/db.js';
@@ -63,7 +63,7 @@ class SessionStore extends EventEmitter {
   readonly #ttlMs: number;
   readonly #isTouchEnabled: boolean;
   /** The session objects that are known to have been stored, with their id and their cookie's date at that time. */
-  readonly #stored = new WeakMap<object, { readonly id: string; readonly expires: unknown }>();
+  readonly #stored = new WeakMap<object, { readonly id: string; readonly expiresAt: number }>();
   #classes: ExpressClasses | undefined;
 
   constructor(db: Db, options: SessionStoreOptions) {
@@ -84,13 +84,21 @@ class SessionStore extends EventEmitter {
     return settle(callback, 'read', () => this.#read(id));
   }
 
-  /** Does nothing if this session object was loaded, and the session has ended since, as by a logout. */
+  /**
+   * Does nothing if this session object was loaded, and the session has ended since, as by a logout. A loaded session
+   * keeps its expiry unless its cookie has got another date, as express-session gives it at the end of a request.
+   */
   set(id: string, session: object): Promise<void>;
   set(id: string, session: object, callback?: Callback): void;
   set(id: string, session: StoredSession, callback?: Callback): unknown {
     return settle(callback, 'write', async () => {
-      const [key, ttlMs] = [this.#key(id), this.#renewedTtlOf(session)];
-      const condition = this.#stored.get(session)?.id === id ? ['XX'] : [];
+      const key = this.#key(id);
+      const wasStored = this.#stored.get(session)?.id === id;
+      // The key's TTL is the session's true expiry, because `touch` does not rewrite the cookie.
+      if (wasStored && this.#hasStoredDate(session))
+        return void (await this.#db.command('SET', key, codec.encode(session), 'XX', 'KEEPTTL'));
+      const ttlMs = this.#renewedTtlOf(session);
+      const condition = wasStored ? ['XX'] : [];
       if (ttlMs <= 0) return void (await this.#db.delete(key));
       await this.#db.command('SET', key, codec.encode(session), 'PX', ttlMs, ...condition);
       if (isOfExpress(session)) this.#remember(id, session);
@@ -215,7 +223,12 @@ class SessionStore extends EventEmitter {
   }
 
   #remember(id: string, session: StoredSession): void {
-    this.#stored.set(session, { id, expires: session.cookie?.expires });
+    this.#stored.set(session, { id, expiresAt: expiryOf(session) });
+  }
+
+  /** Whether the session's cookie still has the date with which it was read or written. */
+  #hasStoredDate(session: StoredSession): boolean {
+    return this.#stored.get(session)?.expiresAt === expiryOf(session);
   }
 
   /**
@@ -226,7 +239,7 @@ class SessionStore extends EventEmitter {
     const [{ cookie }, stored] = [session, this.#stored.get(session)];
     const originalMaxAge = cookie?.originalMaxAge;
     // The cookies of express-session update `originalMaxAge` whenever their date is set.
-    const isRenewable = isOfExpress(session) || (stored !== undefined && stored.expires === cookie?.expires);
+    const isRenewable = isOfExpress(session) || this.#hasStoredDate(session);
     if (cookie?.expires && typeof originalMaxAge === 'number' && isRenewable) {
       Object.assign(cookie, { expires: new Date(Date.now() + originalMaxAge), originalMaxAge });
       if (stored) this.#remember(stored.id, session);
@@ -239,8 +252,8 @@ class SessionStore extends EventEmitter {
   }
 
   /** The session's TTL in ms: zero or less if its cookie has expired. */
-  #ttlOf({ cookie }: StoredSession): number {
-    const expiresAt = cookie?.expires ? new Date(cookie.expires).getTime() : Number.NaN;
+  #ttlOf(session: StoredSession): number {
+    const expiresAt = expiryOf(session);
     return Number.isNaN(expiresAt) ? this.#ttlMs : Math.min(expiresAt - Date.now(), maxTtlMs);
   }
 }
@@ -251,6 +264,10 @@ function restoreCookie(prototype: object, { expires = null, originalMaxAge = nul
   const expiryFields = { expires: typeof expires === 'string' ? new Date(expires) : expires, originalMaxAge };
   return Object.assign(Object.create(prototype) as CookieData, { path: '/', httpOnly: true }, fields, expiryFields);
 }
+
+/** The date of a session's cookie, or NaN if it has none. */
+const expiryOf = ({ cookie }: StoredSession): number =>
+  cookie?.expires ? new Date(cookie.expires).getTime() : Number.NaN;
 
 const isOfExpress = (session: object): boolean => typeof Reflect.get(session, 'resetMaxAge') === 'function';
 
@@ -266,10 +283,10 @@ function settle<Result>(callback: Callback<Result> | undefined, kind: 'read' | '
     return outcome.then((result) => void callback(null, result)).catch((error: Error) => void callback(error));
   const observation = { hasSubscriber: false };
   outcome.catch(({ message }: Error) =>
-    // `await` subscribes in a later microtask.
+    // An async function that returns the promise subscribes in a later microtask.
     process.nextTick(() => observation.hasSubscriber || process.emitWarning(`a session ${kind} failed: ${message}`)),
   );
-  return ObservedPromise.of(observation, outcome);
+  return observed(outcome, observation);
 }
 
 export type { SessionStore };

@@ -29,6 +29,7 @@ function clientOf(...given: string[]) {
     now: () => 0,
     after: () => ({ cancel() {} }),
     defer: queueMicrotask,
+    afterInput: queueMicrotask,
     random: () => 0,
     open: async (address) => {
       const node = running[address.host];

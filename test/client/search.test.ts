@@ -34,6 +34,7 @@ async function search(delayMs: number, login?: { user: string; password: string 
       return { cancel: () => clearTimeout(timer) };
     },
     defer: queueMicrotask,
+    afterInput: queueMicrotask,
     random: () => 0,
     open: async () => wire,
   };

@@ -204,6 +204,15 @@ describe('the store alone', () => {
     expect(await store.ids()).toEqual(['copy']);
   });
 
+  it('keeps the expiry of an idle session that a job loads and saves', async () => {
+    const store = sessionStore(db);
+    const cookie = { expires: new Date(Date.now() + 600_000), originalMaxAge: 86_400_000 };
+    await store.set('id', { cookie });
+    await store.set('id', Object.assign((await store.get<object>('id'))!, { role: 'admin' }));
+    expect(await store.get('id')).toMatchObject({ role: 'admin', cookie: { expires: cookie.expires.toJSON() } });
+    expect(await db.ttl('sess:id')).toBeLessThanOrEqual(600_000);
+  });
+
   it('keeps a date that the application has set on the result of get', async () => {
     const store = sessionStore(db);
     await db.set('sess:id', JSON.stringify({ cookie: { expires: new Date(1), originalMaxAge: 600_000 } }));

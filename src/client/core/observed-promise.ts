@@ -1,25 +1,28 @@
+/**
+ * Notices the subscribers of a promise. Both `then` and `await` read its `constructor`, so a getter sees them at once.
+ * A subclass would see `await` later, and would resume it later than that of a plain promise.
+ */
+
 export interface Observation {
   hasSubscriber: boolean;
 }
 
-/** A promise that notices subscribers. That includes `await`, which calls the `then` of a subclass. */
-export class ObservedPromise<T> extends Promise<T> {
-  static override readonly [Symbol.species] = Promise;
-  #observation: Observation | undefined;
+const observations = new WeakMap<object, Observation>();
 
-  /** The promise is marked as handled, which does not count as a subscription. */
-  static of<T>(observation: Observation, result: Promise<T>): Promise<T> {
-    const promise = new ObservedPromise<T>((resolve, reject) => result.then(resolve, reject));
-    promise.catch(() => {});
-    promise.#observation = observation;
-    return promise;
-  }
+const observedPrototype: object = Object.create(Promise.prototype, {
+  constructor: {
+    get(this: object) {
+      const observation = observations.get(this);
+      if (observation) observation.hasSubscriber = true;
+      return Promise;
+    },
+  },
+});
 
-  override then<A = T, B = never>(
-    onValue?: ((value: T) => A | PromiseLike<A>) | null,
-    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    if (this.#observation) this.#observation.hasSubscriber = true;
-    return super.then(onValue, onError);
-  }
+/** Also marks the promise as handled, which does not count as a subscription. */
+export function observed<T>(result: Promise<T>, observation: Observation): Promise<T> {
+  const promise = Promise.resolve(result);
+  promise.catch(() => {});
+  observations.set(promise, observation);
+  return Object.setPrototypeOf(promise, observedPrototype);
 }

@@ -34,6 +34,8 @@ export interface Platform {
   after(ms: number, callback: () => void): Timer;
   /** Runs `callback` after the current callback and any promise callbacks that are running now. */
   defer(callback: () => void): void;
+  /** Runs `callback` after the input that has already arrived on the connections. */
+  afterInput(callback: () => void): void;
   /** Returns a random number in [0, 1). */
   random(): number;
   warn?(text: string): void;

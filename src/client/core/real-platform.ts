@@ -1,7 +1,7 @@
 /** The `Platform` implementation for Node.js. */
 import { channel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
-import { clearTimeout, setTimeout } from 'node:timers';
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { TEST_SERVER_CHANGE } from '../../protocol/test-channel.js';
 import { longestTimerMs } from '../connection.js';
 import type { Platform } from './platform.js';
@@ -14,6 +14,7 @@ export const realPlatform = (open: Platform['open']): Platform => ({
     return { cancel: () => clearTimeout(timer), keepAlive: (keeps) => void (keeps ? timer.ref() : timer.unref()) };
   },
   defer: (callback) => process.nextTick(callback),
+  afterInput: (callback) => void setImmediate(callback),
   random: Math.random,
   warn: (text) => process.emitWarning(text, 'DistributedWarning'),
   onTestServerChange(listener) {

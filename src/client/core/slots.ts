@@ -1,161 +1,206 @@
 /**
- * Limits the number of concurrent transactions to `poolSize`, and chooses which waiting one starts next.
+ * Limits the number of concurrent transactions.
  *
- * Invariant: nested transactions cannot deadlock. The last slot goes only to a followed transaction (callers.ts), whose
- * nested calls share a private slot. So the last slot always becomes free again, and the queue advances.
+ * Invariant: each depth of nesting has `poolSize` slots of its own, so nesting is bounded, and cannot deadlock.
  *
- * Transactions start in call order. Under overload, each would then start just before its deadline, and none would
- * commit. So after a timeout, waiters with too little time left are passed over. Always serving the newest first would
- * starve callers that loop.
+ * A call's depth is known only if its caller is *followed* (callers.ts), which is costly. So a large pool keeps its
+ * last slot free and follows nothing until it *stalls*: calls wait, and no outermost transaction has started or ended
+ * for `stallMs`. The calls that unfollowed functions have made wait among the outermost ones. Once a followed function
+ * has nested, all calls that may be such count as nested.
+ *
+ * A function can also await a transaction that another one has started, as through `cache.getOrSet`. Nothing tells that
+ * call from an unrelated one. So after a long stall, the default pool counts all later calls as nested. An explicit
+ * `poolSize` is a limit, and causes a warning instead.
  */
 import { onAbort } from './abort.js';
 import { Callers } from './callers.js';
 import { cancelled } from './errors.js';
 import type { Platform, Timer } from './platform.js';
+import { SlotQueue } from './slot-queue.js';
 
-/** Following is costly, so with this many slots the last one is used only after the others have stalled. */
-const minSizeWithReserve = 16;
+const defaultSize = 64;
+/** Smaller pools cannot spare a slot, so they always follow. */
+const minUnfollowedSize = 16;
 const stallMs = 100;
+const longStallMs = 1_000;
+/** How long a busy pool follows after a stall or a nested call. */
+const followMs = 10_000;
 
 export interface SlotRequest {
   /** Ends the wait. */
   readonly signal: AbortSignal;
   readonly calledAtMs: number;
-  readonly timeoutMs: number;
-  /** Whether the application has passed a signal, which may have an earlier deadline. */
-  readonly hasCallerSignal: boolean;
+  /** Whether a deadline, which may be that of a signal, has aborted the request. */
+  readonly hasTimedOut: boolean;
+  /** Whether the transaction waits for its function, and not for the cluster. */
+  readonly isInBody: boolean;
   /** Set by `Slots`: the time spent in the queue. It is infinite while the request is there. */
   waitedMs: number;
 }
 
-type Slot = 'plain' | 'followed';
+interface Ticket {
+  readonly request: SlotRequest;
+  readonly calledAtMs: number;
+  /** The number of earlier requests. */
+  readonly position: number;
+  queue: SlotQueue<Ticket>;
+  start(): void;
+}
+
 type Clock = Pick<Platform, 'now' | 'after'>;
 
-interface Waiter {
-  readonly request: SlotRequest;
-  start(slot: Slot): void;
-}
+const ignore = (): void => {};
 
 export class Slots {
   readonly size: number;
+  readonly #isLimit: boolean;
   readonly #clock: Clock;
-  readonly #callers: Callers<Slots>;
-  readonly #used = { plain: 0, followed: 0 };
-  readonly #waiters = new Set<Waiter>();
-  /** Waiters that would probably miss their deadline. They start only if no other waits. */
-  readonly #lateWaiters = new Set<Waiter>();
-  /** Whether a nested call was seen. Plain slots may then be blocked by waiters, so they do not count. */
-  #isNesting = false;
-  #stallsAtMs = 0;
+  readonly #warn: ((text: string) => void) | undefined;
+  readonly #callers = new Callers<Ticket>();
+  readonly #outermost: SlotQueue<Ticket>;
+  /** The queues by depth. */
+  readonly #queues: SlotQueue<Ticket>[];
+  /** The running outermost transactions, oldest first, each with the first position that it may have requested. */
+  readonly #running = new Map<Ticket, number>();
+  readonly #unfollowed = new Set<Ticket>();
+  #requestCount = 0;
+  #followsUntilMs = Number.NEGATIVE_INFINITY;
+  #advancedAtMs = 0;
   #stallTimer: Timer | undefined;
-  #overloadedUntilMs = Number.NEGATIVE_INFINITY;
-  /** The age of the last request that timed out. It stands for the deadline of a signal, which cannot be read. */
-  #lastTimeoutMs = 0;
-  /** A moving average of the time for which a slot is used. */
-  #meanUseMs = 0;
+  #hasNested = false;
 
-  constructor(size: number, clock: Clock, callers = new Callers<Slots>()) {
-    this.size = size;
+  /** Without `size`, the pool has the default one. */
+  constructor(size: number | undefined, clock: Clock, warn?: (text: string) => void) {
+    this.size = size ?? defaultSize;
+    this.#isLimit = size !== undefined;
     this.#clock = clock;
-    this.#callers = callers;
+    this.#warn = warn;
+    this.#outermost = new SlotQueue(0, () => (this.#follows ? this.size : this.size - 1), clock);
+    this.#queues = [this.#outermost];
   }
 
   get hasWaiters(): boolean {
-    return this.#waiters.size + this.#lateWaiters.size > 0;
+    return this.#outermost.waiters.size > 0;
   }
 
-  run<R>(request: SlotRequest, work: () => Promise<R>): Promise<R> {
-    const privateSlots = this.#callers.current.at(-1);
-    if (!privateSlots) return this.#run(request, work);
-    this.#isNesting = true;
-    this.#startWaiters();
-    return privateSlots.#run(request, work);
+  get #follows(): boolean {
+    return this.size < minUnfollowedSize || (this.#followsUntilMs > 0 && this.#clock.now() < this.#followsUntilMs);
   }
 
-  /** Called at a request's deadline. If it had to wait, the client counts as overloaded for one more timeout. */
-  timedOut({ waitedMs, calledAtMs }: SlotRequest): void {
-    if (waitedMs === 0) return;
-    const nowMs = this.#clock.now();
-    this.#lastTimeoutMs = nowMs - calledAtMs;
-    this.#overloadedUntilMs = Math.max(this.#overloadedUntilMs, nowMs + this.#lastTimeoutMs);
-  }
-
-  async #run<R>(request: SlotRequest, work: () => Promise<R>): Promise<R> {
+  async run<R>(request: SlotRequest, work: () => Promise<R>): Promise<R> {
     if (request.signal.aborted) throw cancelled(request.signal);
-    const slot = await ((this.hasWaiters ? undefined : this.#takeSlot()) ?? this.#wait(request));
+    const caller = this.#callers.current.at(-1);
+    if (caller) this.#onNestedCall();
+    const queue = caller ? this.#queueAt(caller.queue.depth + 1) : this.#outermost;
+    const ticket = { request, calledAtMs: request.calledAtMs, position: this.#requestCount++, queue, start: ignore };
+    // Always yield, so that the calls of one burst precede all of their functions.
+    await (queue.tryAcquire() || this.#wait(ticket));
     const startMs = this.#clock.now();
     try {
-      return await (slot === 'plain' ? work() : this.#callers.follow(new Slots(1, this.#clock, this.#callers), work));
+      return await (this.#begin(ticket, startMs) ? this.#callers.follow(ticket, work) : work());
     } finally {
-      this.#meanUseMs += (this.#clock.now() - startMs - this.#meanUseMs) / 8;
-      this.#used[slot]--;
-      if (!this.hasWaiters && this.#used.plain + this.#used.followed < this.size / 2) this.#isNesting = false;
-      this.#startWaiters();
+      this.#end(ticket, startMs);
     }
   }
 
-  #takeSlot(): Slot | undefined {
-    const { plain, followed } = this.#used;
-    if (followed + (this.#isNesting ? 0 : plain) >= this.size) return undefined;
-    const slot = this.#isNesting || plain === this.size - 1 ? 'followed' : 'plain';
-    const nowMs = this.#clock.now();
-    if (slot === 'plain') this.#stallsAtMs = nowMs + stallMs;
-    else if (!this.#isNesting && this.size >= minSizeWithReserve && nowMs < this.#stallsAtMs) {
-      this.#stallTimer ??= this.#clock.after(Math.ceil(this.#stallsAtMs - nowMs), () => {
-        this.#stallTimer = undefined;
-        this.#startWaiters();
-      });
-      return undefined;
-    }
-    this.#used[slot]++;
-    return slot;
+  #queueAt(depth: number): SlotQueue<Ticket> {
+    this.#queues[depth] ??= new SlotQueue(depth, () => this.size, this.#clock);
+    return this.#queues[depth];
   }
 
-  #wait(request: SlotRequest): Promise<Slot> {
+  #wait(ticket: Ticket): Promise<void> {
+    const { request } = ticket;
     const sinceMs = this.#clock.now();
     request.waitedMs = Number.POSITIVE_INFINITY;
+    ticket.queue.waiters.add(ticket);
+    if (!this.#stallTimer && this.hasWaiters) this.#checkStallIn(stallMs);
     return new Promise((resolve, reject) => {
-      const leave = () => this.#waiters.delete(waiter) || this.#lateWaiters.delete(waiter);
       const stopListening = onAbort(request.signal, () => {
-        leave();
+        ticket.queue.waiters.delete(ticket);
+        if (request.hasTimedOut) ticket.queue.recordTimeout(ticket);
         reject(cancelled(request.signal));
       });
-      const start = (slot: Slot): void => {
-        leave();
+      ticket.start = () => {
         stopListening();
         request.waitedMs = this.#clock.now() - sinceMs;
-        resolve(slot);
+        resolve();
       };
-      const waiter: Waiter = { request, start };
-      this.#waiters.add(waiter);
     });
   }
 
-  #startWaiters(): void {
-    while (this.hasWaiters) {
-      const slot = this.#takeSlot();
-      if (!slot) return;
-      this.#nextWaiter().start(slot);
+  /** Returns whether the transaction is followed. */
+  #begin(ticket: Ticket, nowMs: number): boolean {
+    if (ticket.queue.depth > 0) return true;
+    this.#advancedAtMs = nowMs;
+    this.#running.set(ticket, this.#requestCount);
+    if (this.#follows || this.#unfollowed.size === this.size - 1) return true;
+    this.#unfollowed.add(ticket);
+    return false;
+  }
+
+  #end(ticket: Ticket, startMs: number): void {
+    const { request, queue } = ticket;
+    const nowMs = this.#clock.now();
+    if (this.#running.delete(ticket)) this.#advancedAtMs = nowMs;
+    this.#unfollowed.delete(ticket);
+    if (!request.signal.aborted) queue.recordUse(nowMs - startMs);
+    else if (request.hasTimedOut && request.waitedMs > 0) queue.recordTimeout(ticket);
+    queue.release();
+    if (!this.hasWaiters) this.#stopCheckingStalls();
+    if (this.#outermost.usedCount === 0) this.#followsUntilMs = Number.NEGATIVE_INFINITY;
+  }
+
+  #onNestedCall(): void {
+    this.#hasNested = true;
+    this.#startFollowing();
+    this.#nestCallsAfter(this.#unfollowed);
+  }
+
+  #startFollowing(): void {
+    this.#followsUntilMs = this.#clock.now() + followMs;
+    this.#outermost.advance();
+  }
+
+  /** Counts the waiting calls as nested that were made after the first of these transactions began. */
+  #nestCallsAfter([first]: Iterable<Ticket>): void {
+    if (!first) return;
+    const firstPosition = this.#running.get(first)!;
+    const nested = this.#queueAt(1);
+    for (const ticket of this.#outermost.waiters) {
+      if (ticket.position < firstPosition) continue;
+      this.#outermost.waiters.delete(ticket);
+      ticket.queue = nested;
+      nested.waiters.add(ticket);
     }
+    nested.advance();
+  }
+
+  /** The timer keeps the process alive, because the running functions may wait for nothing but the waiters. */
+  #checkStallIn(ms: number): void {
+    this.#stallTimer = this.#clock.after(ms, () => {
+      this.#stallTimer = undefined;
+      if (!this.hasWaiters) return;
+      const stalledMs = this.#clock.now() - this.#advancedAtMs;
+      if (stalledMs >= stallMs) this.#onStall(stalledMs);
+      if (this.hasWaiters) this.#checkStallIn(stalledMs >= stallMs ? stallMs : Math.ceil(stallMs - stalledMs));
+    });
+  }
+
+  #stopCheckingStalls(): void {
     this.#stallTimer?.cancel();
     this.#stallTimer = undefined;
   }
 
-  /** The oldest waiter that is not late, or else the newest. */
-  #nextWaiter(): Waiter {
-    for (const waiter of this.#waiters) {
-      if (this.#waiters.size === 1 || !this.#isLate(waiter.request)) return waiter;
-      this.#waiters.delete(waiter);
-      this.#lateWaiters.add(waiter);
-    }
-    const [oldest] = this.#lateWaiters;
-    return oldest!;
-  }
-
-  /** Under overload, a request needs twice the mean duration plus a tenth of its timeout. */
-  #isLate({ calledAtMs, timeoutMs, hasCallerSignal }: SlotRequest): boolean {
-    const nowMs = this.#clock.now();
-    const limitMs = hasCallerSignal ? Math.min(timeoutMs, this.#lastTimeoutMs) : timeoutMs;
-    return nowMs < this.#overloadedUntilMs && nowMs - calledAtMs + 2 * this.#meanUseMs > 0.9 * limitMs;
+  #onStall(stalledMs: number): void {
+    this.#startFollowing();
+    if (this.#hasNested && !this.#isLimit) this.#nestCallsAfter(this.#unfollowed);
+    if (stalledMs < longStallMs || ![...this.#running.keys()].every(({ request }) => request.isInBody)) return;
+    if (!this.#isLimit) this.#nestCallsAfter(this.#running.keys());
+    else
+      this.#warn?.(
+        `the functions of ${this.size} transactions have filled poolSize for a second, and more transactions wait. ` +
+          'If the functions await those, as with a nested transaction in cache.getOrSet, they block each other ' +
+          'until their deadlines: raise poolSize, or leave it unset',
+      );
   }
 }

@@ -6,8 +6,9 @@
  * client reconnects after a timeout of some seconds, because only the first connection may be dead. This timeout
  * doubles until a call, or a whole transaction, has ended; otherwise a slow cluster could never answer in time.
  *
- * Two delays do not count, because every other node would cause them too: the node is running this connection's long
- * request, or holds a write back while a long request has its key reserved. Its greeting tells of both.
+ * Some delays do not count, because every other node would cause them too: the node is running this connection's long
+ * request, has its BEGIN in a contention queue, or holds a write back while a long request has its key reserved. Its
+ * greeting tells of these.
  *
  * If `limitMs` is set, the client probes only its own node, once the limit passes, and leaves it unless one of these
  * is the cause.

@@ -6,7 +6,8 @@
  *   the next commands outside any transaction.
  * - No write is dropped silently. One that comes after the function has returned fails the attempt or, if the COMMIT
  *   has already left, causes a warning.
- * - Every call's promise settles, however the attempt ends.
+ * - Every call's promise settles, however the attempt ends, and in the order of the calls (reply-order.ts). So a held
+ *   write whose reply is certain gets it only in a later tick, when all earlier calls have theirs.
  */
 import { messages } from '../../protocol/commands.js';
 import { redisLineCommands } from '../../protocol/line-commands.js';
@@ -15,17 +16,26 @@ import { traceOfCall } from '../core/call.js';
 import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, replyOf } from '../core/errors.js';
-import { ObservedPromise } from '../core/observed-promise.js';
+import { observed } from '../core/observed-promise.js';
 import type { Pipeline } from '../core/pipeline.js';
 import type { Answer } from '../core/reply.js';
 import { callTracer, parentTrace, traceSending } from '../core/tracing.js';
 import { lockLost } from '../db/atomic.js';
 import type { Target } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
+import { BeginLine } from './begin-line.js';
 import { finalArgs, finalReply, fixedReply, type HeldWrite, HeldWrites } from './held-writes.js';
 import type { OutsideWrites } from './outside-writes.js';
+import { Reply, ReplyOrder } from './reply-order.js';
 
 export type AttemptOptions = RequestOptions & { readonly signal: AbortSignal };
+
+/** What an attempt needs to know of the conflicts before it. */
+export interface Contention {
+  /** The `durationMs` of the previous attempt, if that has conflicted. */
+  readonly lostAttemptMs: number | undefined;
+  readonly outsideWrites: OutsideWrites | undefined;
+}
 
 /** After this time without a request, every awaited write is sent, or the node would count the attempt as idle. */
 const maxSilenceMs = 100;
@@ -56,39 +66,52 @@ const upgradeError = (node: string): DistributedError =>
   );
 
 const ignore = (): void => {};
-const awaitsReply = ({ call }: HeldWrite): boolean => call !== undefined;
+const needsRoundTrip = ({ certainAnswer }: HeldWrite): boolean => certainAnswer === undefined;
+const isAwaited = ({ reply }: HeldWrite): boolean => reply.hasSubscriber;
 
 export class Attempt implements Target {
   /** The first command error. It prevents the commit, even if the transaction's function catches it. */
   failure: unknown;
   readonly isTransaction = true;
   /** The BEGIN, until it has succeeded. */
-  begin: Promise<unknown> | undefined;
+  begin: Promise<Answer> | undefined;
+  /** The time from the reply to BEGIN until the COMMIT. */
+  durationMs = 0;
   readonly #engine: Engine;
   readonly #pipeline: Pipeline;
   readonly #options: AttemptOptions;
   readonly #outsideWrites: OutsideWrites | undefined;
+  readonly #beginLine: BeginLine;
   readonly #held = new HeldWrites();
-  readonly #pending = new Set<Promise<unknown>>();
+  readonly #replies = new ReplyOrder(() => this.#held.last && this.#scheduleTick());
   /** Reports the writes of a nested transaction to the enclosing ones. */
   readonly #onCommitted: (() => void)[] = [];
   #state: 'running' | 'returned' | 'committing' | 'committed' | 'ended' = 'running';
   #hasWritten = false;
+  #isTickScheduled = false;
+  /** Set once the function has returned. Called when the last subscriber of its calls has run. */
+  #onDrained: (() => void) | undefined;
   #lateRoundTrips = 0;
+  #isInLateRoundTrip = false;
   #sentAtMs: number;
+  #begunAtMs = 0;
   #idleBeforeCommitMs = 0;
 
   /** Sends the BEGIN. Unless the pipeline `isReady`, the caller must await `begin` before it calls `run`. */
-  constructor(engine: Engine, pipeline: Pipeline, options: AttemptOptions, outsideWrites: OutsideWrites | undefined) {
+  constructor(engine: Engine, pipeline: Pipeline, options: AttemptOptions, contention: Contention) {
     this.#engine = engine;
     this.#pipeline = pipeline;
     this.#options = options;
-    this.#outsideWrites = outsideWrites;
+    this.#outsideWrites = contention.outsideWrites;
+    this.#beginLine = new BeginLine(pipeline, contention.lostAttemptMs);
     this.#sentAtMs = engine.now();
-    this.begin = pipeline.call(pipeline.isReady ? 'bound' : 'begin', ['BEGIN'], options).then(
-      () => {
+    this.begin = pipeline.call(pipeline.isReady ? 'bound' : 'begin', this.#beginLine.request, options).then(
+      (answer) => {
         this.begin = undefined;
-        this.#sentAtMs = engine.now();
+        this.#begunAtMs = engine.now();
+        this.#sentAtMs = this.#begunAtMs;
+        this.#outsideWrites?.onBegun();
+        return answer;
       },
       (error: unknown) => {
         // The node may still execute the BEGIN, or the reads behind it, so drop the connection.
@@ -96,12 +119,16 @@ export class Attempt implements Target {
         throw error;
       },
     );
-    this.#track(this.begin, false);
+    this.#track(this.begin, new Reply(), false).catch(ignore);
   }
 
   /** Whether the transaction's function is running and has no request in flight. */
   get isInBody(): boolean {
-    return this.#state === 'running' && this.#pending.size === 0;
+    return this.#state === 'running' && this.#replies.isEmpty;
+  }
+
+  get isCommitting(): boolean {
+    return this.#state === 'committing';
   }
 
   /** Whether the node has rolled the attempt back as idle. The reply to a COMMIT does not give that reason. */
@@ -114,13 +141,15 @@ export class Attempt implements Target {
   read(args: readonly Word[], options?: CallOptions): Promise<Answer> {
     const isLate = this.#state === 'returned' && this.#lateRoundTrips <= maxLateRoundTrips;
     if (this.#state !== 'running' && !isLate) return Promise.reject(this.#lateCallError(args));
+    this.#beginLine.addCommand(args);
     this.#sendHeld(this.#held.take());
-    return this.#send(args, options, isLate);
+    return this.#track(this.#send(args, options), new Reply(), isLate);
   }
 
   write(args: readonly Word[], options?: CallOptions): Promise<Answer> {
     if (this.#state !== 'running') return this.#refuseWrite(args);
     this.#hasWritten = true;
+    this.#beginLine.addCommand(args);
     const call = this.#hold(args, options) ?? this.read(args, options);
     for (const recorder of this.#engine.writeRecorders.current)
       if (recorder !== this.#outsideWrites) this.#onCommitted.push(() => recorder.addWrite(args, call));
@@ -129,7 +158,7 @@ export class Attempt implements Target {
 
   expose<R>(call: Promise<Answer>, result: Promise<R>): Promise<R> {
     const write = this.#held.last;
-    if (write?.call === call) return ObservedPromise.of(write, result);
+    if (write?.reply.promise === call && needsRoundTrip(write)) return observed(result, write.reply);
     result.catch(ignore);
     return result;
   }
@@ -140,8 +169,12 @@ export class Attempt implements Target {
     const run = async (): Promise<R> => {
       if (signal.aborted) throw cancelled(signal);
       const result = await body();
-      if (this.#state === 'running') this.#state = 'returned';
-      await this.#drain();
+      if (this.#state !== 'running') return result;
+      this.#state = 'returned';
+      await new Promise<void>((resolve) => {
+        this.#onDrained = resolve;
+        this.#scheduleTick();
+      });
       return result;
     };
     return new Promise((resolve, reject) => {
@@ -153,11 +186,16 @@ export class Attempt implements Target {
   async commit(fence: Fence | undefined): Promise<void> {
     if (this.failure) throw this.failure;
     this.#state = 'committing';
+    this.durationMs = this.#engine.now() - this.#begunAtMs;
     if (this.#hasWritten || fence) {
       const writes = this.#held.take();
       const replies = this.#sendCommit(fence, writes);
       for (const [at, write] of writes.entries()) {
-        write.resolve?.(replies.then((answer) => finalReply(answer, at)));
+        if (!write.reply.isDelivered)
+          replies.then(
+            (answers) => write.reply.deliver({ answer: finalReply(answers, at) }),
+            (error: unknown) => write.reply.deliver({ error }),
+          );
         if (callTracer.isOn) this.#traceFinalWrite(write, replies);
       }
       await replies;
@@ -173,7 +211,7 @@ export class Attempt implements Target {
     const state = this.#state;
     this.#state = 'ended';
     // Let held writes succeed as sent ones do. A rejection would be unhandled in code that the function left running.
-    this.#sendHeld(this.#held.takeThrough(awaitsReply));
+    this.#sendHeld(this.#held.takeThrough(needsRoundTrip));
     if (state === 'committing') this.#pipeline.reset();
     else if (state !== 'ended' && this.#pipeline.isConnected) await this.#sendRollback();
   }
@@ -185,64 +223,72 @@ export class Attempt implements Target {
     const hasOwnDeadline = options?.signal !== undefined || options?.timeoutMs !== undefined;
     const write = isSupported && !hasOwnDeadline && this.#held.add(args);
     if (!write) return undefined;
-    const reply = fixedReply(write);
-    if (reply && nowMs - this.#sentAtMs < maxSilenceMs) return Promise.resolve(reply);
-    // If the function has not returned by the end of this tick, it may be waiting for the reply.
-    this.#engine.defer(() => {
-      if (this.#state === 'running') this.#sendHeld(this.#held.takeThrough(awaitsReply));
-    });
-    write.call = new Promise((resolve) => {
-      write.resolve = resolve;
-    });
-    return write.call;
+    if (nowMs - this.#sentAtMs < maxSilenceMs) write.certainAnswer = fixedReply(write);
+    this.#scheduleTick();
+    return write.reply.promise;
   }
 
   #sendHeld(writes: readonly HeldWrite[]): void {
-    for (const { args, resolve } of writes) {
-      const call = this.#send(args, undefined, false);
-      resolve?.(call);
-    }
+    for (const { args, reply } of writes)
+      this.#track(this.#send(args, undefined), reply.isDelivered ? new Reply() : reply, false).catch(ignore);
   }
 
-  #send(args: readonly Word[], options: CallOptions | undefined, mayFail: boolean): Promise<Answer> {
+  #send(args: readonly Word[], options: CallOptions | undefined): Promise<Answer> {
     this.#sentAtMs = this.#engine.now();
     this.#outsideWrites?.addRead(args);
     const own = options && { ...options, [parentTrace]: this.#options[parentTrace] };
-    const call = this.#pipeline
-      .call('bound', args, own ?? this.#options, this.#hasWritten ? this.begin : undefined)
-      .then(
-        (answer) => this.begin?.then(() => answer) ?? answer,
-        (error: unknown) => {
-          if (this.begin && !hasCode(error, 'cancelled', 'unreachable'))
-            return this.begin.then(() => Promise.reject(error));
-          throw isRefusedByOldNode(args, error) ? upgradeError("the client's node") : error;
-        },
-      );
-    this.#track(call, mayFail);
-    return call;
-  }
-
-  #track(call: Promise<unknown>, mayFail: boolean): void {
-    const pending: Promise<unknown> = call.then(
-      () => this.#pending.delete(pending),
+    // A call's own timeout must not include the BEGIN's wait in a contention queue.
+    const after = this.#hasWritten || options?.timeoutMs !== undefined ? this.begin : undefined;
+    return this.#pipeline.call('bound', args, own ?? this.#options, after).then(
+      (answer) => this.begin?.then(() => answer) ?? answer,
       (error: unknown) => {
-        if (!mayFail || hasCode(error, 'aborted')) this.failure ??= error;
-        this.#pending.delete(pending);
+        if (this.begin && !hasCode(error, 'cancelled', 'unreachable'))
+          return this.begin.then(() => Promise.reject(error));
+        throw isRefusedByOldNode(args, error) ? upgradeError("the client's node") : error;
       },
     );
-    this.#pending.add(pending);
   }
 
-  /** Waits until every reply that has a subscriber has arrived, and the subscribers have run. */
-  async #drain(): Promise<void> {
-    for (;;) {
-      // Wait for the end of the tick, because `await` subscribes and resumes in later microtasks.
-      await new Promise<void>((resolve) => this.#engine.defer(resolve));
-      this.#sendHeld(this.#held.takeThrough(({ hasSubscriber }) => hasSubscriber));
-      if (this.#pending.size === 0) return;
-      this.#lateRoundTrips++;
-      await Promise.all(this.#pending);
-    }
+  /** Passes the outcome of a sent command to `reply`, in the order of the calls. */
+  #track(call: Promise<Answer>, reply: Reply, mayFail: boolean): Promise<Answer> {
+    this.#replies.add(reply);
+    call.then(
+      (answer) => this.#replies.settle(reply, { answer }),
+      (error: unknown) => {
+        if (!mayFail || hasCode(error, 'aborted')) this.failure ??= error;
+        if (hasCode(error, 'cancelled', 'unreachable')) reply.deliver({ error });
+        this.#replies.settle(reply, { error });
+      },
+    );
+    return reply.promise;
+  }
+
+  #scheduleTick(): void {
+    if (this.#isTickScheduled) return;
+    this.#isTickScheduled = true;
+    this.#engine.afterPromises(() => this.#onTickEnd());
+  }
+
+  /** Decides about held writes when the function has had the time to subscribe to their replies, or to return. */
+  #onTickEnd(): void {
+    this.#isTickScheduled = false;
+    this.#sendHeld(this.#held.takeThrough(isAwaited));
+    if (this.#replies.isEmpty && this.#held.deliverCertainAnswers()) this.#scheduleTick();
+    else if (this.#state === 'returned') this.#drain();
+    // The function waits for something else, and may ask for the reply of a write afterwards.
+    else if (!this.#held.owesCertainAnswer) this.#sendHeld(this.#held.takeThrough(needsRoundTrip));
+  }
+
+  /** Waits for one more round trip if calls are in flight, because their subscribers may make further ones. */
+  #drain(): void {
+    if (this.#replies.isEmpty) this.#onDrained!();
+    if (this.#replies.isEmpty || this.#isInLateRoundTrip) return;
+    this.#lateRoundTrips++;
+    this.#isInLateRoundTrip = true;
+    void this.#replies.delivered().then(() => {
+      this.#isInLateRoundTrip = false;
+      this.#scheduleTick();
+    });
   }
 
   #refuseWrite(args: readonly Word[]): Promise<never> {

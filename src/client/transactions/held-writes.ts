@@ -2,23 +2,25 @@
  * The writes that a transaction has not sent yet. Those that are still held when its function has returned travel with
  * the COMMIT as final writes (src/protocol/final-writes.ts), which cause no conflict.
  *
- * Invariant: nothing in a transaction depends on the reply to a final write. Either that reply is fixed, or the write's
- * promise has no subscriber when the COMMIT is sent.
+ * Invariant: nothing in a transaction depends on the reply to a final write. Either that reply is certain, or the
+ * write's promise has no subscriber when the COMMIT is sent.
  */
 import { canBeFinal, maxFinalArgs, maxFinalWrites } from '../../protocol/final-writes.js';
-import { lineCommands } from '../../protocol/line-commands.js';
-import type { Observation } from '../core/observed-promise.js';
+import { lineCommands, redisLineCommands } from '../../protocol/line-commands.js';
 import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';
+import { Reply } from './reply-order.js';
 
 const maxHeldLength = 64 * 1024;
 
-export interface HeldWrite extends Observation {
+export interface HeldWrite {
   readonly args: readonly Word[];
-  /** The call and its resolver. Both are undefined if the write has already got its `fixedReply`. */
-  call: Promise<Answer> | undefined;
-  resolve: ((answer: Promise<Answer>) => void) | undefined;
+  readonly reply: Reply;
+  /** What the node would reply, if that is known without asking it. */
+  certainAnswer: Answer | undefined;
 }
+
+const isOwed = ({ certainAnswer, reply }: HeldWrite): boolean => certainAnswer !== undefined && !reply.isDelivered;
 
 /** The reply of a held write that has only one, unless it fails. A failure prevents the commit in any case. */
 export function fixedReply({ args }: HeldWrite): Answer | undefined {
@@ -39,10 +41,12 @@ const commandsByName = new Map(lineCommands.map((row) => [row.name, row]));
 
 /**
  * The leader parses a final write as Redis does, which accepts other arguments and has other errors. For the commands
- * that differ, these patterns match the arguments from `start` on that are valid in both protocols.
+ * that the line protocol parses itself, these patterns match the arguments from `start` on that are valid in both.
  */
 const commonForms = new Map<Word | undefined, { readonly start: number; readonly pattern: RegExp }>([
   ['SET', { start: 3, pattern: /^(NX|(NX )?PX [1-9]\d{0,12}|PX [1-9]\d{0,12} NX)?$/i }],
+  ['DEL', { start: 1, pattern: /^/ }],
+  ['PEXPIRE', { start: 2, pattern: /^(0|[1-9]\d{0,12})( (NX|XX|GT|LT))?$/i }],
   ['INCR', { start: 2, pattern: /^(0|-?[1-9]\d{0,17})?$/ }],
 ]);
 
@@ -51,7 +55,9 @@ function isWellFormed(args: readonly Word[]): boolean {
   const { min, max } = commandsByName.get(args[0] as string)!;
   if (args.length <= min || args.length > max + 1) return false;
   const form = commonForms.get(args[0]);
-  return !form || form.pattern.test(args.slice(form.start).join(' '));
+  if (!form) return redisLineCommands.has((args[0] as string).toLowerCase());
+  const options = args.slice(form.start).map(String);
+  return form.pattern.test(options.map((option) => (/^\S+$/.test(option) ? option : '?')).join(' '));
 }
 
 /** The arguments that add these writes to a COMMIT. */
@@ -76,6 +82,17 @@ export class HeldWrites {
     return this.#writes.at(-1);
   }
 
+  get owesCertainAnswer(): boolean {
+    return this.#writes.some(isOwed);
+  }
+
+  /** Returns whether there was one to deliver. */
+  deliverCertainAnswers(): boolean {
+    const owed = this.#writes.filter(isOwed);
+    for (const { reply, certainAnswer } of owed) reply.deliver({ answer: certainAnswer! });
+    return owed.length > 0;
+  }
+
   /** Returns undefined if the write cannot be held. The caller must then `take` the others, to keep the order. */
   add(givenArgs: readonly Word[]): HeldWrite | undefined {
     // The leader takes a final INCRBY for INCR, which emits another keyspace event.
@@ -87,7 +104,7 @@ export class HeldWrites {
     // Copy bytes, because the caller may reuse its buffer.
     const args = givenArgs.map((arg) => (typeof arg === 'string' ? arg : Buffer.from(arg)));
     if (!canBeFinal(inRedisForm(args)) || !isWellFormed(args)) return undefined;
-    this.#writes.push({ args, call: undefined, resolve: undefined, hasSubscriber: false });
+    this.#writes.push({ args, reply: new Reply(), certainAnswer: undefined });
     return this.last;
   }
 

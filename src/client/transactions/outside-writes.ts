@@ -5,11 +5,9 @@
 import { redisRows } from '../../protocol/redis-commands.js';
 import { keysIn } from '../../protocol/redis-keys.js';
 import type { DistributedError } from '../core/errors.js';
-import { type Answer, parseAnswer } from '../core/reply.js';
+import type { Answer } from '../core/reply.js';
 import type { Word } from '../line-codec.js';
-
-/** An error reply quotes at most this many bytes of a key. */
-const quotedBytes = 64;
+import { conflictKeyOf, quotedBytes } from './conflict-key.js';
 
 /** What a command uses of a key: its string `value`, its `length`, `all` its content, or one field after a dot. */
 type Part = 'value' | 'length' | 'all' | `.${string}`;
@@ -39,11 +37,18 @@ function keysOf(args: readonly string[]): readonly string[] {
 export class OutsideWrites {
   /** The names of the commands. */
   readonly commands = new Set<string>();
+  /** Whether a write was made before BEGIN had succeeded. The snapshot may include it, so it may be harmless. */
+  hasEarlyWrite = false;
+  #hasBegun = false;
   /** The changed parts of each written key. A further write might undo a change of a collection. */
   readonly #changes = new Map<string, readonly Part[]>();
   readonly #reads = new Map<string, Set<Part>>();
   /** The bounds of the transaction's listings. A conflict names only the start of one. */
   readonly #ranges: (readonly [string, string])[] = [];
+
+  onBegun(): void {
+    this.#hasBegun = true;
+  }
 
   /** Records a command of the transaction itself. */
   addRead(words: readonly Word[]): void {
@@ -55,6 +60,7 @@ export class OutsideWrites {
 
   addWrite(words: readonly Word[], outcome: Promise<Answer>): void {
     const args = words.map(binaryText);
+    this.hasEarlyWrite ||= !this.#hasBegun;
     const record = (reply: Answer): void => {
       this.commands.add(args[0]!);
       const parts = partsChanged(args, reply);
@@ -66,8 +72,7 @@ export class OutsideWrites {
 
   /** Whether the writes have caused this conflict. */
   haveCaused(conflict: DistributedError): 'yes' | 'maybe' | 'no' {
-    const [quoted = '""'] = /"(?:[^"\\]|\\.)*"/.exec(conflict.message) ?? [];
-    const named = binaryText(parseAnswer(Buffer.from(quoted)) as Buffer).slice(0, quotedBytes);
+    const named = conflictKeyOf(conflict);
     const isNamed = (key: string): boolean => key.slice(0, quotedBytes) === named;
     const isListed = (key: string): boolean =>
       this.#ranges.some(([from, to]) => key >= from && (to === '' || key < to));

@@ -6,6 +6,7 @@
  */
 import { onAbort } from '../core/abort.js';
 import type { Fence } from '../core/core.js';
+import { Deadline, describeBlock } from '../core/deadline.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, withUnknownOutcome } from '../core/errors.js';
 import type { Pipeline } from '../core/pipeline.js';
@@ -15,6 +16,7 @@ import { argumentError, checkOptions, fenceOf } from '../db/arguments.js';
 import { jsonCodecOf } from '../db/codecs.js';
 import { Transaction, type TransactionOptions } from '../db/transaction.js';
 import { Attempt, type AttemptOptions } from './attempt.js';
+import { recordConflict } from './begin-line.js';
 import { OutsideWrites } from './outside-writes.js';
 
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
@@ -28,6 +30,7 @@ const conflictsBeforeRecording = 5;
 const maxOwnConflicts = 2;
 const maxIdleRollbacks = 2;
 
+const lateFunctionProblem = 'the function of the transaction has not returned in time';
 const idleMessage =
   'the function of the transaction made no call for so long that the node rolled it back; ' +
   "do slow work before the transaction, or raise the nodes' --transaction-timeout";
@@ -50,59 +53,80 @@ export function transact<R>(
 }
 
 /** One call of `transaction`, with all its attempts. */
-class TransactionCall<R> {
+class TransactionCall<R> implements SlotRequest {
+  /** Aborts at the deadline, or with the caller's signal. */
+  readonly signal: AbortSignal;
+  readonly calledAtMs: number;
+  hasTimedOut = false;
+  waitedMs = 0;
   readonly #engine: Engine;
   readonly #body: Body<R>;
   readonly #author: Author;
   readonly #fence: Fence | undefined;
-  /** Aborts at the deadline, or with the caller's signal. */
+  readonly #timeoutMs: number;
   readonly #controller = new AbortController();
   readonly #options: AttemptOptions;
   readonly #slots: Slots;
-  readonly #request: SlotRequest;
+  #deadline: Deadline | undefined;
   #attempt: Attempt | undefined;
   /** The conflict that has ended the previous attempt. */
   #conflict: DistributedError | undefined;
   readonly #counts = { conflicts: 0, ownConflicts: 0, idleRollbacks: 0 };
   /** Describes the function's writes outside the transaction, once any have been recorded. */
   #outsideWritesText: string | undefined;
+  /** Whether the function writes outside the transaction before its first reply. */
+  #writesEarly = false;
 
   constructor(engine: Engine, body: Body<R>, author: Author, options: TransactionOptions | undefined, trace?: Trace) {
     const { signal } = this.#controller;
-    const { timeoutMs = engine.timeoutMs, signal: callerSignal } = options ?? {};
+    this.signal = signal;
+    this.calledAtMs = engine.now();
+    this.#timeoutMs = options?.timeoutMs ?? engine.timeoutMs;
     this.#engine = engine;
     this.#body = body;
     this.#author = author;
     this.#slots = engine.slots[author];
     this.#fence = fenceOf(options);
     this.#options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
-    const hasCallerSignal = callerSignal !== undefined && author === 'application';
-    this.#request = { signal, calledAtMs: engine.now(), timeoutMs, hasCallerSignal, waitedMs: 0 };
+  }
+
+  get isInBody(): boolean {
+    return this.#attempt?.isInBody ?? false;
+  }
+
+  get #deadlineMs(): number {
+    return this.calledAtMs + this.#timeoutMs;
   }
 
   async start(signal: AbortSignal | undefined): Promise<R> {
     if (signal?.aborted) throw cancelled(signal);
-    const { signal: own, timeoutMs } = this.#request;
+    const own = this.signal;
     const stopListening =
       signal && onAbort(signal, () => this.#abort(cancelled(signal), signal.reason?.name === 'TimeoutError'));
-    const timer = Number.isFinite(timeoutMs)
-      ? this.#engine.after(timeoutMs, () => this.#abort(this.#timeoutError(), true))
-      : undefined;
+    if (Number.isFinite(this.#timeoutMs))
+      this.#deadline = new Deadline(this.#engine, this.calledAtMs, this.#deadlineMs, () => this.#onDeadline());
     try {
-      return await this.#engine.withPipeline(this.#slots, this.#request, (pipeline) => this.#runWithRetries(pipeline));
+      return await this.#engine.withPipeline(this.#slots, this, (pipeline) => this.#runWithRetries(pipeline));
     } catch (error) {
       if (!own.aborted || !hasCode(error, 'cancelled') || error.cause !== own.reason) throw error;
       const reason = own.reason as DistributedError;
       // If the outcome is unknown, do not report an earlier attempt's conflict: it implies that nothing was written.
       throw error.definite ? reason : withUnknownOutcome(reason.code === 'conflict' ? this.#noAnswerError() : reason);
     } finally {
-      timer?.cancel();
+      this.#deadline?.cancel();
       stopListening?.();
     }
   }
 
+  /** After a block, the reply to the COMMIT may wait in the socket. */
+  #onDeadline(): void {
+    const timeOut = () => this.#abort(this.#timeoutError(), true);
+    if (this.#attempt?.isCommitting && this.#deadline!.blockedMs > 0) this.#engine.afterInput(timeOut);
+    else timeOut();
+  }
+
   #abort(reason: DistributedError, isTimeout: boolean): void {
-    if (isTimeout) this.#slots.timedOut(this.#request);
+    this.hasTimedOut ||= isTimeout;
     this.#controller.abort(reason);
   }
 
@@ -113,22 +137,32 @@ class TransactionCall<R> {
       if (trace) trace.attempts++;
       const isSuspect = this.#counts.conflicts >= conflictsBeforeRecording;
       const outsideWrites = isSuspect ? new OutsideWrites() : undefined;
-      const attempt = new Attempt(engine, pipeline, this.#options, outsideWrites);
+      const lostAttemptMs = this.#conflict && this.#attempt!.durationMs;
+      const attempt = new Attempt(engine, pipeline, this.#options, { lostAttemptMs, outsideWrites });
       this.#attempt = attempt;
       const run = () => attempt.run(() => this.#body(new Transaction(attempt, jsonCodecOf(engine))));
       try {
-        // A write can be blamed for a conflict only if it has followed the snapshot.
-        if (!pipeline.isReady || outsideWrites) await attempt.begin;
+        // A write can be blamed for a conflict only if it has followed the snapshot. Others need not lose this time.
+        if (!pipeline.isReady || this.#writesEarly) await attempt.begin;
         const result = await (outsideWrites ? engine.writeRecorders.follow(outsideWrites, run) : run());
+        this.#checkDeadline();
         await attempt.commit(this.#fence);
         return result;
       } catch (error) {
         await attempt.rollBack();
         const { failure } = attempt;
         if (!hasCode(failure, 'conflict', 'aborted') || !failure.definite) throw error;
+        if (failure.code === 'conflict') recordConflict(pipeline, failure);
         this.#countFailure(failure, outsideWrites);
       }
     }
+  }
+
+  /** A function that has blocked the process returns before the timer fires. Its COMMIT would end as unknown. */
+  #checkDeadline(): void {
+    if (!this.#deadline || this.#engine.now() < this.#deadlineMs) return;
+    this.#abort(this.#withRemedy('timeout', lateFunctionProblem), true);
+    throw cancelled(this.signal);
   }
 
   /** Throws if another run would fail in the same way. */
@@ -144,6 +178,8 @@ class TransactionCall<R> {
     this.#outsideWritesText =
       `the function writes outside its transaction (${[...outsideWrites.commands].join(', ')}), ` +
       'and each run has applied those writes again; make them through tx instead of db';
+    this.#writesEarly ||= outsideWrites.hasEarlyWrite;
+    if (outsideWrites.hasEarlyWrite) return;
     const verdict = outsideWrites.haveCaused(failure);
     const message = `${causeOf(failure)}, ${verdict === 'yes' ? '' : 'perhaps '}because ${this.#outsideWritesText}`;
     if (verdict === 'maybe') this.#engine.warn(`a transaction keeps conflicting: ${message}`, 'outside write');
@@ -153,28 +189,34 @@ class TransactionCall<R> {
   #timeoutError(): DistributedError {
     if (this.#conflict)
       return this.#withRemedy('conflict', `${causeOf(this.#conflict)}, and no retry has committed before the deadline`);
-    if (this.#attempt?.isInBody)
-      return this.#withRemedy('timeout', 'the function of the transaction has not returned in time');
+    if (this.isInBody) return this.#withRemedy('timeout', lateFunctionProblem);
     return this.#noAnswerError();
   }
 
   #noAnswerError(): DistributedError {
     const { failureSummary } = this.#engine;
-    const problem = Number.isFinite(this.#request.waitedMs) ? 'got no answer' : 'could not start';
-    const detail = failureSummary === undefined ? '' : ` (${failureSummary})`;
+    const problem = Number.isFinite(this.waitedMs) ? 'got no answer' : 'could not start';
+    const detail = failureSummary === undefined || this.#block ? '' : ` (${failureSummary})`;
     return this.#withRemedy('unreachable', `the transaction ${problem} before its deadline${detail}`);
   }
 
   /** Creates the error for a missed deadline, with the settings that would help. */
   #withRemedy(code: 'conflict' | 'timeout' | 'unreachable', problem: string): DistributedError {
-    const { failureSummary } = this.#engine;
-    const { waitedMs, timeoutMs } = this.#request;
-    const remedy =
-      waitedMs > timeoutMs / 10 && failureSummary === undefined
-        ? `it waited ${Math.round(Math.min(waitedMs, timeoutMs))} of its ${timeoutMs} ms for other transactions: ` +
-          `raise poolSize (now ${this.#slots.size}) or timeoutMs`
-        : 'raise timeoutMs';
-    const clauses = [problem, this.#counts.idleRollbacks > 0 ? idleMessage : remedy, this.#outsideWritesText];
+    const clauses = [problem, this.#counts.idleRollbacks > 0 ? idleMessage : this.#remedy(), this.#outsideWritesText];
     return new DistributedError(code, clauses.filter(Boolean).join('; '));
+  }
+
+  #remedy(): string {
+    if (this.#block) return `${this.#block}, or raise timeoutMs`;
+    const timeoutMs = this.#timeoutMs;
+    if (this.waitedMs <= timeoutMs / 10 || this.#engine.failureSummary !== undefined) return 'raise timeoutMs';
+    return (
+      `it waited ${Math.round(Math.min(this.waitedMs, timeoutMs))} of its ${timeoutMs} ms for other transactions: ` +
+      `raise poolSize (now ${this.#slots.size}) or timeoutMs`
+    );
+  }
+
+  get #block(): string | undefined {
+    return describeBlock(this.#deadline?.blockedMs ?? 0, this.#timeoutMs);
   }
 }

@@ -1,9 +1,9 @@
 /** Many transactions of one client: nesting, overload, connections and contention. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Db } from '../../../src/client/client.js';
+import type { CallOptions, Db } from '../../../src/client/client.js';
 import { Pool } from '../../../src/client/core/pool.js';
-import { together, withCluster } from './support.js';
+import { collectWarnings, together, withCluster } from './support.js';
 
 function spyOnStorage(method: 'run' | 'disable') {
   const spy = vi.spyOn(AsyncLocalStorage.prototype, method);
@@ -80,7 +80,146 @@ describe('the pool', () => {
     ));
 });
 
+describe('a pool without a free slot', () => {
+  it('runs the transactions that its last slot has started side by side', () =>
+    withCluster(
+      async (db, cluster) => {
+        const slow = (key: string) => db.transaction((tx) => cluster.sleep(300).then(() => tx.set(key, '1')));
+        let followUps!: Promise<boolean[]>;
+        await together(4, (at) =>
+          db.transaction(async () => {
+            if (at === 3) followUps = together(60, (n) => slow(`k${n}`));
+            await cluster.sleep(50);
+          }),
+        );
+        expect(await followUps).toEqual(Array(60).fill(true));
+      },
+      {},
+      { poolSize: 4 },
+    ));
+
+  const awaitMemoized = (db: Db, callers: number) => {
+    const cache = db.cache<number>('cached/', { ttlMs: 60_000 });
+    const inner = () => db.transaction((tx) => tx.increment('loads'));
+    return together(callers, (at) =>
+      db.transaction(async (tx) => tx.set(`k${at}`, `${await cache.getOrSet('settings', inner)}`)).catch(() => false),
+    );
+  };
+
+  it.each([100, 300])('of the default size lets %i functions await one memoized transaction', (callers) =>
+    withCluster(async (db) => {
+      collectWarnings();
+      expect(await awaitMemoized(db, callers)).toEqual(Array(callers).fill(true));
+      expect(await db.get('loads')).toBe('1');
+    }));
+
+  it('of an explicit size warns of those functions', () =>
+    withCluster(
+      async (db) => {
+        const warnings = collectWarnings();
+        await awaitMemoized(db, 30);
+        expect(warnings.filter((text) => text.includes('poolSize'))).toEqual([expect.stringContaining('nested')]);
+      },
+      {},
+      { poolSize: 16, timeoutMs: 3_000 },
+    ));
+
+  it.each([
+    ['an explicit size stays a limit for slow functions, also after nesting', 16, 16],
+    ['the default size at most doubles for slow functions', undefined, 128],
+  ])('%s', (_, poolSize, expectedPeak) =>
+    withCluster(
+      async (db, cluster) => {
+        collectWarnings();
+        await together(70, () => db.transaction(() => db.transaction((tx) => tx.get('a'))));
+        let [running, peak] = [0, 0];
+        await together(200, async (at) => {
+          await cluster.sleep(at);
+          const work = async () => {
+            peak = Math.max(peak, ++running);
+            await cluster.sleep(2_500);
+            running--;
+          };
+          await db.transaction(work, { timeoutMs: 60_000 });
+        });
+        expect(peak).toBe(expectedPeak);
+      },
+      {},
+      { poolSize },
+    ));
+
+  it('does not take an outage for a deadlock', () =>
+    withCluster(
+      async (db, cluster) => {
+        const warnings = collectWarnings();
+        const resume = cluster.node(1).slowDisk(2_000, 2_000);
+        void cluster.sleep(1_500).then(resume);
+        await together(8, (at) => db.transaction((tx) => tx.increment(`k${at}`)));
+        expect(warnings).toEqual([]);
+      },
+      {},
+      { poolSize: 4 },
+    ));
+
+  it('serves transactions with a signal beside an overload with shorter deadlines', () =>
+    withCluster(
+      async (db, cluster) => {
+        const work = () => cluster.sleep(200);
+        let isLoaded = true;
+        const load = together(100, async () => {
+          while (isLoaded) await db.transaction(work, { timeoutMs: 1_000 }).catch(() => {});
+        });
+        await cluster.sleep(2_000);
+        const { signal } = new AbortController();
+        const outcomes = await Promise.allSettled([1, 2, 3].map(() => db.transaction(work, { signal })));
+        isLoaded = false;
+        await load;
+        expect(outcomes.map(({ status }) => status)).toEqual(Array(3).fill('fulfilled'));
+      },
+      {},
+      { poolSize: 4 },
+    ));
+});
+
 describe('contention', () => {
+  const slowIncrement = (db: Db, work: () => Promise<void>, options: CallOptions = {}) =>
+    db.transaction(async (tx) => {
+      const value = Number((await tx.get('hot', options)) ?? 0);
+      await work();
+      await tx.set('hot', String(value + 1));
+    });
+
+  it.each([
+    [64, 60, {}],
+    [16, 300, {}],
+    [16, 60, { timeoutMs: 500 }],
+  ])('fails none of %i callers with functions of %i ms, whose read has the options %j', (callers, workMs, options) =>
+    withCluster(async (db, cluster) => {
+      const endMs = cluster.now + 15_000;
+      let commits = 0;
+      await together(callers, async () => {
+        for (; cluster.now < endMs; commits++) await slowIncrement(db, () => cluster.sleep(workMs), options);
+      });
+      expect(await db.get('hot')).toBe(String(commits));
+      expect(commits).toBeGreaterThan(12_000 / workMs);
+    }));
+
+  it('does not queue a transaction on another key that gets the connection of a winner', () =>
+    withCluster(async (db, cluster) => {
+      const endMs = cluster.now + 6_000;
+      const load = together(12, async () => {
+        while (cluster.now < endMs) await slowIncrement(db, () => cluster.sleep(60)).then(() => cluster.sleep(100));
+      });
+      let longestMs = 0;
+      for (await cluster.sleep(2_000); cluster.now < endMs; await cluster.sleep(50)) {
+        const startMs = cluster.now;
+        await db.transaction((tx) => tx.increment('unrelated'));
+        longestMs = Math.max(longestMs, cluster.now - startMs);
+      }
+      await load;
+      expect(longestMs).toBeLessThan(50);
+    }));
+
   it('on one key does not slow down later transactions on other keys', () =>
     withCluster(async (db, cluster) => {
       const meanLoopMs = async (hotCount: number) => {
