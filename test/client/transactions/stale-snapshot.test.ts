@@ -51,8 +51,8 @@ describe('a transaction that begins on a node that is cut off', () => {
   it.each([
     ...Object.keys(cases).map((name) => [name, 'wasm'] as const),
     ['delete', 'js'] as const,
-  ])('does not lose a %s that changes nothing in its snapshot (%s)', (name, store) =>
-    simulate({ nodes: 3, store, options: { read: 'stale' } }, async (cluster) => {
+  ])('does not lose a %s that changes nothing in its snapshot (%s)', async (name, store) => {
+    await simulate({ nodes: 3, store, options: { read: 'stale' } }, async (cluster) => {
       const { change, write, holds } = cases[name]!;
       const { db, stale } = await cutOffFollower(cluster, store === 'wasm');
       await change(db);
@@ -63,7 +63,8 @@ describe('a transaction that begins on a node that is cut off', () => {
         if (++runs === 1) await cluster.sleep(2_000);
       });
       expect([runs, await holds(db)]).toEqual([2, true]);
-    }));
+    });
+  });
 
   it('still only reads without a leader', () =>
     simulate({ nodes: 3, options: { read: 'stale' } }, async (cluster) => {
