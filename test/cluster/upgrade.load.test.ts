@@ -3,7 +3,7 @@
  * It finds the packages that it needs in this project.
  */
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -24,7 +24,7 @@ import {
   until,
 } from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
-import { released, unpack } from '../support/released.js';
+import { released, unpack, upgradedCommits } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
 import { Scripter } from '../support/scripter.js';
 import { root } from '../support/sources.js';
@@ -103,7 +103,7 @@ it('an upgraded follower refuses commands that its older leader lacks, unless it
 });
 
 it.each(
-  readdirSync(released),
+  upgradedCommits,
 )('members that run %s are upgraded one by one under load, and nothing is lost', async (commit) => {
   const { started, version } = await startReleased(commit);
   const writers = Array.from({ length: 12 }, (_, i) => new Writer(`c${i}`, started, started.nodes[i % 3]!));
