@@ -115,7 +115,7 @@ describe('command', () => {
     ['of the escapes of few elements', '"'.repeat(2 ** 19), 9],
     ['of the escapes of many', '"'.repeat(2 ** 11), 3_000],
     ['of one element', 'x'.repeat(9 * 2 ** 20), 1],
-  ])('pops nothing if the reply would be too long because %s', (_, element, count) =>
+  ])('pops nothing if the reply would be too long because %s', { tags: ['slow'] }, (_, element, count) =>
     withDb(async (db) => {
       const fill = "local one = ARGV[1]:rep(ARGV[2]) for _ = 1, ARGV[3] do redis.call('RPUSH', 'l', one) end";
       await db.command('EVAL', fill, 0, element[0]!, element.length, count);
@@ -126,7 +126,8 @@ describe('command', () => {
         await expect(db.command('EVAL', `${delay} return ${pop}`, 0)).rejects.toMatchObject(refusal);
       // The limit of a line does not apply inside a script.
       expect(await db.command('EVAL', `return #${pop}`, 0)).toBe(count);
-    }));
+    }),
+  );
 
   it('keeps hash fields distinct even if their names are not valid UTF-8', () =>
     withDb(async (db) => {

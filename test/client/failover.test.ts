@@ -111,7 +111,9 @@ describe('a client', () => {
     });
   });
 
-  it('frees finished calls even while an earlier call is still waiting through an outage', async () => {
+  it('frees finished calls even while an earlier call is still waiting through an outage', {
+    tags: ['slow'],
+  }, async () => {
     await simulate({ nodes: 1 }, async (cluster) => {
       cluster.kill(await cluster.leader());
       const db = cluster.db({ timeoutMs: 10 });

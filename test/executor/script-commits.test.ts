@@ -68,7 +68,9 @@ async function execOf(lines: readonly string[]): Promise<string | undefined> {
 }
 const times = (count: number, line: string): string[] => Array<string>(count).fill(line);
 
-it('an EXEC whose server-call replies are too long still takes effect, and its UNKNOWN reply says so', async () => {
+it('an EXEC whose server-call replies are too long still takes effect, and its UNKNOWN reply says so', {
+  tags: ['slow'],
+}, async () => {
   expect(await execOf(['INCR docs', ...times(400, 'COMMAND DOCS')])).toMatch(/^UNKNOWN EXEC took effect/);
   expect(await connect(1).ask('GET docs')).toBe('"1"');
 });

@@ -452,7 +452,9 @@ describe.each(builds)('apply in the %s kernel', (build) => {
     expect(kernel.getCurrent(`small ${index}`)).toBe('s');
   });
 
-  test('an entry full of sequenced commands starts only if memory for their session records is reserved', () => {
+  test('an entry full of sequenced commands starts only if memory for their session records is reserved', {
+    tags: ['slow'],
+  }, () => {
     const long = 'k'.repeat(100);
     /** How many of two such entries are begun in a kernel that holds this many large values. */
     const begun = (fillers: number): number => {

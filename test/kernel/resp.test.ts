@@ -136,7 +136,7 @@ describe.each(builds)('the RESP request parser of the %s kernel', (build) => {
       expect(`${split(kernel, requestOf(step)).found.at(-1)}\r\n`, step.text).toBe(step.replies.at(-1)![2]);
   });
 
-  test('parses a request the same way wherever it is split into chunks', () => {
+  test('parses a request the same way wherever it is split into chunks', { tags: ['slow'] }, () => {
     const requests = new Set(steps.map((step) => requestOf(step).toString('latin1')));
     for (const text of requests) {
       const bytes = bytesOf(text);

@@ -113,7 +113,7 @@ describe.each(builds)('snapshots of the %s kernel', (build: Build) => {
     kernel.call('snapshotEnd');
   });
 
-  test('each call examines a bounded number of slots, even in a nearly empty table', () => {
+  test('each call examines a bounded number of slots, even in a nearly empty table', { tags: ['slow'] }, () => {
     const kernel = new TestKernel(build);
     const count = 150_000;
     fill(kernel, count, () => '');
@@ -154,7 +154,7 @@ function meanDistance(kernel: TestKernel): number {
 }
 
 describe.each(builds)('loading a snapshot into the %s kernel', (build: Build) => {
-  test('frees all memory of records and tables, whatever state they are in', () => {
+  test('frees all memory of records and tables, whatever state they are in', { tags: ['slow'] }, () => {
     const kernel = new TestKernel(build);
     const pages = () => kernel.call('totalPages') - kernel.call('freePages');
     const [records, held] = [kernel.records, pages()];

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { sized } from '../support/size.js';
 import { Cluster } from './network.js';
 
 type Counts = Cluster['checker']['counts'] & Cluster['faults'];
@@ -46,7 +47,7 @@ function runAll(first: number, count: number, ticks: number): Counts {
 }
 
 test('a cluster under faults keeps every safety property of figure 3, answers no stale read, and recovers', () => {
-  const seeds = 2_000;
+  const seeds = sized(400, 2_000);
   const counts = runAll(1, seeds, 300);
   // A simulation in which nothing happens would prove nothing.
   expect(counts.elections).toBeGreaterThan(2 * seeds);
@@ -63,7 +64,7 @@ test('a cluster under faults keeps every safety property of figure 3, answers no
 });
 
 test("a cluster under faults keeps Raft's safety properties over 5,000 ticks", () => {
-  const seeds = 40;
+  const seeds = sized(8, 40);
   const counts = runAll(100_001, seeds, 5000);
   expect(counts.commits).toBeGreaterThan(1_250 * seeds);
   expect(counts.changes).toBeGreaterThan(10 * seeds);

@@ -42,7 +42,7 @@ async function lastReply(cluster: Queues, lines: readonly string[]): Promise<str
 }
 
 describe('a request with very many arguments', () => {
-  it('runs as a command or a script', async () => {
+  it('runs as a command or a script', { tags: ['slow'] }, async () => {
     const cluster = await Queues.start('commands');
     expect(await lastReply(cluster, ['RPUSH l a', `RPUSH l ${keys(many)}`, 'LLEN l'])).toBe(`(integer) ${many + 1}`);
     const source = 'return{#KEYS,#ARGV,ARGV[#ARGV]}';
@@ -142,7 +142,9 @@ describe('a request with very many arguments', () => {
     expect(counts.most).toBeLessThan(many / 4);
   });
 
-  it('a BLPOP blocks until it times out, an element arrives, or its connection closes', async () => {
+  it('a BLPOP blocks until it times out, an element arrives, or its connection closes', {
+    tags: ['slow'],
+  }, async () => {
     const cluster = await Queues.start('blocks');
     expect(await lastReply(cluster, [`BLPOP ${keys(many)} 0.1`])).toBe('(nil)');
     const [left, served] = [

@@ -105,7 +105,10 @@ describe.each(['SET', 'HSET', 'both'] as const)('%s', (load) => {
     { ids: [1], perMs: 5 },
     { ids: [2], perMs: 2 },
     { ids: [1, 2, 3], perMs: 4 },
-  ])('batching adds at most 10 percent to the latency of randomly arriving requests: %j', async ({ ids, perMs }) => {
+  ])('batching adds at most 10 percent to the latency of randomly arriving requests: %j', { tags: ['slow'] }, async ({
+    ids,
+    perMs,
+  }) => {
     const gathered = await independent(ids, load, perMs);
     withoutGathering();
     const ratio = gathered / (await independent(ids, load, perMs));

@@ -280,7 +280,9 @@ it('accepts an arbitrary token only for a loopback host name, and only while `de
   expect(await call(restUrl, ['PING'], bearer(`default:${secret}`))).toEqual(result('PONG'));
 });
 
-it('an ACL rule that denies a command applies to single requests, pipelines and transactions', async () => {
+it('an ACL rule that denies a command applies to single requests, pipelines and transactions', {
+  tags: ['slow'],
+}, async () => {
   const { as } = await userWith('limited', '~*', '&*');
   let denials = 0;
   for (const { name, args } of sampleCommands) {

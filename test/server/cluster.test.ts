@@ -153,7 +153,9 @@ describe('a cluster of three in a simulated world', () => {
     expect(await cluster.ask(nodes[1], 'GET a')).toMatch(/^ERR no-leader/);
   });
 
-  it('applies backpressure to a client that keeps sending STATUS without reading the replies', async () => {
+  it('applies backpressure to a client that keeps sending STATUS without reading the replies', {
+    tags: ['slow'],
+  }, async () => {
     const { cluster, nodes } = three('status');
     expect(await cluster.ask(nodes[0], 'SET a 1')).toBe('OK');
     const client = cluster.client(nodes[0]);

@@ -55,10 +55,9 @@ test('the heap is compacted before it grows into its last quarter, which only li
   expect(h.store.stats().reservedBytes).toBeGreaterThan(100 * MIB);
 });
 
-test.each([
-  undefined,
-  2_048 * MIB,
-])('the heap stays close to the data size while value sizes drift, soft limit %s', (heapBytes) => {
+test.each([undefined, 2_048 * MIB])('the heap stays close to the data size while value sizes drift, soft limit %s', {
+  tags: ['slow'],
+}, (heapBytes) => {
   const h = new Harness(new WasmStore({ ...testOptions(), ...(heapBytes && { heapBytes }) }));
   const client = h.open();
   const emptyBytes = h.store.stats().reservedBytes;

@@ -46,7 +46,9 @@ describe('the command', () => {
     expect(code).toBe(1);
   });
 
-  it('fails on a wrong total of the checked program, but not on one of an earlier program', async () => {
+  it('fails on a wrong total of the checked program, but not on one of an earlier program', {
+    tags: ['slow'],
+  }, async () => {
     const wrong = await command('--before', '0.8', '--after', '0.9', 'read-in-callback');
     expect(wrong).toEqual({ code: 1, output: expect.stringMatching(/wrong result: counter\/0 is 1, not \d+/) });
     expect(await command('--before', '0.9', '--after', '0.8', '--json', 'read-in-callback')).toMatchObject({

@@ -167,7 +167,7 @@ describe('a large trim', () => {
     ['list', 'LTRIM key 70000 70999', 'LINDEX key 0', text(70_000)],
     ['stream', 'XTRIM key MINID 149001', 'XLEN key', 1_000],
     ['stream', 'XADD key MAXLEN 1000 * f v', 'XLEN key', 1_000],
-  ] as const)('of a %s finishes within its round: %s', (type, line, question, answer) => {
+  ] as const)('of a %s finishes within its round: %s', { tags: ['slow'] }, (type, line, question, answer) => {
     const host = loaded(type);
     const program = line.split(' ');
     const budget = shortBudget(stillClock);

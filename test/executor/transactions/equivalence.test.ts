@@ -120,10 +120,11 @@ async function loneNode(): Promise<Pipeline> {
   return pipelineOn(cluster.client(cluster.node(1), 'line'));
 }
 
-it('random commands of all types behave inside a transaction as outside it', async () => {
+/** Compares this many random transactions, and returns the names of their commands. */
+async function compare(cases: number): Promise<Set<string | undefined>> {
   const [inside, outside] = [await loneNode(), await loneNode()];
   const sent = new Set<string | undefined>();
-  for (let seed = 1; seed <= Number(process.env.CASES ?? 400); seed++) {
+  for (let seed = 1; seed <= cases; seed++) {
     const dice = new Dice(seed);
     const family = Object.values(families)[seed % Object.keys(families).length]!;
     const fromFamily = (): Args => {
@@ -144,6 +145,15 @@ it('random commands of all types behave inside a transaction as outside it', asy
     expect(await stateOf(inside), `seed ${seed}`).toEqual(await stateOf(outside));
     for (const args of commands) sent.add(nameOf(args));
   }
+  return sent;
+}
+
+it('a sample of random commands behaves inside a transaction as outside it', async () => {
+  expect((await compare(40)).size).toBeGreaterThan(rows.length / 2);
+});
+
+it('random commands of all types behave inside a transaction as outside it', { tags: ['slow'] }, async () => {
+  const sent = await compare(Number(process.env.CASES ?? 400));
   expect(rows.map(({ name }) => name).filter((name) => !sent.has(name))).toEqual(['spop']);
 });
 

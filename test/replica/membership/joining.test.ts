@@ -42,7 +42,9 @@ describe('joining', () => {
     expect(await cluster.ask(cluster.node(2), 'INCR key1')).toMatch(/^\(integer\)/);
   });
 
-  it('nodes that join at the same moment log no warning, although they do not know each other at first', async () => {
+  it('nodes that join at the same moment log no warning, although they do not know each other at first', {
+    tags: ['slow'],
+  }, async () => {
     const lines: string[] = [];
     for (let i = 0; i < 5; i++) {
       const cluster = await three(`together ${i}`);
@@ -98,7 +100,9 @@ describe('joining', () => {
     await voters(cluster, [1, 2]);
   });
 
-  it('an initial member is never told to use --join, however late it learns of the bootstrap', async () => {
+  it('an initial member is never told to use --join, however late it learns of the bootstrap', {
+    tags: ['slow'],
+  }, async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new SimCluster(`beginning ${seed}`, kinds);
       const bootstrap = [1, 2, 3].map((id) => cluster.node(id));
@@ -153,7 +157,7 @@ describe('joining', () => {
     cluster.assertHealthy();
   });
 
-  it('a join resumes after the joining node crashes, or after all nodes lose power', async () => {
+  it('a join resumes after the joining node crashes, or after all nodes lose power', { tags: ['slow'] }, async () => {
     for (const afterMs of [5, 20, 50, 90, 150, 400]) {
       const cluster = await alone(`joiner dies ${afterMs}`);
       const two = cluster.node(2);

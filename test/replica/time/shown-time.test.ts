@@ -83,7 +83,9 @@ describe('empty entries that advance log time', () => {
     expect(await appliedBy(cluster)).toBe(before + 16);
   });
 
-  it('are limited to about ten per second when many clients keep reading TTLs on all nodes', async () => {
+  it('are limited to about ten per second when many clients keep reading TTLs on all nodes', {
+    tags: ['slow'],
+  }, async () => {
     const cluster = await start('loop');
     expect(await cluster.ask(cluster.node(1), 'SET lock a PX 3600000')).toBe('OK');
     let replies = 0;

@@ -37,21 +37,25 @@ it.each([
   ['EXEC', 'wasm', resp('MULTI', 'SET a 1', four, 'EXEC')],
   ['GETEX', 'wasm', resp(...Array(4).fill('GETEX k PERSIST'))],
   ['scripts that write', 'wasm', resp("EVAL redis.call('incr','n')return\tredis.call('mget','k','k','k','k') 0")],
-] as const)('%s do not time out while unread replies hold them back (%s)', async (_, store, requests) => {
-  const { cluster, node, leasedBytes, send } = await start(store);
-  const clients = [];
-  for (let i = 0; i < 20; i++) {
-    clients.push(send(requests));
-    await cluster.sleep(100);
-  }
-  await cluster.sleep(6_000);
-  expect(leasedBytes() / MIB).toBeLessThan(60);
-  if (store === 'wasm')
-    expect([await cluster.ask(node, 'SET small 1'), await cluster.ask(node, 'GET small')]).toEqual(['OK', '"1"']);
-  for (const { socket } of clients) socket.resume();
-  for (const client of clients) await cluster.until(() => client.bytes > 4 * MIB);
-  await cluster.until(() => leasedBytes() === 0);
-});
+] as const)(
+  '%s do not time out while unread replies hold them back (%s)',
+  { tags: ['slow'] },
+  async (_, store, requests) => {
+    const { cluster, node, leasedBytes, send } = await start(store);
+    const clients = [];
+    for (let i = 0; i < 20; i++) {
+      clients.push(send(requests));
+      await cluster.sleep(100);
+    }
+    await cluster.sleep(6_000);
+    expect(leasedBytes() / MIB).toBeLessThan(60);
+    if (store === 'wasm')
+      expect([await cluster.ask(node, 'SET small 1'), await cluster.ask(node, 'GET small')]).toEqual(['OK', '"1"']);
+    for (const { socket } of clients) socket.resume();
+    for (const client of clients) await cluster.until(() => client.bytes > 4 * MIB);
+    await cluster.until(() => leasedBytes() === 0);
+  },
+);
 
 it('queues writes with long replies beyond the request timeout without failing them', async () => {
   const { cluster, node, send } = await start();

@@ -118,7 +118,7 @@ it('large writes are answered within the timeout even if large messages cannot r
   }
 });
 
-it('a long pipeline that makes progress is never refused, however long it takes', async () => {
+it('a long pipeline that makes progress is never refused, however long it takes', { tags: ['slow'] }, async () => {
   const { cluster, others } = await start('slow', { requestTimeoutMs: 500 });
   const client = cluster.client(others[0]!);
   const replies: (string | undefined)[] = [];
@@ -130,7 +130,9 @@ it('a long pipeline that makes progress is never refused, however long it takes'
   expect(replies.filter((reply) => reply?.startsWith('ERR') || reply?.startsWith('UNKNOWN'))).toEqual([]);
 });
 
-it('under overload, only commands not yet placed in an entry are refused, and none gets UNKNOWN', async () => {
+it('under overload, only commands not yet placed in an entry are refused, and none gets UNKNOWN', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, leader } = await start('overload', { requestTimeoutMs: 2_000 });
   for (const node of cluster.nodes) node.diskDelayMs = [30, 50];
   const value = 'v'.repeat(100_000);

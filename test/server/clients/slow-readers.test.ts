@@ -148,7 +148,9 @@ it('fast readers all succeed within two attempts, even after queueing for over 3
   attempts.mockRestore();
 });
 
-it('to free memory, the node disconnects a slow reader rather than a client that is receiving popped elements', async () => {
+it('to free memory, the node disconnects a slow reader rather than a client that is receiving popped elements', {
+  tags: ['slow'],
+}, async () => {
   const { cluster, send, timeOf } = await start('victims');
   const reader = send(resp('LRANGE l 0 19'), slowBytesPerMs);
   await cluster.until(() => reader.bytes > 0);
@@ -188,7 +190,9 @@ it('a live client with 2 MiB pipelined behind BLPOP gets its element and the lat
   await cluster.until(() => client.bytes === `${resp('jobs job')}${'+OK\r\n'.repeat(4)}`.length);
 });
 
-it("a BLPOP followed by a short pipeline gets its element, even while another client's pipeline is too long", async () => {
+it("a BLPOP followed by a short pipeline gets its element, even while another client's pipeline is too long", {
+  tags: ['slow'],
+}, async () => {
   const { cluster, send } = await start('neighbour');
   send(resp('BLPOP jobs 0', ...Array(40).fill(`SET k ${element}`)));
   await cluster.sleep(3_000);

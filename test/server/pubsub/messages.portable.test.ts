@@ -55,7 +55,7 @@ it('commands mixed into a pipeline of PUBLISHes each get their own reply, in ord
   expect(await all(cluster, connect(1), commands)).toEqual(rows.map(([, reply]) => reply));
 });
 
-it('a burst of long messages does not cause other messages to be dropped', async () => {
+it('a burst of long messages does not cause other messages to be dropped', { tags: ['slow'] }, async () => {
   await connect(2).ask('SUBSCRIBE short');
   const publishers = Array.from({ length: 45 }, () => connect(1));
   const short = connect(1);
