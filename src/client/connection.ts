@@ -13,7 +13,7 @@ import { defaultLoginTimeoutMs, loginFor } from './login.js';
 import { dial } from './tls.js';
 
 /** A reply above this size closes the connection. A server sends no reply above 8 MiB unless it is configured to. */
-const maxReplyBytes = 64 * 1024 * 1024;
+export const maxReplyBytes = 64 * 1024 * 1024;
 /**
  * The first request of a tick is sent at once, in case a long computation follows. Later requests below this size are
  * buffered until the end of the tick and sent in one system call.

@@ -202,3 +202,6 @@ export const slowCases: readonly Case[] = [
 ];
 
 export const cases: readonly Case[] = [...lineCases, ...respCases, ...httpCases];
+
+/** The cases that also run on shared sockets. */
+export const multiplexedCases = [...cases, ...slowCases].filter(([name]) => /^(slow senders: )?line /.test(name));

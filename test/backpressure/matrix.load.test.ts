@@ -11,8 +11,9 @@ import { newestVersion } from '../redis/server.js';
 import { Cluster, freePort, runProgram } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 import { besideSlowClient, slowClients } from './bystanders.js';
-import { cases, fillStore, type Ports, slowCases, withClient } from './cases.js';
+import { cases, fillStore, multiplexedCases, type Ports, slowCases, withClient } from './cases.js';
 import { bulk, json, MIB, packed, post, resp } from './clients.js';
+import { startMultiplexingProxy } from './shared-socket.js';
 
 const memoryMiB = 512;
 /** Generous, for a busy machine. A small request that queued behind all cases at once would still exceed it. */
@@ -25,6 +26,7 @@ const env = Object.fromEntries([...dockerfile.matchAll(/^ENV (MALLOC_\w+)=(\d+)/
 
 let cluster: Cluster;
 let ports: Ports;
+let proxy: Awaited<ReturnType<typeof startMultiplexingProxy>>;
 
 beforeAll(async () => {
   execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
@@ -34,12 +36,16 @@ beforeAll(async () => {
   cluster = await Cluster.start({ size: 1, nodeArgs: ['--import', container], args, env });
   const node = cluster.node(1);
   ports = { tcp: node.port, http };
+  proxy = await startMultiplexingProxy(node.port);
   await newestVersion(node);
   await runProgram(['cache', 'add', 'cache:', '--at', node.address]);
   await fillStore(ports.tcp);
   expect((await node.status()).keys, 'the store evicts').toBeLessThan(42_000);
 });
-afterAll(() => cluster.stop());
+afterAll(() => {
+  proxy?.close();
+  return cluster.stop();
+});
 
 const procFile = (name: string): string => `/proc/${cluster.node(1).pid}/${name}`;
 const peakMiB = (): number => Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(procFile('status'), 'utf8'))![1]) / 1024;
@@ -123,6 +129,11 @@ it('RESP replies: DUMP of 60 MiB, 1 client', { timeout }, ({ task }) =>
 for (const [name, clients, start] of [...cases, ...slowCases])
   it(`${name}, ${clients} client${clients === 1 ? '' : 's'}`, { timeout }, ({ task }) =>
     expectServed(task.name, () => failuresOf(name, start(ports, clients))),
+  );
+
+for (const [name, clients, start] of multiplexedCases)
+  it(`on a shared socket, ${name}, ${clients} clients`, { timeout }, ({ task }) =>
+    expectServed(task.name, () => failuresOf(name, start({ ...ports, tcp: proxy.port }, clients))),
   );
 
 for (const [name, start] of slowClients)

@@ -210,7 +210,7 @@ describe('a write with an unknown outcome', () => {
       for (const second of Object.values(writes))
         await simulate({ nodes: 1 }, async (cluster) => {
           let isHolding = false;
-          const { db, seen } = observed(cluster, (packet) => isHolding && packet.startsWith('SEQ'));
+          const { db, seen } = observed(cluster, (packet) => isHolding && /^SEQ/m.test(packet));
           await db.set('a', 'first');
           isHolding = true;
           const late = first(db, 'late', { timeoutMs: 200 });

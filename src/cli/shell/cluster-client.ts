@@ -261,14 +261,14 @@ export class ClusterClient {
   /** Pauses the delivery of replies until `resume`. */
   pause(): void {
     this.#paused = true;
-    this.#link.wire?.pause();
+    this.#link.wire?.pause?.();
   }
 
   resume(): void {
     this.#paused = false;
     if (!this.#link.wire) return;
     this.#link.wire.heardMs = performance.now();
-    this.#link.wire.resume();
+    this.#link.wire.resume?.();
   }
 
   /**
@@ -579,7 +579,7 @@ export class ClusterClient {
     this.#link.resetBackoff();
     this.authLine = undefined;
     this.#sequencer.connected(stale && this.#hasReplied);
-    if (this.#paused) wire.pause();
+    if (this.#paused) wire.pause?.();
     // Compare the connection, because a timeout check may still run after the client has switched nodes.
     const isWaiting = () => this.#link.wire === wire && this.#nextToSend > this.#head && !this.#paused;
     const blockMs = () => waitMsOf(this.#items[this.#head]!.line);

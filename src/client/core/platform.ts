@@ -16,8 +16,9 @@ export interface Wire {
   on(handlers: { reply(line: Buffer): void; closed(reason: string): void }): void;
   /** Sends complete lines. */
   send(lines: Uint8Array): void;
-  pause(): void;
-  resume(): void;
+  /** A virtual connection lacks these, because it shares its socket. */
+  pause?(): void;
+  resume?(): void;
   close(): void;
 }
 

@@ -1,9 +1,10 @@
 /**
- * The pipelines for transactions, each with its own connection and session. slots.ts limits how many are in use.
+ * The pipelines for transactions, each with its own virtual connection (multiplexer.ts) and session. slots.ts limits
+ * how many are in use.
  *
  * Invariant: a pipeline whose last write has an unknown outcome is not used again until that write is fenced.
  */
-import { onAbort } from './abort.js';
+import { onAbort, type Signal } from './abort.js';
 import { cancelled, DistributedError } from './errors.js';
 import { Pipeline, type PipelineHost } from './pipeline.js';
 import type { Timer } from './platform.js';
@@ -43,7 +44,7 @@ export class Pool {
    * Returns a connected pipeline: a new one, or one that is released sooner. So transactions go on while the nodes
    * refuse further connections.
    */
-  acquire(signal: AbortSignal): Pipeline | Promise<Pipeline> {
+  acquire(signal: Signal): Pipeline | Promise<Pipeline> {
     if (signal.aborted) throw cancelled(signal);
     const own = this.take();
     return own.isConnected ? own : this.#firstConnected(own, signal);
@@ -79,7 +80,7 @@ export class Pool {
     return pipeline;
   }
 
-  #firstConnected(own: Pipeline, signal: AbortSignal): Promise<Pipeline> {
+  #firstConnected(own: Pipeline, signal: Signal): Promise<Pipeline> {
     return new Promise((resolve, reject) => {
       const connecting = new AbortController();
       const finish = (outcome: Pipeline | DistributedError): void => {

@@ -12,7 +12,7 @@
  * call from an unrelated one. So after a long stall, the default pool counts all later calls as nested. An explicit
  * `poolSize` is a limit, and causes a warning instead.
  */
-import { onAbort } from './abort.js';
+import { onAbort, type Signal } from './abort.js';
 import { Callers } from './callers.js';
 import { cancelled } from './errors.js';
 import type { Platform, Timer } from './platform.js';
@@ -28,7 +28,7 @@ const followMs = 10_000;
 
 export interface SlotRequest {
   /** Ends the wait. */
-  readonly signal: AbortSignal;
+  readonly signal: Signal;
   readonly calledAtMs: number;
   /** Whether a deadline, which may be that of a signal, has aborted the request. */
   readonly hasTimedOut: boolean;

@@ -11,9 +11,9 @@
  */
 import { messages } from '../../protocol/commands.js';
 import { redisLineCommands } from '../../protocol/line-commands.js';
-import { onAbort } from '../core/abort.js';
-import { traceOfCall } from '../core/call.js';
-import type { CallOptions, Fence, RequestOptions } from '../core/core.js';
+import { onAbort, type Signal } from '../core/abort.js';
+import { type PipelineOptions, traceOfCall } from '../core/call.js';
+import type { CallOptions, Fence } from '../core/core.js';
 import type { Engine } from '../core/engine.js';
 import { cancelled, DistributedError, hasCode, replyOf } from '../core/errors.js';
 import { observed } from '../core/observed-promise.js';
@@ -25,10 +25,11 @@ import type { Target } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
 import { BeginLine } from './begin-line.js';
 import { finalArgs, finalReply, fixedReply, type HeldWrite, HeldWrites } from './held-writes.js';
+import { KnownFields } from './known-fields.js';
 import type { OutsideWrites } from './outside-writes.js';
 import { Reply, ReplyOrder } from './reply-order.js';
 
-export type AttemptOptions = RequestOptions & { readonly signal: AbortSignal };
+export type AttemptOptions = PipelineOptions & { readonly signal: Signal };
 
 /** What an attempt needs to know of the conflicts before it. */
 export interface Contention {
@@ -83,6 +84,7 @@ export class Attempt implements Target {
   readonly #outsideWrites: OutsideWrites | undefined;
   readonly #beginLine: BeginLine;
   readonly #held = new HeldWrites();
+  readonly #knownFields = new KnownFields();
   readonly #replies = new ReplyOrder(() => this.#held.last && this.#scheduleTick());
   /** Reports the writes of a nested transaction to the enclosing ones. */
   readonly #onCommitted: (() => void)[] = [];
@@ -143,14 +145,16 @@ export class Attempt implements Target {
     if (this.#state !== 'running' && !isLate) return Promise.reject(this.#lateCallError(args));
     this.#beginLine.addCommand(args);
     this.#sendHeld(this.#held.take());
-    return this.#track(this.#send(args, options), new Reply(), isLate);
+    const reply = this.#track(this.#send(args, options), new Reply(), isLate);
+    this.#knownFields.addRead(args, reply);
+    return reply;
   }
 
   write(args: readonly Word[], options?: CallOptions): Promise<Answer> {
     if (this.#state !== 'running') return this.#refuseWrite(args);
     this.#hasWritten = true;
     this.#beginLine.addCommand(args);
-    const call = this.#hold(args, options) ?? this.read(args, options);
+    const call = this.#hold(args, options, this.#knownFields.addWrite(args)) ?? this.read(args, options);
     for (const recorder of this.#engine.writeRecorders.current)
       if (recorder !== this.#outsideWrites) this.#onCommitted.push(() => recorder.addWrite(args, call));
     return call;
@@ -217,13 +221,13 @@ export class Attempt implements Target {
   }
 
   /** Returns undefined if the write must be sent now. */
-  #hold(args: readonly Word[], options: CallOptions | undefined): Promise<Answer> | undefined {
+  #hold(args: readonly Word[], options: CallOptions | undefined, derivedReply?: number): Promise<Answer> | undefined {
     const nowMs = this.#engine.now();
     const isSupported = this.#pipeline.node?.takesFinalWrites && nowMs >= this.#engine.oldLeaderUntilMs;
     const hasOwnDeadline = options?.signal !== undefined || options?.timeoutMs !== undefined;
     const write = isSupported && !hasOwnDeadline && this.#held.add(args);
     if (!write) return undefined;
-    if (nowMs - this.#sentAtMs < maxSilenceMs) write.certainAnswer = fixedReply(write);
+    if (nowMs - this.#sentAtMs < maxSilenceMs) write.certainAnswer = derivedReply ?? fixedReply(write);
     this.#scheduleTick();
     return write.reply.promise;
   }

@@ -4,7 +4,7 @@
  * Invariant: the function runs again only if the attempt before it is known not to have committed. A COMMIT whose reply
  * is lost is sent again under its sequence, and the cluster says whether it happened, or fences it.
  */
-import { onAbort } from '../core/abort.js';
+import { OwnSignal, onAbort } from '../core/abort.js';
 import type { Fence } from '../core/core.js';
 import { Deadline, describeBlock } from '../core/deadline.js';
 import type { Engine } from '../core/engine.js';
@@ -55,7 +55,7 @@ export function transact<R>(
 /** One call of `transaction`, with all its attempts. */
 class TransactionCall<R> implements SlotRequest {
   /** Aborts at the deadline, or with the caller's signal. */
-  readonly signal: AbortSignal;
+  readonly signal = new OwnSignal();
   readonly calledAtMs: number;
   hasTimedOut = false;
   waitedMs = 0;
@@ -64,7 +64,6 @@ class TransactionCall<R> implements SlotRequest {
   readonly #author: Author;
   readonly #fence: Fence | undefined;
   readonly #timeoutMs: number;
-  readonly #controller = new AbortController();
   readonly #options: AttemptOptions;
   readonly #slots: Slots;
   #deadline: Deadline | undefined;
@@ -78,8 +77,6 @@ class TransactionCall<R> implements SlotRequest {
   #writesEarly = false;
 
   constructor(engine: Engine, body: Body<R>, author: Author, options: TransactionOptions | undefined, trace?: Trace) {
-    const { signal } = this.#controller;
-    this.signal = signal;
     this.calledAtMs = engine.now();
     this.#timeoutMs = options?.timeoutMs ?? engine.timeoutMs;
     this.#engine = engine;
@@ -87,7 +84,7 @@ class TransactionCall<R> implements SlotRequest {
     this.#author = author;
     this.#slots = engine.slots[author];
     this.#fence = fenceOf(options);
-    this.#options = { signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
+    this.#options = { signal: this.signal, timeoutMs: Number.POSITIVE_INFINITY, [parentTrace]: trace };
   }
 
   get isInBody(): boolean {
@@ -127,7 +124,7 @@ class TransactionCall<R> implements SlotRequest {
 
   #abort(reason: DistributedError, isTimeout: boolean): void {
     this.hasTimedOut ||= isTimeout;
-    this.#controller.abort(reason);
+    this.signal.abort(reason);
   }
 
   async #runWithRetries(pipeline: Pipeline): Promise<R> {

@@ -1,20 +1,22 @@
-/** Transactions and workers in every combination of release 0.8 and this program as client, node and leader. */
+/** Transactions and workers in every combination of an older release and this program as client, node and leader. */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect, type Db } from '../../../src/client/client.js';
-import { Cluster, hangMs, removeDirectory, temporaryDirectory } from '../../support/cluster.js';
+import { Cluster, hangMs, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { unpack } from '../../support/released.js';
 import { root } from '../../support/sources.js';
 import { rejectionOf, together } from './support.js';
 
 const directory = temporaryDirectory();
-const old = join(directory, 'released');
+const old = join(directory, '0.8');
+const previous = join(directory, '0.9');
 
 beforeAll(() => {
   unpack('920fb33', 'program', old);
-  symlinkSync(join(root, 'node_modules'), join(old, 'node_modules'));
+  unpack('d698220', 'program', previous);
+  for (const program of [old, previous]) symlinkSync(join(root, 'node_modules'), join(program, 'node_modules'));
 });
 
 afterAll(() => removeDirectory(directory));
@@ -69,4 +71,41 @@ it.each([
     await relay(clients, `stream ${id}`);
     await Promise.all(clients.map((db) => db.close()));
   }
+});
+
+it.each([
+  ['0.9', [1]],
+  ['this release', [2, 3]],
+])('clients of 0.9 and new ones get exact totals on all nodes when a leader of %s is killed', async (_, oldIds) => {
+  const program = join(previous, 'dist/cli/main.js');
+  const cluster = await Cluster.start({ size: 3, each: async (id) => (oldIds.includes(id) ? { program } : {}) });
+  onTestFinished(() => cluster.stop());
+  const oldClient = await import(pathToFileURL(join(previous, 'dist/client/client.js')).href);
+  const clients = cluster.nodes.flatMap(({ address }) =>
+    [oldClient.connect, connect].map((open): Db => open(address, { timeoutMs: hangMs })),
+  );
+  await until('node 1 to lead', hangMs, async () => {
+    const leader = await cluster.leader();
+    if (leader.id !== 1) await runProgram(['cluster', 'transfer', '1', '--at', leader.address]);
+    return leader.id === 1;
+  });
+  let commits = 0;
+  let endsAt = Number.POSITIVE_INFINITY;
+  const order = (db: Db, item: string) =>
+    db.transaction(async (tx) => {
+      const sold = Number((await tx.hget('sold', item)) ?? 0);
+      expect(await tx.hincrby('sold', item)).toBe(sold + 1);
+      await tx.rpush('orders', [`${item}/${sold}`]);
+    });
+  const load = together(4 * clients.length, async (caller) => {
+    for (; commits < endsAt; commits++) await order(clients[caller % clients.length]!, String(caller % 5));
+  });
+  await until('orders', hangMs, () => commits > 100);
+  await cluster.node(1).kill();
+  endsAt = commits + 200;
+  await load;
+  const [orders, sold] = [await clients[0]!.lrange('orders'), Object.values(await clients[0]!.hgetall('sold'))];
+  const total = sold.reduce((sum, count) => sum + Number(count), 0);
+  expect([orders.length, new Set(orders).size, total]).toEqual([commits, commits, commits]);
+  await Promise.all(clients.map((db) => db.close()));
 });

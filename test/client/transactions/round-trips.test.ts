@@ -1,5 +1,6 @@
 /** BEGIN travels with the first read, and the last writes with the COMMIT. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { CallOptions, Trace, Transaction } from '../../../src/client/client.js';
 import { collect } from '../coordination/support.js';
@@ -14,7 +15,7 @@ const commandsIn = (packet: string): string =>
 
 describe('round trips', () => {
   it.each([
-    ['awaited', ['BEGIN HGET', 'HINCRBY', 'COMMIT WITH XADD']],
+    ['awaited', ['BEGIN HGET', 'COMMIT WITH HINCRBY XADD']],
     ['not awaited', ['BEGIN HGET', 'COMMIT WITH HINCRBY XADD']],
   ])('of an order whose counter is %s', (form, expected) =>
     withDb(async (db, _, packets) => {
@@ -128,6 +129,31 @@ describe('a write that travels with the commit', () => {
       };
       for (const line of ['INCRBY k 2', 'INCR k 2', 'PEXPIRE k 9000 NX', 'PEXPIRE k 0', 'SET k 2 PX 9000', 'DEL k k'])
         expect.soft(await eventsOf(line, {}), line).toEqual(await eventsOf(line, { timeoutMs: 5_000 }));
+    }));
+
+  it('has the reply of a write that is sent by itself, if that follows from a field that was read', () =>
+    withCluster(async (db) => {
+      const lines = ['HGET h a', 'HGET h a', 'HGET h b', 'HINCRBY h a 2', 'HINCRBY h b -3', 'HSET h a 7', 'HSET h a x'];
+      const others = ['HDEL h a', 'HDEL h a b', 'HSET h b 1 a 1', 'DEL h', 'HINCRBY h a 9007199254740991'];
+      const step = fc.tuple(fc.constantFrom(...lines, ...lines, ...others), fc.boolean());
+      const states = fc.constantFrom(undefined, '5', '05', '-999999999999999', '9223372036854775807', '1'.repeat(30));
+      for (const [state, steps] of fc.sample(fc.tuple(states, fc.array(step, { minLength: 2, maxLength: 5 })), 120)) {
+        const outcomeOf = async (options: CallOptions) => {
+          await Promise.all([db.delete('h'), db.hset('h', state ? { a: state } : {})]);
+          const replies = await db
+            .transaction(async (tx) => {
+              const calls = [tx.command('HGET', 'h', 'a')];
+              for (const [line, waitsBefore] of steps) {
+                if (waitsBefore) await calls.at(-1);
+                calls.push(tx.command(...(line.split(' ') as [string]), options));
+              }
+              return Promise.all(calls);
+            })
+            .catch(({ code }) => code);
+          return [replies, await db.hgetall('h')];
+        };
+        expect(await outcomeOf({}), `${state}: ${steps}`).toEqual(await outcomeOf({ timeoutMs: 5_000 }));
+      }
     }));
 
   it('causes no conflict, and resolves with its result after the commit', () =>

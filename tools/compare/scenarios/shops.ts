@@ -4,7 +4,6 @@ import { connect } from '../../../src/client/client.js';
 import { POSTGRES_USER } from '../postgres.js';
 import { loadPackage } from '../programs.js';
 
-export const callers = 16;
 export const initialStock = 1e9;
 
 /** An item is a field of a hash. In PostgreSQL it is a row, whose primary key is the field. */
@@ -53,7 +52,7 @@ interface Ioredis {
 }
 
 /** WATCH and MULTI, in three round trips for each attempt. */
-export function throughIoredis({ host, port }: Address): Shop {
+export function throughIoredis({ host, port }: Address, callers: number): Shop {
   const Redis = loadPackage<new (address: Address) => Ioredis>('test/redis', 'ioredis');
   const connections = Array.from({ length: callers }, () => new Redis({ host, port }));
   const first = connections[0]!;
@@ -104,7 +103,7 @@ const statements = {
   append: { name: 'append', text: 'INSERT INTO outbox (id) VALUES ($1)' },
 };
 
-export function throughPg({ host, port }: Address): Shop {
+export function throughPg({ host, port }: Address, callers: number): Shop {
   const { Pool } = loadPackage<{ Pool: new (options: object) => PgPool }>('test/redis', 'pg');
   const pool = new Pool({ host, port, user: POSTGRES_USER, database: 'postgres', max: callers });
   return {

@@ -9,21 +9,29 @@ import { programVersion } from '../programs.js';
 import type { Table } from '../results.js';
 import { figure, medianRateText, spreadText } from '../text.js';
 import { measureAlternately, repeat, type Scenario } from './scenario.js';
-import { callers, type Item, initialStock, type Shop, throughConnect, throughIoredis, throughPg } from './shops.js';
+import { type Item, initialStock, type Shop, throughConnect, throughIoredis, throughPg } from './shops.js';
 
 const itemsIn = (count: number, hashOf: (n: number) => string): Item[] =>
   Array.from({ length: count }, (_, n) => ({ hash: hashOf(n), field: `item${n}` }));
 
-const layouts = {
-  '1,000 separate keys': itemsIn(1_000, (n) => `stock/${n}`),
-  '1,000 fields of one hash': itemsIn(1_000, () => 'stock'),
-  'one hot field': itemsIn(1, () => 'stock'),
+interface Layout {
+  readonly items: readonly Item[];
+  readonly callers: number;
+}
+
+const usualCallers = 16;
+const separateKeys = itemsIn(1_000, (n) => `stock/${n}`);
+const layouts: Readonly<Record<string, Layout>> = {
+  '1,000 separate keys': { items: separateKeys, callers: usualCallers },
+  'the same, 64 callers': { items: separateKeys, callers: 64 },
+  '1,000 fields of one hash': { items: itemsIn(1_000, () => 'stock'), callers: usualCallers },
+  'one hot field': { items: itemsIn(1, () => 'stock'), callers: usualCallers },
 };
 
 interface Side {
   readonly title: string;
   readonly server: ServiceName;
-  open(address: Address): Shop;
+  open(address: Address, callers: number): Shop;
 }
 
 const side = (server: ServiceName, client: string, open: Side['open']): Side => ({
@@ -41,9 +49,9 @@ const allSides = [
   side('redisDisk', 'WATCH and MULTI', throughIoredis),
 ];
 
-async function measureSide(fleet: Fleet, { title, server, open }: Side, items: readonly Item[], seconds: number) {
+async function measureSide(fleet: Fleet, { title, server, open }: Side, { items, callers }: Layout, seconds: number) {
   const { targets, pids } = (await fleet.get(server)).service;
-  const shop = open(targets[0]!);
+  const shop = open(targets[0]!, callers);
   let orders = 0;
   const anyItem = () => items[Math.floor(Math.random() * items.length)]!;
   const calls = Array.from({ length: callers }, (_, caller) => () => shop.order(caller, anyItem(), String(orders++)));
@@ -66,23 +74,23 @@ async function measureSide(fleet: Fleet, { title, server, open }: Side, items: r
 
 export const transactions: Scenario = {
   name: 'transactions',
-  title: `Transactions with one read and three writes, ${callers} callers`,
+  title: `Transactions with one read and three writes, ${usualCallers} callers`,
   programs: ['postgres', 'redis-server'],
   async measure(fleet, { rounds, seconds }) {
     const sides = allSides.filter(({ server }) => !programOf[server] || programVersion(programOf[server]));
     const tables: Table[] = [];
-    for (const [layout, items] of Object.entries(layouts)) {
-      const medians = await measureAlternately(sides, rounds, (one) => measureSide(fleet, one, items, seconds));
+    for (const [name, layout] of Object.entries(layouts)) {
+      const medians = await measureAlternately(sides, rounds, (one) => measureSide(fleet, one, layout, seconds));
       const baselineRate = medians[sides.indexOf(baseline)]?.rate;
       const rows = medians.map((one, i) => [
         sides[i]!.title,
         medianRateText(one, 'rate'),
         baselineRate ? (one.rate / baselineRate).toFixed(2) : '',
-        ...(['serverMicros', 'clientMicros'] as const).map((name) =>
-          Number.isFinite(one[name]) ? figure(one[name]) + spreadText(one.spread[name]) : '',
+        ...(['serverMicros', 'clientMicros'] as const).map((cpu) =>
+          Number.isFinite(one[cpu]) ? figure(one[cpu]) + spreadText(one.spread[cpu]) : '',
         ),
       ]);
-      tables.push([[layout, 'commits', 'ratio', 'server CPU µs', 'client CPU µs'], ...rows]);
+      tables.push([[name, 'commits', 'ratio', 'server CPU µs', 'client CPU µs'], ...rows]);
     }
     return tables;
   },

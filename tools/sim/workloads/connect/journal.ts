@@ -1,6 +1,7 @@
 /**
  * Workload: concurrent transactions of `connect` with field reads, pops, sets, TTLs and listings. Some writes are not
- * awaited, so that they travel with the COMMIT, as the append to the journal (check/journal.ts) always does.
+ * awaited, so that they travel with the COMMIT, as the append to the journal (check/journal.ts) always does. Some
+ * reads are not awaited either, and must still resolve before that append.
  */
 import type { DistributedError } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
@@ -13,6 +14,7 @@ import {
   readNames,
   writeNames,
 } from '../../check/journal.js';
+import { Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, tolerate } from './db-clients.js';
 
@@ -40,6 +42,15 @@ const calls: Record<OperationName, (tx: Transaction, item: string) => Promise<un
   expire: (tx, item) => tx.expire(prefix + item, { ttlMs }),
   delete: (tx, item) => tx.delete(prefix + item),
 };
+
+async function requireAfter(earlierCalls: readonly Promise<unknown>[], call: Promise<unknown>): Promise<void> {
+  let openCount = earlierCalls.length;
+  const onSettled = () => openCount--;
+  for (const earlier of earlierCalls) earlier.then(onSettled, onSettled);
+  await call;
+  if (openCount > 0)
+    throw new Violation('order of calls', 'a write of a transaction has resolved before an earlier read');
+}
 
 export class Journal {
   readonly counts = { 'journal commits': 0, 'journal reruns': 0, 'writes not awaited': 0 };
@@ -78,8 +89,14 @@ export class Journal {
     const { random } = this.#clients;
     const draw = (names: readonly OperationName[], min: number, max: number): Operation[] =>
       Array.from({ length: random.integer(min, max) }, () => ({ name: random.pick(names), item: random.pick(items) }));
-    const awaited = [...draw(readNames, 1, 2), ...draw(writeNames, 0, 2), ...draw(readNames, 0, 2)];
-    return this.#transact(db, awaited, draw(writeNames, 0, 3), random.pick([30, 3_000, 3_000, 3_000, 10_000]));
+    // The replies to these increments follow from the read.
+    const item = random.pick(items);
+    const derived = random.chance(0.15)
+      ? (['hget', 'hincrby', 'hincrby'] as const).map((name) => ({ name, item }))
+      : [];
+    const awaited = [...derived, ...draw(readNames, 1, 2), ...draw(writeNames, 0, 2), ...draw(readNames, 0, 2)];
+    const last = [...(random.chance(0.15) ? [{ name: 'hget', item } as const] : []), ...draw(writeNames, 0, 3)];
+    return this.#transact(db, awaited, last, random.pick([30, 3_000, 3_000, 3_000, 10_000]));
   }
 
   async #transact(db: Db, awaited: readonly Operation[], last: readonly Operation[], timeoutMs: number): Promise<void> {
@@ -94,10 +111,12 @@ export class Journal {
       this.#runs.push(run);
       for (const one of operations.slice(0, awaited.length)) one.seen = { result: await calls[one.name](tx, one.item) };
       const pending = operations.slice(awaited.length).map((one) => [one, calls[one.name](tx, one.item)] as const);
-      if (!isReadOnly) await tx.rpush(journal, [id]);
+      const reads = pending.flatMap(([{ name }, call]) => (readNames.includes(name) ? call : []));
+      if (!isReadOnly) await requireAfter(reads, tx.rpush(journal, [id]));
       return pending;
     };
     const pending = await db.transaction(body, { timeoutMs }).catch((error: DistributedError) => {
+      if (error instanceof Violation) throw error;
       if (run && !error.definite) run.outcome = 'unknown';
       return tolerate(error);
     });

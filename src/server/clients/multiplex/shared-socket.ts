@@ -1,0 +1,215 @@
+/**
+ * The node's end of a shared socket (src/protocol/multiplex.ts). The replies of one loop iteration leave in one write.
+ *
+ * Invariants:
+ * - A shared socket is no connection itself, but it closes with its last one. So the connection limit and the login
+ *   timeout bound it too.
+ * - All that it buffers is in the clients' memory: lent credit and held input in the pool `backlogs`, and output in
+ *   `replies`.
+ */
+
+import type { Socket, Timers } from '../../../env/env.js';
+import { FrameParser, maxVirtualConnections } from '../../../protocol/multiplex.js';
+import type { ClientMemory } from '../memory/client-memory.js';
+import { type Holder, Lease } from '../memory/pool.js';
+import { type Carrier, quotaBytes, VirtualSocket } from './virtual-socket.js';
+
+/** The most credit beyond their windows for all connections. It bounds how long large requests delay short ones. */
+const maxLentBytes = 2 * 1024 ** 2;
+/** After writing this many bytes, the node yields to other clients. */
+const bytesPerSlice = 1024 ** 2;
+/** A client that keeps opening connections without reading their refusals loses its socket. */
+const maxClosedFramesBytes = 64 * 1024;
+
+const invalidFrameReply =
+  'ERR protocol after MULTIPLEX, this is not a frame, or it has no credit, or opens too many connections\n';
+
+export interface SharedSocketHost {
+  readonly memory: ClientMemory;
+  readonly timers: Pick<Timers, 'defer'>;
+  /** Runs an action as part of the node, which stops if that throws. */
+  guard(action: () => void): void;
+  /** Serves a new virtual connection, or destroys it. */
+  accept(socket: Socket): void;
+}
+
+export class SharedSocket implements Carrier, Holder {
+  readonly socket: Socket;
+  readonly memory: ClientMemory;
+  readonly #host: SharedSocketHost;
+  readonly #connections = new Map<number, VirtualSocket>();
+  /** The connections that have something to send, in the order in which they are served. */
+  readonly #scheduled = new Set<VirtualSocket>();
+  readonly #withHeldInput = new Set<VirtualSocket>();
+  readonly #lentCredit: Lease;
+  readonly #unsentOutput: Lease;
+  readonly #parser = new FrameParser({
+    head: (id, length, moreBytes) => this.#onHead(id, length, moreBytes),
+    input: (bytes) => this.#receiver?.receive(bytes),
+  });
+  #lastId = 0;
+  /** The connection of the current frame, unless it is closed. */
+  #receiver: VirtualSocket | undefined;
+  /** The frames for the connections that the node has destroyed. */
+  #closedFrames = '';
+  #writtenBytes = 0;
+  #isFlushScheduled = false;
+  #isClosed = false;
+
+  constructor(host: SharedSocketHost, socket: Socket) {
+    this.#host = host;
+    this.socket = socket;
+    this.memory = host.memory;
+    this.#lentCredit = new Lease(host.memory.pools.backlogs);
+    this.#unsentOutput = new Lease(host.memory.pools.replies, this);
+  }
+
+  /** Takes over the socket. `input` has followed the line MULTIPLEX. */
+  start(input: Uint8Array): void {
+    this.socket.on({
+      borrows: true,
+      data: (bytes) => this.#host.guard(() => this.#receive(bytes)),
+      end: () => this.#host.guard(() => this.#close()),
+      drain: () => this.#scheduleFlush(),
+      close: () => this.#close(),
+    });
+    this.#write('OK\n');
+    this.#open();
+    this.#receive(input);
+  }
+
+  #receive(bytes: Uint8Array): void {
+    if (this.#isClosed) return;
+    const isValid = this.#parser.push(bytes);
+    if (!isValid) this.#write(invalidFrameReply);
+    if (!isValid || this.#connections.size === 0) this.#close();
+  }
+
+  #onHead(id: number, length: number, moreBytes: number): boolean {
+    if (this.#isClosed || id === 0 || id > this.#lastId + 1) return false;
+    if (id > this.#lastId) {
+      if (this.#connections.size === maxVirtualConnections) return false;
+      this.#open();
+    }
+    const connection = this.#connections.get(id);
+    this.#receiver = connection;
+    // Input may still arrive for a connection that the node has destroyed.
+    if (!connection) return true;
+    connection.waitingBytes = moreBytes;
+    if (length === 0) this.#remove(connection);
+    return length <= connection.creditBytes;
+  }
+
+  #open(): void {
+    const connection = new VirtualSocket(this, ++this.#lastId);
+    this.#connections.set(connection.id, connection);
+    this.#host.accept(connection);
+  }
+
+  #remove(connection: VirtualSocket): void {
+    this.#connections.delete(connection.id);
+    this.#scheduled.delete(connection);
+    this.#host.timers.defer(connection.close());
+  }
+
+  abort(connection: VirtualSocket, frames: string): void {
+    this.#remove(connection);
+    this.#closedFrames += frames;
+    if (this.#connections.size === 0 || this.#closedFrames.length > maxClosedFramesBytes) this.#close();
+    else this.#scheduleFlush();
+  }
+
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const connection of this.#connections.values()) this.#remove(connection);
+    this.#unsentOutput.release();
+    this.socket.destroy();
+  }
+
+  /** Half of the pool stays for clients that write a whole pipeline before they read (backlog.ts). */
+  get spareCreditBytes(): number {
+    const { bytes, pool } = this.#lentCredit;
+    return Math.max(0, Math.min(maxLentBytes - bytes, Math.floor(pool.limitBytes / 2) - pool.bytes));
+  }
+
+  lend(bytes: number): void {
+    this.#lentCredit.resize(this.#lentCredit.bytes + bytes);
+  }
+
+  schedule(connection: VirtualSocket): void {
+    if (!this.#connections.has(connection.id)) return;
+    this.#scheduled.add(connection);
+    this.#scheduleFlush();
+  }
+
+  scheduleInput(connection: VirtualSocket): void {
+    this.#withHeldInput.add(connection);
+    this.#scheduleFlush();
+  }
+
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#host.timers.defer(this.#guardedFlush);
+  }
+
+  /** What the flush schedules, it sends itself, unless it yields or the socket is full. */
+  readonly #guardedFlush = (): void => {
+    this.#host.guard(() => this.#flush());
+    this.#isFlushScheduled = false;
+    if (this.#canWrite || this.#withHeldInput.size > 0) this.#scheduleFlush();
+  };
+
+  #flush(): void {
+    if (this.#withHeldInput.size > 0) this.#deliverHeldInput();
+    const endBytes = this.#writtenBytes + bytesPerSlice;
+    while (this.#canWrite && this.#writtenBytes < endBytes) this.#writeFrames();
+    if (this.#isClosed) return;
+    let unsentBytes = this.socket.queued + this.#closedFrames.length;
+    for (const connection of this.#scheduled) unsentBytes += connection.unqueuedBytes;
+    this.#unsentOutput.resize(unsentBytes);
+  }
+
+  #deliverHeldInput(): void {
+    const connections = [...this.#withHeldInput];
+    this.#withHeldInput.clear();
+    for (const connection of connections) connection.deliverHeldInput();
+  }
+
+  get #canWrite(): boolean {
+    return !this.#isClosed && (this.#scheduled.size > 0 || this.#closedFrames !== '') && this.socket.queued === 0;
+  }
+
+  /** Writes the frames of the first scheduled connections, until they fill a quota. */
+  #writeFrames(): void {
+    const senders: VirtualSocket[] = [];
+    let frames = this.#closedFrames;
+    this.#closedFrames = '';
+    for (const connection of this.#scheduled) {
+      this.#scheduled.delete(connection);
+      senders.push(connection);
+      frames += connection.takeFrames();
+      if (frames.length >= quotaBytes) break;
+    }
+    if (frames !== '') this.#write(frames);
+    for (const connection of senders) connection.afterSending();
+  }
+
+  #write(text: string): void {
+    this.#writtenBytes += text.length;
+    this.socket.writeLatin1(text);
+  }
+
+  isAwaited(): boolean {
+    return this.socket.queued > 0;
+  }
+
+  transferredBytes(): number {
+    return this.#writtenBytes - (this.socket.inFlight ?? this.socket.queued);
+  }
+
+  evict(): void {
+    this.#close();
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * One virtual connection (src/protocol/multiplex.ts) as a `Socket`, which the node serves like any other.
+ *
+ * Short output leaves at the end of the loop iteration. Like the bytes that the system takes from a real socket at
+ * once, it does not count as `queued`.
+ *
+ * Invariant: the client's credit and the input that is held here are at most `windowBytes`, plus what the shared socket
+ * has lent.
+ */
+
+import { Fifo } from '../../../base/fifo.js';
+import type { Socket, SocketHandlers } from '../../../env/env.js';
+import { FrameKind, windowBytes } from '../../../protocol/multiplex.js';
+import { Backlog } from '../backlog.js';
+import type { ClientMemory } from '../memory/client-memory.js';
+
+const maxUnqueuedBytes = 16 * 1024;
+/** Connections with output send this much in turn, so a long reply delays the others only by that. */
+export const quotaBytes = 64 * 1024;
+
+/** What a virtual connection needs from its shared socket. */
+export interface Carrier {
+  readonly socket: Socket;
+  readonly memory: ClientMemory;
+  /** The credit beyond their windows that the connections may still get. */
+  readonly spareCreditBytes: number;
+  lend(bytes: number): void;
+  /** Asks for a call of `takeFrames` and `afterSending`. */
+  schedule(connection: VirtualSocket): void;
+  /** Asks for a call of `deliverHeldInput`. */
+  scheduleInput(connection: VirtualSocket): void;
+  /** Called when the node destroys the connection, with its last frames. */
+  abort(connection: VirtualSocket, frames: string): void;
+}
+
+export class VirtualSocket implements Socket {
+  readonly id: number;
+  /** The input that the client may still send. */
+  creditBytes = windowBytes;
+  /** The input that the client had no credit for when it sent its last frame. */
+  waitingBytes = 0;
+  readonly #carrier: Carrier;
+  #handlers: SocketHandlers | undefined;
+  #state: 'open' | 'ending' | 'ended' | 'closed' = 'open';
+  #isPaused = false;
+  #heldInput: Backlog | undefined;
+  /** The output as Latin-1 text: pieces of at most `quotaBytes`, and then `#lastOutput`. */
+  readonly #output = new Fifo<string>();
+  #lastOutput = '';
+  #outputBytes = 0;
+  #owesDrain = false;
+
+  constructor(carrier: Carrier, id: number) {
+    this.#carrier = carrier;
+    this.id = id;
+  }
+
+  get remote(): string {
+    return this.#carrier.socket.remote;
+  }
+
+  get encryption(): Socket['encryption'] {
+    return this.#carrier.socket.encryption;
+  }
+
+  get queued(): number {
+    return this.#owesDrain ? this.#outputBytes : 0;
+  }
+
+  /** The output that the connection's own lease does not cover. */
+  get unqueuedBytes(): number {
+    return this.#outputBytes - this.queued;
+  }
+
+  on(handlers: SocketHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  /** Takes borrowed input for which the client had credit. */
+  receive(bytes: Uint8Array): void {
+    if (this.#state === 'closed') return;
+    this.#setCredit(this.creditBytes - bytes.length);
+    if (this.#isPaused || this.#heldInput) {
+      this.#heldInput ??= new Backlog(this.#carrier.memory);
+      this.#heldInput.push(bytes);
+    } else this.#handlers!.data(bytes);
+    if (this.#needsCredit) this.#carrier.schedule(this);
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#readOn();
+  }
+
+  #readOn(): void {
+    if (this.#heldInput) this.#carrier.scheduleInput(this);
+    else if (this.#needsCredit) this.#carrier.schedule(this);
+  }
+
+  get #needsCredit(): boolean {
+    const isReading = this.#state === 'open' && !this.#isPaused && !this.#heldInput;
+    return isReading && (this.creditBytes < windowBytes / 2 || this.creditBytes < this.waitingBytes);
+  }
+
+  #setCredit(bytes: number): void {
+    const lentBytes = Math.max(bytes, windowBytes) - Math.max(this.creditBytes, windowBytes);
+    if (lentBytes !== 0) this.#carrier.lend(lentBytes);
+    this.creditBytes = bytes;
+  }
+
+  /** Credit cannot be taken back, so only input that already waits gets more than the window. */
+  #takeCreditFrame(): string {
+    if (!this.#needsCredit) return '';
+    const maxBytes = Math.max(this.creditBytes, windowBytes) + this.#carrier.spareCreditBytes;
+    const addedBytes = Math.min(Math.max(this.waitingBytes, windowBytes), maxBytes) - this.creditBytes;
+    if (addedBytes === 0) return '';
+    this.#setCredit(this.creditBytes + addedBytes);
+    return `${this.id}${FrameKind.credit}${addedBytes}\n`;
+  }
+
+  write(bytes: Uint8Array): void {
+    this.writeCopy(bytes, 0, bytes.length);
+  }
+
+  writeCopy(bytes: Uint8Array, start: number, end: number): void {
+    const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let at = start; at < end; at += quotaBytes)
+      this.#addOutput(buffer.toString('latin1', at, Math.min(at + quotaBytes, end)));
+  }
+
+  writeLatin1(text: string): void {
+    for (let at = 0; at < text.length; at += quotaBytes) this.#addOutput(text.slice(at, at + quotaBytes));
+  }
+
+  #addOutput(text: string): void {
+    if (this.#state !== 'open') return;
+    if (this.#lastOutput.length + text.length <= quotaBytes) this.#lastOutput += text;
+    else {
+      this.#output.push(this.#lastOutput);
+      this.#lastOutput = text;
+    }
+    this.#outputBytes += text.length;
+    this.#owesDrain ||= this.#outputBytes > maxUnqueuedBytes || this.#carrier.socket.queued > 0;
+    this.#carrier.schedule(this);
+  }
+
+  /** Returns the frames of one quota of output. */
+  takeFrames(): string {
+    const text = this.#output.first ?? this.#lastOutput;
+    if (this.#output.shift() === undefined) this.#lastOutput = '';
+    this.#outputBytes -= text.length;
+    const frames = this.#takeCreditFrame() + replyFrames(this.id, text);
+    if (this.#state !== 'ending' || this.#outputBytes > 0) return frames;
+    this.#state = 'ended';
+    return frames + closedFrame(this.id);
+  }
+
+  /** Calls the handlers, which may write again. */
+  afterSending(): void {
+    if (this.#outputBytes > 0) this.#carrier.schedule(this);
+    else if (this.#owesDrain) {
+      this.#owesDrain = false;
+      this.#handlers!.drain();
+    }
+  }
+
+  /** Delivers one block of the input that has arrived during a pause. */
+  deliverHeldInput(): void {
+    const heldInput = this.#heldInput;
+    if (!heldInput || this.#isPaused) return;
+    const block = heldInput.shift();
+    if (heldInput.bytes === 0) this.#heldInput = undefined;
+    this.#handlers!.data(block);
+    this.#readOn();
+  }
+
+  /** As with TCP, the connection stays until the client has closed it too. */
+  end(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'ending';
+    this.#carrier.schedule(this);
+  }
+
+  destroy(): void {
+    if (this.#state !== 'closed') this.#carrier.abort(this, this.#state === 'ended' ? '' : closedFrame(this.id));
+  }
+
+  /** Frees all buffers. Returns the function that tells the node, which must not run within a call of the node. */
+  close(): () => void {
+    this.#state = 'closed';
+    this.#setCredit(0);
+    this.#heldInput?.clear();
+    this.#heldInput = undefined;
+    this.#output.clear();
+    this.#lastOutput = '';
+    this.#outputBytes = 0;
+    this.#owesDrain = false;
+    return () => this.#handlers?.close();
+  }
+}
+
+const closedFrame = (id: number): string => `${id}${FrameKind.closed}\n`;
+
+function replyFrames(id: number, text: string): string {
+  let frames = '';
+  let start = 0;
+  for (let end = text.indexOf('\n') + 1; end > 0; end = text.indexOf('\n', start) + 1) {
+    frames += id + FrameKind.reply + text.slice(start, end);
+    start = end;
+  }
+  return start === text.length ? frames : `${frames}${id}${FrameKind.part}${text.slice(start)}\n`;
+}

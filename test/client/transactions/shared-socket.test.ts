@@ -1,0 +1,114 @@
+/** The transactions of a client share one socket, and do not notice. */
+import { expect, it } from 'vitest';
+import type { Db } from '../../../src/client/client.js';
+import { clientUri, nodeUri } from '../../../src/protocol/certificate-names.js';
+import { calm } from '../../../src/sim/network.js';
+import { inCluster, tapped, track } from '../coordination/support.js';
+import { together } from './support.js';
+
+const oneNode = { nodes: 1 };
+const increment = (db: Db, key: string) => db.transaction((tx) => tx.increment(key));
+
+it.each([
+  [64, 1],
+  [300, 2],
+])('%i transactions use %i sockets, and each is a connection for CLIENT LIST', (count, sockets) =>
+  inCluster(async (cluster) => {
+    const { db, wires } = tapped(cluster, { poolSize: count + 1, clientName: 'app' });
+    await together(count, () => db.transaction(() => cluster.sleep(50)));
+    const list = await db.command<string>('CLIENT', 'LIST');
+    expect([wires.length, list.match(/name=app/g)!.length]).toEqual([1 + sockets, 1 + count]);
+  }, oneNode));
+
+it('each transaction has the user of the certificate, and loses its permissions with that user', () =>
+  inCluster(async (cluster) => {
+    const tlsAs = (uri: string) => ({
+      ...{ dials: true, isRequired: true, asksClients: false, expires: Date.UTC(2100, 0) },
+      certificate: { holder: uri, uris: [uri], hosts: [] },
+    });
+    cluster.tlsOf = ({ id }) => tlsAs(nodeUri(id));
+    cluster.kill(cluster.node(1));
+    cluster.restart(cluster.node(1));
+    cluster.clientTls = tlsAs(clientUri('app'));
+    const admin = cluster.db();
+    await admin.command('ACL', 'SETUSER', 'app', 'on', '>an example password', '~app/*', '+@all', {
+      timeoutMs: 30_000,
+    });
+    const db = cluster.db();
+    const outcomesOf = (prefix: string) => together(5, (at) => increment(db, prefix + at).catch(({ code }) => code));
+    expect([await outcomesOf('app/'), await outcomesOf('other/')]).toEqual([Array(5).fill(1), Array(5).fill('denied')]);
+    const list = await db.command<string>('CLIENT', 'LIST');
+    const addresses = list.match(/ addr=\S+(?=.* user=app)/g)!;
+    expect([addresses.length, new Set(addresses).size]).toEqual([6, 2]);
+    await admin.command('ACL', 'SETUSER', 'app', 'resetkeys');
+    expect(await outcomesOf('app/')).toEqual(Array(5).fill('denied'));
+  }, oneNode));
+
+it('a broken socket makes its transactions run again, and each takes effect once', () =>
+  inCluster(async (cluster) => {
+    const { db, host } = tapped(cluster);
+    let runs = 0;
+    const calls = together(30, (at) =>
+      db.transaction(async (tx) => {
+        runs++;
+        await cluster.sleep(at);
+        void tx.increment('total');
+      }),
+    );
+    await cluster.until(() => runs === 30);
+    cluster.world.network.breakConnections(host, cluster.node(1).host);
+    await calls;
+    expect([await db.get('total'), runs > 40]).toEqual(['30', true]);
+  }, oneNode));
+
+it('large values arrive whole in both directions, from many transactions at once', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster, { timeoutMs: 60_000 });
+    await together(8, async (at) => {
+      const value = `${at}\n"é`.repeat(20_000 * (at + 1) - 1);
+      const read = await db.transaction(async (tx) => {
+        await tx.set(`k${at}`, value);
+        return tx.get(`k${at}`);
+      });
+      expect(read === value).toBe(true);
+    });
+  }, oneNode));
+
+it.each<[string, (db: Db) => Promise<unknown>]>([
+  ['a long reply', (db) => db.transaction((tx) => tx.getMany(Array(7).fill('large')))],
+  ['a reply above the limit', (db) => db.transaction((tx) => tx.getMany(Array(9).fill('large'))).catch(() => {})],
+])('%s delays another transaction only by its share of a narrow link', (_, call) =>
+  inCluster(async (cluster) => {
+    const { db, host } = tapped(cluster);
+    await db.set('large', 'v'.repeat(1e6));
+    await together(2, (at) => increment(db, `k${at}`));
+    cluster.world.network.between(cluster.node(1).host, host, { ...calm, bytesPerMs: 2_000, windowBytes: 65_536 });
+    const large = track(call(db));
+    let longestMs = 0;
+    do {
+      const startMs = cluster.now;
+      await increment(db, 'k0');
+      longestMs = Math.max(longestMs, cluster.now - startMs);
+    } while (!large.isSettled);
+    // The long reply takes 3.5 s, and the transaction has three round trips.
+    expect([large.error, longestMs < 400]).toEqual([undefined, true]);
+  }, oneNode));
+
+it('input that arrives while the node does not read a connection is kept in order', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster, { timeoutMs: 60_000 });
+    await increment(db, 'ready');
+    const { connections } = cluster.node(1).running!.node;
+    const value = Array.from({ length: 100_000 }, (_, n) => n).join(' ');
+    const call = db.transaction(async (tx) => {
+      await tx.get('k');
+      const write = tx.set('k', value);
+      await cluster.until(() => connections.totals.inputBytes > 70_000);
+      connections.hold(true);
+      await cluster.sleep(300);
+      connections.hold(false);
+      await write;
+    });
+    await call;
+    expect((await db.get('k')) === value).toBe(true);
+  }, oneNode));

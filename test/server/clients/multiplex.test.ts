@@ -1,0 +1,171 @@
+/** A node's end of a shared socket, with frames that are written by hand. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { NodeOptions } from '../../../src/config/options.js';
+import { maxVirtualConnections, windowBytes } from '../../../src/protocol/multiplex.js';
+import { SimCluster } from '../../../src/sim/cluster.js';
+
+const MIB = 1024 ** 2;
+const frame = (id: number, input: string, more = ''): string => `${id} ${input.length}${more}\n${input}`;
+
+async function start(options: Partial<NodeOptions> = {}) {
+  const cluster = new SimCluster('multiplex', ['wasm'], {
+    memoryBytes: 256 * MIB,
+    memoryLimitBytes: 32 * MIB,
+    ...options,
+  });
+  cluster.startAll();
+  await cluster.sleep(2_000);
+  const node = cluster.node(1);
+  const leased = () => node.running!.metrics().distributed_client_memory_bytes!;
+  const open = () => {
+    const socket = cluster.dial(node);
+    const client = {
+      socket,
+      text: '',
+      isClosed: false,
+      /** Returns the lines that arrive meanwhile, sorted by connection. */
+      async send(input: string, ms = 200): Promise<string[]> {
+        socket.writeLatin1(input);
+        await cluster.sleep(ms);
+        const lines = client.text.split('\n');
+        client.text = lines.pop()!;
+        return lines.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
+      },
+    };
+    const close = () => Object.assign(client, { isClosed: true });
+    const data = (bytes: Uint8Array) => Object.assign(client, { text: client.text + Buffer.from(bytes).toString() });
+    socket.on({ data, drain() {}, end: close, close });
+    return client;
+  };
+  const share = async () => {
+    const client = open();
+    expect(await client.send('MULTIPLEX\n')).toEqual(['OK']);
+    return client;
+  };
+  const expectNothingLeft = () =>
+    cluster.until(() => node.running!.connections === 0 && Object.values(leased()).every((bytes) => bytes === 0));
+  return { cluster, node, leased, open, share, expectNothingLeft };
+}
+
+describe('a virtual connection', () => {
+  it('has its own transaction, which ends when it is closed', async () => {
+    const { cluster, node, share, expectNothingLeft } = await start();
+    const client = await share();
+    const replies = await client.send(frame(1, 'BEGIN\nSET a') + frame(2, 'GET a\n') + frame(1, ' 1\nGET a\n'));
+    expect(replies).toEqual(['1 OK', '1 OK', '1 "1"', '2 (nil)']);
+    expect(await cluster.ask(node, 'STATUS')).toContain('"transactions":1,"connections":3');
+    await client.send(frame(1, ''));
+    expect(await cluster.ask(node, 'STATUS')).toContain('"transactions":0,"connections":2');
+    await client.send(frame(2, ''));
+    expect(client.isClosed).toBe(true);
+    await expectNothingLeft();
+  });
+
+  it('has its own login, and is closed without one', async () => {
+    const { share } = await start();
+    const client = await share();
+    const users =
+      'ACL SETUSER app on >an-example-password ~app/* +@all\nACL SETUSER root on >another-password ~* &* +@all\n';
+    await client.send(frame(1, `${users}AUTH root another-password\nACL SETUSER default off\n`), 3_000);
+    const replies = await client.send(
+      frame(2, 'AUTH app an-example-password\nGET app/a\nGET a\n') + frame(3, 'GET app/a\n') + frame(1, 'GET a\n'),
+      3_000,
+    );
+    const denied = (id: number) => expect.stringMatching(`^${id} ERR denied`);
+    expect(replies).toEqual(['1 (nil)', '2 OK', '2 (nil)', denied(2), denied(3)]);
+    expect(await client.send('', 60_000)).toEqual(['3.']);
+  });
+
+  it('counts for the connection limit, and is refused by itself', async () => {
+    const { share } = await start({ maxConnections: 2 });
+    const client = await share();
+    const replies = await client.send([1, 2, 3].map((id) => frame(id, 'PING\n')).join(''));
+    expect(replies).toEqual(['1 PONG', '2 PONG', expect.stringMatching(/^3 ERR busy/), '3.']);
+    const flood = Array.from({ length: 100 }, (_, at) => frame(4 + at, 'PING\n'));
+    expect((await client.send(flood.join(''))).filter((line) => line.endsWith('.'))).toHaveLength(100);
+    expect(await client.send(frame(1, 'PING\n'))).toEqual(['1 PONG']);
+  });
+
+  it('is listed and killed by itself', async () => {
+    const { share } = await start();
+    const client = await share();
+    const [, id] = await client.send(frame(1, 'PING\n') + frame(2, 'CLIENT ID\nCLIENT SETNAME second\n'));
+    const [list] = await client.send(frame(1, 'CLIENT LIST\n'));
+    expect(list!.match(/ name=\w*/g)).toEqual([' name=', ' name=second']);
+    const kill = frame(1, `CLIENT KILL ID ${id!.split(' ').at(-1)}\n`);
+    expect(await client.send(kill)).toEqual(['1 (integer) 1', '2.']);
+    expect(await client.send(frame(2, 'PING\n') + frame(1, 'PING\n'))).toEqual(['1 PONG']);
+  });
+
+  it.each(['MULTIPLEX', '*1', '@x'])('speaks only the line protocol, also if it begins with %s', async (line) => {
+    const client = await (await start()).share();
+    expect(await client.send(frame(1, `${line}\n`))).toEqual([expect.stringMatching(/^1 ERR syntax/)]);
+  });
+});
+
+describe('a shared socket', () => {
+  it.each([
+    ['a line', 'PING\n'],
+    ['the id 0', frame(0, 'PING\n')],
+    ['an id that skips one', frame(3, 'PING\n')],
+    ['input without credit', `1 ${windowBytes + 1}\n`],
+    ['too many connections', Array.from({ length: maxVirtualConnections + 1 }, (_, at) => frame(at + 1, 'P')).join('')],
+  ])('is closed after %s', async (_, input) => {
+    const { share, expectNothingLeft } = await start();
+    const client = await share();
+    expect([await client.send(input), client.isClosed]).toEqual([[expect.stringMatching(/^ERR protocol/)], true]);
+    await expectNothingLeft();
+  });
+
+  it('leaves nothing behind after random frames', async () => {
+    const { cluster, open, expectNothingLeft } = await start();
+    const input = fc.constantFrom(
+      '',
+      'BEGIN\n',
+      'SET a 1\n',
+      'COMMIT\n',
+      'QUIT\n',
+      'BLPOP l 0\n',
+      '"',
+      'x'.repeat(40_000),
+    );
+    const more = fc.constantFrom('', ' 1', ' 999999999999999');
+    const valid = fc.tuple(fc.integer({ min: 1, max: 3 }), input, more).map((parts) => frame(...parts));
+    const part = fc.oneof({ weight: 12, arbitrary: valid }, fc.string({ unit: 'binary-ascii' }));
+    for (const parts of fc.sample(fc.array(part), 60)) {
+      const client = open();
+      for (const text of [`MULTIPLEX\n${frame(2, ' ')}`, ...parts]) await client.send(text, 3);
+      client.socket.destroy();
+    }
+    await expectNothingLeft();
+    cluster.assertHealthy();
+  });
+
+  it('lends credit only for input that waits, within a bound, and counts it', async () => {
+    const { share, leased, expectNothingLeft } = await start();
+    const client = await share();
+    const input = 'x'.repeat(windowBytes);
+    expect(await client.send(frame(1, input))).toEqual([`1!${windowBytes}`]);
+    expect(await client.send(frame(2, input, ' 500000'))).toEqual(['2!500000']);
+    for (const id of [3, 4]) await client.send(frame(id, input, ' 9000000'));
+    expect(leased().backlogs).toBe(2 * MIB);
+    client.socket.destroy();
+    await expectNothingLeft();
+  });
+
+  it('counts the output of a client that does not read, and serves the rest when it reads again', async () => {
+    const { cluster, node, share, leased, expectNothingLeft } = await start();
+    await cluster.ask(node, `SET k ${'v'.repeat(15_000)}`);
+    const client = await share();
+    client.socket.pause();
+    await client.send(Array.from({ length: 200 }, (_, at) => frame(at + 1, 'GET k\n')).join(''));
+    const { windowBytes: inTransit } = cluster.world.network.conditionsOf(node.host, node.host);
+    expect(leased().replies).toBeGreaterThan(200 * 15_000 - inTransit);
+    client.socket.resume();
+    expect((await client.send('', 2_000)).join('').match(/v/g)).toHaveLength(200 * 15_000);
+    expect(leased().replies).toBe(0);
+    client.socket.destroy();
+    await expectNothingLeft();
+  });
+});
