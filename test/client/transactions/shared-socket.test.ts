@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
 import { clientUri, nodeUri } from '../../../src/protocol/certificate-names.js';
+import type { NodeRuntime } from '../../../src/server/main.js';
 import { calm } from '../../../src/sim/network.js';
 import { inCluster, tapped, track } from '../coordination/support.js';
 import { together } from './support.js';
@@ -98,7 +99,7 @@ it('input that arrives while the node does not read a connection is kept in orde
   inCluster(async (cluster) => {
     const { db } = tapped(cluster, { timeoutMs: 60_000 });
     await increment(db, 'ready');
-    const { connections } = cluster.node(1).running!.node;
+    const { connections } = (cluster.node(1).running as NodeRuntime).node;
     const value = Array.from({ length: 100_000 }, (_, n) => n).join(' ');
     const call = db.transaction(async (tx) => {
       await tx.get('k');

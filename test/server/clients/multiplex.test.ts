@@ -17,7 +17,7 @@ async function start(options: Partial<NodeOptions> = {}) {
   cluster.startAll();
   await cluster.sleep(2_000);
   const node = cluster.node(1);
-  const leased = () => node.running!.metrics().distributed_client_memory_bytes!;
+  const leased = () => node.running!.metrics().distributed_client_memory_bytes as Record<string, number>;
   const open = () => {
     const socket = cluster.dial(node);
     const client = {
