@@ -360,7 +360,9 @@ describe('a reader of an embedded node', () => {
     expect(next.revision).toBe(revision);
   });
 
-  test('does not keep old values in memory, and throws NotReadyError once the node has stopped', async () => {
+  test('does not keep old values in memory, and throws NotReadyError once the node has stopped', {
+    tags: ['slow'],
+  }, async () => {
     const node = await start({ memoryLimitBytes: 64 * 1024 ** 2 });
     const client = node.client();
     const reader = new Reader(await node.reader());

@@ -119,7 +119,7 @@ it('PUBLISH in a script returns the subscriber count of all nodes, and sends the
   }
 });
 
-it('aborts a script that returns an infinitely nested reply', async () => {
+it('aborts a script that returns an infinitely nested reply', { tags: ['slow'] }, async () => {
   const endless = 'local t = {} t[1], t[2] = t, t return t';
   expect(await ask(connections[0]!, ['EVAL', endless, '0'])).toMatch(/^-ERR (reply of more|the script took)/);
 });

@@ -455,7 +455,9 @@ function sliceTests(make: MakeHarness): void {
     expect(h.send(c, `MGET k5 k${many - 1}\n`)).toBe('["new","new"]\n');
   });
 
-  test('a large COMMIT is applied in slices, and an earlier transaction still sees the old values', () => {
+  test('a large COMMIT is applied in slices, and an earlier transaction still sees the old values', {
+    tags: ['slow'],
+  }, () => {
     const h = make();
     const [c, t] = [h.open(), h.open()];
     h.send(c, 'SET k0 old\nSET k7 old\n');
@@ -534,7 +536,7 @@ function sliceTests(make: MakeHarness): void {
     expect(h.store.applied).toBe(500);
   });
 
-  test('stage reports when its buffer is full, and has space again after apply', () => {
+  test('stage reports when its buffer is full, and has space again after apply', { tags: ['slow'] }, () => {
     const h = make();
     const big = set('k', 'x'.repeat(1_000_000));
     for (let sequence = 1; sequence <= 120; sequence++) h.commitPayload(dataPayload(peer, sequence, 1, big));
