@@ -19,7 +19,11 @@ export const promises = [
   {
     promise: 'reads are linearizable, also during network partitions',
     checkers: ['linearizability', 'stale read'],
-    tests: ['test/cluster/linearizable.proc.test.ts', 'test/outages/partitions.load.test.ts'],
+    tests: [
+      'test/cluster/linearizable.proc.test.ts',
+      'test/cluster/deposed-leader.proc.test.ts',
+      'test/outages/partitions.load.test.ts',
+    ],
     command: scenario('deposed-leader'),
   },
   {
