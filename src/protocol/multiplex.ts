@@ -18,7 +18,7 @@
  */
 
 export const MULTIPLEX_LINE = 'MULTIPLEX\n';
-export const windowBytes = 64 * 1024;
+export const windowBytes = 80 * 1024;
 /** The most open connections on one socket. */
 export const maxVirtualConnections = 256;
 export const FrameKind = { reply: ' ', part: '+', credit: '!', closed: '.' } as const;
@@ -33,7 +33,7 @@ export interface FrameHandlers {
   /** Called for each head. Returns false to refuse it. */
   head(id: number, length: number, moreBytes: number): boolean;
   /** Called with the input after the last head, in one or more pieces of the borrowed chunk. */
-  input(bytes: Uint8Array): void;
+  input(bytes: Uint8Array, missingBytes: number): void;
 }
 
 /** Parses the frames that a client sends. It buffers nothing. */
@@ -59,7 +59,7 @@ export class FrameParser {
       const input = chunk.subarray(at, at + this.#missingBytes);
       this.#missingBytes -= input.length;
       at += input.length;
-      this.#handlers.input(input);
+      this.#handlers.input(input, this.#missingBytes);
     }
     return true;
   }

@@ -11,7 +11,7 @@ import type { ClientMemory } from './memory/client-memory.js';
 import { Lease, type Pool } from './memory/pool.js';
 
 /** Chunks are joined into blocks, so that very short ones cost no more memory than the budget counts. */
-const blockBytes = 65_536;
+export const blockBytes = 65_536;
 /** The node closes a connection whose backlog is full, and whose client has read nothing for this long. */
 export const maxStallSeconds = 30;
 

@@ -47,24 +47,27 @@ async function cutOffFollower(cluster: SimCluster, hasCollections: boolean) {
   return { db, stale };
 }
 
-describe('a transaction that begins on a node that is cut off', () => {
-  it.each([
-    ...Object.keys(cases).map((name) => [name, 'wasm'] as const),
-    ['delete', 'js'] as const,
-  ])('does not lose a %s that changes nothing in its snapshot (%s)', async (name, store) => {
-    await simulate({ nodes: 3, store, options: { read: 'stale' } }, async (cluster) => {
-      const { change, write, holds } = cases[name]!;
-      const { db, stale } = await cutOffFollower(cluster, store === 'wasm');
-      await change(db);
-      let runs = 0;
-      await stale.transaction(async (tx) => {
-        await write(tx);
-        cluster.heal();
-        if (++runs === 1) await cluster.sleep(2_000);
-      });
-      expect([runs, await holds(db)]).toEqual([2, true]);
+async function writesAgain(name: string, store: 'wasm' | 'js'): Promise<void> {
+  await simulate({ nodes: 3, store, options: { read: 'stale' } }, async (cluster) => {
+    const { change, write, holds } = cases[name]!;
+    const { db, stale } = await cutOffFollower(cluster, store === 'wasm');
+    await change(db);
+    let runs = 0;
+    await stale.transaction(async (tx) => {
+      await write(tx);
+      cluster.heal();
+      if (++runs === 1) await cluster.sleep(2_000);
     });
+    expect([runs, await holds(db)]).toEqual([2, true]);
   });
+}
+
+describe('a transaction that begins on a node that is cut off', () => {
+  it.each(Object.keys(cases))('does not lose a %s that changes nothing in its snapshot', (name) =>
+    writesAgain(name, 'wasm'),
+  );
+
+  it('does not lose such a write in the TypeScript store', () => writesAgain('delete', 'js'));
 
   it('still only reads without a leader', () =>
     simulate({ nodes: 3, options: { read: 'stale' } }, async (cluster) => {

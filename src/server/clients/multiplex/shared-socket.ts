@@ -45,7 +45,7 @@ export class SharedSocket implements Carrier, Holder {
   readonly #unsentOutput: Lease;
   readonly #parser = new FrameParser({
     head: (id, length, moreBytes) => this.#onHead(id, length, moreBytes),
-    input: (bytes) => this.#receiver?.receive(bytes),
+    input: (bytes, missingBytes) => this.#receiver?.receive(bytes, missingBytes),
   });
   #lastId = 0;
   /** The connection of the current frame, unless it is closed. */

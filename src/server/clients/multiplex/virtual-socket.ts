@@ -4,6 +4,9 @@
  * Short output leaves at the end of the loop iteration. Like the bytes that the system takes from a real socket at
  * once, it does not count as `queued`.
  *
+ * Long input is delivered in full blocks, as a real socket would read it, and the client always has credit for one. By
+ * such a block the throttle recognizes a long request before the store takes any of it.
+ *
  * Invariant: the client's credit and the input that is held here are at most `windowBytes`, plus what the shared socket
  * has lent.
  */
@@ -11,7 +14,7 @@
 import { Fifo } from '../../../base/fifo.js';
 import type { Socket, SocketHandlers } from '../../../env/env.js';
 import { FrameKind, windowBytes } from '../../../protocol/multiplex.js';
-import { Backlog } from '../backlog.js';
+import { Backlog, blockBytes } from '../backlog.js';
 import type { ClientMemory } from '../memory/client-memory.js';
 
 const maxUnqueuedBytes = 16 * 1024;
@@ -44,6 +47,8 @@ export class VirtualSocket implements Socket {
   #state: 'open' | 'ending' | 'ended' | 'closed' = 'open';
   #isPaused = false;
   #heldInput: Backlog | undefined;
+  /** Whether the current frame will add to the last block of `#heldInput`. */
+  #awaitsRest = false;
   /** The output as Latin-1 text: pieces of at most `quotaBytes`, and then `#lastOutput`. */
   readonly #output = new Fifo<string>();
   #lastOutput = '';
@@ -76,15 +81,22 @@ export class VirtualSocket implements Socket {
     this.#handlers = handlers;
   }
 
-  /** Takes borrowed input for which the client had credit. */
-  receive(bytes: Uint8Array): void {
+  /** Takes borrowed input for which the client had credit. Its frame has `missingBytes` more. */
+  receive(bytes: Uint8Array, missingBytes: number): void {
     if (this.#state === 'closed') return;
     this.#setCredit(this.creditBytes - bytes.length);
-    if (this.#isPaused || this.#heldInput) {
+    this.#awaitsRest = missingBytes > 0;
+    const beginsBlock = this.#awaitsRest && bytes.length + missingBytes >= blockBytes;
+    if (this.#isPaused || this.#heldInput || beginsBlock) {
       this.#heldInput ??= new Backlog(this.#carrier.memory);
       this.#heldInput.push(bytes);
+      while (this.#hasBlock) this.deliverHeldInput();
     } else this.#handlers!.data(bytes);
-    if (this.#needsCredit) this.#carrier.schedule(this);
+    this.#readOn();
+  }
+
+  get #hasBlock(): boolean {
+    return !this.#isPaused && (this.#heldInput?.bytes ?? 0) > (this.#awaitsRest ? blockBytes : 0);
   }
 
   pause(): void {
@@ -97,13 +109,13 @@ export class VirtualSocket implements Socket {
   }
 
   #readOn(): void {
-    if (this.#heldInput) this.#carrier.scheduleInput(this);
+    if (this.#hasBlock) this.#carrier.scheduleInput(this);
     else if (this.#needsCredit) this.#carrier.schedule(this);
   }
 
   get #needsCredit(): boolean {
     const isReading = this.#state === 'open' && !this.#isPaused && !this.#heldInput;
-    return isReading && (this.creditBytes < windowBytes / 2 || this.creditBytes < this.waitingBytes);
+    return isReading && (this.creditBytes < blockBytes || this.creditBytes < this.waitingBytes);
   }
 
   #setCredit(bytes: number): void {
@@ -168,10 +180,10 @@ export class VirtualSocket implements Socket {
     }
   }
 
-  /** Delivers one block of the input that has arrived during a pause. */
+  /** Delivers one block of the held input. */
   deliverHeldInput(): void {
-    const heldInput = this.#heldInput;
-    if (!heldInput || this.#isPaused) return;
+    if (!this.#hasBlock) return;
+    const heldInput = this.#heldInput!;
     const block = heldInput.shift();
     if (heldInput.bytes === 0) this.#heldInput = undefined;
     this.#handlers!.data(block);
