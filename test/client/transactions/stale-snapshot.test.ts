@@ -64,8 +64,7 @@ async function writesAgain(name: string, store: 'wasm' | 'js'): Promise<void> {
 
 describe('a transaction that begins on a node that is cut off', () => {
   it.each(Object.keys(cases))('does not lose a %s that changes nothing in its snapshot', (name) =>
-    writesAgain(name, 'wasm'),
-  );
+    writesAgain(name, 'wasm'));
 
   it('does not lose such a write in the TypeScript store', () => writesAgain('delete', 'js'));
 
