@@ -136,7 +136,13 @@ export const workloads: readonly Workload[] = [
   { name: 'aged', appliesTo: (plan) => plan.age !== 0, minimums: allRare(crossings) },
 ];
 
-export const isEligible = ({ appliesTo }: Workload, seed: number): boolean => appliesTo(planOf(seed, { kinds }));
+/** Each workload asks for the plan of each seed, and drawing one is slow. */
+const plans = new Map<number, Plan>();
+
+export function isEligible(workload: Workload, seed: number): boolean {
+  if (!plans.has(seed)) plans.set(seed, planOf(seed, { kinds }));
+  return workload.appliesTo(plans.get(seed)!);
+}
 
 /** The first seeds that run each workload often enough, filled up with their neighbours. */
 export function gateSeeds(): number[] {
