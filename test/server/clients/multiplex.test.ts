@@ -118,6 +118,18 @@ describe('a shared socket', () => {
     await expectNothingLeft();
   });
 
+  it('sends its last frames when the node stops, and lets it stop at once', async () => {
+    const { cluster, node, share } = await start();
+    const client = await share();
+    await client.send(frame(1, 'PING\n') + frame(2, 'BLPOP l 0\n'));
+    let hasStopped = false;
+    void node.running!.stop().then(() => (hasStopped = true));
+    expect(await client.send('', 500)).toEqual(['1.', expect.stringMatching(/^2 /), '2.']);
+    await client.send(frame(1, '') + frame(2, ''));
+    expect([client.isClosed, hasStopped]).toEqual([true, true]);
+    cluster.assertHealthy();
+  });
+
   it('leaves nothing behind after random frames', async () => {
     const { cluster, open, expectNothingLeft } = await start();
     const input = fc.constantFrom(

@@ -27,8 +27,8 @@ const invalidFrameReply =
 export interface SharedSocketHost {
   readonly memory: ClientMemory;
   readonly timers: Pick<Timers, 'defer'>;
-  /** Runs an action as part of the node, which stops if that throws. */
-  guard(action: () => void): void;
+  /** Stops the node after an unexpected error. */
+  fail(error: Error): void;
   /** Serves a new virtual connection, or destroys it. */
   accept(socket: Socket): void;
 }
@@ -68,14 +68,24 @@ export class SharedSocket implements Carrier, Holder {
   start(input: Uint8Array): void {
     this.socket.on({
       borrows: true,
-      data: (bytes) => this.#host.guard(() => this.#receive(bytes)),
-      end: () => this.#host.guard(() => this.#close()),
+      data: (bytes) => this.#guard(() => this.#receive(bytes)),
+      end: () => this.#guard(() => this.#close()),
       drain: () => this.#scheduleFlush(),
       close: () => this.#close(),
     });
     this.#write('OK\n');
     this.#open();
     this.#receive(input);
+  }
+
+  /** Like a real socket, this one still sends and closes after the node has halted, so the last replies arrive. */
+  #guard(action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      this.#host.fail(error as Error);
+      this.#close();
+    }
   }
 
   #receive(bytes: Uint8Array): void {
@@ -109,6 +119,7 @@ export class SharedSocket implements Carrier, Holder {
   #remove(connection: VirtualSocket): void {
     this.#connections.delete(connection.id);
     this.#scheduled.delete(connection);
+    this.#withHeldInput.delete(connection);
     this.#host.timers.defer(connection.close());
   }
 
@@ -156,7 +167,7 @@ export class SharedSocket implements Carrier, Holder {
 
   /** What the flush schedules, it sends itself, unless it yields or the socket is full. */
   readonly #guardedFlush = (): void => {
-    this.#host.guard(() => this.#flush());
+    this.#guard(() => this.#flush());
     this.#isFlushScheduled = false;
     if (this.#canWrite || this.#withHeldInput.size > 0) this.#scheduleFlush();
   };
