@@ -62,8 +62,11 @@ class SessionStore extends EventEmitter {
   readonly #prefix: string;
   readonly #ttlMs: number;
   readonly #isTouchEnabled: boolean;
-  /** The session objects that are known to have been stored, with their id and their cookie's date at that time. */
-  readonly #stored = new WeakMap<object, { readonly id: string; readonly expiresAt: number }>();
+  /**
+   * The session objects that are known to have been stored, with their id and their cookie's date at that time.
+   * The session of a user's request has no date here, because a request renews its session whenever it saves it.
+   */
+  readonly #stored = new WeakMap<object, { readonly id: string; readonly expiresAt?: number }>();
   #classes: ExpressClasses | undefined;
 
   constructor(db: Db, options: SessionStoreOptions) {
@@ -85,8 +88,8 @@ class SessionStore extends EventEmitter {
   }
 
   /**
-   * Does nothing if this session object was loaded, and the session has ended since, as by a logout. A loaded session
-   * keeps its expiry unless its cookie has got another date, as express-session gives it at the end of a request.
+   * Does nothing if this session object was loaded, and the session has ended since, as by a logout. A result of `get`
+   * or `load` keeps its expiry, unless its cookie has got another date.
    */
   set(id: string, session: object): Promise<void>;
   set(id: string, session: object, callback?: Callback): void;
@@ -192,7 +195,10 @@ class SessionStore extends EventEmitter {
   load(id: string, callback?: Callback<unknown>): unknown {
     return settle(callback, 'read', async () => {
       const data = await this.#read(id);
-      return data ? this.createSession({ sessionID: id, sessionStore: this, headers: {} }, data) : undefined;
+      if (!data) return undefined;
+      const session = this.createSession<StoredSession>({ sessionID: id, sessionStore: this, headers: {} }, data);
+      this.#remember(id, session);
+      return session;
     });
   }
 
@@ -203,7 +209,7 @@ class SessionStore extends EventEmitter {
     data.cookie = restoreCookie(this.#classes.cookiePrototype, data.cookie);
     request.session = new this.#classes.Session(request, data);
     const stored = this.#stored.get(data);
-    if (stored) this.#remember(stored.id, request.session);
+    if (stored) this.#stored.set(request.session, { id: stored.id });
     return request.session as Session;
   }
 

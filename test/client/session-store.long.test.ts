@@ -1,6 +1,7 @@
 /** `distributed/session` under the real express-session and @fastify/session, beside the real connect-redis. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -210,6 +211,15 @@ describe('the store alone', () => {
     await store.set('id', { cookie });
     await store.set('id', Object.assign((await store.get<object>('id'))!, { role: 'admin' }));
     expect(await store.get('id')).toMatchObject({ role: 'admin', cookie: { expires: cookie.expires.toJSON() } });
+    expect(await db.ttl('sess:id')).toBeLessThanOrEqual(600_000);
+  });
+
+  it('keeps the expiry of a session that a job gets from load, and saves', async () => {
+    const store = sessionStore(db);
+    const session = createRequire(join(root, 'test/redis/package.json'))('express-session');
+    session({ store, secret: 'secret', resave: false, saveUninitialized: false });
+    await store.set('id', { cookie: { expires: new Date(Date.now() + 600_000), originalMaxAge: 86_400_000 } });
+    await store.set('id', Object.assign((await store.load<object>('id'))!, { role: 'admin' }));
     expect(await db.ttl('sess:id')).toBeLessThanOrEqual(600_000);
   });
 
