@@ -19,6 +19,8 @@ export interface Wire {
   /** A virtual connection lacks these, because it shares its socket. */
   pause?(): void;
   resume?(): void;
+  /** Only a virtual connection has this. Later ones get a new socket, which a proxy may lead to a healthy node. */
+  retireSocket?(): void;
   close(): void;
 }
 

@@ -18,6 +18,7 @@ const creditKind = FrameKind.credit.charCodeAt(0);
 export class SharedWire {
   readonly wire: Wire;
   isClosed = false;
+  isRetired = false;
   readonly #platform: Platform;
   readonly #connections = new Set<VirtualWire>();
   /** A connection gets its id with its first frame, because the node opens ids in order. */
@@ -38,7 +39,7 @@ export class SharedWire {
   /** A silent socket takes none, so that a probe (watchdog.ts) can tell a dead socket from a dead node. */
   get takesConnections(): boolean {
     const isSilent = this.#platform.now() - this.#silentSinceMs >= maxSilenceMs;
-    return !this.isClosed && !isSilent && this.#connections.size < maxVirtualConnections;
+    return !this.isClosed && !this.isRetired && !isSilent && this.#connections.size < maxVirtualConnections;
   }
 
   open(): Wire {
@@ -174,6 +175,10 @@ class VirtualWire implements Wire {
     const handlers = this.#handlers;
     this.close();
     handlers?.closed(reason);
+  }
+
+  retireSocket(): void {
+    this.#shared.isRetired = true;
   }
 
   close(): void {

@@ -19,6 +19,7 @@ export class SlotQueue<W extends Waiter> {
   readonly waiters = new Set<W>();
   readonly #capacity: () => number;
   readonly #clock: Pick<Platform, 'now'>;
+  /** 0 without overload, which ends when a slot is free or a waiter survives this age. */
   #timeoutAgeMs = 0;
   /** A moving average of the time for which a transaction that is not aborted uses its slot. */
   #meanUseMs = 0;
@@ -33,6 +34,7 @@ export class SlotQueue<W extends Waiter> {
   tryAcquire(): boolean {
     if (this.waiters.size > 0 || this.usedCount >= this.#capacity()) return false;
     this.usedCount++;
+    this.#timeoutAgeMs = 0;
     return true;
   }
 
@@ -67,6 +69,7 @@ export class SlotQueue<W extends Waiter> {
     for (waiter of this.waiters) {
       const leftMs = waiter.calledAtMs + this.#timeoutAgeMs - nowMs;
       // Timers have a resolution of a millisecond.
+      if (leftMs < -1) this.#timeoutAgeMs = 0;
       if (leftMs < -1 || leftMs > 2 * this.#meanUseMs) break;
     }
     return waiter;

@@ -1,3 +1,4 @@
+import type { Address } from '../../../src/client/address.js';
 import type { Engine } from '../../../src/client/core/engine.js';
 import type { Wire } from '../../../src/client/core/platform.js';
 import { Db, type DbOptions, startEngine } from '../../../src/client/db/db.js';
@@ -31,7 +32,13 @@ export interface Tapped {
 
 let hosts = 0;
 
-export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = cluster.nodes): Tapped {
+/** `route` gives the address that a connection really leads to, as behind a proxy. */
+export function tapped(
+  cluster: SimCluster,
+  options: DbOptions = {},
+  nodes = cluster.nodes,
+  route = (address: Address) => address,
+): Tapped {
   const host = cluster.world.addHost(`app${++hosts}`);
   const env = host.env(new SimDisk({ schedule: () => {}, random: () => 0 }));
   const platform = clientPlatform(cluster.world, () => env);
@@ -39,7 +46,7 @@ export function tapped(cluster: SimCluster, options: DbOptions = {}, nodes = clu
   const wires: Wire[] = [];
   const polling = new Set<object>();
   const open: typeof platform.open = async (address, timeoutMs) => {
-    const wire = await platform.open(address, timeoutMs);
+    const wire = Object.assign(await platform.open(route(address), timeoutMs), { address });
     wires.push(wire);
     const { send } = wire;
     wire.send = (bytes) => {

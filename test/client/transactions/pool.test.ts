@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { CallOptions, Db } from '../../../src/client/client.js';
 import { Pool } from '../../../src/client/core/pool.js';
+import { inCluster } from '../coordination/support.js';
 import { collectWarnings, together, withCluster } from './support.js';
 
 function spyOnStorage(method: 'run' | 'disable') {
@@ -254,3 +255,18 @@ describe('contention', () => {
       { poolSize: 64 },
     ));
 });
+
+it('serves in call order again when the overload has ended', () =>
+  inCluster(
+    async (cluster) => {
+      const db = cluster.db({ poolSize: 1 });
+      const order: number[] = [];
+      const job = (at: number, timeoutMs = 10_000) =>
+        db.transaction(() => cluster.sleep(60).then(() => order.push(at)), { timeoutMs });
+      await Promise.allSettled([job(0), job(1), job(2, 100)]);
+      order.length = 0;
+      await together(5, (at) => job(at));
+      expect(order).toEqual([0, 1, 2, 3, 4]);
+    },
+    { nodes: 1 },
+  ));

@@ -1,5 +1,6 @@
 /** The transactions of a client share one socket, and do not notice. */
 import { expect, it } from 'vitest';
+import type { Address } from '../../../src/client/address.js';
 import type { Db } from '../../../src/client/client.js';
 import { clientUri, nodeUri } from '../../../src/protocol/certificate-names.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
@@ -77,6 +78,7 @@ it('large values arrive whole in both directions, from many transactions at once
 
 it.each<[string, (db: Db) => Promise<unknown>]>([
   ['a long reply', (db) => db.transaction((tx) => tx.getMany(Array(7).fill('large')))],
+  ['a crowd of long replies', (db) => together(8, () => db.transaction((tx) => tx.get('large')))],
   ['a reply above the limit', (db) => db.transaction((tx) => tx.getMany(Array(9).fill('large'))).catch(() => {})],
 ])('%s delays another transaction only by its share of a narrow link', (_, call) =>
   inCluster(async (cluster) => {
@@ -94,6 +96,38 @@ it.each<[string, (db: Db) => Promise<unknown>]>([
     // The long reply takes 3.5 s, and the transaction has three round trips.
     expect([large.error, longestMs < 400]).toEqual([undefined, true]);
   }, oneNode));
+
+it('a long request delays another transaction only by its credit on a narrow link', () =>
+  inCluster(async (cluster) => {
+    const { db, host } = tapped(cluster);
+    await together(2, (at) => increment(db, `k${at}`));
+    cluster.world.network.between(host, cluster.node(1).host, { ...calm, bytesPerMs: 1_000, windowBytes: 16_384 });
+    const large = track(db.transaction((tx) => tx.set('large', 'v'.repeat(1e6))));
+    let longestMs = 0;
+    do {
+      await cluster.sleep(50);
+      const startMs = cluster.now;
+      await increment(db, 'k0');
+      longestMs = Math.max(longestMs, cluster.now - startMs);
+    } while (!large.isSettled);
+    // The long request takes 1 s.
+    expect([large.error, longestMs < 500]).toEqual([undefined, true]);
+  }, oneNode));
+
+it('transactions dial again if a proxy has led their socket to a node that is cut off', () =>
+  inCluster(async (cluster) => {
+    const leader = await cluster.leader();
+    let target = cluster.nodes.find((node) => node !== leader)!;
+    // Only the leader's address is reachable, and it stands for the proxy.
+    const route = ({ host, port }: Address) => ({ host: target.host.name, port: host === leader.host.name ? port : 1 });
+    const { db } = tapped(cluster, {}, [leader], route);
+    await together(10, (at) => increment(db, `k${at}`));
+    cluster.partition(target);
+    void cluster.sleep(1_000).then(() => (target = leader));
+    const startMs = cluster.now;
+    await together(30, (at) => cluster.sleep(100 * at).then(() => increment(db, `k${at}`)));
+    expect(cluster.now - startMs).toBeLessThan(6_000);
+  }));
 
 it('input that arrives while the node does not read a connection is kept in order', () =>
   inCluster(async (cluster) => {

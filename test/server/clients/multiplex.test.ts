@@ -154,13 +154,17 @@ describe('a shared socket', () => {
     cluster.assertHealthy();
   });
 
-  it('lends credit only for input that waits, within a bound, and counts it', async () => {
+  it('lends credit only for input that waits, at the pace of the socket, within a bound, and counts it', async () => {
     const { share, leased, expectNothingLeft } = await start();
     const client = await share();
     const input = 'x'.repeat(windowBytes);
     expect(await client.send(frame(1, input))).toEqual([`1!${windowBytes}`]);
-    expect(await client.send(frame(2, input, ' 500000'))).toEqual(['2!500000']);
-    for (const id of [3, 4]) await client.send(frame(id, input, ' 9000000'));
+    await client.send(frame(2, input, ' 500000'), 1_000);
+    expect(leased().backlogs).toBeGreaterThan(0);
+    expect(leased().backlogs).toBeLessThan(1.1 * windowBytes);
+    const lines = `EXISTS ${'k'.repeat(1_000)}\n`.repeat(60);
+    const burst = Array.from({ length: 60 }, (_, at) => frame(3 + at, lines, ' 9000000'));
+    await client.send(burst.join(''));
     expect(leased().backlogs).toBe(2 * MIB);
     client.socket.destroy();
     await expectNothingLeft();

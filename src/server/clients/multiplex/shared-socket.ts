@@ -14,8 +14,10 @@ import type { ClientMemory } from '../memory/client-memory.js';
 import { type Holder, Lease } from '../memory/pool.js';
 import { type Carrier, quotaBytes, VirtualSocket } from './virtual-socket.js';
 
-/** The most credit beyond their windows for all connections. It bounds how long large requests delay short ones. */
+/** The most credit beyond their windows for all connections. */
 const maxLentBytes = 2 * 1024 ** 2;
+/** A socket borrows no more than it delivers in this time. That bounds how long large requests delay short ones. */
+const lendingMs = 50;
 /** After writing this many bytes, the node yields to other clients. */
 const bytesPerSlice = 1024 ** 2;
 /** A client that keeps opening connections without reading their refusals loses its socket. */
@@ -27,6 +29,7 @@ const invalidFrameReply =
 export interface SharedSocketHost {
   readonly memory: ClientMemory;
   readonly timers: Pick<Timers, 'defer'>;
+  now(): number;
   /** Stops the node after an unexpected error. */
   fail(error: Error): void;
   /** Serves a new virtual connection, or destroys it. */
@@ -53,6 +56,9 @@ export class SharedSocket implements Carrier, Holder {
   /** The frames for the connections that the node has destroyed. */
   #closedFrames = '';
   #writtenBytes = 0;
+  /** The input so far, with a weight that decays over `lendingMs`, as of `#inputAtMs`. */
+  #recentInputBytes = 0;
+  #inputAtMs = 0;
   #isFlushScheduled = false;
   #isClosed = false;
 
@@ -90,6 +96,9 @@ export class SharedSocket implements Carrier, Holder {
 
   #receive(bytes: Uint8Array): void {
     if (this.#isClosed) return;
+    const nowMs = this.#host.now();
+    this.#recentInputBytes = this.#recentInputBytes * Math.exp((this.#inputAtMs - nowMs) / lendingMs) + bytes.length;
+    this.#inputAtMs = nowMs;
     const isValid = this.#parser.push(bytes);
     if (!isValid) this.#write(invalidFrameReply);
     if (!isValid || this.#connections.size === 0) this.#close();
@@ -141,7 +150,8 @@ export class SharedSocket implements Carrier, Holder {
   /** Half of the pool stays for clients that write a whole pipeline before they read (backlog.ts). */
   get spareCreditBytes(): number {
     const { bytes, pool } = this.#lentCredit;
-    return Math.max(0, Math.min(maxLentBytes - bytes, Math.floor(pool.limitBytes / 2) - pool.bytes));
+    const maxBytes = Math.min(maxLentBytes, Math.floor(this.#recentInputBytes));
+    return Math.max(0, Math.min(maxBytes - bytes, Math.floor(pool.limitBytes / 2) - pool.bytes));
   }
 
   lend(bytes: number): void {
@@ -192,17 +202,19 @@ export class SharedSocket implements Carrier, Holder {
     return !this.#isClosed && (this.#scheduled.size > 0 || this.#closedFrames !== '') && this.socket.queued === 0;
   }
 
-  /** Writes the frames of the first scheduled connections, until they fill a quota. */
+  /** Writes up to a quota of short output, and then long output: that of one connection, or the rest of the quota. */
   #writeFrames(): void {
     const senders: VirtualSocket[] = [];
     let frames = this.#closedFrames;
     this.#closedFrames = '';
-    for (const connection of this.#scheduled) {
-      this.#scheduled.delete(connection);
-      senders.push(connection);
-      frames += connection.takeFrames();
-      if (frames.length >= quotaBytes) break;
-    }
+    for (let pass = 0; pass < 2; pass++)
+      for (const connection of this.#scheduled) {
+        if (pass === 0 && !connection.hasShortOutput) continue;
+        this.#scheduled.delete(connection);
+        senders.push(connection);
+        frames += connection.takeFrames();
+        if (frames.length >= quotaBytes) break;
+      }
     if (frames !== '') this.#write(frames);
     for (const connection of senders) connection.afterSending();
   }

@@ -18,7 +18,7 @@ import { Backlog, blockBytes } from '../backlog.js';
 import type { ClientMemory } from '../memory/client-memory.js';
 
 const maxUnqueuedBytes = 16 * 1024;
-/** Connections with output send this much in turn, so a long reply delays the others only by that. */
+/** Connections with long output send this much in turn, so long replies delay a short one only by that. */
 export const quotaBytes = 64 * 1024;
 
 /** What a virtual connection needs from its shared socket. */
@@ -70,6 +70,10 @@ export class VirtualSocket implements Socket {
 
   get queued(): number {
     return this.#owesDrain ? this.#outputBytes : 0;
+  }
+
+  get hasShortOutput(): boolean {
+    return this.#outputBytes <= maxUnqueuedBytes;
   }
 
   /** The output that the connection's own lease does not cover. */
