@@ -167,7 +167,8 @@ describe('a pool without a free slot', () => {
       async (db, cluster) => {
         const work = () => cluster.sleep(200);
         let isLoaded = true;
-        const load = together(100, async () => {
+        const load = together(60, async (at) => {
+          await cluster.sleep(17 * at);
           while (isLoaded) await db.transaction(work, { timeoutMs: 1_000 }).catch(() => {});
         });
         await cluster.sleep(2_000);
