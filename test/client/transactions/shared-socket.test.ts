@@ -63,6 +63,32 @@ it('a broken socket makes its transactions run again, and each takes effect once
     expect([await db.get('total'), runs > 40]).toEqual(['30', true]);
   }, oneNode));
 
+it('the first probe of a silent socket opens another one', () =>
+  inCluster(async (cluster) => {
+    const { db, wires } = tapped(cluster);
+    await db.get('k');
+    await together(4, () => db.transaction(() => cluster.sleep(50)));
+    // The idle connections keep the socket open.
+    wires.at(-1)!.send = () => {};
+    const call = increment(db, 'k');
+    await cluster.sleep(1_500);
+    expect([wires.length, await call]).toEqual([3, 1]);
+  }, oneNode));
+
+it('a socket is closed if a frozen node does not answer the request to share it', () =>
+  inCluster(async (cluster) => {
+    const node = cluster.node(1);
+    const { db } = tapped(cluster, { timeoutMs: 7_000 });
+    await db.get('k');
+    node.host.pause();
+    await expect(increment(db, 'k')).rejects.toMatchObject({ code: 'unreachable' });
+    await cluster.sleep(3_000);
+    node.host.resume();
+    await db.close();
+    await cluster.sleep(1_000);
+    expect(node.running!.connections).toBe(0);
+  }, oneNode));
+
 it('large values arrive whole in both directions, from many transactions at once', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster, { timeoutMs: 60_000 });

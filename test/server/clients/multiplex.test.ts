@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeOptions } from '../../../src/config/options.js';
+import { nodeUri } from '../../../src/protocol/certificate-names.js';
 import { maxVirtualConnections, windowBytes } from '../../../src/protocol/multiplex.js';
 import { SimCluster } from '../../../src/sim/cluster.js';
 
@@ -87,6 +88,23 @@ describe('a virtual connection', () => {
     expect(await client.send(frame(1, 'PING\n'))).toEqual(['1 PONG']);
   });
 
+  it('is told why it is refused if the node has come to need a certificate since the socket was opened', async () => {
+    const { cluster, node, share } = await start();
+    const users = 'ACL SETUSER root on >an-example-password ~* &* +@all\nAUTH root an-example-password\n';
+    await (await share()).send(frame(1, `${users}ACL SETUSER default off\n`), 3_000);
+    const policy = { dials: true, isRequired: true, asksClients: true, expires: Date.UTC(2100, 0) };
+    node.tls = { ...policy, certificate: { holder: 'node', uris: [nodeUri(1)], hosts: [] } };
+    cluster.clientTls = { ...policy, certificate: undefined };
+    cluster.kill(node);
+    cluster.restart(node);
+    await cluster.sleep(3_000);
+    const client = await share();
+    const opening = 'AUTH root an-example-password\nACL SETUSER default on nopass\n';
+    expect(await client.send(frame(1, opening), 3_000)).toEqual(['1 OK', '1 OK']);
+    const replies = await client.send(frame(2, 'PING\n'));
+    expect(replies).toEqual([expect.stringMatching(/^2 ERR protocol .* with a certificate only/), '2.']);
+  });
+
   it('is listed and killed by itself', async () => {
     const { share } = await start();
     const client = await share();
@@ -167,6 +185,19 @@ describe('a shared socket', () => {
     await client.send(burst.join(''));
     expect(leased().backlogs).toBe(2 * MIB);
     client.socket.destroy();
+    await expectNothingLeft();
+  });
+
+  it('frees the output that a client has not read when it disconnects', async () => {
+    const { cluster, node, share, leased, expectNothingLeft } = await start();
+    await cluster.ask(node, `SET k ${'v'.repeat(15_000)}`);
+    const client = await share();
+    client.socket.pause();
+    await client.send(Array.from({ length: 50 }, (_, at) => frame(at + 1, 'GET k\n')).join(''));
+    expect(leased().replies).toBeGreaterThan(0);
+    client.socket.destroy();
+    await cluster.sleep(1_000);
+    expect(leased().replies).toBe(0);
     await expectNothingLeft();
   });
 
