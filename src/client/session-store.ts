@@ -67,6 +67,8 @@ class SessionStore extends EventEmitter {
    * The session of a user's request has no date here, because a request renews its session whenever it saves it.
    */
   readonly #stored = new WeakMap<object, { readonly id: string; readonly expiresAt?: number }>();
+  /** The stand-ins for a request that `load` has made. */
+  readonly #jobRequests = new WeakSet<object>();
   #classes: ExpressClasses | undefined;
 
   constructor(db: Db, options: SessionStoreOptions) {
@@ -195,10 +197,9 @@ class SessionStore extends EventEmitter {
   load(id: string, callback?: Callback<unknown>): unknown {
     return settle(callback, 'read', async () => {
       const data = await this.#read(id);
-      if (!data) return undefined;
-      const session = this.createSession<StoredSession>({ sessionID: id, sessionStore: this, headers: {} }, data);
-      this.#remember(id, session);
-      return session;
+      const request = { sessionID: id, sessionStore: this, headers: {} };
+      this.#jobRequests.add(request);
+      return data ? this.createSession(request, data) : undefined;
     });
   }
 
@@ -209,7 +210,7 @@ class SessionStore extends EventEmitter {
     data.cookie = restoreCookie(this.#classes.cookiePrototype, data.cookie);
     request.session = new this.#classes.Session(request, data);
     const stored = this.#stored.get(data);
-    if (stored) this.#stored.set(request.session, { id: stored.id });
+    if (stored) this.#stored.set(request.session, this.#jobRequests.has(request) ? stored : { id: stored.id });
     return request.session as Session;
   }
 

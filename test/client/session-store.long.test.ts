@@ -219,7 +219,11 @@ describe('the store alone', () => {
     const session = createRequire(join(root, 'test/redis/package.json'))('express-session');
     session({ store, secret: 'secret', resave: false, saveUninitialized: false });
     await store.set('id', { cookie: { expires: new Date(Date.now() + 600_000), originalMaxAge: 86_400_000 } });
-    await store.set('id', Object.assign((await store.load<object>('id'))!, { role: 'admin' }));
+    type Session = { req: { session: object }; reload(done: () => void): void };
+    const loaded = (await store.load<Session>('id'))!;
+    await store.set('id', Object.assign(loaded, { role: 'admin' }));
+    await new Promise<void>((resolve) => loaded.reload(resolve));
+    await store.set('id', loaded.req.session);
     expect(await db.ttl('sess:id')).toBeLessThanOrEqual(600_000);
   });
 

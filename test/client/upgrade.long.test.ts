@@ -43,7 +43,7 @@ function open({ address }: NodePlace, losesReply = false): { db: Db; hasLost(): 
       on({
         closed,
         reply(line) {
-          if (!losesReply || hasLost || !String(line).startsWith('ERR unsupported')) return reply(line);
+          if (!losesReply || hasLost || !/^(\d+ )?ERR unsupported/.test(String(line))) return reply(line);
           hasLost = true;
           on({ reply() {}, closed() {} });
           wire.close();

@@ -19,6 +19,8 @@ export class SharedWire {
   readonly wire: Wire;
   isClosed = false;
   isRetired = false;
+  /** When the last part of any long reply arrived. */
+  partHeardMs = Number.NEGATIVE_INFINITY;
   readonly #platform: Platform;
   readonly #connections = new Set<VirtualWire>();
   /** A connection gets its id with its first frame, because the node opens ids in order. */
@@ -107,7 +109,7 @@ class VirtualWire implements Wire {
   /** 0 until the first frame. */
   id = 0;
   readonly address: Address;
-  heardMs: number;
+  #heardMs: number;
   readonly #shared: SharedWire;
   #handlers: Parameters<Wire['on']>[0] | undefined;
   #creditBytes = windowBytes;
@@ -122,7 +124,12 @@ class VirtualWire implements Wire {
   constructor(shared: SharedWire) {
     this.#shared = shared;
     this.address = shared.wire.address;
-    this.heardMs = shared.wire.heardMs;
+    this.#heardMs = shared.wire.heardMs;
+  }
+
+  /** A connection is not silent while its reply may be waiting behind the long ones of others. */
+  get heardMs(): number {
+    return Math.max(this.#heardMs, this.#shared.partHeardMs);
   }
 
   on(handlers: Parameters<Wire['on']>[0]): void {
@@ -152,9 +159,10 @@ class VirtualWire implements Wire {
   }
 
   onFrame(kind: number | undefined, bytes: Buffer): void {
-    this.heardMs = this.#shared.wire.heardMs;
+    this.#heardMs = this.#shared.wire.heardMs;
     if (kind === replyKind) this.#handlers?.reply(this.#replyBytes === 0 ? bytes : this.#joinReply(bytes));
     else if (kind === partKind) {
+      this.#shared.partHeardMs = this.#heardMs;
       this.#replyParts.push(bytes);
       this.#replyBytes += bytes.length;
       if (this.#replyBytes > maxReplyBytes) this.onClosed(`a reply of more than ${maxReplyBytes} bytes`);

@@ -9,8 +9,9 @@
  * has nested, all calls that may be such count as nested.
  *
  * A function can also await a transaction that another one has started, as through `cache.getOrSet`. Nothing tells that
- * call from an unrelated one. So after a long stall, the default pool counts all later calls as nested. An explicit
- * `poolSize` is a limit, and causes a warning instead.
+ * call from an unrelated one. So after a long stall, the default pool counts all later calls as nested. The
+ * awaited call may be anywhere among them, so they get more slots for as long as nothing moves. An explicit `poolSize`
+ * is a limit, and causes a warning instead.
  */
 import { onAbort, type Signal } from './abort.js';
 import { Callers } from './callers.js';
@@ -66,6 +67,9 @@ export class Slots {
   #requestCount = 0;
   #followsUntilMs = Number.NEGATIVE_INFINITY;
   #advancedAtMs = 0;
+  #nestedAdvancedAtMs = 0;
+  /** The slots that depth 1 has gained in the present stall. */
+  #extraSlotCount = 0;
   #stallTimer: Timer | undefined;
   #hasNested = false;
 
@@ -81,6 +85,10 @@ export class Slots {
 
   get hasWaiters(): boolean {
     return this.#outermost.waiters.size > 0;
+  }
+
+  get #mayStall(): boolean {
+    return this.hasWaiters || (!this.#isLimit && (this.#queues[1]?.waiters.size ?? 0) > 0);
   }
 
   get #follows(): boolean {
@@ -104,7 +112,11 @@ export class Slots {
   }
 
   #queueAt(depth: number): SlotQueue<Ticket> {
-    this.#queues[depth] ??= new SlotQueue(depth, () => this.size, this.#clock);
+    this.#queues[depth] ??= new SlotQueue(
+      depth,
+      () => this.size + (depth === 1 ? this.#extraSlotCount : 0),
+      this.#clock,
+    );
     return this.#queues[depth];
   }
 
@@ -113,7 +125,7 @@ export class Slots {
     const sinceMs = this.#clock.now();
     request.waitedMs = Number.POSITIVE_INFINITY;
     ticket.queue.waiters.add(ticket);
-    if (!this.#stallTimer && this.hasWaiters) this.#checkStallIn(stallMs);
+    if (!this.#stallTimer && this.#mayStall) this.#checkStallIn(stallMs);
     return new Promise((resolve, reject) => {
       const stopListening = onAbort(request.signal, () => {
         ticket.queue.waiters.delete(ticket);
@@ -130,7 +142,10 @@ export class Slots {
 
   /** Returns whether the transaction is followed. */
   #begin(ticket: Ticket, nowMs: number): boolean {
-    if (ticket.queue.depth > 0) return true;
+    if (ticket.queue.depth > 0) {
+      this.#nestedAdvancedAtMs = nowMs;
+      return true;
+    }
     this.#advancedAtMs = nowMs;
     this.#running.set(ticket, this.#requestCount);
     if (this.#follows || this.#unfollowed.size === this.size - 1) return true;
@@ -142,11 +157,12 @@ export class Slots {
     const { request, queue } = ticket;
     const nowMs = this.#clock.now();
     if (this.#running.delete(ticket)) this.#advancedAtMs = nowMs;
+    this.#extraSlotCount = 0;
     this.#unfollowed.delete(ticket);
     if (!request.signal.aborted) queue.recordUse(nowMs - startMs);
     else if (request.hasTimedOut && request.waitedMs > 0) queue.recordTimeout(ticket);
     queue.release();
-    if (!this.hasWaiters) this.#stopCheckingStalls();
+    if (!this.#mayStall) this.#stopCheckingStalls();
     if (this.#outermost.usedCount === 0) this.#followsUntilMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -179,10 +195,10 @@ export class Slots {
   #checkStallIn(ms: number): void {
     this.#stallTimer = this.#clock.after(ms, () => {
       this.#stallTimer = undefined;
-      if (!this.hasWaiters) return;
+      if (!this.#mayStall) return;
       const stalledMs = this.#clock.now() - this.#advancedAtMs;
       if (stalledMs >= stallMs) this.#onStall(stalledMs);
-      if (this.hasWaiters) this.#checkStallIn(stalledMs >= stallMs ? stallMs : Math.ceil(stallMs - stalledMs));
+      if (this.#mayStall) this.#checkStallIn(stalledMs >= stallMs ? stallMs : Math.ceil(stallMs - stalledMs));
     });
   }
 
@@ -191,11 +207,19 @@ export class Slots {
     this.#stallTimer = undefined;
   }
 
+  #grow(): void {
+    this.#nestCallsAfter(this.#running.keys());
+    const nested = this.#queueAt(1);
+    if (nested.waiters.size === 0 || this.#clock.now() - this.#nestedAdvancedAtMs < longStallMs) return;
+    this.#extraSlotCount = nested.usedCount;
+    nested.advance();
+  }
+
   #onStall(stalledMs: number): void {
     this.#startFollowing();
     if (this.#hasNested && !this.#isLimit) this.#nestCallsAfter(this.#unfollowed);
     if (stalledMs < longStallMs || ![...this.#running.keys()].every(({ request }) => request.isInBody)) return;
-    if (!this.#isLimit) this.#nestCallsAfter(this.#running.keys());
+    if (!this.#isLimit) this.#grow();
     else
       this.#warn?.(
         `the functions of ${this.size} transactions have filled poolSize for a second, and more transactions wait. ` +

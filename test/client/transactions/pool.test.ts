@@ -114,6 +114,16 @@ describe('a pool without a free slot', () => {
       expect(await db.get('loads')).toBe('1');
     }));
 
+  it('of the default size finds a memoized transaction behind many steady arrivals', () =>
+    withCluster(async (db, cluster) => {
+      collectWarnings();
+      let inner: Promise<unknown> | undefined;
+      const body = () => cluster.sleep(150).then(() => (inner ??= db.transaction((tx) => tx.increment('loads'))));
+      expect(await together(400, (at) => cluster.sleep(at).then(() => db.transaction(body)))).toEqual(
+        Array(400).fill(1),
+      );
+    }));
+
   it('of an explicit size warns of those functions', () =>
     withCluster(
       async (db) => {
@@ -127,7 +137,7 @@ describe('a pool without a free slot', () => {
 
   it.each([
     ['an explicit size stays a limit for slow functions, also after nesting', 16, 16],
-    ['the default size at most doubles for slow functions', undefined, 128],
+    ['the default size grows by 64 for each second in which no function ends', undefined, 192],
   ])('%s', (_, poolSize, expectedPeak) =>
     withCluster(
       async (db, cluster) => {
@@ -138,7 +148,7 @@ describe('a pool without a free slot', () => {
           await cluster.sleep(at);
           const work = async () => {
             peak = Math.max(peak, ++running);
-            await cluster.sleep(2_500);
+            await cluster.sleep(1_900);
             running--;
           };
           await db.transaction(work, { timeoutMs: 60_000 });

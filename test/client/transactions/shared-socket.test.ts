@@ -123,6 +123,16 @@ it.each<[string, (db: Db) => Promise<unknown>]>([
     expect([large.error, longestMs < 400]).toEqual([undefined, true]);
   }, oneNode));
 
+it('a transaction does not run again because its reply waits behind many long ones', () =>
+  inCluster(async (cluster) => {
+    const { db, host } = tapped(cluster, { timeoutMs: 60_000 });
+    await db.set('large', 'v'.repeat(70_000));
+    cluster.world.network.between(cluster.node(1).host, host, { ...calm, bytesPerMs: 100, windowBytes: 16_384 });
+    let runs = 0;
+    await together(12, () => db.transaction((tx) => tx.get('large').finally(() => runs++)));
+    expect(runs).toBe(12);
+  }, oneNode));
+
 it('a long request delays another transaction only by its credit on a narrow link', () =>
   inCluster(async (cluster) => {
     const { db, host } = tapped(cluster);
