@@ -34,6 +34,8 @@ export interface Platform {
   readonly identity?: Identity;
   /** Milliseconds of a monotonic clock. */
   now(): number;
+  /** Like `now`, but it also counts the time in which the machine has slept. Absent if there is no such time. */
+  leaseNow?(): number;
   after(ms: number, callback: () => void): Timer;
   /** Runs `callback` after the current callback and any promise callbacks that are running now. */
   defer(callback: () => void): void;

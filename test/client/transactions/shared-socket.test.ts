@@ -104,7 +104,7 @@ it('large values arrive whole in both directions, from many transactions at once
 
 it.each<[string, (db: Db) => Promise<unknown>]>([
   ['a long reply', (db) => db.transaction((tx) => tx.getMany(Array(7).fill('large')))],
-  ['a crowd of long replies', (db) => together(8, () => db.transaction((tx) => tx.get('large')))],
+  ['a burst of long replies', (db) => together(8, () => db.transaction((tx) => tx.get('large')))],
   ['a reply above the limit', (db) => db.transaction((tx) => tx.getMany(Array(9).fill('large'))).catch(() => {})],
 ])('%s delays another transaction only by its share of a narrow link', (_, call) =>
   inCluster(async (cluster) => {

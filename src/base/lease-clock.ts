@@ -1,6 +1,6 @@
 /**
- * The clock for a leader's lease (`--read lease`): a monotonic clock that also counts the time while the machine was
- * suspended.
+ * The clock for a leader's lease (`--read lease`) and a client's locks: a monotonic clock that also counts the time
+ * while the machine was suspended.
  *
  * The system's monotonic clock stands still while a laptop or a virtual machine sleeps. After it wakes up, a leader
  * would believe that it heard the others a moment ago. It would answer reads although they have elected another leader.
@@ -11,12 +11,11 @@
  * unnoticed: the wall clock is set back and the machine also sleeps, both between two readings, which are at least a
  * heartbeat interval apart; and the host of a virtual machine stops both of its clocks.
  */
-import type { Clock } from '../../env/env.js';
 
 /** Wall-clock gains up to this size are noise, from ms rounding and the delay between reading the two clocks. */
 const clockNoiseMs = 5;
 
-export function leaseClock(clock: Pick<Clock, 'monotonic' | 'wall'>): () => number {
+export function leaseClock(clock: { monotonic(): number; wall(): number }): () => number {
   let sleptMs = 0;
   /** Wall clock minus monotonic clock, ms. */
   let wallOffsetMs = clock.wall() - clock.monotonic();

@@ -1,0 +1,102 @@
+/**
+ * Reads parts of a lock's queue (keys.ts), so that the cost does not grow with the number of waiters.
+ *
+ * Invariant: a key moves once, atomically, and to a higher name. So an ascending listing of several pages can err only
+ * by showing a key that has just gone. A descending one can miss a key, and only chooses what to watch.
+ */
+import type { CallOptions, Core } from '../core/core.js';
+import { prefixEnd } from '../db/keys.js';
+import type { Word } from '../line-codec.js';
+import type { Page } from './follow.js';
+import { sortedPrefix, stampOf } from './keys.js';
+
+/** A short listing has room for this many keys besides the holders. It affects only the number of round trips. */
+const spareKeys = 4;
+const maxPageKeys = 1_000;
+
+export interface Listing {
+  readonly values: ReadonlyMap<string, Buffer>;
+  /** The revision of the first page; -1 if a later page is older. */
+  readonly revision: number;
+  /** Whether it has all keys from the beginning of the queue to the end that was asked for. */
+  readonly isComplete: boolean;
+}
+
+interface Range {
+  readonly from: Word;
+  readonly to: Word;
+  readonly limit: number;
+  readonly flag?: 'STALE' | 'REVERSE' | undefined;
+}
+
+export function hasAttempt({ values }: Listing, key: string, token: number): boolean {
+  const value = values.get(key);
+  return value !== undefined && stampOf(value) === token;
+}
+
+/** The listed keys whose stamps are below `token`, sorted by stamp. */
+export const keysBefore = ({ values }: Listing, token: number): string[] =>
+  [...values]
+    .map(([key, value]) => ({ key, stamp: stampOf(value) }))
+    .filter(({ stamp }) => stamp < token)
+    .sort((a, b) => a.stamp - b.stamp)
+    .map(({ key }) => key);
+
+export class QueueReader {
+  readonly #core: Core;
+  readonly #prefix: string;
+  readonly #permits: number;
+  readonly #end: Buffer;
+
+  constructor(core: Core, prefix: string, permits: number) {
+    this.#core = core;
+    this.#prefix = prefix;
+    this.#permits = permits;
+    this.#end = prefixEnd(Buffer.from(prefix));
+  }
+
+  async hasFreePermit(options: CallOptions): Promise<boolean> {
+    const { values } = await this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits }, options);
+    return values.size < this.#permits;
+  }
+
+  /** Lists a short queue completely, without a read barrier. */
+  glance(options: CallOptions): Promise<Listing> {
+    return this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits + spareKeys, flag: 'STALE' }, options);
+  }
+
+  /** Lists either the queue up to the sorted key `key` completely, or the `permits` sorted keys just before it. */
+  async ahead(key: string, options: CallOptions): Promise<Listing> {
+    const [prefix, permits] = [this.#prefix, this.#permits];
+    const head = await this.#list({ from: prefix, to: `${key}\0`, limit: permits + spareKeys }, options);
+    if (head.isComplete) return head;
+    const nearest = await this.#list({ from: sortedPrefix(prefix), to: key, limit: permits, flag: 'REVERSE' }, options);
+    if (nearest.values.size >= permits) return { ...nearest, isComplete: false };
+    return this.#list({ from: prefix, to: `${key}\0`, limit: Number.POSITIVE_INFINITY }, options);
+  }
+
+  /** Lists the queue at least up to its first sorted key, so the listing has the lowest stamp. */
+  async front(options: CallOptions): Promise<Listing> {
+    const sorted = sortedPrefix(this.#prefix);
+    for (let limit = spareKeys; ; limit *= 8) {
+      const listing = await this.#list({ from: this.#prefix, to: this.#end, limit }, options);
+      if (listing.isComplete || [...listing.values.keys()].at(-1)!.startsWith(sorted)) return listing;
+    }
+  }
+
+  async #list({ from, to, limit, flag }: Range, options: CallOptions): Promise<Listing> {
+    const values = new Map<string, Buffer>();
+    let revision: number | undefined;
+    for (let lastRevision = 0; ; ) {
+      const count = `${Math.min(limit - values.size, maxPageKeys)}`;
+      const args = ['RANGE', from, to, 'LIMIT', count, 'REVISIONS', ...(flag ? [flag] : [])];
+      const page = (await this.#core.read(args, options)) as unknown as Page;
+      revision = page.revision < lastRevision ? -1 : (revision ?? page.revision);
+      lastRevision = page.revision;
+      for (const [key, value] of page.entries) values.set(key.toString(), value!);
+      if (page.next === null || values.size >= limit) return { values, revision, isComplete: page.next === null };
+      if (flag === 'REVERSE') to = page.next;
+      else from = page.next;
+    }
+  }
+}

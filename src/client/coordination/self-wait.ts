@@ -1,0 +1,35 @@
+/**
+ * Warns when a client waits long for a lock that its own `withLock` holds, as a nested call does for ever. Telling a
+ * nested call from an unrelated one would need an AsyncLocalStorage, which slows every promise of the process.
+ */
+import type { Core } from '../core/core.js';
+import type { Timer } from '../core/platform.js';
+
+const warnAfterMs = 10_000;
+
+/** For each queue, the work that runs under its lock. */
+const workByClient = new WeakMap<Core, Map<string, Set<{ readonly startedMs: number }>>>();
+
+/** Returns the function to call when the work has ended. */
+export function recordWork(core: Core, queue: string): () => void {
+  const queues = workByClient.get(core) ?? new Map();
+  const [running, work] = [queues.get(queue) ?? new Set(), { startedMs: core.now() }];
+  workByClient.set(core, queues.set(queue, running.add(work)));
+  return () => {
+    running.delete(work);
+    if (running.size === 0) queues.delete(queue);
+  };
+}
+
+/** The caller cancels the timer when its wait ends. */
+export function warnOfSelfWait(core: Core, queue: string, permits: number, title: string): Timer {
+  const sinceMs = core.now();
+  return core.after(warnAfterMs, () => {
+    const running = [...(workByClient.get(core)?.get(queue) ?? [])];
+    if (running.filter(({ startedMs }) => startedMs - sinceMs < warnAfterMs / 2).length < permits) return;
+    const text =
+      `a call has waited ${warnAfterMs / 1_000} s for ${title}, which the same client holds. Locks are not ` +
+      'reentrant, so if the work under it awaits this call, neither ends: pass the held lock on instead';
+    core.warn(text, `self-wait ${queue}`);
+  });
+}

@@ -1,0 +1,114 @@
+/** Locks and elections with many callers, and the mistakes that get an answer. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { realPlatform } from '../../../src/client/core/real-platform.js';
+import { calm } from '../../../src/sim/network.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { together } from '../transactions/support.js';
+import { inCluster, type Tapped, tapped, track } from './support.js';
+
+const oneNode = { nodes: 1 };
+
+/** The bytes that the node has read from its clients, and has sent to them. */
+async function trafficBytes({ db }: Tapped): Promise<number> {
+  const info = await db.command<string>('INFO', 'stats');
+  const counts = [...info.matchAll(/total_net_(?:input|output)_bytes:(\d+)/g)];
+  expect(counts).toHaveLength(2);
+  return counts.reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+}
+
+function distantClient(cluster: SimCluster): Tapped {
+  const client = tapped(cluster);
+  const [node, conditions] = [cluster.node(1).host, { ...calm, delayMs: [10, 10] as const }];
+  cluster.world.network.between(client.host, node, conditions);
+  cluster.world.network.between(node, client.host, conditions);
+  return client;
+}
+
+describe('many callers', () => {
+  it.each([1, 3])('that poll win free permits, of which there are %i', (permits) =>
+    inCluster(async (cluster) => {
+      const semaphore = distantClient(cluster).db.semaphore('a', permits);
+      const endMs = cluster.now + 2_000;
+      let [wins, holders, peak] = [0, 0, 0];
+      await together(50, async (at) => {
+        for (let round = 0; cluster.now < endMs; await cluster.sleep((37 * at + 61 * round++) % 100)) {
+          const lock = await semaphore.tryAcquire();
+          if (!lock) continue;
+          wins++;
+          peak = Math.max(peak, ++holders);
+          await cluster.sleep(1);
+          holders--;
+          await lock.release();
+        }
+      });
+      expect(wins).toBeGreaterThan(10);
+      expect(peak).toBeLessThanOrEqual(permits);
+    }, oneNode));
+
+  it.each([1, 20])('in %i clients are served in order, at a cost that is linear', (clientCount) =>
+    inCluster(async (cluster) => {
+      const clients = Array.from({ length: clientCount }, () => tapped(cluster));
+      const bytesBefore = await trafficBytes(clients[0]!);
+      const tokens: number[] = [];
+      await together(400, (at) => clients[at % clientCount]!.db.withLock('a', ({ token }) => tokens.push(token)));
+      expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+      expect(((await trafficBytes(clients[0]!)) - bytesBefore) / 400).toBeLessThan(3_000);
+      expect(await clients[0]!.db.command('COUNT', 'a')).toBe(0);
+    }, oneNode));
+
+  it('that campaign are not listed by leader and observe', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster);
+      const election = client.db.election('a', { ttlMs: 600_000 });
+      const campaigns = Array.from({ length: 200 }, (_, at) => election.campaign(`${at}`));
+      for (const campaign of campaigns) track(campaign);
+      await cluster.sleep(1_000);
+      const bytesBefore = await trafficBytes(client);
+      const leaders = election.observe();
+      for (const at of [0, 1]) {
+        expect([(await election.leader())?.value, (await leaders.next()).value?.value]).toEqual([`${at}`, `${at}`]);
+        await (await campaigns[at]!).release();
+      }
+      expect((await trafficBytes(client)) - bytesBefore).toBeLessThan(8_000);
+      await client.db.close();
+    }, oneNode));
+});
+
+describe('a wait for a lock that the same client holds', () => {
+  it('causes a warning that names the lock, if the call is nested', () =>
+    inCluster(async (cluster) => {
+      const { db, warnings } = tapped(cluster);
+      const nested = db.withLock('report', () => db.withLock('report', { timeoutMs: 15_000 }, () => {}));
+      await expect(nested).rejects.toMatchObject({ code: 'lock-taken' });
+      expect(warnings).toEqual([expect.stringMatching(/the lock "report".*not reentrant/)]);
+    }, oneNode));
+
+  it('causes none in a queue that advances, or behind another client', () =>
+    inCluster(async (cluster) => {
+      const [{ db, warnings }, other] = [tapped(cluster), tapped(cluster)];
+      const lock = await other.db.lock('report');
+      void cluster.sleep(12_000).then(() => lock.release());
+      await together(4, () => db.withLock('report', () => cluster.sleep(4_000)));
+      expect(warnings).toEqual([]);
+    }, oneNode));
+});
+
+describe('after the machine has slept', () => {
+  it('a lock and a lease whose TTL has passed are not held', () =>
+    inCluster(async (cluster) => {
+      const { db, engine } = tapped(cluster);
+      const held = [await db.lock('a'), await db.lease('b', '1'), await db.lock('c', { ttlMs: 60_000 })];
+      engine.leaseNow = () => engine.now() + 10_000;
+      expect(held.map((one) => one.held)).toEqual([false, false, true]);
+      expect(held[2]!.remainingMs).toBeLessThan(50_000);
+    }, oneNode));
+
+  it('the clock of leases has gone on, although the monotonic one stood still', async () => {
+    const frozen = vi.spyOn(performance, 'now').mockReturnValue(1_000);
+    onTestFinished(() => frozen.mockRestore());
+    const platform = realPlatform(() => Promise.reject(new Error('unused')));
+    const startMs = Date.now();
+    while (Date.now() < startMs + 30) await new Promise((resolve) => setTimeout(resolve, 10));
+    expect([platform.now(), platform.leaseNow!() >= 1_030]).toEqual([1_000, true]);
+  });
+});
