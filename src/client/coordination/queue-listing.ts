@@ -65,9 +65,11 @@ export class QueueReader {
     return this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits + spareKeys, flag: 'STALE' }, options);
   }
 
-  /** Lists either the queue up to the sorted key `key` completely, or the `permits` sorted keys just before it. */
+  /** Lists either all keys that may be ahead of `key`, and itself, or the `permits` sorted keys just before it. */
   async ahead(key: string, options: CallOptions): Promise<Listing> {
     const [prefix, permits] = [this.#prefix, this.#permits];
+    if (!key.startsWith(sortedPrefix(prefix)))
+      return this.#list({ from: prefix, to: this.#end, limit: Number.POSITIVE_INFINITY }, options);
     const head = await this.#list({ from: prefix, to: `${key}\0`, limit: permits + spareKeys }, options);
     if (head.isComplete) return head;
     const nearest = await this.#list({ from: sortedPrefix(prefix), to: key, limit: permits, flag: 'REVERSE' }, options);

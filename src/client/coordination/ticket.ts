@@ -6,7 +6,7 @@
  */
 import { onAbort } from '../core/abort.js';
 import type { Core } from '../core/core.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import type { Word } from '../line-codec.js';
 import { newKey, sortedKey, stampedValue } from './keys.js';
 import { discard, type Grant, hasWritten } from './lease.js';
@@ -42,11 +42,17 @@ export class TicketWriter {
     return { key, value: stampedValue(token, suffix), ttlMs, sentMs, title, token, revision: token };
   }
 
+  /** On a full store the ticket stays as it is, because only a STAMP may use the memory reserve. */
   async move(ticket: Ticket): Promise<Ticket | undefined> {
     const { key: from, value, ttlMs } = ticket;
     const [key, sentMs] = [sortedKey(this.#queue, ticket.token), this.#core.leaseNow()];
-    const revision = await this.#send(key, ['IFVALUE', from, value, 'DEL', from, 'SETPX', key, value, `${ttlMs}`]);
-    return revision === undefined ? undefined : { ...ticket, key, sentMs, revision };
+    try {
+      const revision = await this.#send(key, ['IFVALUE', from, value, 'DEL', from, 'SETPX', key, value, `${ttlMs}`]);
+      return revision === undefined ? undefined : { ...ticket, key, sentMs, revision };
+    } catch (error) {
+      if (hasCode(error, 'out-of-memory')) return ticket;
+      throw error;
+    }
   }
 
   keep(): void {

@@ -87,6 +87,12 @@ describe('at the memory limit', () => {
       expect(taken).toBeGreaterThan(1_000);
       expect(await client.ask('XAUTOCLAIM jobs workers a-rescuer 0 0 COUNT 200')).toContain('1234567890');
       const { db } = tapped(cluster);
+      // Sizes are rounded, so a waiter's sorted key needs more memory only for some names.
+      for (let name = 'n'; name.length <= 16; name += 'n') {
+        const order: number[] = [];
+        await Promise.all([0, 1, 2].map((at) => db.withLock(name, () => order.push(at))));
+        expect(order).toEqual([0, 1, 2]);
+      }
       expect(await db.withLock('clean-up', () => db.delete('jobs'))).toBe(true);
     }));
 
