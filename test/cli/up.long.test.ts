@@ -158,6 +158,25 @@ describe('distributed up', () => {
     await stop(waits);
   });
 
+  it('leaves a node that was started by itself able to serve alone', async () => {
+    const here = await place();
+    const cwd = folders.at(-1)!;
+    const [port] = here.ports;
+    const run = async (args: readonly string[], ports: readonly number[], line: string, reply: string) => {
+      const program = start(args, { cwd });
+      await ready(program, ports);
+      await until(reply, 20_000, async () => (await ask(port!, `${line}\n`)) === `${reply}\n`);
+      program.signal('SIGTERM');
+      await program.finish(30_000);
+      return program;
+    };
+    const alone = ['--id', '1', '--port', `${port}`];
+    await run(alone, [port!], 'SET a alone', 'OK');
+    const up = await run(['up', '--ports', here.ports.join(',')], here.ports, 'GET a', '(nil)');
+    expect(up.stderr).toContain('starting a new cluster in data/up, apart from data/node-1; ');
+    await run(alone, [port!], 'GET a', '"alone"');
+  });
+
   it('adds nodes when restarted with more ports, and names the missing members when restarted with fewer', async () => {
     const here = await place();
     const run = async (ports: readonly number[], served: (up: Program) => Promise<void>) => {

@@ -58,12 +58,38 @@ export function localPeersOf(dataDir: string, id: number): number[] {
 /** A node that is started without --data-dir keeps its state in `node-<id>` under this directory. */
 export const defaultDataDir = 'data';
 
+/** The nodes of `up` listen on this address. */
+export const upHost = '127.0.0.1';
+
 /**
- * Returns the default data directory of `up`, `data/up`. It is separate from `data/node-<id>`, because a node started
- * alone would otherwise open a member's directory and wait for the other members. Earlier versions of `up` used `data`
- * too; such a cluster stays where it is.
+ * Returns the default data directory of an `up` with `count` nodes, `data/up`. It is separate from `data/node-<id>`,
+ * because `up` would add its nodes to a node that was started by itself, which then no longer serves alone. Earlier
+ * versions of `up` used `data` too; such a cluster stays where it is. `notify` is told if nodes there are passed over.
  */
-export function dataDirOfUp(): string {
-  const upDirectory = join(defaultDataDir, 'up');
-  return existsSync(upDirectory) || nodesIn(defaultDataDir).length === 0 ? upDirectory : defaultDataDir;
+export function dataDirOfUp(count: number, notify: (text: string) => void, root = defaultDataDir): string {
+  const upDirectory = join(root, 'up');
+  if (existsSync(upDirectory)) return upDirectory;
+  const ids = nodesIn(root);
+  if (ids.some((id) => suitsUp(root, id, count))) return root;
+  const directories = ids.map((id) => nodeDirOf(root, id)).join(', ');
+  if (ids.length > 0)
+    notify(
+      `starting a new cluster in ${upDirectory}, apart from ${directories}; ` +
+        `to use that data and add the missing nodes to its cluster, pass --data-dir ${root}`,
+    );
+  return upDirectory;
+}
+
+/**
+ * Whether `up` may run the cluster of node `id` without being told to. A directory does not record which command made
+ * it. So the cluster must have been bootstrapped as `up` does it, or already have every node that `up` would start.
+ */
+function suitsUp(dataDir: string, id: number, count: number): boolean {
+  const initialMembers = bootstrapOf(dataDir, id)?.members;
+  if (!initialMembers?.every(({ address }) => address.startsWith(`${upHost}:`))) return false;
+  const initialIds = initialMembers.map((member) => member.id);
+  const hasFirst = (ids: readonly number[], length: number) =>
+    Array.from({ length }, (_, i) => i + 1).every((one) => ids.includes(one));
+  if (initialIds.length >= 3 && hasFirst(initialIds, initialIds.length)) return true;
+  return hasFirst([...initialIds, id, ...localPeersOf(dataDir, id)], count);
 }

@@ -25,7 +25,7 @@ import { toHex } from '../../base/bytes.js';
 import type { LogLevel } from '../../config/options.js';
 import { CliError, isWarning, noticeIn } from '../../terminal/report.js';
 import type { NodeAction, ProcessState } from '../../ui/api.js';
-import { bootstrapOf, hasStrayWrites, membersBeyond, nodeDirOf } from './data-directories.js';
+import { bootstrapOf, hasStrayWrites, membersBeyond, nodeDirOf, upHost } from './data-directories.js';
 import { type NodeReport, readReport } from './node-report.js';
 
 export interface SupervisorOptions {
@@ -50,7 +50,6 @@ export interface SupervisorOptions {
   readonly program?: string;
 }
 
-const host = '127.0.0.1';
 /** The pause before the first restart. It doubles with each restart, up to `maxPauseMs`. */
 const firstPauseMs = 100;
 const maxPauseMs = 10_000;
@@ -125,7 +124,7 @@ export class Supervisor {
     // Callers need not listen to `failed`. Without this handler, an unheard rejection would end the process.
     this.failed.catch(() => {});
     this.#nodes = options.ports.map((port, i) => new SupervisedNode(i + 1, port));
-    this.addresses = options.ports.map((port) => `${host}:${port}`);
+    this.addresses = options.ports.map((port) => `${upHost}:${port}`);
   }
 
   /** Resolves when all nodes are ready; rejects with a CliError when a port is taken or a node cannot start. */
@@ -203,13 +202,14 @@ export class Supervisor {
     const takenPorts = this.#options.ports.filter((_, i) => !isPortFree[i]);
     if (takenPorts.length === 0) return;
     const subject = takenPorts.length === 1 ? `port ${takenPorts[0]} is` : `ports ${takenPorts.join(', ')} are`;
-    throw new CliError(`${subject} in use on ${host}; stop what listens there, or choose others with --ports`);
+    throw new CliError(`${subject} in use on ${upHost}; stop what listens there, or choose others with --ports`);
   }
 
   #spawn(node: SupervisedNode): void {
     const { dataDir, nodeFlags = [], logLevel, program = ownProgram } = this.#options;
     const { id, port } = node;
-    const identityFlags = ['--id', `${id}`, '--host', host, '--port', `${port}`, '--data-dir', nodeDirOf(dataDir, id)];
+    const directory = nodeDirOf(dataDir, id);
+    const identityFlags = ['--id', `${id}`, '--host', upHost, '--port', `${port}`, '--data-dir', directory];
     const memoryFlags = ['--memory-shares', `${this.#nodes.length}`];
     const otherFlags = [...this.#clusterFlags(id), ...memoryFlags, ...nodeFlags, '--log-level', logLevel];
     const restPort = id === 1 ? this.#options.restPort?.toString() : undefined;
@@ -257,7 +257,7 @@ export class Supervisor {
     );
     const members = this.addresses.filter((_, i) => clusters[i] !== undefined && clusters[i] === largestCluster);
     if (members.length > 0 && !bootstrapRecords[id - 1] && !isBootstrapMember) return ['--join', members.join(',')];
-    return ['--peers', ports.map((port, i) => `${i + 1}=${host}:${port}`).join(',')];
+    return ['--peers', ports.map((port, i) => `${i + 1}=${upHost}:${port}`).join(',')];
   }
 
   /** Warns if --ports has fewer ports than the cluster has members: that does not remove the other members. */
@@ -336,6 +336,6 @@ function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', () => resolve(false));
-    server.listen({ port, host, exclusive: true }, () => server.close(() => resolve(true)));
+    server.listen({ port, host: upHost, exclusive: true }, () => server.close(() => resolve(true)));
   });
 }
