@@ -182,6 +182,32 @@ describe('distributed status', () => {
     });
   });
 
+  const leaderless = (id: number, fields = {}) =>
+    JSON.stringify({ ...JSON.parse(status(id, undefined, 42, null)), cluster: 'c1', ...fields });
+  const empty = (id: number) => leaderless(id, { cluster: null, term: 0, applied: 0 });
+
+  it('names an empty member that costs the majority, also if that member is asked first', async () => {
+    const members = await cluster([empty(1), leaderless(2)]);
+    members[0]!.members = [members[0]!];
+    const { code, out, told } = await show(members);
+    expect(out).toMatch(/\n 1 +\S+ +empty .*\n 2 +\S+ +follower /);
+    const text = /^no leader: 1 of 2 .* majority is 2; the data directory of node 1 is empty; .* recover --data-dir/;
+    expect({ code, told }).toEqual({ code: 1, told: [expect.stringMatching(text)] });
+  });
+
+  it('advises no recovery while the members that are down can restore the majority', async () => {
+    const members = await cluster([leaderless(1), empty(2), leaderless(3)]);
+    members[2]!.kill();
+    expect((await show(members)).told.at(-1)).toMatch(/ of node 2 is empty; start node 3$/);
+  });
+
+  it('advises no recovery during the bootstrap, and --peers if no node has a cluster', async () => {
+    const bootstrapping = await show(await cluster([leaderless(1, { term: 0 }), empty(2)]));
+    expect(bootstrapping.told).toEqual([expect.stringMatching(/^no leader at present/)]);
+    const waiting = await show(await cluster([empty(1), empty(2)]));
+    expect(waiting.told).toEqual([expect.stringMatching(/^no leader: no cluster is known to node 1, 2; .*--peers/)]);
+  });
+
   it('names a member whose capacity is below the memory limit, once it holds enough data for an estimate', async () => {
     const holds = (answer: string, logical: number, capacity: number) =>
       answer.replace('"logical":1000', `"logical":${logical},"capacity":${capacity}`);

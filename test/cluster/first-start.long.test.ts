@@ -234,7 +234,7 @@ describe('a node that cannot start says why in one line, and exits', () => {
     await node.start();
     const run = await runProgram(['--port', String(await freePort())], { cwd });
     expect(run.code).toBe(1);
-    expectOneLine(run.stderr, /node-1 is in use by another process; .*--id 2.*--data-dir/);
+    expectOneLine(run.stderr, /node-1 is in use by another process; .*an unused --id and --port .*--data-dir/);
   });
 
   it('with code 1, naming the file, if the log is damaged', async () => {

@@ -62,6 +62,11 @@ const limitTolerance = 1.05;
  * memory.
  */
 const residentTolerance = 1.01;
+/**
+ * Below this size, the estimate mostly reflects that the first pages of memory are partly filled, and is far too low.
+ * It counts there only if the memory is so small that the data fills half of it.
+ */
+const minSampleBytes = 16 * MIB;
 /** How long a member's report stays valid. */
 const reportValidMs = 5_000;
 
@@ -94,7 +99,10 @@ export class Capacity {
   /** Estimates how many logical bytes of the current kind of data this node can hold; 0 if unknown. */
   measure(): number {
     const { store } = this.#replica;
-    return (store.stats().residentLimitBytes > 0 && this.arenaLimit) || Math.floor(store.capacity());
+    const { residentLimitBytes, logicalBytes } = store.stats();
+    if (residentLimitBytes > 0 && this.arenaLimit > 0) return this.arenaLimit;
+    const estimate = Math.floor(store.capacity());
+    return logicalBytes >= minSampleBytes || logicalBytes > estimate / 2 ? estimate : 0;
   }
 
   /**

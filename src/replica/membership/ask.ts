@@ -15,6 +15,9 @@ import {
 } from '../../protocol/cluster.js';
 import { nodeCertificateProblem } from './certificates.js';
 
+/** The end of the error with which a node that has no cluster answers a request for the leader. */
+export const noClusterText = 'belongs to no cluster yet';
+
 /**
  * The outcome: what the node answered, or `unreachable` with the reason why there is no answer. `isUnresponsive`:
  * nothing at all came back, not even a refusal.

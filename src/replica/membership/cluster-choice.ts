@@ -31,6 +31,7 @@ import { isAddress } from '../../protocol/address.js';
 import { type Refusal, refuse } from '../../transport/refusal.js';
 import type { Hello } from '../../transport/types.js';
 import { addressesToAsk } from '../data-directory.js';
+import { warnOfTwoVoters } from '../health/two-voters.js';
 import type { ReplicaCore, RunningHost } from '../host.js';
 import type { Links } from '../links.js';
 import { type BootstrapDependencies, FirstStart, formatPeers } from './bootstrap.js';
@@ -139,10 +140,7 @@ export class ClusterChoice {
   #waitForInitialMembers(peers: readonly PeerAddress[]): void {
     const { id, log } = this.#host.options;
     const otherPeers = peers.filter((peer) => peer.id !== id);
-    if (peers.length === 2)
-      log('warn', 'a cluster of two stops when either node stops; a cluster of three survives the loss of one', {
-        event: 'cluster.of-two',
-      });
+    if (peers.length === 2) warnOfTwoVoters(log);
     // Advise against --join: a joining node would wait for this node to bootstrap, while this node waits for the
     // joining node.
     const startHint = 'start each with the same --peers, and none with --join';

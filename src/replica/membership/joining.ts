@@ -16,7 +16,7 @@ import type { NodeErrorCode, PeerAddress } from '../../config/options.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { type ClusterStatus, type Fields, type JoinAnswer, readJoinAnswer } from '../../protocol/cluster.js';
 import type { BaseHost } from '../host.js';
-import { type Answer, askNode, askStatus } from './ask.js';
+import { type Answer, askNode, askStatus, noClusterText } from './ask.js';
 import { isSuccessorOf } from './lineage.js';
 
 /** The pause before trying all addresses again, when none has admitted this node. */
@@ -28,6 +28,8 @@ const statusTimeoutMs = 5_000;
 /** Maximum number of redirects to a leader that this node follows in one pass over the addresses. */
 const maxRedirects = 3;
 const maxAddresses = 32;
+/** Nodes that start together may lack a cluster for a moment, so the advice on creating one comes only after this. */
+const adviseAfterMs = 3_000;
 
 interface JoinOptions {
   readonly addresses: readonly string[];
@@ -51,6 +53,8 @@ export class Joining {
   #redirects = 0;
   /** At least one node has answered, even if with an error. */
   #hasAnyAnswer = false;
+  /** At least one node that belongs to a cluster has answered. */
+  #hasFoundCluster = false;
   #lastReason = '';
   readonly #loggedWarnings = new Set<string>();
   #cancel: () => void = () => {};
@@ -101,17 +105,25 @@ export class Joining {
   #pause(): void {
     const { env } = this.#host;
     const { giveUpMs, refused } = this.#joinOptions;
-    const isPastDeadline = giveUpMs !== undefined && env.clock.monotonic() - this.#startedAt >= giveUpMs;
-    if (isPastDeadline && !this.#hasAnyAnswer) {
+    const waitedMs = env.clock.monotonic() - this.#startedAt;
+    if (giveUpMs !== undefined && waitedMs >= giveUpMs && !this.#hasAnyAnswer) {
       refused(this.#lastReason, 'other');
       return;
     }
+    if (waitedMs >= adviseAfterMs) this.#adviseOnNewCluster();
     const timer = env.timers.after(retryPauseMs, () => {
       this.#remainingAddresses = [...this.#addresses];
       this.#redirects = 0;
       this.#askNext();
     });
     this.#cancel = () => timer.cancel();
+  }
+
+  /** Nodes that only ask each other to join would wait forever, because none of them bootstraps a cluster. */
+  #adviseOnNewCluster(): void {
+    if (!this.#hasAnyAnswer || this.#hasFoundCluster || this.#joinOptions.cluster !== undefined) return;
+    const remedy = 'for a new cluster, start all nodes with the same --peers, and none with --join';
+    this.#warnOnce(`no node that answers belongs to a cluster, and joining does not create one; ${remedy}`);
   }
 
   #ask(address: string): void {
@@ -172,6 +184,7 @@ export class Joining {
       return;
     }
     const { error, leader, again } = answer.error;
+    this.#hasFoundCluster ||= !error.endsWith(noClusterText);
     if (leader !== null && this.#redirects++ < maxRedirects) this.#ask(leader);
     else if (leader !== null || again) {
       this.#warnOnce(error);

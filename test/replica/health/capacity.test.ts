@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { defaultNodeOptions, type NodeOptions } from '../../../src/config/options.js';
 import { bootstrapLimit, heapBytes } from '../../../src/replica/health/memory.js';
+import type { NodeStatus } from '../../../src/server/clients/status.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { change, initialMembers, statusOf } from '../../support/sim-clusters.js';
@@ -67,6 +68,17 @@ describe("a member with too little memory for the cluster's limit", () => {
     expect((await statusOf(cluster, leader)).members).toHaveLength(3);
     cluster.assertHealthy();
   });
+});
+
+it('a node reports no capacity until it holds enough data for an estimate', async () => {
+  const cluster = new SimCluster('nearly empty', ['wasm']);
+  const node = cluster.node(1);
+  cluster.start(node);
+  const capacity = async () => (JSON.parse((await cluster.ask(node, 'STATUS'))!) as NodeStatus).memory.capacity;
+  expect(await cluster.ask(node, 'SET a 1')).toBe('OK');
+  expect(await capacity()).toBe(0);
+  for (let i = 0; i < 17; i++) await cluster.ask(node, `SETRANGE key${i} ${MiB - 1} x`);
+  expect(await capacity()).toBeGreaterThan(100 * MiB);
 });
 
 describe('the memory limit of a new cluster', () => {

@@ -56,6 +56,46 @@ describe('joining', () => {
     expect(lines.filter((line) => line.includes(' warn '))).toEqual([]);
   });
 
+  it('both nodes warn once if the cluster stays at two voters, and again when it returns to two', async () => {
+    const cluster = await alone('two voters');
+    const warningCounts = () =>
+      [1, 2].map((id) => cluster.node(id).lines.filter((line) => / warn .*a cluster of two stops/.test(line)).length);
+    cluster.start(cluster.node(2), joining(1));
+    await voters(cluster, [1, 2]);
+    expect(warningCounts()).toEqual([0, 0]);
+    await cluster.sleep(10_000);
+    expect(warningCounts()).toEqual([1, 1]);
+    cluster.start(cluster.node(3), joining(1));
+    await voters(cluster, [1, 2, 3]);
+    await cluster.sleep(10_000);
+    expect(warningCounts()).toEqual([1, 1]);
+    await change(cluster, { request: 'remove', id: 3 });
+    await cluster.sleep(10_000);
+    expect(warningCounts()).toEqual([2, 2]);
+  });
+
+  it('new nodes that all have --join advise --peers once, and the advice works', async () => {
+    const cluster = new SimCluster('all join', kinds);
+    const nodes = cluster.nodes.slice(0, 3);
+    for (const node of nodes) cluster.start(node, joining(1, 2, 3));
+    await cluster.sleep(10_000);
+    for (const node of nodes) expect(node.lines.filter((line) => line.includes('the same --peers'))).toHaveLength(1);
+    for (const node of nodes) cluster.kill(node);
+    for (const node of nodes) node.host.restart();
+    for (const node of nodes) cluster.start(node, initialMembers(cluster));
+    await voters(cluster, [1, 2, 3]);
+  });
+
+  it('a node does not advise a new cluster while it waits for the leader of an existing one', async () => {
+    const cluster = await three('join without a leader');
+    for (const id of [2, 3]) cluster.kill(cluster.node(id));
+    await cluster.sleep(3_000);
+    for (const id of [4, 5]) cluster.start(cluster.node(id), joining(1, 4, 5));
+    await cluster.sleep(10_000);
+    expect(cluster.node(4).lines.join('\n')).toContain('node 5 belongs to no cluster yet');
+    expect(cluster.node(4).lines.join('\n')).not.toContain('--peers');
+  });
+
   it('nodes can join a single-node cluster whose address has changed since the bootstrap', async () => {
     const cluster = await alone('moved before others join');
     const [old, moved] = [cluster.node(1), cluster.node(4)];
