@@ -26,11 +26,24 @@ async function run(input: string, ...flags: string[]) {
 const transfer = 'BEGIN\nINCR alice -10\nINCR bob 10\n';
 
 describe('without --bail', () => {
-  it('warns only of the COMMIT that commits despite an error', async () => {
-    const harmless = `${transfer}ROLLBACK\nINCR bob\nBEGIN\nSET c 1\nCOMMIT\n${transfer}COMMIT IFVALUE c 2\n`;
-    const result = await run(`${transfer}COMMIT\n${harmless}${transfer}EXEC\n`);
-    expect(result).toMatchObject({ code: 1, alice: 90 });
-    expect(result.stderr).toMatch(/^distributed: COMMIT .*--bail.*\n$/);
+  it('rolls back at COMMIT after an error, names the command, and goes on', async () => {
+    const script = `${transfer}COMMIT\nINCR bob\nBEGIN\nINCR alice\nCOMMIT\n`;
+    const { code, stdout, stderr } = await runProgram(['cli', cluster.nodes[0]!.address], { input: script });
+    expect([code, stderr]).toEqual([1, '']);
+    const [, , , commit, , ...next] = stdout.split('\n');
+    expect(commit).toBe('ERR aborted COMMIT rolled the transaction back, because this command failed: INCR bob 10');
+    expect(next).toEqual(['OK', '(integer) 101', 'OK', '']);
+  });
+
+  it.each([
+    ['a COMMIT that is read long after the error', `${transfer}${`SET c ${'x'.repeat(200)}\n`.repeat(10_000)}COMMIT\n`],
+    ['a COMMIT with a condition', `${transfer}COMMIT IFVALUE bob x\n`],
+    ['a typo', 'BEGIN\nINCR alice -10\nINRC bob 10\nCOMMIT\n'],
+    ['a refused subscription', 'BEGIN\nINCR alice -10\nSUBSCRIBE news\nCOMMIT\n'],
+    ['a line that is too long', `BEGIN\nINCR alice -10\nSET a ${'x'.repeat(9_000_000)}\nCOMMIT\n`],
+  ])('commits nothing of a transaction with %s', async (_, script) => {
+    const { code, replies, alice } = await run(script);
+    expect([code, replies!.at(-1), alice]).toEqual([1, 'ERR aborted', 100]);
   });
 });
 

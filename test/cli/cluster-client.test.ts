@@ -232,9 +232,8 @@ describe('the CLI’s connection to a cluster', () => {
     await answered();
     expect(replies.slice(5)).toEqual([
       'OK',
-      expect.stringMatching(/^UNKNOWN disconnected /),
-      expect.stringMatching(/^ERR aborted /),
-      expect.stringMatching(/^UNKNOWN disconnected /),
+      // This COMMIT was still waiting for the earlier replies, so its outcome is known.
+      ...Array.from({ length: 3 }, () => expect.stringMatching(/^ERR aborted /)),
       '(nil)',
     ]);
   });

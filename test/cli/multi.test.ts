@@ -31,10 +31,10 @@ describe('MULTI in the CLI', () => {
     expect(sent).toEqual(['COMMIT\r', undefined, undefined]);
   });
 
-  it('an error does not abort the transaction if it precedes MULTI, or if the transaction ends with COMMIT', async () => {
+  it('an error does not abort the transaction if it precedes MULTI', async () => {
     const { node, map } = await fakeNode();
-    await new ScriptRun(node).end('NONSENSE\nMULTI\nSET a 1\nEXEC\nMULTI\nNONSENSE\nSET b 2\nCOMMIT\n');
-    expect([...map.keys()]).toEqual(['a', 'b']);
+    await new ScriptRun(node).end('NONSENSE\nMULTI\nSET a 1\nEXEC\n');
+    expect([...map.keys()]).toEqual(['a']);
   });
 
   it.each(['MULTI', 'MULTI;', 'MULTI now'])('sends no write after a refused %s', async (multi) => {

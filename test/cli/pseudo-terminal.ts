@@ -1,6 +1,8 @@
 /** The built program on a pseudo-terminal, which util-linux's `script` creates, and what a user sees on it. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { minKeyGapMs } from '../../src/cli/shell/paste.js';
 import { hangMs, program, until } from '../support/cluster.js';
 import { Screen } from './screen.js';
 
@@ -65,6 +67,25 @@ export class PseudoTerminal {
     this.child.stdin!.write(text);
   }
 
+  /** Types `text`, and then presses Tab as a person does: after a pause, without which it would count as pasted. */
+  async complete(text = ''): Promise<void> {
+    const start = text === '' ? 0 : this.output.length;
+    this.type(text);
+    // The hints are drawn last, and end with a move back to the cursor.
+    await until('the hints are drawn', hangMs, () => /\x1b\[\d+D$/.test(this.output.slice(start)));
+    await sleep(2 * minKeyGapMs);
+    this.type('\t');
+  }
+
+  /** Sends `text` in chunks of `size` bytes, as a slow connection does. */
+  async trickle(text: string, size: number, gapMs = 1): Promise<void> {
+    const bytes = Buffer.from(text);
+    for (let at = 0; at < bytes.length; at += size) {
+      this.child.stdin!.write(bytes.subarray(at, at + size));
+      await sleep(gapMs);
+    }
+  }
+
   /** All but the hint at the right margin of the prompt. */
   get screen(): string {
     return this.#parts[0];
@@ -78,7 +99,9 @@ export class PseudoTerminal {
     const { text } = new Screen(this.#columns).write(this.output);
     const last = text.slice(text.lastIndexOf('\n') + 1);
     const hint =
-      last.length === (this.#columns ?? 100) - 1 ? /^(?:\[\d+\])?.?>.* {2}(\S.*)$/.exec(last)?.[1] : undefined;
+      last.length === (this.#columns ?? 100) - 1
+        ? /^(?:\(\w+\))?(?:\[\d+\])?.?>.* {2}(\S.*)$/.exec(last)?.[1]
+        : undefined;
     return hint === undefined ? [text, ''] : [text.slice(0, -hint.length).trimEnd(), hint];
   }
 

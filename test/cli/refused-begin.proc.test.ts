@@ -23,6 +23,11 @@ describe('a script whose BEGIN is refused', () => {
     ['BEGIN', 'ERR no-leader', 'ROLLBACK'],
     ['BEGIN TRANSACTION', 'ERR syntax', 'COMMIT'],
     ['BEGIN;', 'ERR syntax', 'COMMIT'],
+    ...['BEGN', 'bgein', 'BEG', 'MUTLI', "'BEGIN'", 'START TRANSACTION;', 'strat transaction', 'TXN'].map((begin) => [
+      begin,
+      'ERR syntax',
+      'ROLLBACK',
+    ]),
   ])('runs no command of the transaction: %s, %s, %s', async (begin, refusal, end) => {
     const { node, map } = await refusing(`${refusal} why`);
     const run = new ScriptRun(node);
@@ -39,10 +44,16 @@ describe('a script whose BEGIN is refused', () => {
     expect([...map.keys()]).toEqual(['b']);
   });
 
-  it('an open transaction continues after a nested BEGIN is refused', async () => {
+  it.each(['STATS', 'LOGIN ada', 'SETT a 1'])('goes on after %s, which resembles no BEGIN', async (line) => {
+    const { node, map } = await fakeNode();
+    await new ScriptRun(node).end(`${line}\nSET b 2\n`);
+    expect([...map.keys()]).toEqual(['b']);
+  });
+
+  it('a nested BEGIN fails the open transaction', async () => {
     const { node, map } = await fakeNode();
     await new ScriptRun(node).end('BEGIN\nSET a 1\nBEGIN\nSET b 2\nCOMMIT\n');
-    expect([...map.keys()]).toEqual(['a', 'b']);
+    expect(map.size).toBe(0);
   });
 
   it('runs no command of the transaction if only part of the next line has arrived', async () => {

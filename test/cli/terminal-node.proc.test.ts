@@ -91,14 +91,14 @@ describe.each([80, 40] as const)('at %i columns', (columns) => {
     await ask('BEGIN');
     await margin(`transaction on ${address}`);
     expect(terminal.output).toContain('\x1b[33m>\x1b[0m ');
-    terminal.type('TYPE us\t');
+    await terminal.complete('TYPE us');
     await terminal.shows('> TYPE user:');
-    terminal.type('\t');
+    await terminal.complete();
     await terminal.shows('user:1      user:2      "user:3 x"\n> TYPE user:');
-    terminal.type('3\t');
+    await terminal.complete('3');
     await terminal.shows('> TYPE "user:3 x"');
     // The keys that are listed all begin with many:a.
-    terminal.type('\x15TYPE ma\t');
+    await terminal.complete('\x15TYPE ma');
     await terminal.shows('> TYPE many:');
     terminal.type('\x15');
     await other.askAll(['SET many:0 1', 'DEL many:0', `SET many:${columns} 1`]);
@@ -136,12 +136,15 @@ it('cancels a blocking command on Ctrl-C, without popping an element', async () 
   expect(await ask('LPOP queue')).toEqual(['"a"']);
 });
 
-it('says after an error that the transaction is still open', async () => {
-  const { ask } = await open(80);
+it('says after an error that the transaction has failed', async () => {
+  const { terminal, ask } = await open(80);
   await ask('BEGIN');
-  expect((await ask('INCR json')).at(-1)).toBe('(the transaction is still open; ROLLBACK discards it)');
-  expect(await ask('PING')).toEqual(['PONG']);
-  await ask('ROLLBACK');
+  terminal.type('INCR json\r');
+  await terminal.shows('(the transaction has failed, and cannot commit; ROLLBACK leaves it)\n(failed)>');
+  terminal.type('PING\r');
+  await terminal.shows('PONG\n(failed)>');
+  terminal.type('ROLLBACK\r');
+  await terminal.shows('OK\n>');
   expect((await ask('INCR json')).join(' ')).not.toContain('ROLLBACK');
 });
 
@@ -155,9 +158,9 @@ it('completes keys as the logged-in user, and reports a denial', async () => {
   expect(await other.ask('ACL SETUSER app on >secret ~user:* +@all')).toBe('OK');
   const { terminal, ask } = await open(80);
   expect(await ask('AUTH app secret')).toEqual(['OK']);
-  terminal.type('TYPE user:3\t');
+  await terminal.complete('TYPE user:3');
   await terminal.shows('> TYPE "user:3 x"');
-  terminal.type('\x15TYPE js\t');
+  await terminal.complete('\x15TYPE js');
   await terminal.shows(')\n> TYPE js');
   expect(terminal.screen).toContain('(no keys to complete: ERR denied ');
 });
@@ -183,6 +186,6 @@ it('shows the database in the prompt, and completes its keys', async () => {
   const { terminal } = await open(80);
   terminal.type('SELECT 7\rSET seventh 1\r');
   await terminal.shows('OK\nOK\n[7]>');
-  terminal.type('GET sev\t');
+  await terminal.complete('GET sev');
   await terminal.shows('[7]> GET seventh [STALE]');
 });

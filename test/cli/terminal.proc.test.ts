@@ -146,7 +146,7 @@ describe('the CLI on a terminal', () => {
     const [node] = await fakes(1);
     const terminal = open(node!);
     await terminal.shows('>');
-    terminal.type('roll\t');
+    await terminal.complete('roll');
     await terminal.shows('> rollback');
     terminal.type('\x15');
     await terminal.shows('>');
@@ -219,7 +219,7 @@ describe('the CLI on a terminal', () => {
     await until('it is typed', 5_000, () => terminal.screen.includes('> INCR a'));
     first!.kill();
     // The line that the user was typing is still there, below the note.
-    await until('the note', 10_000, () => /\n\(.*\)\n> INCR a/s.test(terminal.screen));
+    await until('the note', 10_000, () => /\n\(.*\)\n\(failed\)> INCR a/s.test(terminal.screen));
     expect(terminal.screen.replaceAll('\n', ' ')).toContain(
       `(the connection to ${first!.address} was lost (connection reset); the open transaction was rolled back; connected to ${second!.address})`.slice(
         0,
@@ -239,7 +239,7 @@ describe('the CLI on a terminal', () => {
     node!.script = (line) => (line.startsWith('KEYS') ? 'silent' : undefined);
     const terminal = open(node!);
     await terminal.shows('>');
-    terminal.type('GET a\t');
+    await terminal.complete('GET a');
     await until('the look-up has come', 5_000, () => node!.received.includes('KEYS a LIMIT 61'));
     terminal.type('b\r');
     await terminal.shows('> GET ab\n(nil)\n>');

@@ -11,19 +11,18 @@
  *   if the retry session is gone, or if no node answers.
  * - A transaction ends with its connection. Each of its commands gets `ERR aborted` until a COMMIT, a ROLLBACK or the
  *   next BEGIN, because a SET that was meant for the transaction must not run on its own. If the client had already
- *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed. The writes before
- *   such a COMMIT that had no reply yet get UNKNOWN.
+ *   sent the COMMIT, it sends it again, and the reply tells whether the transaction was committed.
  *
  * ## A BEGIN that the node refuses
  *
  * The node would run the commands after it on their own. So the client sends nothing after a BEGIN until it has the
  * reply. If that is a refusal, and the sender has gone on without seeing it, reads and writes get `ERR aborted` until a
- * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction.
+ * COMMIT, a ROLLBACK or the next BEGIN. A sender that has waited for the refusal knows that it has no transaction. A
+ * mistyped BEGIN counts as refused, and only a program is trusted to have seen that: a slow paste looks like typing.
  *
- * ## EXEC
+ * ## COMMIT and EXEC
  *
- * COMMIT commits the other commands after an error, but users of EXEC (multi.ts) expect all or nothing. So
- * an EXEC waits for all earlier replies, and is sent as ROLLBACK if one of those in its transaction was an error.
+ * Both wait for all earlier replies, and may then be sent as ROLLBACK (transaction.ts).
  *
  * ## SELECT
  *
@@ -55,7 +54,6 @@ import {
   beginRefusedReply,
   blockMsOf,
   type CommandKind,
-  kindOf,
   leavesNoTransaction,
   noRawReplies,
   selectedDatabase,
@@ -72,8 +70,9 @@ import { replyTimeoutFor, watchReplyTimeout } from '../../client/reply-timeout.j
 import { leavesOutcomeUnknown } from '../../client/sequences.js';
 import { messages } from '../../protocol/commands.js';
 import { reasonOf } from '../../terminal/report.js';
-import { execAborted, multiNote, resolveAlias } from './multi.js';
+import { multiNote, resolveAlias } from './multi.js';
 import { Sequencer } from './sequencer.js';
+import { intendedKindOf, TransactionRecord } from './transaction.js';
 import { nameOf } from './typed.js';
 
 export interface ClusterClientOptions {
@@ -94,6 +93,8 @@ export interface ClusterClientHandlers {
   reply(line: Buffer, sent: Buffer): void;
   /** A message for the user that is not a reply. */
   note(text: string): void;
+  /** Whether the sender may be a program that checks each reply, and so may commit after an error. */
+  readonly mayBeProgram?: boolean;
   /** Called when a COMMIT succeeds although a command in its transaction got an error. */
   partialCommit?(): void;
   /** Called after each new connection. */
@@ -115,8 +116,12 @@ interface PendingLine {
   readonly selects?: number | undefined;
   /** A SESSION command of the client itself. */
   readonly isInternal?: true;
-  /** Set for an EXEC: `undecided` until it becomes a COMMIT or a ROLLBACK; `aborted` if it became a ROLLBACK. */
-  readonly exec?: 'undecided' | 'aborted' | undefined;
+  /** Whether the sender sent the line before it could see the reply to the previous one. */
+  readonly isPipelined?: boolean;
+  /** Set for a COMMIT or EXEC until it is known whether it must roll back. */
+  readonly undecided?: 'COMMIT' | 'EXEC' | undefined;
+  /** For the ROLLBACK that replaces a COMMIT or EXEC: the reply that the user gets. */
+  readonly rollbackReply?: string;
   /** The line's sequence number in the retry session. */
   sequence?: number;
   /** The line must be sent without a sequence. */
@@ -163,8 +168,8 @@ export class ClusterClient {
   full = false;
   /** Whether a transaction is open after the last delivered reply. */
   inTransaction = false;
-  /** Whether a command in the latest transaction got an error. It outlasts a failover, as the COMMIT may too. */
-  #hasFailedCommand = false;
+  /** The latest transaction. It outlasts a failover, as its COMMIT may too. */
+  #transaction = new TransactionRecord(false);
   /** The last AUTH that the node has accepted on the present connection. */
   authLine: Buffer | undefined;
   #hasExplainedMulti = false;
@@ -209,19 +214,24 @@ export class ClusterClient {
   }
 
   /** Sends a line, without its newline, now or as soon as there is a connection. */
-  send(inputLine: Buffer): void {
+  send(inputLine: Buffer, hasUnseenReplies = false): void {
     const { alias, line = inputLine } = resolveAlias(inputLine) ?? {};
     if (alias === 'MULTI' && !this.#hasExplainedMulti) {
       this.#hasExplainedMulti = true;
       this.#handlers.note(multiNote);
     }
-    const kind = kindOf(line);
+    const kind = intendedKindOf(line);
     if (kind === 'constant' && asksForRaw(line)) {
-      this.refuse(noRawReplies);
+      this.refuse(noRawReplies, line);
       return;
     }
-    const exec = alias === 'EXEC' && kind === 'commit' ? 'undecided' : undefined;
-    this.#items.push({ line, kind, exec, selects: kind === 'constant' ? selectedDatabase(line) : undefined });
+    this.#items.push({
+      line,
+      kind,
+      isPipelined: hasUnseenReplies || this.unanswered > 0,
+      undecided: kind !== 'commit' ? undefined : alias === 'EXEC' ? alias : 'COMMIT',
+      selects: kind === 'constant' ? selectedDatabase(line) : undefined,
+    });
     this.#pendingBytes += line.length;
     this.full = this.unanswered >= maxLines || this.#pendingBytes >= maxBytes;
     if (this.#link.wire) this.#transmit();
@@ -229,9 +239,15 @@ export class ClusterClient {
   }
 
   /** Takes the place of a line that must not be sent: delivers `answer` as its reply, after the earlier replies. */
-  refuse(answer: string): void {
-    this.#items.push({ line: Buffer.alloc(0), kind: 'constant', answer });
+  refuse(answer: string, line: Buffer = emptyBuffer): void {
+    this.#items.push({ line, kind: 'constant', answer });
+    this.#pendingBytes += line.length;
     this.#deliverAnswers();
+  }
+
+  /** Makes the COMMIT of the open transaction roll back, because the caller has dropped some of its lines. */
+  failTransaction(reason: string): void {
+    if (this.inTransaction) this.#transaction.failure ??= reason;
   }
 
   /** The host:port of the connected node. */
@@ -256,6 +272,11 @@ export class ClusterClient {
   /** Whether a BEGIN still awaits its COMMIT or ROLLBACK, even if the transaction was lost or refused. */
   get lacksCommit(): boolean {
     return this.inTransaction || this.#abortReply !== undefined;
+  }
+
+  /** Whether a transaction awaits its end, but was lost or refused, or had an error. */
+  get hasFailedTransaction(): boolean {
+    return this.inTransaction ? this.#transaction.failure !== undefined : this.lacksCommit;
   }
 
   /** Pauses the delivery of replies until `resume`. */
@@ -310,7 +331,7 @@ export class ClusterClient {
     if (this.#nextToSend === this.#head) connection.heardMs = performance.now();
     const out: Buffer[] = [];
     for (; this.#nextToSend < this.#items.length && !this.#isSelecting; this.#nextToSend++) {
-      if (!this.#decideExec()) break;
+      if (!this.#decideCommit()) break;
       let item = this.#items[this.#nextToSend]!;
       item.answer ??= item.canResend ? undefined : this.#replyIfAborted(item);
       if (item.answer !== undefined) continue;
@@ -332,19 +353,19 @@ export class ClusterClient {
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
-    // If an EXEC was waiting only for locally generated replies, no node reply will resume it, so do that here.
-    if (this.#link.wire && this.#items[this.#head]?.exec === 'undecided') this.#transmit();
+    // If a COMMIT was waiting only for locally generated replies, no node reply will resume it, so do that here.
+    if (this.#link.wire && this.#items[this.#head]?.undecided) this.#transmit();
   }
 
-  /** Turns the next line, if it is an EXEC, into a COMMIT or a ROLLBACK. Returns false if it must wait for replies. */
-  #decideExec(): boolean {
-    const { exec, line, answer } = this.#items[this.#nextToSend]!;
-    if (exec !== 'undecided' || answer !== undefined) return true;
+  /** If the next line is a COMMIT or EXEC, decides whether it rolls back. Returns false if it must wait for replies. */
+  #decideCommit(): boolean {
+    const { undecided, isPipelined, line, answer } = this.#items[this.#nextToSend]!;
+    if (undecided === undefined || answer !== undefined) return true;
     if (this.#nextToSend > this.#head) return false;
-    const mustRollBack = this.inTransaction && this.#hasFailedCommand;
-    const item: PendingLine = mustRollBack
-      ? { line: rollback, kind: 'rollback', exec: 'aborted' }
-      : { line, kind: 'commit' };
+    if (isPipelined) this.#transaction.isAwaited = false;
+    const rollbackReply = this.inTransaction ? this.#transaction.refusalOf(undecided) : undefined;
+    const item: PendingLine =
+      rollbackReply === undefined ? { line, kind: 'commit' } : { line: rollback, kind: 'rollback', rollbackReply };
     this.#items[this.#nextToSend] = item;
     this.#pendingBytes += item.line.length - line.length;
     return true;
@@ -444,19 +465,29 @@ export class ClusterClient {
     this.#handlers.drain();
   }
 
-  #trackTransaction({ kind, answer }: PendingLine, reply: string): void {
-    if (this.inTransaction) this.#hasFailedCommand ||= isErrorReply(reply);
-    else if (kind === 'begin') this.#hasFailedCommand = false;
-    if (kind === 'begin' && answer === undefined) this.#onBeginReply(reply);
-    if (kind === 'commit' || kind === 'rollback') this.inTransaction = false;
-    const hasCommitted = kind === 'commit' && !isErrorReply(reply) && reply !== '(nil)';
-    if (hasCommitted && this.#hasFailedCommand) this.#handlers.partialCommit?.();
+  #trackTransaction(item: PendingLine, reply: string): void {
+    const { kind, line, answer } = item;
+    if (kind === 'commit' || kind === 'rollback') {
+      this.inTransaction = false;
+      const hasCommitted = kind === 'commit' && !isErrorReply(reply) && reply !== '(nil)';
+      if (hasCommitted && this.#transaction.failure !== undefined) this.#handlers.partialCommit?.();
+    } else if (this.inTransaction) {
+      this.#transaction.onReply(line, reply);
+      this.#transaction.isAwaited &&= this.#isAwaited(item);
+    } else if (kind === 'begin') {
+      const mayBeProgram = this.#handlers.mayBeProgram === true;
+      const isAwaited = this.#isAwaited(item);
+      this.#transaction = new TransactionRecord(mayBeProgram && isAwaited);
+      if (answer !== undefined) return;
+      this.inTransaction = reply === 'OK';
+      const isSeen = isAwaited && (mayBeProgram || !reply.startsWith('ERR syntax '));
+      if (leavesNoTransaction(reply) && !isSeen) this.#abortReply = beginRefused;
+    }
   }
 
-  #onBeginReply(reply: string): void {
-    if (reply === 'OK') this.inTransaction = true;
-    if (this.inTransaction || !leavesNoTransaction(reply)) return;
-    if (this.unanswered > 0 || this.#handlers.isAhead?.()) this.#abortReply = beginRefused;
+  /** Whether the sender waited for the previous reply before this line, and now waits for this line's reply. */
+  #isAwaited({ isPipelined }: PendingLine): boolean {
+    return !isPipelined && this.unanswered === 0 && !this.#handlers.isAhead?.();
   }
 
   #deliverAnswers(): void {
@@ -616,23 +647,23 @@ export class ClusterClient {
   /** After a loss of the connection: decides for each sent line whether to send it again or which reply it gets. */
   #resolveSent(lossText: string): void {
     const sent = this.#items.slice(this.#head, this.#nextToSend);
-    let fate: TransactionFate = this.inTransaction ? fateOf(sent, 0) : 'none';
-    for (const [i, item] of sent.entries()) {
+    let inTransaction = this.inTransaction;
+    for (const item of sent) {
       if (item.answer !== undefined) continue;
-      if (fate === 'none' && item.kind === 'begin') fate = fateOf(sent, i + 1);
-      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, fate, lossText);
+      if (item.kind === 'begin') inTransaction = true;
+      item.answer = item.isInternal ? 'no reply needed' : this.#answerOf(item, inTransaction, lossText);
       if (item.answer === undefined) item.canResend = true;
-      if (item.kind === 'commit' || item.kind === 'rollback') fate = 'none';
+      if (item.kind === 'commit' || item.kind === 'rollback') inTransaction = false;
     }
-    if (fate !== 'none') this.#abortReply = abortedText(lossText);
+    if (inTransaction) this.#abortReply = abortedText(lossText);
     this.inTransaction = false;
     this.#nextToSend = this.#head;
     this.#deliverAnswers();
   }
 
   /** The reply to a line that was sent before the connection was lost; undefined if it can be sent again. */
-  #answerOf(item: PendingLine, fate: TransactionFate, lossText: string): string | undefined {
-    if (item.sequence === undefined) return answerOf(item.kind, fate, lossText);
+  #answerOf(item: PendingLine, inTransaction: boolean, lossText: string): string | undefined {
+    if (item.sequence === undefined) return answerOf(item.kind, inTransaction, lossText);
     item.unknownReply = unknownText(lossText);
     if (this.#sequencer.canResend) return undefined;
     delete item.sequence;
@@ -680,23 +711,13 @@ const othersKnowOutcome = ({ code, subcode }: ErrorReply): boolean =>
 
 const isDefinite = (reply: Buffer | undefined): boolean => reply?.toString('latin1', 0, 4) === 'ERR ';
 
-/**
- * The state of a sent line's transaction when the connection was lost: `none` outside a transaction, `gone` if the
- * COMMIT was not sent, `undecided` if it was.
- */
-type TransactionFate = 'none' | 'gone' | 'undecided';
-
-function fateOf(items: readonly PendingLine[], from: number): TransactionFate {
-  const end = items.slice(from).find((item) => item.kind === 'commit' || item.kind === 'rollback');
-  return end?.kind === 'commit' ? 'undecided' : 'gone';
-}
-
 /** The reply to an unsequenced line that was in flight when the connection was lost; undefined to resend it. */
-function answerOf(kind: CommandKind, fate: TransactionFate, lossText: string): string | undefined {
+function answerOf(kind: CommandKind, inTransaction: boolean, lossText: string): string | undefined {
   if (kind === 'quit') return 'OK';
   if (kind === 'constant') return undefined;
-  if (fate === 'none') return kind === 'write' ? unknownText(lossText) : undefined;
-  if (fate === 'undecided' && (kind === 'write' || kind === 'commit')) return unknownText(lossText);
+  if (!inTransaction) return kind === 'write' ? unknownText(lossText) : undefined;
+  // A COMMIT is sent only after all earlier replies, so any other line belongs to a transaction that cannot commit.
+  if (kind === 'commit') return unknownText(lossText);
   return kind === 'rollback' ? 'OK' : abortedText(lossText);
 }
 
@@ -705,7 +726,7 @@ function answerOf(kind: CommandKind, fate: TransactionFate, lossText: string): s
  * outcome is still unknown.
  */
 function outcomeOf(item: PendingLine, reply: Buffer): Buffer {
-  if (item.exec === 'aborted') return Buffer.from(execAborted);
+  if (item.rollbackReply !== undefined) return Buffer.from(item.rollbackReply);
   if (item.unknownReply === undefined || item.sequence === undefined) return reply;
   return leavesOutcomeUnknown(reply.toString('latin1', 0, headBytes)) ? Buffer.from(item.unknownReply) : reply;
 }

@@ -5,6 +5,7 @@
  * Invariants:
  * - Hints are on the screen only while the cursor is at the end of the line, and are erased before the next key has an
  *   effect. So they never stay in the scrollback.
+ * - Pasted text (paste.ts) is inserted at the cursor, and has no other effect.
  * - No key waits for a completion. A completion that arrives after another key is dropped.
  */
 import { createInterface, type Interface, type Key } from 'node:readline';
@@ -12,14 +13,18 @@ import type { ReadStream, WriteStream } from 'node:tty';
 import { padded, widest, widthOf } from '../display/layout.js';
 import { coloured } from '../display/style.js';
 import type { Completions } from './completion.js';
+import { bracketedPasteOff, bracketedPasteOn, PasteFilter } from './paste.js';
 import { HistorySearch } from './search.js';
 
 export interface EditorHandlers {
-  line(text: string): void;
+  /** `hasControls`: the user pasted control characters into the line, which now has U+FFFD in their place. */
+  line(text: string, hasControls: boolean): void;
   /** `interrupt`, `suspend` and `end` handle Ctrl-C, Ctrl-Z and Ctrl-D. */
   interrupt(): void;
   suspend(): void;
   end(): void;
+  /** Called when the terminal is gone. */
+  hangUp(): void;
   /** Handles Tab: returns the last word of `text` and its completions. */
   complete(text: string): readonly [word: string, found: Completions | Promise<Completions>];
   /** Returns the hint after the cursor, and candidates for the right margin (the first that fits is shown). */
@@ -28,6 +33,9 @@ export interface EditorHandlers {
 
 const eraseLine = '\x1b[K';
 const eraseBelow = '\x1b[J';
+/** Control characters other than the tab. On the screen, they would control the terminal. */
+const controls = /[^\P{Cc}\t]/gu;
+const isDumb = (): boolean => process.env.TERM === 'dumb';
 
 export class LineEditor {
   /** The history of the arrow keys and of Ctrl-R, newest first. Readline adds to this array. */
@@ -38,7 +46,14 @@ export class LineEditor {
   readonly #readline: Interface;
   /** Readline's own handler of keys. */
   readonly #readlineKeyHandler: (text: string | undefined, key: Key) => void;
+  readonly #paste = new PasteFilter({
+    key: (text, key) => this.#onKey(text, key),
+    text: (text) => this.#onPastedText(text),
+  });
+  #hasPastedControls = false;
   #prompt = '';
+  /** The prompt that stays in the scrollback. */
+  #finalPrompt = '';
   /** Whether a prompt is showing. False from when the user submits a line until the next prompt. */
   #isPrompting = false;
   #search: HistorySearch | undefined;
@@ -60,13 +75,22 @@ export class LineEditor {
     this.#readline = createInterface({ input, output, ...options })
       .on('line', (line) => {
         this.#isPrompting = false;
-        handlers.line(line);
+        const hasControls = this.#hasPastedControls && line.includes('\ufffd');
+        this.#hasPastedControls = false;
+        handlers.line(line, hasControls);
       })
       .on('SIGINT', handlers.interrupt)
       .on('SIGTSTP', handlers.suspend)
-      .on('close', handlers.end);
+      .on('close', handlers.hangUp);
     this.#readlineKeyHandler = input.listeners('keypress').at(-1) as (text: string | undefined, key: Key) => void;
-    input.off('keypress', this.#readlineKeyHandler).on('keypress', this.#onKey);
+    input.off('keypress', this.#readlineKeyHandler).on('keypress', this.#onKeypress);
+    this.#markPastes(true);
+    process.on('exit', this.#onExit);
+  }
+
+  /** Whether more input has begun to arrive: part of a line, or of a paste. */
+  get hasInput(): boolean {
+    return this.line !== '' || this.#paste.isPasting;
   }
 
   get line(): string {
@@ -77,9 +101,10 @@ export class LineEditor {
     return this.#output.columns || 80;
   }
 
-  /** Shows the prompt, or replaces the one that is shown. */
-  prompt(text: string): void {
+  /** Shows the prompt, or replaces the one that is shown. `finalText` replaces it when the user submits the line. */
+  prompt(text: string, finalText = text): void {
     this.#prompt = text;
+    this.#finalPrompt = finalText;
     this.#isPrompting = true;
     this.#redraw();
   }
@@ -106,11 +131,34 @@ export class LineEditor {
     this.#output.write(`${mark}\n`);
   }
 
+  /** Ends the row of the prompt, if one is showing. */
+  endPrompt(): void {
+    this.#eraseHints();
+    if (this.#isPrompting) this.leaveLine('');
+  }
+
+  /** Takes the terminal, or gives it back in the mode that a shell expects. */
+  setActive(isActive: boolean): void {
+    // Leave raw mode first: Node.js skips a change to the mode that it last set, even if a shell has changed it.
+    this.#input.setRawMode(false);
+    if (isActive) this.#input.setRawMode(true);
+    this.#markPastes(isActive);
+  }
+
   close(): void {
     this.#eraseHints();
     this.#isPrompting = false;
-    this.#input.off('keypress', this.#onKey);
+    this.#paste.close();
+    this.#markPastes(false);
+    process.off('exit', this.#onExit);
+    this.#input.off('keypress', this.#onKeypress);
     this.#readline.close();
+  }
+
+  readonly #onExit = (): void => this.#markPastes(false);
+
+  #markPastes(isOn: boolean): void {
+    if (!isDumb()) this.#output.write(isOn ? bracketedPasteOn : bracketedPasteOff);
   }
 
   #setLine(line: string, cursor = line.length): void {
@@ -123,10 +171,19 @@ export class LineEditor {
     this.#drawHints();
   }
 
-  readonly #onKey = (text: string | undefined, key: Key): void => {
+  readonly #onKeypress = (text: string | undefined, key: Key): void => this.#paste.press(text, key);
+
+  #onPastedText(pasted: string): void {
+    const text = pasted.replace(controls, '\ufffd');
+    this.#hasPastedControls ||= text !== pasted;
+    // Readline takes a key without a name for text.
+    this.#onKey(text, { sequence: text });
+  }
+
+  #onKey(text: string | undefined, key: Key): void {
     this.#keyCount++;
     this.#eraseHints();
-    if (!this.#handleSearchKey(text, key)) this.#readlineKeyHandler(text, key);
+    if (!this.#handleSearchKey(text, key)) this.#edit(text, key);
     // Draw the hints once per paste, not once per key.
     if (this.#areHintsScheduled) return;
     this.#areHintsScheduled = true;
@@ -134,7 +191,26 @@ export class LineEditor {
       this.#areHintsScheduled = false;
       this.#drawHints();
     });
-  };
+  }
+
+  #edit(text: string | undefined, key: Key): void {
+    const { line, cursor } = this.#readline;
+    const isText = text !== undefined && !key.meta && key.name !== 'tab' && text.search(controls) < 0;
+    if (key.name === 'return') this.#showFinalPrompt();
+    // On Ctrl-D readline would close, and so ignore Ctrl-C while the last commands run.
+    if (key.ctrl && key.name === 'd' && line === '') this.#handlers.end();
+    // Readline appends the characters of a chunk wherever the cursor is, and ends a line at a Unicode separator.
+    else if (isText && (cursor < line.length || /[\u2028\u2029]/.test(text))) {
+      this.#setLine(line.slice(0, cursor) + text + line.slice(cursor), cursor + text.length);
+      if (this.#isPrompting) this.#readline.prompt(true);
+    } else this.#readlineKeyHandler(text, key);
+  }
+
+  #showFinalPrompt(): void {
+    if (!this.#isPrompting || this.#finalPrompt === this.#prompt || isDumb()) return;
+    this.#readline.setPrompt(this.#finalPrompt);
+    this.#readline.prompt(true);
+  }
 
   /** Whether the key belongs to the history search. Any other key ends a search, and then edits the line found. */
   #handleSearchKey(text: string | undefined, key: Key): boolean {
@@ -178,7 +254,7 @@ export class LineEditor {
 
   #drawHints(): void {
     const { line, cursor } = this.#readline;
-    if (!this.#isPrompting || this.#search || cursor < line.length || process.env.TERM === 'dumb') return;
+    if (!this.#isPrompting || this.#search || cursor < line.length || isDumb()) return;
     const [cursorHint, margins] = this.#handlers.hints(line);
     // The last column stays empty, because terminals differ in where the cursor is after it.
     const freeColumns = this.width - 1 - this.#readline.getCursorPos().cols;

@@ -55,7 +55,7 @@ const aboutTransactions = [
   'A transaction takes the commands on keys of every type, and KEYS, COUNT and RANGE. It refuses scripts, and Redis ' +
     'commands without keys, such as SCAN and PUBLISH. LPUSH, RPUSH and XADD reply QUEUED, and blocking commands do not wait.',
   'The CLI sends MULTI, EXEC and DISCARD as BEGIN, COMMIT and ROLLBACK. After a command has got an error, COMMIT ' +
-    'commits the others, but EXEC rolls back.',
+    'or EXEC rolls back.',
 ];
 
 /** The output of HELP with these arguments, or undefined if the node must answer. */

@@ -6,6 +6,7 @@
 import { appendFileSync, chmodSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
+import { mayHoldPassword } from './passwords.js';
 
 /** History lines to keep. The file is trimmed to this count once it has more than twice as many. */
 const maxLines = 1_000;
@@ -32,13 +33,16 @@ export class History {
   constructor(path: string | undefined) {
     this.#path = path;
     if (path === undefined) return;
-    const savedLines = ignoringErrors(() => readFileSync(path, 'utf8').split('\n').filter(worthKeeping)) ?? [];
-    if (savedLines.length > 2 * maxLines) ignoringErrors(() => replace(path, savedLines.slice(-maxLines)));
+    const allLines = ignoringErrors(() => readFileSync(path, 'utf8').split('\n').filter(Boolean)) ?? [];
+    const savedLines = allLines.filter(worthKeeping);
+    // An older version may have saved a password, which must leave the file too.
+    if (savedLines.length > 2 * maxLines || savedLines.length < allLines.length)
+      ignoringErrors(() => replace(path, savedLines.slice(-maxLines)));
     this.lines = savedLines.slice(-maxLines).reverse();
     this.#lastLine = this.lines[0];
   }
 
-  /** Adds a line, unless it is blank, too long, a login, or equal to the last one. */
+  /** Adds a line, unless it is blank, too long or equal to the last one, or may hold a password. */
   add(line: string): void {
     const path = this.#path;
     if (path === undefined || !worthKeeping(line) || line === this.#lastLine) return;
@@ -51,9 +55,7 @@ export class History {
   }
 }
 
-/** Whether to save a line. AUTH and ACL SETUSER are excluded, because they may contain a password. */
-const worthKeeping = (line: string): boolean =>
-  line.trim() !== '' && line.length <= maxChars && !/^\s*"?(auth|acl"?\s+"?setuser)\b/i.test(line);
+const worthKeeping = (line: string): boolean => line.trim() !== '' && line.length <= maxChars && !mayHoldPassword(line);
 
 function replace(path: string, lines: readonly string[]): void {
   const temporaryPath = `${path}.${process.pid}`;

@@ -84,6 +84,7 @@ class PipeRunner {
     this.#client = new ClusterClient(options, {
       reply: (line, sent) => this.#onReply(line, sent),
       note: printNotice,
+      mayBeProgram: !('isTTY' in input && input.isTTY),
       partialCommit: () => printNotice(partialCommitWarning),
       isAhead: () => this.#isAhead(),
       drain: () => this.#readMore(),
@@ -154,7 +155,7 @@ class PipeRunner {
     if (!command)
       return void this.#client.refuse(`ERR too-large line of more than ${maxLineBytes} bytes; it was not sent`);
     const streamCommand = streamCommandIn(command);
-    if (!streamCommand) return void this.#client.send(command);
+    if (!streamCommand) return void this.#client.send(command, this.#replies.length > 0);
     this.#stream = { command: streamCommand };
     this.#continueIfAnswered();
   }
@@ -180,7 +181,7 @@ class PipeRunner {
     const error = await runStream(stream.command, this.#client, output, stream.running.signal);
     if (error === undefined || this.#isFinished) return;
     this.#stream = undefined;
-    this.#client.refuse(error);
+    this.#client.refuse(error, Buffer.from(stream.command.name));
     this.#sendUnsent();
     this.#readMore();
   }

@@ -2,6 +2,8 @@
  * The CLI on a terminal: it shows a prompt, reads a command (editor.ts) and lays out the reply (reply.ts).
  *
  * - The prompt is `> `, or `[1]> ` in database 1. Its colour and a hint at the margin show transaction and node.
+ *   It names a failed transaction, and without colours also an open one.
+ * - Ctrl-D leaves when all commands have their replies. Whatever is dropped on the way out is reported.
  * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
@@ -24,8 +26,10 @@ import { type EditorHandlers, LineEditor } from './editor.js';
 import { commandHelp, localHelp } from './help.js';
 import { History } from './history.js';
 import { completeKey } from './keys.js';
+import { resolveAlias } from './multi.js';
 import { replyLines } from './reply.js';
 import { runStream, type StreamCommand, type StreamOutput, streamCommandIn } from './streams.js';
+import { excerptOf, intendedKindOf } from './transaction.js';
 import { curlyQuoteWarning, InputConverter, isBlankOrComment, nameOf } from './typed.js';
 
 interface TerminalOptions extends ClusterClientOptions {
@@ -42,6 +46,15 @@ interface TerminalOptions extends ClusterClientOptions {
   readonly wholeCluster?: boolean;
 }
 
+interface QueuedCommand {
+  readonly line: string;
+  /** Whether it was pasted with control characters, and so must not run. */
+  readonly hasControls: boolean;
+}
+
+const pastedControls =
+  'ERR syntax the pasted command has a control character, so it was not sent; ' +
+  'write it as an escape in double quotes, such as "\\u001b"';
 const outOfMemory = 'ERR out-of-memory ';
 /** Words that users know from other programs, and the commands that they stand for. */
 const commandAliases: ReadonlyMap<string, string> = new Map([
@@ -52,6 +65,8 @@ const clearScreen = '\x1b[H\x1b[2J';
 /** After a blocking command has waited this long, the CLI prints that Ctrl-C ends the wait. */
 const blockedNoteMs = 500;
 
+const countOf = (commands: number): string => (commands === 1 ? '1 command' : `${commands} commands`);
+
 export class Terminal {
   /** Resolves with the exit code when the user has left. */
   readonly exited: Promise<number>;
@@ -59,15 +74,18 @@ export class Terminal {
   readonly #client: ClusterClient;
   readonly #history: History;
   readonly #paint = terminalPaint();
-  readonly #queue: string[] = [];
+  readonly #queue: QueuedCommand[] = [];
   /** The command that the user is typing. */
   #converter = new InputConverter();
+  #hasControls = false;
   #editor: LineEditor | undefined;
   /** The command that waits for its reply. */
   #command: string | undefined;
   #blockedNoteTimer: NodeJS.Timeout | undefined;
   /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
+  /** Whether the user has pressed Ctrl-D. */
+  #isLeaving = false;
   #isClosing = false;
   #resolveExit: (code: number) => void = () => {};
 
@@ -81,9 +99,9 @@ export class Terminal {
       reply: (line) => this.#onReply(line.toString()),
       note: (text) => this.#printNote(text),
       connected: () => this.#prompt(),
-      isAhead: () => this.#queue.some((line) => !isBlankOrComment(line)),
+      isAhead: () => this.#queue.length > 0 || this.#editor?.hasInput === true,
       drain: () => {},
-      quit: () => this.close(),
+      quit: () => this.#close(0),
       unreachable: (reason) => this.#printNote(`${reason}; the next command tries again`),
     };
     this.#client = new ClusterClient(options, handlers);
@@ -93,10 +111,11 @@ export class Terminal {
   async start(): Promise<void> {
     await this.#client.start();
     this.#editor = new LineEditor(this.#options.input, this.#options.output, this.#history.lines, {
-      line: (line) => this.#onLine(line),
+      line: (line, hasControls) => this.#onLine(line, hasControls),
       interrupt: () => this.#onInterrupt(),
       suspend: () => this.#suspend(),
       end: () => this.#onEnd(),
+      hangUp: () => this.close(),
       complete: (text) => this.#complete(text),
       hints: (line) => [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
     });
@@ -109,17 +128,45 @@ export class Terminal {
     this.#print([`(${printable(text)})`]);
   }
 
-  /** Closes the connection and restores the terminal. */
+  /** Leaves at once: closes the connection and restores the terminal. */
   close(): void {
+    this.#close(this.#queue.length > 0 || this.#unansweredWrite !== undefined ? 1 : 0);
+  }
+
+  #close(exitCode: number): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
+    this.#editor?.endPrompt();
+    for (const loss of this.#losses()) this.#printNote(loss);
     clearTimeout(this.#blockedNoteTimer);
     process.off('SIGCONT', this.#onContinue);
     this.#stream?.abort();
     this.#client.close();
     this.#editor?.close();
     this.#options.input.pause();
-    this.#resolveExit(0);
+    this.#resolveExit(exitCode);
+  }
+
+  /** The command that waits for its reply, if it may take effect although the CLI leaves. */
+  get #unansweredWrite(): Buffer | undefined {
+    if (this.#command === undefined || this.#stream) return undefined;
+    const line = Buffer.from(this.#command);
+    const kind = intendedKindOf(resolveAlias(line)?.line ?? line);
+    return kind === 'commit' || (kind === 'write' && !this.#client.lacksCommit) ? line : undefined;
+  }
+
+  /** Describes what is lost by leaving now. */
+  *#losses(): Generator<string> {
+    const write = this.#unansweredWrite;
+    if (write) yield `this command got no reply, and may still take effect: ${excerptOf(write)}`;
+    else if (this.#client.lacksCommit)
+      yield 'the transaction had no COMMIT, so it was rolled back; nothing of it was written';
+    if (this.#queue.length > 0) yield this.#unsentNote;
+    if (this.#converter.open) yield `the last command was not sent, because its ${this.#converter.open} is not closed`;
+  }
+
+  get #unsentNote(): string {
+    return `dropped ${countOf(this.#queue.length)} that had not been sent, from: ${excerptOf(Buffer.from(this.#queue[0]!.line))}`;
   }
 
   get #view(): View {
@@ -128,10 +175,10 @@ export class Terminal {
 
   /** The colour of the prompt, and the hint for the margin in a long and a short form. */
   get #state(): { readonly style: Style; readonly margin: readonly string[] } {
-    const { address, inTransaction, lacksCommit } = this.#client;
+    const { address, inTransaction, hasFailedTransaction } = this.#client;
     const node = address === undefined ? 'not connected' : printable(address);
+    if (hasFailedTransaction) return { style: 'red', margin: ['transaction aborted: ROLLBACK', 'aborted'] };
     if (inTransaction) return { style: 'yellow', margin: [`transaction on ${node}`, 'transaction'] };
-    if (lacksCommit) return { style: 'red', margin: ['transaction aborted: ROLLBACK', 'aborted'] };
     return { style: address === undefined ? 'red' : 'green', margin: [node] };
   }
 
@@ -139,7 +186,12 @@ export class Terminal {
   #prompt(): void {
     if (this.#command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
-    this.#editor?.prompt(`${this.#paint(this.#state.style, `${database}${this.#converter.open ?? ''}>`)} `);
+    const { inTransaction, hasFailedTransaction } = this.#client;
+    const text = `${hasFailedTransaction ? '(failed)' : ''}${database}${this.#converter.open ?? ''}>`;
+    const painted = this.#paint(this.#state.style, text);
+    // The mark stands in for the colour. It leaves the scrollback, so that a transcript is the same either way.
+    const mark = inTransaction && !hasFailedTransaction && painted === text ? '(tx)' : '';
+    this.#editor?.prompt(`${mark}${painted} `, `${painted} `);
   }
 
   #print(lines: readonly string[]): void {
@@ -153,7 +205,8 @@ export class Terminal {
     this.#print(wrap(`(${printable(text)})`, this.#view.width));
   }
 
-  #onLine(line: string): void {
+  #onLine(line: string, hasControls: boolean): void {
+    this.#hasControls ||= hasControls;
     const { history } = this.#editor!;
     const isFirstLine = this.#converter.open === undefined;
     const command = this.#converter.add(line);
@@ -164,30 +217,33 @@ export class Terminal {
       return;
     }
     if (!isFirstLine) history[0] = command;
-    this.#history.add(isFirstLine ? line : command);
+    if (!this.#hasControls) this.#history.add(isFirstLine ? line : command);
     const { curly } = this.#converter;
     this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
-    this.#queue.push(command);
+    if (!isBlankOrComment(command)) this.#queue.push({ line: command, hasControls: this.#hasControls });
+    this.#hasControls = false;
     this.#next();
   }
 
-  /** Sends the next command of the queue. An empty line only shows a new prompt. */
+  /** Sends the next command of the queue. If there is none, shows the prompt or leaves. */
   #next(): void {
     while (this.#command === undefined && !this.#isClosing) {
-      const line = this.#queue.shift();
+      const { line, hasControls } = this.#queue.shift() ?? {};
       if (line === undefined) break;
       const command = commandAliases.get(line.trim().toLowerCase()) ?? line;
-      if (isBlankOrComment(command) || this.#runLocalCommand(command)) continue;
+      if (this.#runLocalCommand(command)) continue;
       const bytes = Buffer.from(command);
       this.#command = command;
       if (blockMsOf(bytes) > 2 * blockedNoteMs)
         this.#blockedNoteTimer = setTimeout(() => this.#printNote('waiting; Ctrl-C ends the wait'), blockedNoteMs);
       const stream = streamCommandIn(bytes);
-      if (stream) void this.#runStream(stream);
+      if (hasControls) this.#client.refuse(pastedControls, bytes);
+      else if (stream) void this.#runStream(stream);
       else this.#client.send(bytes);
     }
-    this.#prompt();
+    if (this.#isLeaving && this.#command === undefined) this.close();
+    else this.#prompt();
   }
 
   async #runStream(command: StreamCommand): Promise<void> {
@@ -209,7 +265,7 @@ export class Terminal {
     this.#stream = new AbortController();
     const error = await runStream(command, this.#client, streamOutput, this.#stream.signal);
     this.#stream = undefined;
-    if (error !== undefined) return this.#client.refuse(error);
+    if (error !== undefined) return this.#client.refuse(error, Buffer.from(command.name));
     this.#command = undefined;
     this.#next();
   }
@@ -267,9 +323,14 @@ export class Terminal {
   #onInterrupt(): void {
     const editor = this.#editor!;
     const isIdle = this.#command === undefined && this.#converter.open === undefined && editor.line === '';
-    this.#queue.length = 0;
     this.#converter = new InputConverter();
+    this.#hasControls = false;
     editor.drop('^C');
+    if (this.#queue.length > 0) {
+      this.#printNote(this.#unsentNote);
+      this.#client.failTransaction('Ctrl-C dropped some of its commands');
+      this.#queue.length = 0;
+    }
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
@@ -284,26 +345,30 @@ export class Terminal {
       this.#printNote('Ctrl-Z would leave the nodes running unattended; Ctrl-C or Ctrl-D stops all');
       return;
     }
-    this.#options.input.setRawMode(false);
+    this.#editor!.setActive(false);
     this.#editor!.leaveLine('^Z');
     // The process stops here until the shell continues the job. Without such a shell, the system ignores the signal.
     process.kill(0, 'SIGTSTP');
     setImmediate(this.#onContinue);
   }
 
-  /** Resumes after Ctrl-Z. Toggles raw mode to restore it, as another program may have changed the terminal mode. */
+  /** Resumes after Ctrl-Z. */
   readonly #onContinue = (): void => {
     if (this.#isClosing) return;
-    this.#options.input.setRawMode(false);
-    this.#options.input.setRawMode(true);
+    this.#editor!.setActive(true);
     this.#client.resume();
     this.#prompt();
   };
 
-  /** Handles Ctrl-D. */
+  /** Handles Ctrl-D. It ends a wait that has no end of its own, but lets all other commands finish. */
   #onEnd(): void {
-    if (this.#isClosing) return;
-    this.#editor!.leaveLine('');
-    this.close();
+    if (this.#isLeaving || this.#command === undefined) {
+      this.close();
+      return;
+    }
+    this.#isLeaving = true;
+    if (this.#stream) this.#stream.abort();
+    else if (this.#queue.length > 0 || !this.#client.unblock())
+      this.#printNote(`leaving after ${countOf(this.#queue.length + 1)}; Ctrl-D again leaves now`);
   }
 }
