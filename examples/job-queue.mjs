@@ -3,7 +3,7 @@ import { Queue, Worker } from 'bullmq';
 import { ioredisOptions } from 'distributed/client';
 
 // With these options the client finds the next leader by itself, and commands wait for it.
-const connection = ioredisOptions(process.env.DISTRIBUTED_ADDRESSES ?? '127.0.0.1:8080', { queue: true });
+const connection = ioredisOptions(process.env.DISTRIBUTED_ADDRESSES || '127.0.0.1:8080', { queue: true });
 const names = process.argv.slice(2);
 
 if (names.length > 0) {

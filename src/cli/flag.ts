@@ -19,6 +19,12 @@ export function flag<T = string>(flags: string, description: string, read?: Read
   return option(flags, description, read).env(`DISTRIBUTED_${name.replaceAll('-', '_').toUpperCase()}`);
 }
 
+/** Makes the flags of a command and its subcommands treat an empty variable as unset. Commander takes it as a value. */
+export function ignoreEmptyVariables(command: Command): void {
+  for (const cliOption of command.options) if (process.env[cliOption.envVar ?? ''] === '') delete cliOption.envVar;
+  for (const subcommand of command.commands) ignoreEmptyVariables(subcommand);
+}
+
 /** Restricts an option to these lower-case values, which the user may write in any letter case. */
 export function withChoices(cliOption: Option, choices: readonly string[]): Option {
   const check = cliOption.choices(choices).parseArg!;

@@ -1,4 +1,7 @@
-/** Explains the flags of redis-cli and etcdctl, which users pass to this program out of habit. */
+/**
+ * Explains unknown flags: those of redis-cli and etcdctl, which users pass to this program out of habit, and keys or
+ * values that begin with a dash.
+ */
 import type { Command } from 'commander';
 import { withoutLogin } from '../client/address.js';
 import { CliError } from '../terminal/report.js';
@@ -14,6 +17,22 @@ const hints: Readonly<Record<string, string>> = {
   '-u': 'name a node with --at HOST:PORT',
   '--endpoints': 'name the nodes with --at HOST:PORT,…',
 };
+
+const dashHint = 'put -- before a key or value that begins with a dash';
+
+const takesKeys = (command: Command): boolean =>
+  command.registeredArguments.some((argument) => ['key', 'keys', 'prefix'].includes(argument.name()));
+
+/** Makes each command below `parent` that takes keys mention `--` in its error for an unknown flag. */
+export function addDashHints(parent: Command): void {
+  for (const command of parent.commands) {
+    addDashHints(command);
+    if (!takesKeys(command)) continue;
+    const { outputError } = command.configureOutput();
+    const withHint = (text: string) => text.replace(/^error: unknown option '.*'/s, `$&; ${dashHint}`);
+    command.configureOutput({ outputError: (text, write) => outputError!(withHint(text), write) });
+  }
+}
 
 /** Throws a CliError with a hint if a node, `up` or a client gets a redis-cli or etcdctl flag that it lacks. */
 export function refuseForeignFlags(program: Command, args: readonly string[]): void {
@@ -32,9 +51,16 @@ export function refuseForeignFlags(program: Command, args: readonly string[]): v
   );
   // The command that `lock` runs has flags of its own.
   if (flag === undefined || (command.name() === 'lock' && !words.includes('--'))) return;
+  const hint = hints[flag] ?? `name the node with --at ${addressIn(flags, takesKeys(command) ? words : [])}`;
+  throw new CliError(`unknown option '${flag}'; ${takesKeys(command) ? `${dashHint}, or ${hint}` : hint}`, 2);
+}
+
+/** The address that the flags name, or a placeholder if they may be something else, such as the key `-hello`. */
+function addressIn(flags: ReadonlyMap<string, string | undefined>, possibleKeys: readonly string[]): string {
   const valueOfAny = (names: readonly string[]) => names.map((name) => flags.get(name)).find((value) => value);
-  const address = withoutLogin(`${valueOfAny(hostFlags) ?? '127.0.0.1'}:${valueOfAny(portFlags) ?? 8080}`);
-  throw new CliError(`unknown option '${flag}'; ${hints[flag] ?? `name the node with --at ${address}`}`, 2);
+  const host = valueOfAny(hostFlags) ?? '127.0.0.1';
+  const port = valueOfAny(portFlags) ?? '8080';
+  return /^\d{1,5}$/.test(port) && !possibleKeys.includes(`-h${host}`) ? withoutLogin(`${host}:${port}`) : 'HOST:PORT';
 }
 
 function commandIn(parent: Command, args: readonly string[]): [Command, readonly string[]] {

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import type { Command } from 'commander';
+import { emptySettingsWarning, loginVariables } from '../base/empty-settings.js';
 import { decodeText, isMisdecoded, trimPassword, trimToken } from '../base/secret-text.js';
 import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { type Login, useLogin } from '../client/login.js';
@@ -49,7 +50,7 @@ function applyUrls(command: Command): Address | undefined {
 async function logInAs(
   user: string | undefined,
   isLocal: boolean,
-  givenPassword = trimPassword(process.env.DISTRIBUTED_PASSWORD),
+  givenPassword = passwordOfEnvironment(),
 ): Promise<void> {
   const token = trimToken(process.env.DISTRIBUTED_TOKEN);
   if (user !== undefined) {
@@ -59,8 +60,18 @@ async function logInAs(
     const login = { user, password: givenPassword ?? (await askSecret(`password of ${user}: `)) };
     useLogin(() => login);
   } else if (token) useLogin(() => loginFromToken(token));
-  else if (isLocal) useLogin(localLogin);
+  else {
+    const warning = emptySettingsWarning(process.env, loginVariables, 'this command names no user');
+    if (warning) printNotice(warning);
+    if (isLocal) useLogin(localLogin);
+  }
   if (isLocal) setNodeTlsLookup(localTls);
+}
+
+/** An empty password counts as unset. Without a terminal to ask on, it is sent, since a `nopass` user accepts it. */
+function passwordOfEnvironment(): string | undefined {
+  const password = trimPassword(process.env.DISTRIBUTED_PASSWORD);
+  return password === '' && process.stdin.isTTY ? undefined : password;
 }
 
 function loginFromToken(token: string): Login {

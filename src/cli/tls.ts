@@ -1,5 +1,6 @@
 /** Turns the TLS flags of a node, and of the commands that connect to one, into TLS settings. */
 import type { Command, Option } from 'commander';
+import { emptySettingsWarning, tlsVariables } from '../base/empty-settings.js';
 import { isLoopback } from '../client/address.js';
 import { useTls } from '../client/tls.js';
 import type { launchOptionTable, OptionValues } from '../config/option-table.js';
@@ -7,7 +8,7 @@ import { NodeError, type NodeLog } from '../config/options.js';
 import { CredentialError, readCaCertificates, readCertAndKey } from '../env/tls/credentials.js';
 import type { RealTls } from '../env/tls/real-tls.js';
 import { makeTls as makeNodeTls, type NodeTls, policyOf } from '../server/tls.js';
-import { CliError } from '../terminal/report.js';
+import { CliError, printNotice } from '../terminal/report.js';
 import { flag } from './flag.js';
 import * as values from './values.js';
 
@@ -34,6 +35,10 @@ const clientTlsFlags = (): readonly Option[] => [
 
 /** Encrypts the connections that this process makes as a client, if the flags say so. */
 function useTlsOf({ tlsCa, tlsCert, tlsKey }: TlsFlags): void {
+  const warning = tlsCa
+    ? !tlsCert && emptySettingsWarning(process.env, tlsVariables.slice(1), 'this client presents no certificate')
+    : emptySettingsWarning(process.env, tlsVariables, 'only a rediss:// address uses TLS');
+  if (warning) printNotice(warning);
   if (!tlsCa && !tlsCert && !tlsKey) return;
   if (!tlsCa) throw new CliError('--tls-cert and --tls-key need --tls-ca, which makes the connection use TLS', 2);
   if (!tlsCert !== !tlsKey) throw new CliError(`${tlsCert ? '--tls-key' : '--tls-cert'} is missing`, 2);
@@ -64,6 +69,15 @@ export function tlsOfNode(flags: TlsFlags, host: string, isInsecure: boolean): N
     throw new CliError(`--tls-cert, --tls-key and --tls-ca belong together; pass ${missingFlag}`, 2);
   const policy = policyOf(mode, !isLoopback(host) && !isInsecure);
   return { files: { cert, key, ca, peerCa: flags.tlsPeerCa }, policy };
+}
+
+/** Returns a warning if empty variables leave a node without TLS, or without a separate CA for its peers. */
+export function emptyTlsWarning(tls: NodeTls | undefined): string | undefined {
+  const peerCaVariable = 'DISTRIBUTED_TLS_PEER_CA';
+  if (!tls)
+    return emptySettingsWarning(process.env, [...tlsVariables, peerCaVariable, 'DISTRIBUTED_TLS'], 'TLS is off');
+  if (tls.files.peerCa) return undefined;
+  return emptySettingsWarning(process.env, [peerCaVariable], 'the CAs in --tls-ca also sign for nodes');
 }
 
 export function makeTls(tls: NodeTls, id: number, log: NodeLog): RealTls {

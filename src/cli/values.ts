@@ -17,6 +17,7 @@ import type { PeerAddress } from '../config/options.js';
 import { cacheListForm, isCacheList } from '../protocol/cluster.js';
 import { isMasterName, masterNameForm } from '../protocol/sentinel.js';
 import { bytesByUnit, parseSize } from '../protocol/size.js';
+import { hasUnit, parseDuration } from './duration.js';
 
 /** Returns a parser for a whole number in [min, max]. */
 export function integer(min: number, max: number): (text: string) => number {
@@ -38,13 +39,10 @@ export function decimal(min: number, max: number): (text: string) => number {
   };
 }
 
-const msByUnit: Readonly<Record<string, number>> = { '': 1, ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-
-/** Returns a parser that converts 500, 500ms, 5s or 2m to milliseconds, and checks the range. */
+/** Returns a parser that converts 500, 500ms, 5s or 7d to milliseconds, and checks the range. */
 export function duration(minMs: number, maxMs: number): (text: string) => number {
   return (text) => {
-    const match = /^(\d{1,9}(?:\.\d{1,3})?)(ms|s|m|h|)$/.exec(text);
-    const value = match ? Number(match[1]) * msByUnit[match[2]!]! : Number.NaN;
+    const value = parseDuration(text);
     if (!(value >= minMs && value <= maxMs))
       throw new InvalidArgumentError(`It should be a time from ${minMs}ms to ${maxMs}ms, such as 500ms or 5s.`);
     return Math.round(value);
@@ -79,14 +77,16 @@ export function file(text: string): string {
   return text;
 }
 
-/** Returns a parser for a range of milliseconds, such as 400-800. */
+/** Returns a parser for a range of durations, such as 400-800 (milliseconds) or 1s-2s. */
 export function durationRange(minMs: number, maxMs: number): (text: string) => readonly [number, number] {
   return (text) => {
-    const match = /^(\d{1,7})-(\d{1,7})$/.exec(text);
-    const [from, to] = [Number(match?.[1]), Number(match?.[2])];
-    if (!match || from < minMs || to > maxMs || from >= to)
+    const ends = text.split('-');
+    const [from = Number.NaN, to = Number.NaN] = ends.map((end) => Math.round(parseDuration(end)));
+    // 10-20s would mean 10 ms to 20 s, which is hardly intended.
+    const isClear = ends.length === 2 && hasUnit(ends[0]!) === hasUnit(ends[1]!);
+    if (!(isClear && from >= minMs && to <= maxMs && from < to))
       throw new InvalidArgumentError(
-        `It should be a range of milliseconds from ${minMs} to ${maxMs}, such as 400-800.`,
+        `It should be a range of milliseconds from ${minMs} to ${maxMs}, such as 400-800 or 1s-2s.`,
       );
     return [from, to];
   };

@@ -33,6 +33,16 @@ describe('JSON Lines', () => {
   const lines = objects.map((object) => JSON.stringify(object));
   const windows = `\ufeff${lines.join('\r\n\r\n')}\r\n`;
 
+  it('may have an object or an array as a value, which is stored as db.json does it', async () => {
+    const content = '{"key":"a","value":{ "name": "Zo\\u00eb", "tags": [1.5, null] }}\n{"key":"b","value":[]}';
+    expect(await read(content)).toEqual([
+      { key: 'a', value: '{"name":"Zo\xc3\xab","tags":[1.5,null]}' },
+      { key: 'b', value: '[]' },
+    ]);
+    const nested = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
+    await expect(read(`{"key":"a","value":${nested}}`)).rejects.toThrow('nested too deeply');
+  });
+
   it.each([
     ['no last newline', lines.join('\n')],
     ['a byte-order mark, CRLF and blank lines', windows],
@@ -91,6 +101,9 @@ describe('JSON Lines', () => {
     ['{"key":"a" "value":"b"}', 'not valid JSON'],
     ['{"key":"a"}', 'either "value" or "valueBase64"'],
     ['{"key":"a","value":1}', 'should be a string'],
+    ['{"key":{"a":1},"value":"b"}', 'should be a string'],
+    ['{"key":"a","value":{"id":12345678901234567890}}', 'too large to keep exactly'],
+    ['{"key":"a","value":[-1e999]}', 'too large to keep exactly'],
     ['{"key":"a","valueBase64":"?"}', 'not base64'],
     ['{"key":"a","value":"\\udcff"}', 'half a surrogate pair'],
     ['{"key":"a","value":"b","ttl":5}', 'no field "ttl"'],

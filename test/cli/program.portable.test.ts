@@ -54,7 +54,7 @@ describe('usage errors print one line and exit with 2', () => {
     ['--snapshot-log-bytes 1', /It should be a size from 4KiB to 1024GiB\.$/],
     ['bench store --value-size 2GiB', /It should be a size from 1 byte to 1MiB\.$/],
     ['help frobnicate', /^distributed: unknown command 'frobnicate'; distributed --help lists the commands$/],
-    ['--election 400', /It should be a range of milliseconds from 10 to 600000, such as 400-800\.$/],
+    ['--election 400', /It should be a range of milliseconds from 10 to 600000, such as 400-800 or 1s-2s\.$/],
     ['--election 800-400', /It should be a range of milliseconds/],
     ['--election 150-300', /^distributed: --election must begin at 200 or more, twice --heartbeat, not at 150$/],
     ['--host 0.0.0.0', /^distributed: --host 0\.0\.0\.0 can be reached from other machines.*--insecure/],
@@ -86,7 +86,17 @@ describe('usage errors print one line and exit with 2', () => {
     ['cluster status --port=8081', /unknown option '--port'; name the node with --at 127.0.0.1:8081$/],
     ['lock a -p 8081 -- ls', /unknown option '-p'; name the node with --at 127.0.0.1:8081$/],
     ['lock a ls -a', /unknown option '-a'; put -- before the command to run$/],
-    ['get k -a secret', /unknown option '-a'; log in with --user NAME, and type the password or set \w+$/],
+    [
+      'get k -a secret',
+      /unknown option '-a'; put -- .*, or log in with --user NAME, and type the password or set \w+$/,
+    ],
+    ['get -p 8081 k', /unknown option '-p'; put -- .*, or name the node with --at 127.0.0.1:8081$/],
+    ['set k -p9Xk', /unknown option '-p'; put -- before a key or value that begins with a dash, or .* HOST:PORT$/],
+    ['set k -hello', /unknown option '-h'; put -- before a key or value .* HOST:PORT$/],
+    ['set k -x1', /unknown option '-x1'; put -- before a key or value that begins with a dash$/],
+    ['del a --b', /unknown option '--b'; put -- before a key or value/],
+    ['export -tmp', /unknown option '-tmp'; put -- before a key or value/],
+    ['cli -p x', /unknown option '-p'; name the node with --at HOST:PORT$/],
     ['status 127.0.0.1:0', /is not an address/],
     [
       '--data-dir=',
@@ -143,8 +153,6 @@ describe('environment variables for flags', () => {
     ['DISTRIBUTED_LOG_LEVEL', 'x', /'DISTRIBUTED_LOG_LEVEL' is invalid/],
     ['DISTRIBUTED_PORTS', 'x', /'DISTRIBUTED_PORTS' is invalid/, 'up'],
     ['DISTRIBUTED_TIMEOUT', 'x', /'DISTRIBUTED_TIMEOUT' is invalid/, 'cli'],
-    ['DISTRIBUTED_DATA_DIR', '', /'DISTRIBUTED_DATA_DIR' is invalid/],
-    ['DISTRIBUTED_DATA_DIR', '', /'DISTRIBUTED_DATA_DIR' is invalid/, 'up'],
     ['DISTRIBUTED_RECONNECT', 'x', /'DISTRIBUTED_RECONNECT' is invalid/, 'cli'],
   ])('an invalid %s is a usage error', async (name, value, message, command = '') => {
     const { code, stderr } = await distributed(command, { [name]: value });

@@ -1,5 +1,6 @@
 import dns from 'node:dns';
 import { describe, expect, it, vi } from 'vitest';
+import { momentAt, period } from '../../src/cli/data/moment.js';
 import { loopbackNameWarning, unreachablePeerWarning } from '../../src/cli/serve/node.js';
 import * as values from '../../src/cli/values.js';
 import { formatAddress, isLoopback, parseAddress } from '../../src/client/address.js';
@@ -9,7 +10,27 @@ describe('values of flags', () => {
   it('may be durations with a unit', () => {
     const read = values.duration(1, 10_000_000);
     expect(['500', '500ms', '5s', '1.5s', '2m', '1h'].map(read)).toEqual([500, 500, 5_000, 1_500, 120_000, 3_600_000]);
-    for (const bad of ['', '5 s', '-1', '5d', 's', '0']) expect(() => read(bad)).toThrow('It should be a time');
+    for (const bad of ['', '5 ', '-1', '5d', '5y', 's', '0']) expect(() => read(bad)).toThrow('It should be a time');
+  });
+
+  it.each([
+    ['1500ms', 1_500],
+    ['5 s', 5_000],
+    ['2min', 120_000],
+    ['1.5 hours', 5_400_000],
+    ['7d', 604_800_000],
+    ['1w', 604_800_000],
+  ])('take the same units in a duration, a range, a period and a moment: %s', (text, ms) => {
+    expect(values.duration(1, 1e12)(text)).toBe(ms);
+    expect(values.durationRange(1, 1e12)(`1s-${text}`)).toEqual([1_000, ms]);
+    expect(period(text)).toBe(ms);
+    expect(momentAt(text, 1e12)).toBe(1e12 - ms);
+  });
+
+  it('may be ranges with a unit at both ends or at neither', () => {
+    const read = values.durationRange(10, 600_000);
+    expect(read('400-800')).toEqual([400, 800]);
+    for (const bad of ['10-20s', '1s-2s-3s', '1s-', '2s-1s']) expect(() => read(bad)).toThrow('It should be a range');
   });
 
   it('may be sizes with a unit', () => {

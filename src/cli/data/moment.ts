@@ -1,20 +1,21 @@
 /** Parses the dates and periods of continuous backups. */
 import { InvalidArgumentError } from 'commander';
+import { hasUnit, msByUnit, parseDuration } from '../duration.js';
 
-const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
-const periodPattern = /^(\d{1,4}(?:\.\d{1,3})?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?|w|weeks?)$/;
+/** A longer period could reach back beyond the range of a `Date`. */
+const maxPeriodMs = 10_000 * msByUnit.w;
 const datePattern = /^(?:(\d{4}-\d\d-\d\d)(?:[T ]|$))?(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(.*)$/i;
 const zonePattern = /^(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?):?(\d\d)?)$/i;
 
 function parsePeriod(text: string): number | undefined {
-  const [, count, unit] = periodPattern.exec(text) ?? [];
-  return unit === undefined ? undefined : Math.round(Number(count) * unitMs[unit[0]!]!);
+  const ms = Math.round(parseDuration(text));
+  return hasUnit(text) && ms <= maxPeriodMs ? ms : undefined;
 }
 
-/** A period such as 12h or 7d, in ms. */
+/** A period such as 12h or 7d, in ms. It is at least a second, because 3ms is more likely meant as months. */
 export function period(text: string): number {
   const ms = parsePeriod(text);
-  if (!ms)
+  if (ms === undefined || ms < msByUnit.s)
     throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d; write 3 months as 90d.');
   return ms;
 }
@@ -36,7 +37,7 @@ export function momentAt(input: string, nowMs: number): number {
   // Check the round trip, because `Date.parse` accepts February 30 as a day in March.
   if (Number.isNaN(ms) || !new Date(ms).toISOString().startsWith(date))
     throw new InvalidArgumentError('There is no such date.');
-  const dayMs = unitMs.d!;
+  const dayMs = msByUnit.d;
   return day ? ms - offset : ms - offset + Math.floor((nowMs - ms + offset) / dayMs) * dayMs;
 }
 

@@ -3,6 +3,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { exitOnErrorWith } from '../../terminal/report.js';
 import { addAt, dbFlag } from '../at.js';
+import { hasUnit, msByUnit } from '../duration.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
 import type { DelFlags, DuFlags, ListFlags, LockFlags, SetFlags, VerbFlags, WatchFlags } from './flags.js';
@@ -13,13 +14,13 @@ type Finish = (code: number) => void;
 const errorCode = 3;
 /** The error exit code of `lock`, as in `timeout` and `env`. Lower codes belong to the child command. */
 const lockErrorCode = 125;
-const dayMs = 86_400_000;
+const dayMs = msByUnit.d;
 
 /** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
 const durationWithUnit =
   (minMs: number, maxMs: number) =>
   (text: string): number => {
-    if (/\d$/.test(text) && Number(text) > 0) throw new InvalidArgumentError(`It needs a unit, such as ${text}s.`);
+    if (!hasUnit(text) && Number(text) > 0) throw new InvalidArgumentError(`It needs a unit, such as ${text}s.`);
     return values.duration(minMs, maxMs)(text);
   };
 

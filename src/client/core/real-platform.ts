@@ -10,6 +10,8 @@ import type { Platform } from './platform.js';
 /** Read once, so that a test which replaces `Date` later does not seem to make the machine sleep. */
 const wall = Date.now;
 
+export const warn = (text: string): void => process.emitWarning(text, 'DistributedWarning');
+
 export const realPlatform = (open: Platform['open']): Platform => ({
   identity: { host: hostname(), pid: process.pid },
   now: () => performance.now(),
@@ -21,7 +23,7 @@ export const realPlatform = (open: Platform['open']): Platform => ({
   defer: (callback) => process.nextTick(callback),
   afterInput: (callback) => void setImmediate(callback),
   random: Math.random,
-  warn: (text) => process.emitWarning(text, 'DistributedWarning'),
+  warn,
   onTestServerChange(listener) {
     const changes = channel(TEST_SERVER_CHANGE);
     changes.subscribe(listener);

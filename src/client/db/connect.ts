@@ -1,9 +1,10 @@
 /** `connect` creates a client over sockets. It ignores the process-wide TLS and login settings. */
 import { readFileSync } from 'node:fs';
+import { emptySettingsWarning, loginVariables, tlsVariables } from '../../base/empty-settings.js';
 import { trimPassword, trimToken } from '../../base/secret-text.js';
-import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
+import { type Address, AddressError, defaultAddress, formatAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
-import { realPlatform } from '../core/real-platform.js';
+import { realPlatform, warn } from '../core/real-platform.js';
 import { contextOf, type TlsOptions } from '../tls.js';
 import { databasesOf, isUrl, parseUrl } from '../url.js';
 import { argumentError, checkDatabase, checkNames } from './arguments.js';
@@ -34,9 +35,25 @@ export function resolveCluster(addresses: Addresses | undefined, options: Connec
   for (const database of databases) checkDatabase(database);
   if (databases.length > 1) throw new TypeError(`a client has one database, not ${databases.join(' and ')}`);
   const defaults = withDefaults(addresses === undefined ? optionsOfEnvironment() : {}, optionsOf(parsedAddresses));
-  const { tls, ...others } = withDefaults({ ...options, database: databases[0] }, defaults);
+  // Programs pass `process.env.DISTRIBUTED_TOKEN`, which counts as unset if it is empty.
+  const token = options.token === '' ? undefined : options.token;
+  const { tls, ...others } = withDefaults({ ...options, token, database: databases[0] }, defaults);
   if (tls !== undefined) checkTls(tls);
+  const variables = addresses === undefined ? process.env : {};
+  warnOfEmptySettings({ ...variables, token: options.token === '' ? '' : undefined }, tls, others);
   return { nodes: parsedAddresses.map(({ host, port }) => ({ host, port: Number(port) })), tls, others };
+}
+
+/** Warns if empty values among `settings`, which are options and variables, leave the client less protected. */
+function warnOfEmptySettings(settings: NodeJS.ProcessEnv, tls: TlsOptions | undefined, login: DbOptions): void {
+  const [caVariable, ...certificateVariables] = tlsVariables;
+  const warnings = [
+    !tls && emptySettingsWarning(settings, tlsVariables, 'TLS is off'),
+    tls && !tls.ca && emptySettingsWarning(settings, [caVariable], 'the client trusts the CAs that Node.js knows'),
+    tls && !tls.cert && emptySettingsWarning(settings, certificateVariables, 'the client presents no certificate'),
+    !hasLogin(login) && emptySettingsWarning(settings, ['token', ...loginVariables], 'the client does not log in'),
+  ];
+  for (const warning of warnings) if (warning) warn(warning);
 }
 
 function parseAddresses(addresses: unknown, name: string): Address[] {
@@ -84,7 +101,21 @@ const defaultNodes = [0, 1, 2].map((at) => ({ host: defaultAddress.host, port: d
 function addressesOfEnvironment(): Address[] {
   const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_PEERS: peers } = process.env;
   if (addresses) return parseAddresses(addresses, 'DISTRIBUTED_ADDRESSES');
-  return peers ? parseAddresses(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS') : defaultNodes;
+  if (peers) return parseAddresses(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS');
+  warnOfIgnoredAt();
+  return defaultNodes;
+}
+
+/** DISTRIBUTED_AT belongs to the command line. Following it would send released programs to another cluster. */
+function warnOfIgnoredAt(): void {
+  const list = process.env.DISTRIBUTED_AT;
+  const defaultNames = defaultNodes.map(formatAddress);
+  const isDefault = (address: string) => defaultNames.includes(address.trim().replace(/^localhost:/, '127.0.0.1:'));
+  if (!list || list.split(',').some(isDefault)) return;
+  warn(
+    `the client ignores DISTRIBUTED_AT, and uses ${defaultNames.join(',')}; ` +
+      'set DISTRIBUTED_ADDRESSES, or pass the addresses',
+  );
 }
 
 /** Reads TLS and login options from the same environment variables as the CLI. */

@@ -1,0 +1,14 @@
+/** The notation of durations, which is the same for all flags. */
+
+export const msByUnit = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
+type Unit = keyof typeof msByUnit;
+
+const pattern = /^(\d{1,9}(?:\.\d{1,3})?)(?: ?(ms|s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?|w|weeks?))?$/;
+
+/** Converts 500ms, 1.5h or 7 days to milliseconds, which is also the unit of a bare number. NaN for other text. */
+export function parseDuration(text: string): number {
+  const [, count, unit = 'ms'] = pattern.exec(text) ?? [];
+  return Number(count) * msByUnit[(unit === 'ms' ? unit : unit[0]) as Unit];
+}
+
+export const hasUnit = (text: string): boolean => /[a-z]$/.test(text);
