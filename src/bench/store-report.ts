@@ -30,6 +30,8 @@ export interface StoreReport {
 export type Paint = (style: 'bold' | 'dim' | 'green', text: string) => string;
 
 const BAR_COLUMNS = 26;
+/** A rate is too noisy to compare if the range of its rounds exceeds this share of their median. */
+const MAX_SPREAD = 0.5;
 
 const titles: Readonly<Record<BenchOperation, string>> = {
   set: 'Hash table: SET',
@@ -48,7 +50,8 @@ const legend = `Legend:
   batch          commands in one call
   /s             commands a second of CPU time; the median of five rounds
   ±              the whole range of those rounds, relative to the median
-  wasm:js        how many times as fast wasm was as js
+  wasm:js        how many times as fast wasm was as js: the median of the rounds' ratios, which
+                 may differ from the quotient of the rates; ? if a rate is too noisy
   p99 us         99th percentile of a call in microseconds, for wasm, js and map
   longest ms     the longest pause in milliseconds, for wasm, js and map
 `;
@@ -58,8 +61,30 @@ function pairsOf({ results }: StoreReport): [wasm: StoreRow, js: StoreRow][] {
   return results.flatMap((row, i) => (row.store === 'wasm' ? [[row, results[i + 1]!]] : []));
 }
 
+const isNoisy = (rows: readonly StoreRow[]): boolean => rows.some((row) => row.spread > MAX_SPREAD);
+
+/** Says how many measurements are too noisy; undefined if none is. */
+export function noiseWarning(report: StoreReport): string | undefined {
+  const pairs = pairsOf(report);
+  const noisyCount = pairs.filter(isNoisy).length;
+  if (noisyCount === 0) return undefined;
+  return (
+    `Too noisy: ${noisyCount} of ${pairs.length} measurements, whose rounds span over ${percent(MAX_SPREAD)} of the median.\n` +
+    'Run it again on an idle machine, or with more --seconds.'
+  );
+}
+
+/** Compares the stores by the steady measurements alone, and not at all if most are noisy. */
 function conclusion(report: StoreReport): string {
-  const factors = pairsOf(report).map(([wasm, js]) => median(ratios(wasm, js)));
+  const pairs = pairsOf(report);
+  const factors = pairs.filter((pair) => !isNoisy(pair)).map(([wasm, js]) => median(ratios(wasm, js)));
+  const warning = noiseWarning(report);
+  if (warning === undefined) return comparison(factors);
+  if (factors.length < pairs.length / 2) return `This run allows no conclusion.\n${warning}`;
+  return `${comparison(factors)}\nThat leaves out the measurements marked with ?.\n${warning}`;
+}
+
+function comparison(factors: number[]): string {
   const range = (values: number[]) =>
     [...new Set([Math.min(...values), Math.max(...values)].map((value) => Number(value.toPrecision(2))))].join(' to ');
   const slowerCount = factors.filter((factor) => factor < 1).length;
@@ -77,6 +102,7 @@ export function formatChart(report: StoreReport, paint: Paint): string {
     machine.length > 80 ? machine.replace(/, (?=[\d.]+ GiB)/, ',\n') : machine,
     `${keys.toLocaleString('en-US')} keys, values of ${valueSize} bytes. Both stores gave the same results.`,
     'Commands a second of CPU time: the median of five rounds, ± half their range.',
+    "A ratio is the median of the rounds' ratios, not the quotient of the rates.",
   ];
   for (const op of new Set(report.results.map((row) => row.op))) {
     const pairs = pairsOf(report).filter(([wasm]) => wasm.op === op);
@@ -138,7 +164,8 @@ function ratios(a: StoreRow, b: StoreRow): number[] {
 }
 
 function ratio(a: StoreRow, b: StoreRow): string {
-  return b.opsPerSecond === 0 ? '-' : `${median(ratios(a, b)).toPrecision(3)}x`;
+  if (b.opsPerSecond === 0) return '-';
+  return `${median(ratios(a, b)).toPrecision(3)}x${isNoisy([a, b]) ? '?' : ''}`;
 }
 
 function percent(fraction: number): string {

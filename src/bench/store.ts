@@ -28,19 +28,27 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { formatBytes, MIB } from '../base/sizes.js';
+import { HEAP_LIMIT_BYTES } from '../store/resident.js';
 import { machine } from './machine.js';
 import { ProgressBar } from './progress-bar.js';
 import { formatCompact, median, progress, spread } from './statistics.js';
 import type { CheckResult, FillResult, Measurement, Request, StoreKind } from './store-child.js';
-import { formatChart, formatTable, type Paint, type StoreReport, type StoreRow } from './store-report.js';
-import { type BenchOperation, benchOperations } from './workload.js';
+import { formatChart, formatTable, noiseWarning, type Paint, type StoreReport, type StoreRow } from './store-report.js';
+import { type BenchOperation, benchOperations, type DataShape, dataBytes, fittingBatch } from './workload.js';
 
 export const batches = [1, 16, 128] as const;
 const ROUNDS = 5;
 const TURN_SECONDS = 0.1;
+const DEFAULT_KEYS = 200_000;
+/** If the default number of keys would take more than `MAX_DEFAULT_BYTES`, the values take `REDUCED_BYTES` in all. */
+const MAX_DEFAULT_BYTES = 2_048 * MIB;
+const REDUCED_BYTES = 256 * MIB;
+const smallerDataHint = 'pass fewer --keys, or a smaller --value-size';
 
 export interface BenchStoreOptions {
-  readonly keys: number;
+  /** The default depends on the size of the values. */
+  readonly keys?: number;
   readonly valueSize: number;
   /** How long each store is measured in one round, for each operation and batch size. */
   readonly seconds?: number;
@@ -102,27 +110,46 @@ export class Worker {
 }
 
 /** Measures and prints the report. Rejects if the stores' replies differ. */
-export async function benchStore(options: BenchStoreOptions, paint: Paint): Promise<void> {
+export async function benchStore(flags: BenchStoreOptions, paint: Paint): Promise<void> {
+  const options = { ...flags, ...shapeOf(flags) };
   if (options.json || options.full || !process.stdout.isTTY) {
     const report = await measure({ ...fullPlan, ...options });
     process.stdout.write(options.json ? `${JSON.stringify(report)}\n` : formatTable(report));
+    const warning = options.json && noiseWarning(report);
+    if (warning) progress(warning);
     return;
   }
   const plan = { ...shortPlan, ...options };
-  const bar = new ProgressBar(plan.only.length * plan.batches.length * (ROUNDS + 1));
+  const bar = new ProgressBar(plan.only.flatMap((op) => batchesOf(op, plan)).length * (ROUNDS + 1));
   const report = await measure({ ...plan, onRound: () => bar.step() }).finally(() => bar.clear());
   process.stdout.write(formatChart(report, paint));
 }
 
+/** Chooses the number of keys. Throws if the data cannot fit into a store. */
+export function shapeOf({ keys, valueSize }: BenchStoreOptions): DataShape {
+  const shape = { keys: keys ?? DEFAULT_KEYS, valueSize };
+  const bytes = dataBytes(shape);
+  if (keys === undefined && bytes > MAX_DEFAULT_BYTES)
+    return { keys: Math.floor(REDUCED_BYTES / valueSize), valueSize };
+  if (bytes <= HEAP_LIMIT_BYTES) return shape;
+  const problem = `the data would take ${formatBytes(bytes)}, and a store holds ${formatBytes(HEAP_LIMIT_BYTES)}`;
+  throw new Error(`bench store: ${problem}; ${smallerDataHint}`);
+}
+
+/** The planned batch sizes of an operation, reduced to what fits. */
+const batchesOf = (operation: BenchOperation, plan: Plan): number[] => [
+  ...new Set(plan.batches.map((batch) => fittingBatch(operation, plan, batch))),
+];
+
 async function measure(plan: Plan): Promise<StoreReport> {
-  const { keys, valueSize, only, batches } = plan;
+  const { keys, valueSize, only } = plan;
   const workers = plan.kinds.map((kind) => new Worker(kind));
   try {
     const loads = await load(workers, plan);
     await check(workers, plan);
     const results: StoreRow[] = [];
     for (const op of only) {
-      for (const batch of batches) {
+      for (const batch of batchesOf(op, plan)) {
         const measurements = await measureRow(workers, op, batch, plan);
         results.push(...measurements.map((runs, i) => summarise(loads[i]!, { op, batch, keys, valueSize }, runs)));
       }
@@ -140,7 +167,11 @@ const askAll = <T>(workers: readonly Worker[], request: Request): Promise<T[]> =
 async function load(workers: readonly Worker[], { keys, valueSize, log }: Plan) {
   const loads: ({ store: StoreKind } & FillResult)[] = [];
   for (const worker of workers) {
-    const fillResult = await worker.ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } });
+    const fillResult = await worker
+      .ask<FillResult>({ type: 'load', kind: worker.kind, shape: { keys, valueSize } })
+      .catch(({ message }: Error) => {
+        throw new Error(`cannot fill the ${worker.kind} store (${message}); ${smallerDataHint}`);
+      });
     log?.(`${worker.kind}: filled with ${keys} keys, ${formatCompact(fillResult.opsPerSecond)}/s`);
     loads.push({ store: worker.kind, ...fillResult });
   }
@@ -148,9 +179,9 @@ async function load(workers: readonly Worker[], { keys, valueSize, log }: Plan) 
 }
 
 /** Runs all operations without timing. All stores must return the same bytes, and end in the same state. */
-async function check(workers: readonly Worker[], { only, batches, log }: Plan): Promise<void> {
-  for (const operation of only) {
-    for (const batch of batches) {
+async function check(workers: readonly Worker[], plan: Plan): Promise<void> {
+  for (const operation of plan.only) {
+    for (const batch of batchesOf(operation, plan)) {
       const answers = await askAll<CheckResult>(workers, { type: 'check', operation, batch });
       const [wasm, js, map] = answers as [CheckResult, CheckResult, CheckResult?];
       const rowLabel = `${operation} in batches of ${batch}`;
@@ -160,7 +191,7 @@ async function check(workers: readonly Worker[], { only, batches, log }: Plan): 
         throw new Error(`bench store: ${rowLabel}: the bare map's results differ from the stores'`);
       }
     }
-    log?.(`${operation}: results are the same, byte for byte`);
+    plan.log?.(`${operation}: results are the same, byte for byte`);
   }
 }
 

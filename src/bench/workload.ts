@@ -7,6 +7,7 @@
  * keys, so that a list touches memory as the load of a busy server does, which is harder on the CPU cache.
  */
 import { HEAD_BYTES, Op, pad4 } from '../base/format.js';
+import { defaultLimits, MAX_RECORD_BYTES } from '../store/store.js';
 import { Xorshift32 } from './statistics.js';
 
 export const benchOperations = ['set', 'get', 'delete', 'mixed', 'txn', 'encode'] as const;
@@ -15,7 +16,7 @@ export type BenchOperation = (typeof benchOperations)[number];
 const KEY_BYTES = 12;
 const LIST_BYTES = 64 * 1024 * 1024;
 const LIST_BATCHES = 131_072;
-/** The number of SETs in one batch that fills a store. */
+/** The maximum number of SETs in one batch that fills a store. */
 const FILL_BATCH = 128;
 
 export interface DataShape {
@@ -48,13 +49,27 @@ export interface BatchList {
 export function* fillBatches(shape: DataShape): Generator<Uint8Array> {
   const order = new Xorshift32(1).permutation(shape.keys);
   const values = new Values(shape.valueSize, 2);
-  const writer = new Writer(FILL_BATCH * operationBytes(KEY_BYTES, shape.valueSize));
+  const batch = fittingBatch('set', shape, FILL_BATCH);
+  const writer = new Writer(batch * setBytes(shape));
   for (let i = 0; i < order.length; ) {
     writer.length = 0;
-    for (const end = Math.min(i + FILL_BATCH, order.length); i < end; i++) writer.set(order[i]!, values);
+    for (const end = Math.min(i + batch, order.length); i < end; i++) writer.set(order[i]!, values);
     yield writer.bytes();
   }
 }
+
+/**
+ * Halves `batch` until a store takes that many commands in one call. Operations, and their replies, are bounded like a
+ * log record. Lines must fit into one entry, or the store would encode only the first ones, and seem too fast.
+ */
+export function fittingBatch(operation: BenchOperation, shape: DataShape, batch: number): number {
+  const commandBytes = operation === 'txn' ? HEAD_BYTES + commitBodyBytes(shape) : setBytes(shape);
+  const maxBytes = operation === 'encode' ? defaultLimits.maxEntry : MAX_RECORD_BYTES;
+  return batch === 1 || batch * commandBytes <= maxBytes ? batch : fittingBatch(operation, shape, batch >> 1);
+}
+
+/** The bytes of all keys and values. A store needs more than that. */
+export const dataBytes = ({ keys, valueSize }: DataShape): number => keys * (KEY_BYTES + valueSize);
 
 /** Creates the batches for one operation and batch size. The same arguments give the same list. */
 export function makeList(operation: BenchOperation, shape: DataShape, batch: number): BatchList {
@@ -88,6 +103,10 @@ function operationBytes(keyLength: number, valueLength: number): number {
 
 function setBytes(shape: DataShape): number {
   return operationBytes(KEY_BYTES, shape.valueSize);
+}
+
+function commitBodyBytes(shape: DataShape): number {
+  return 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
 }
 
 /** Returns how many batches give one operation per key, capped by LIST_BATCHES and LIST_BYTES. */
@@ -143,7 +162,7 @@ function deleteList(shape: DataShape, batch: number): BatchList {
  * time.
  */
 function transactionList(shape: DataShape, batch: number): BatchList {
-  const bodyBytes = 2 * (HEAD_BYTES + KEY_BYTES) + 2 * setBytes(shape);
+  const bodyBytes = commitBodyBytes(shape);
   const maxBatches = Math.min(LIST_BATCHES, Math.floor(LIST_BYTES / (batch * bodyBytes)));
   const rounds = Math.max(1, Math.min(maxBatches, Math.floor(shape.keys / 2 / batch)));
   const count = rounds * batch;

@@ -6,12 +6,15 @@ const cpu = 'Intel(R) Xeon(R) Platinum 8375C CPU @ 2.90GHz';
 const machine = { cpu, cores: 128, memoryGiB: 503.5, node: 'v20.20.2', platform: 'linux x64' };
 
 /** The chart of a run in which TypeScript does a million commands a second, and WebAssembly `factors` times that. */
-function chartOf(factors: number[]): string {
-  const row = (store: StoreRow['store'], batch: number, rate: number): StoreRow => ({
+function chartOf(factors: number[], spreads: number[] = []): string {
+  const row = (store: StoreRow['store'], batch: number, rate: number, spread = 0.2): StoreRow => ({
     ...{ store, op: 'set', batch, keys: 200_000, valueSize: 100, p99Micros: 1, bytesPerKey: 1, maxPauseMs: 1 },
-    ...{ opsPerSecond: rate, spread: 0.2, rounds: [0.9 * rate, rate, 1.1 * rate] },
+    ...{ opsPerSecond: rate, spread, rounds: [0.9 * rate, rate, 1.1 * rate] },
   });
-  const results = factors.flatMap((factor, i) => [row('wasm', 128 ** i, factor * 1e6), row('js', 128 ** i, 1e6)]);
+  const results = factors.flatMap((factor, i) => [
+    row('wasm', 128 ** i, factor * 1e6, spreads[i]),
+    row('js', 128 ** i, 1e6),
+  ]);
   return formatChart({ machine, results, loads: [] }, uncoloured);
 }
 
@@ -30,4 +33,21 @@ it.each([
   expect(chart.split('\n\n').at(-1)).toBe(`${conclusion}\n`);
   expect(chart).toContain('1.00 M ±10%');
   expect(chart.split('\n').filter((line) => line.length > 80)).toEqual([]);
+});
+
+it('says how a ratio is computed', () => {
+  expect(chartOf([2])).toContain("A ratio is the median of the rounds' ratios");
+});
+
+it('marks a noisy measurement, and leaves it out of the conclusion', () => {
+  const chart = chartOf([3, 17], [0.2, 1.72]);
+  expect(chart).toMatch(/ 3\.00x\n.*±86% +17\.0x\?\n/s);
+  expect(chart).toMatch(/WebAssembly was 3 times as fast .*Too noisy: 1 of 2 measurements.*idle machine/s);
+  expect(chart.split('\n').filter((line) => line.length > 80)).toEqual([]);
+});
+
+it('draws no conclusion if most measurements are noisy', () => {
+  const chart = chartOf([3, 17, 5], [0.6, 1.72, 0.1]);
+  expect(chart).toContain('This run allows no conclusion.\nToo noisy: 2 of 3 measurements');
+  expect(chart).not.toContain('times as fast');
 });

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { shapeOf } from '../../src/bench/store.js';
 import type { StoreReport } from '../../src/bench/store-report.js';
 import { runProgram } from '../support/cluster.js';
 
@@ -36,7 +37,24 @@ it('distributed bench store prints a table of the requested operations', async (
   expect(firstWords.filter((word) => word === 'txn').length).toBe(3);
   expect(firstWords).not.toContain('set');
   expect(run.stdout).toMatch(/^wasm +\d+ bytes a key/m);
-  expect(run.stdout).toMatch(/\nLegend:\n.* times as fast as /s);
+  expect(run.stdout).toMatch(/\nLegend:\n.*( times as fast as |no conclusion)/s);
+});
+
+it.each([
+  ['128KiB', 'txn,encode', ['txn 1', 'txn 16', 'txn 64', 'encode 1', 'encode 4']],
+  ['256KiB', 'delete', ['delete 1', 'delete 16', 'delete 64']],
+])('distributed bench store measures values of %s in batches that fit', async (size, only, rows) => {
+  const flags = `--keys 256 --value-size ${size} --only ${only} --seconds 0.001 --json`;
+  const run = await runProgram(['bench', 'store', ...flags.split(' ')], { deadlineMs: 110_000 });
+  expect(run.code, run.stderr).toBe(0);
+  const { results } = JSON.parse(run.stdout) as StoreReport;
+  expect(results.filter(({ store }) => store === 'wasm').map(({ op, batch }) => `${op} ${batch}`)).toEqual(rows);
+});
+
+it('distributed bench store takes fewer keys for large values, and refuses more data than a store holds', () => {
+  expect(shapeOf({ valueSize: 100 }).keys).toBe(200_000);
+  expect(shapeOf({ valueSize: 131_072 }).keys).toBe(2_048);
+  expect(() => shapeOf({ keys: 200_000, valueSize: 131_072 })).toThrow(/would take 24.4 GiB.*pass fewer --keys/);
 });
 
 it('distributed bench store names a flag that is out of range', async () => {

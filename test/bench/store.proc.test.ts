@@ -15,7 +15,9 @@ it('shows the time left, then only a chart of the three parts, without colours u
   // Eight rows have a warm-up and five rounds each. The first step gives no estimate.
   expect(terminal.output.match(/about \d+ s left/g)).toHaveLength(8 * 6 - 1);
   expect(terminal.output).not.toContain('\x1b');
-  expect(terminal.screen).toMatch(/Hash table: SET.*Hash table: GET.*Conflict checks.*Log encoding.* times as fast/s);
+  expect(terminal.screen).toMatch(
+    /Hash table: SET.*Hash table: GET.*Conflict checks.*Log encoding.*(times as fast|noisy)/s,
+  );
   expect(terminal.screen).not.toMatch(/s left|of 5/);
 });
 

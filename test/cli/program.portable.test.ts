@@ -316,7 +316,7 @@ describe('--help', () => {
       );
     expect(await told('up')).toMatch(/--data-dir [^(]*\(default: data\/up, .*--log-level [^(]*\(default: warn; /);
     const store = await told('bench store');
-    for (const text of ['--keys <n> keys in the store (default: 200000)', '(default: 100)', '(default: 0.3)'])
+    for (const text of ['--keys <n> keys in the store (default: 200000,', '(default: 100)', '(default: 0.3)'])
       expect(store).toContain(text);
     const cluster = await told('bench cluster');
     for (const [name, value] of [
