@@ -125,6 +125,25 @@ describe('the prompt without colours', () => {
   });
 });
 
+it('a dumb terminal gets no bracketed paste, and keeps pasted tabs', async () => {
+  const terminal = await open({ TERM: 'dumb' });
+  await terminal.trickle('SET\tx\t1\r\x04', 2);
+  expect(await terminal.exited).toBe(0);
+  expect([await other.ask('GET x'), terminal.output.includes('?2004')]).toEqual(['"1"', false]);
+});
+
+it('Ctrl-C reports the commands that it drops, and their transaction cannot commit', async () => {
+  const terminal = await open();
+  terminal.type('BEGIN\rSET x 1\r');
+  await until('both have run', hangMs, () => terminal.screen.match(/^OK$/gm)?.length === 2);
+  // In one chunk, so that the first command has no reply yet.
+  terminal.type('BLPOP list 0\rSET y 1\r\x03');
+  await terminal.shows('\n(failed)>');
+  terminal.type('SET y 2\rCOMMIT\r');
+  expect(await quit(terminal)).toMatch(/dropped 1 command that had not been sent, from: SET y 1.* ERR aborted /);
+  expect(await other.ask('MGET x y')).toBe('["100","abc"]');
+});
+
 describe('leaving', () => {
   it.each(['QUIT\r', 'exit\r', '\x04'])('with %j says that it rolls back a transaction', async (leave) => {
     const terminal = await open();

@@ -245,11 +245,6 @@ export class ClusterClient {
     this.#deliverAnswers();
   }
 
-  /** Makes the COMMIT of the open transaction roll back, because the caller has dropped some of its lines. */
-  failTransaction(reason: string): void {
-    if (this.inTransaction) this.#transaction.failure ??= reason;
-  }
-
   /** The host:port of the connected node. */
   get address(): string | undefined {
     return this.#link.wire && formatAddress(this.#link.wire.address);
@@ -298,6 +293,8 @@ export class ClusterClient {
    */
   unblock(): boolean {
     const isSent = this.unanswered === 1 && this.#nextToSend > this.#head && !this.#isHoldingRefusals;
+    // Nothing blocks in a transaction, and the next connection would run the rest of it on its own.
+    if (this.inTransaction) return false;
     if (!isSent || this.#isHalfClosed || blockMsOf(this.#items[this.#head]!.line) === 0) return false;
     this.#isHalfClosed = true;
     (this.#link.wire as Connection).end();

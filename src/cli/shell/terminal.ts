@@ -326,11 +326,8 @@ export class Terminal {
     this.#converter = new InputConverter();
     this.#hasControls = false;
     editor.drop('^C');
-    if (this.#queue.length > 0) {
-      this.#printNote(this.#unsentNote);
-      this.#client.failTransaction('Ctrl-C dropped some of its commands');
-      this.#queue.length = 0;
-    }
+    if (this.#queue.length > 0) this.#printNote(this.#unsentNote);
+    this.#queue.length = 0;
     if (isIdle && this.#options.wholeCluster && this.#client.lacksCommit)
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
