@@ -244,6 +244,15 @@ export interface StreamGroup {
   readonly oldestPendingMs: number | null;
 }
 
+/** A stream whose newest entry is a dead letter of `work` or `consume`. */
+export interface DeadLetters {
+  readonly key: Bytes;
+  readonly count: number;
+  readonly newestMs: number | null;
+  /** Where the newest letter comes from. Those of `consume` do not tell. */
+  readonly source: { readonly key: Bytes; readonly group: Bytes } | null;
+}
+
 export interface FailedJob {
   readonly id: Bytes;
   readonly name: Bytes;
@@ -387,10 +396,10 @@ export interface Requests {
     request: { prefix: Bytes };
     reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
   };
-  /** Lists the consumer groups of streams. Each poll searches more keys, as for `locks`. */
+  /** Lists the consumer groups of streams, and dead letters. Each poll searches more keys, as for `locks`. */
   streams: {
     request: { prefix: Bytes };
-    reply: { groups: readonly StreamGroup[]; isComplete: boolean; isCut: boolean };
+    reply: { groups: readonly StreamGroup[]; deadLetters: readonly DeadLetters[]; isComplete: boolean; isCut: boolean };
   };
   /** Lists BullMQ queues. Each poll searches more keys, as for `locks`. */
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };

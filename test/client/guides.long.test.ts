@@ -177,7 +177,9 @@ it('job queue: two workers have each effect once, through three leader kills and
     timeoutMs: 120_000,
   });
   onTestFinished(() => db.close());
-  const workers = [0, 1].map(() => start('job-queue', undefined, 2));
+  // The default warning comes only once a minute.
+  const reportAll = (code: string) => code.replace('delete: true,', '$& onError: (_, { id }) => console.error(id),');
+  const workers = [0, 1].map(() => start('job-queue', reportAll, 2));
   const names: string[] = [];
   const add = () => db.xadd('mail/jobs', { name: names[names.push(`n${names.length}`) - 1]!, text: '.'.repeat(4_000) });
   /** Adds jobs until each worker is in the middle of some. */
@@ -202,7 +204,7 @@ it('job queue: two workers have each effect once, through three leader kills and
   // Only a handler that has reported an error may run again.
   const count = (output: 'stdout' | 'stderr', pattern: RegExp) =>
     workers.flatMap((run) => run[output].match(pattern) ?? []).length;
-  expect(count('stdout', /^welcome/gm)).toBeLessThanOrEqual(names.length + count('stderr', /^\d+-\d+ /gm));
+  expect(count('stdout', /^welcome/gm)).toBeLessThanOrEqual(names.length + count('stderr', /^\d+-\d+$/gm));
 });
 
 it('job queue: three runs at once put each dead letter back once', async () => {
@@ -211,7 +213,7 @@ it('job queue: three runs at once put each dead letter back once', async () => {
   onTestFinished(() => db.close());
   const jobs = [{ name: 'ann' }, { name: 'bob' }];
   for (const job of jobs) await db.xadd('mail/old/dead', { ...job, sourceId: await db.xadd('mail/old/jobs', job) });
-  const [connecting] = blockOf('job-queue', 2).split('const stop');
+  const [connecting] = blockOf('job-queue', 2).split('const deadLetter');
   const runs = [1, 2, 3].map(() => start('job-queue', (code) => connecting + code.replaceAll('mail/', 'mail/old/'), 3));
   for (const run of runs) expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
   expect((await db.xrange('mail/old/jobs')).map(({ fields }) => fields)).toEqual(jobs);

@@ -3,103 +3,35 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
-import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Locator } from 'playwright-core';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseAddress } from '../../src/client/address.js';
 import { Client, connect } from '../../src/client/client.js';
-import { Link } from '../../src/ui/link.js';
-import { Queues } from '../../src/ui/queues.js';
-import { Cluster, freePort, removeDirectory, runProgram, temporaryDirectory, until } from '../support/cluster.js';
+import { Cluster, runProgram } from '../support/cluster.js';
+import {
+  alerts,
+  at,
+  browse,
+  button,
+  db,
+  eventually,
+  field,
+  figure,
+  folder,
+  go,
+  health,
+  leader,
+  member,
+  page,
+  region,
+  run,
+  send,
+  served,
+  shows,
+  textOf,
+} from './browser.js';
 import { queueWith } from './bullmq.js';
-import { Served, slowElections } from './served.js';
-
-const deadlineMs = 60_000;
-let folder: string;
-let at: string;
-let served: Served;
-let db: ReturnType<typeof connect>;
-let browser: Browser;
-let page: Page;
-/** Exceptions, dialogs, breaches of the CSP, and requests to other servers. */
-let incidents: string[];
-
-beforeAll(async () => {
-  folder = temporaryDirectory();
-  const ports = [await freePort(), await freePort(), await freePort()];
-  at = ports.map((port) => `127.0.0.1:${port}`).join(',');
-  served = await Served.start(['up', '--ui', '--ports', ports.join(','), '--data-dir', folder], slowElections);
-  db = connect(at);
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' });
-});
-
-afterAll(async () => {
-  await browser?.close();
-  await db?.close();
-  await served?.stop();
-  removeDirectory(folder);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ viewport: { width: 1280, height: 760 }, reducedMotion: 'reduce' });
-  page.setDefaultTimeout(deadlineMs);
-  incidents = [];
-  page.on('pageerror', (error) => incidents.push(error.message));
-  page.on('dialog', (dialog) => {
-    incidents.push(`a dialog: ${dialog.message()}`);
-    void dialog.dismiss();
-  });
-  page.on('console', (message) => /Content.Security.Policy/i.test(message.text()) && incidents.push(message.text()));
-  page.on('request', (sent) => {
-    if (!sent.isNavigationRequest() && new URL(sent.url()).origin !== new URL(page.url()).origin)
-      incidents.push(sent.url());
-  });
-});
-
-afterEach(async () => {
-  await page.close();
-  expect(incidents).toEqual([]);
-});
-
-const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
-const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
-const field = (name: string): Locator => page.getByRole('textbox', { name, exact: true });
-const member = (id: number): Locator => page.getByRole('listitem', { name: `Node ${id}` });
-const alerts = (): Locator => page.getByRole('alert');
-const textOf = async (locator: Locator): Promise<string> => (await locator.allInnerTexts()).join('\n');
-const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: deadlineMs });
-const shows = (locator: Locator, text: string | RegExp) => eventually(() => textOf(locator)).toMatch(text);
-const health = (word: string) => shows(page.getByRole('banner'), word);
-const go = (view: string) => page.getByRole('link', { name: view }).click();
-const figure = async (label: string): Promise<number> =>
-  Number((await page.locator(`dt:text-is("${label}") + dd`).innerText()).replaceAll(',', ''));
-
-async function leader(): Promise<number> {
-  const headline = () => textOf(page.getByRole('heading', { level: 1 }));
-  return Number(
-    await until('a leader is shown', deadlineMs, async () => /Node (\d) leads/.exec(await headline())?.[1]),
-  );
-}
-
-async function browse(prefix: string, url = served.url): Promise<void> {
-  await page.goto(`${url}#keys`);
-  await field('Prefix').fill(prefix);
-}
-
-async function run(line: string, reply: string | RegExp): Promise<void> {
-  const count = await page.locator('.entry').count();
-  await field('Command').fill(line);
-  await page.keyboard.press('Enter');
-  await shows(page.locator('.entry').nth(count).locator('.reply'), reply);
-}
-
-/** Runs commands on node 1, and returns their replies. */
-async function send(...lines: string[]): Promise<string[]> {
-  const client = await Client.connect(at.split(',')[0]!);
-  const replies = [];
-  for (const line of lines) replies.push(await client.line(line));
-  await client.close();
-  return replies;
-}
+import { Served } from './served.js';
 
 describe('Cluster', () => {
   it('shows a killed leader, the election, no lost write, and the return of the node', async () => {
@@ -398,84 +330,6 @@ describe('Activity', () => {
     await other!.line('SCRIPT KILL');
     await script;
     await shows(region('Long requests'), 'None is running');
-  });
-});
-
-describe('Queues', () => {
-  const hourMs = 3_600_000;
-  const node = (): string => at.split(',')[0]!;
-  const aged = (hours: number, more = {}) => ({ timestamp: Date.now() - hours * hourMs, ...more });
-
-  it('shows the backlog of each consumer group, also without BullMQ', async () => {
-    const adds = [5, 3, 2].map((hours) => `XADD outbox ${aged(hours).timestamp} a 1`);
-    await send(...adds, 'XADD plain * a 1', 'XGROUP CREATE outbox <img> 0', 'XGROUP CREATE outbox idle $');
-    await send('XREADGROUP GROUP <img> a COUNT 1 STREAMS outbox >');
-    await page.goto(served.url);
-    await go('Queues');
-    await shows(region('Queues'), /Pending\s+outbox <img>\s+3 h\s+2\s+5 h\s+1\s+outbox idle\s+–\s+0\s+–\s+0\s*$/i);
-    await send('XTRIM outbox MAXLEN 1');
-    await shows(region('Queues'), /outbox <img>\s+2 h\s+1\s/);
-    await send('DEL outbox plain');
-    await shows(region('Queues'), 'No queue was found');
-  });
-
-  it('the view appears only once BullMQ keys exist, and counts each queue’s jobs by state', async () => {
-    await send('HSET user:1:meta a 1', 'SET user:2:meta 1');
-    expect(await served.post('queues', { prefix: '' })).toEqual({ queues: [], isComplete: true, isCut: false });
-    await page.goto(served.url);
-    await health('Healthy');
-    expect(await textOf(page.getByRole('navigation'))).not.toContain('Queues');
-    const worker = (await queueWith(node(), 'mail', [{}, {}, {}, aged(3), {}, { delay: hourMs }])).worker();
-    await (await worker.getNextJob('t')).moveToCompleted('', 't', false);
-    await (await worker.getNextJob('t')).moveToFailed(new Error('<img src=x onerror=alert(1)>\nno route'), 't', false);
-    await worker.getNextJob('t');
-    const priorities = [{ priority: 1 }, aged(5, { priority: 7 }), { priority: 7 }, { priority: 9 }];
-    const { queue } = await queueWith(node(), '<img>', priorities, { prefix: '{app}:jobs' });
-    await queue.pause();
-    await go('Locks');
-    await go('Queues');
-    await shows(
-      region('Queues'),
-      /bull:mail\s+3 h\s+2\s+0\s+1\s+1\s+0\s+1\s+1\s+\{app\}:jobs:<img> paused\s+5 h\s+0\s+4/,
-    );
-    await queue.obliterate({ force: true });
-    await eventually(() => textOf(region('Queues'))).not.toContain('{app}');
-    for (const width of [700, 360]) {
-      await page.setViewportSize({ width, height: 740 });
-      await eventually(() => page.evaluate('document.documentElement.scrollWidth')).toBe(width);
-    }
-    await region('Queues').getByRole('link').last().click();
-    await shows(region('Key'), /bull:mail:failed.*1 member/s);
-    await go('Queues');
-    await page.getByText('Latest failed jobs of bull:mail').click();
-    await shows(region('Queues'), '<img src=x onerror=alert(1)>\\nno route');
-    await go('job #2');
-    await shows(region('Key'), 'stacktrace');
-  });
-
-  it('needs no more reads for a large backlog than for a few jobs, in the chosen database', async () => {
-    const link = new Link({ ...parseAddress(node()), database: 5 });
-    onTestFinished(() => link.close());
-    const read = vi.spyOn(link, 'read');
-    const costs = [];
-    await (await queueWith(node(), 'nightly', [aged(26, { delay: 24 * hourMs })], { db: 5 })).queue.promoteJobs();
-    for (const length of [40, 200]) {
-      await queueWith(
-        node(),
-        'a',
-        Array.from({ length }, (_, n) => ({ priority: n % 3 })),
-        { prefix: 'a:b', db: 5 },
-      );
-      const { queues } = await new Queues().list(link, '');
-      expect(queues.map(({ base, oldestMs }) => `${base} ${Math.floor(oldestMs! / hourMs)}`)).toEqual([
-        'a:b:a: 0',
-        'bull:nightly: 2',
-      ]);
-      const replies = read.mock.settledResults.map(({ value }) => JSON.stringify(value));
-      costs.push({ commands: replies.length, words: replies.join().split(',').length });
-      read.mockClear();
-    }
-    expect(costs[1]).toEqual(costs[0]);
   });
 });
 

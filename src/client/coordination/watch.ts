@@ -1,4 +1,4 @@
-import { checkInteger, checkNames, checkOptions, checkString } from '../db/arguments.js';
+import { checkInteger, checkOptions, checkString } from '../db/arguments.js';
 import type { Scope } from '../db/codecs.js';
 import type { Change } from './feed.js';
 import { follow } from './follow.js';
@@ -10,6 +10,8 @@ export interface WatchOptions {
   readonly after?: number | undefined;
   /** Ends the iteration with the code `cancelled`. */
   readonly signal?: AbortSignal | undefined;
+  /** How long to wait for a cluster that the client has never reached. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /**
@@ -33,11 +35,10 @@ export function watch<T, In>(
   options: WatchOptions = {},
 ): AsyncIterableIterator<WatchEvent<T>> {
   const fullPrefix = scope.prefix + checkString('prefix', prefix);
-  checkNames('watch', options, ['after', 'signal']);
   checkOptions('watch', options, 'after');
-  const { after, signal } = options;
+  const { after } = options;
   if (after !== undefined) checkInteger('after', after, 0);
-  return endlessIterator(scope.core, signal, async function* (wait) {
+  return endlessIterator(scope.core, options, async function* (wait) {
     let isInitialSnapshot = after === undefined;
     for await (const update of follow(scope.core, fullPrefix, wait, { after, triesAllNodes: true })) {
       const changes = update.changes.filter(({ key }) => !isLockKey(key));

@@ -1,7 +1,7 @@
-/** The Queues view: the jobs of each BullMQ queue by state, and the backlog of each consumer group. It only reads. */
+/** The Queues view: BullMQ's jobs by state, the backlog of each consumer group, and dead letters. It only reads. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { JobState, Queue, StreamGroup } from '../api.js';
+import type { DeadLetters, JobState, Queue, Requests, StreamGroup } from '../api.js';
 import { hashOf, type View, type ViewProps } from './address.js';
 import { useQuery } from './connection.js';
 import { count, duration, fromInput, toInput } from './format.js';
@@ -26,6 +26,9 @@ const groupColumns: readonly (readonly [label: string, (group: StreamGroup) => V
   ['Pending', ({ pending }) => count(pending)],
 ];
 
+const hasStreams = (reply: Requests['streams']['reply'] | undefined): boolean =>
+  Boolean(reply?.groups.length || reply?.deadLetters.length);
+
 /** Whether to show the Queues tab: if a queue exists, or if the search is denied, so the user can type a prefix. */
 export function useHasQueues(view: View): boolean {
   const [isFound, setFound] = useState(false);
@@ -34,7 +37,7 @@ export function useHasQueues(view: View): boolean {
   useEffect(refresh, [view]);
   useEffect(streams.refresh, [view]);
   useEffect(() => {
-    if (streams.reply?.groups.length) setFound(true);
+    if (hasStreams(streams.reply)) setFound(true);
     else if (streams.reply?.isComplete === false) streams.refresh();
   }, [streams.reply]);
   useEffect(() => {
@@ -57,7 +60,7 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
       <Notice>{(failure ?? streams.failure)?.message}</Notice>
       <Loading reply={reply} failure={failure} />
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
-      {replies.every((one) => one?.isComplete) && !reply?.queues.length && !streams.reply?.groups.length && (
+      {replies.every((one) => one?.isComplete) && !reply?.queues.length && !hasStreams(streams.reply) && (
         <Empty title="No queue was found">
           This view shows streams with consumer groups, and BullMQ queues, whose keys begin like bull:mail:
         </Empty>
@@ -80,6 +83,10 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
       <Table
         labels={['Stream and group', ...groupColumns.map(([label]) => label)]}
         rows={streams.reply?.groups.map(groupRow)}
+      />
+      <Table
+        labels={['Dead letters', 'Count', 'Newest', 'Newest from']}
+        rows={streams.reply?.deadLetters.map(deadLettersRow)}
       />
       {replies.some((one) => one?.isComplete === false) && (
         <p class="muted">Searching the other keys. A prefix shortens the search.</p>
@@ -123,6 +130,25 @@ function groupRow(group: StreamGroup) {
           {content(group)}
         </td>
       ))}
+    </tr>
+  );
+}
+
+function deadLettersRow({ key, count: length, newestMs, source }: DeadLetters) {
+  return (
+    <tr key={key}>
+      <td>
+        <a href={hashOf('Keys', { typed: toInput(key), key })}>
+          <Text bytes={key} />
+        </a>
+      </td>
+      <td data-label="Count" class="bad">
+        {count(length)}
+      </td>
+      <td data-label="Newest">{age(newestMs)}</td>
+      <td data-label="Newest from">
+        {source ? <Text bytes={`${source.key} ${source.group}`} /> : <span class="muted">–</span>}
+      </td>
     </tr>
   );
 }

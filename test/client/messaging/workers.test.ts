@@ -1,47 +1,28 @@
 /** `consume` with many loops, stops, bad entries, slow handlers and trimming, on a simulated cluster. */
 import { describe, expect, it, vi } from 'vitest';
-import { type ConsumeOptions, type Db, type Delivery, DistributedError } from '../../../src/client/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
-import { collect, inCluster, isolate, type Tapped, tapped, track } from '../coordination/support.js';
-import { rejectionOf, together } from '../transactions/support.js';
-import { addOversized, onOneNode, untilArrived } from './support.js';
+import { type Db, type Delivery, DistributedError } from '../../../src/client/client.js';
+import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
+import { rejectionOf } from '../transactions/support.js';
+import { ack, add, addOversized, asUser, onOneNode, pendingCount, runLoops, untilArrived } from './support.js';
 
-const add = (db: Db, count: number, pad = '') => together(count, (n) => db.xadd('s', { n: `${n}`, pad }));
-const ack = (db: Db, { id }: { id: string }) => db.xack('s', 'g', [id]);
-const pendingCount = async (db: Db) => (await db.command<[number]>('XPENDING', 's', 'g'))[0];
 const deadLetter = { key: 'dead', maxDeliveries: 3 };
 const deadLetters = async (db: Db) =>
   (await db.command<[string, string[]][]>('XRANGE', 'dead', '-', '+')).map(([, fields]) => fields);
 
-/** Runs loops. `runs` has the number of each entry that they were given. */
-function work(db: Db, loops: number, options: Partial<ConsumeOptions>, handle: (entry: Delivery<string>) => unknown) {
-  const runs: number[] = [];
-  const loop = async () => {
-    for await (const entry of db.consume('s', { group: 'g', ...options })) {
-      runs.push(Number(entry.fields.n));
-      await handle(entry);
-    }
-  };
-  return { runs, ended: together(loops, () => loop().catch(({ code }) => code)) };
-}
-
-async function asUser(cluster: SimCluster, db: Db, rules: string): Promise<Tapped> {
-  await db.command('ACL', 'SETUSER', 'app', 'on', '>an example password', '~*', '+@all', ...rules.split(' '));
-  return tapped(cluster, { user: 'app', password: 'an example password' });
-}
-
 describe('healthy loops never share an entry', () => {
   it.each([
-    ['XREADGROUP', 0],
-    ['XAUTOCLAIM', 20],
-  ])('when the long replies to %s are lost', (command, idleCount) =>
+    ['XREADGROUP', 0, '+@all'],
+    ['XCLAIM', 20, '+@all'],
+    ['XAUTOCLAIM', 20, '-xclaim'],
+  ])('when the replies to %s are lost', (command, idleCount, rules) =>
     inCluster(async (cluster) => {
-      const worker = tapped(cluster);
+      const admin = cluster.db();
+      const worker = await asUser(cluster, admin, rules);
       const { db } = worker;
       const ids = await add(db, 20, '.'.repeat(2_000));
       await db.command('XGROUP', 'CREATE', 's', 'g', idleCount ? '$' : '0');
-      if (idleCount) await db.command('XCLAIM', 's', 'g', 'dead', 0, ...ids, 'FORCE', 'IDLE', 30_000, 'JUSTID');
-      const { runs } = work(db, 20, {}, () => new Promise(() => {}));
+      if (idleCount) await admin.command('XCLAIM', 's', 'g', 'dead', 0, ...ids, 'FORCE', 'IDLE', 30_000, 'JUSTID');
+      const { runs } = runLoops(db, 20, {}, () => new Promise(() => {}));
       await untilArrived(cluster, worker, command);
       cluster.world.network.partition([worker.host], [cluster.node(1).host]);
       await cluster.sleep(10_000);
@@ -56,7 +37,7 @@ describe('healthy loops never share an entry', () => {
       await admin.command('XREADGROUP', 'GROUP', 'g', 'a', 'COUNT', 5, 'STREAMS', 's', '>');
       const { db, warnings } = await asUser(cluster, admin, rules);
       const counts: number[] = [];
-      work(
+      runLoops(
         db,
         20,
         { consumer: 'a' },
@@ -74,7 +55,7 @@ describe('stopping', () => {
       const [worker, stop] = [tapped(cluster), new AbortController()];
       await add(admin, 30);
       const handle = (entry: Delivery<string>) => cluster.sleep(100).then(() => ack(worker.db, entry));
-      const { runs, ended } = work(worker.db, 10, { signal: stop.signal }, handle);
+      const { runs, ended } = runLoops(worker.db, 10, { signal: stop.signal }, handle);
       await cluster.until(() => runs.length === 10);
       await untilArrived(cluster, worker, 'XREADGROUP');
       await (how === 'abort' ? stop.abort() : worker.db.close());
@@ -89,7 +70,7 @@ describe('stopping', () => {
   ])('close %s', (_, handlerMs, acksFirst, closeSeconds) =>
     onOneNode(async ({ db, warnings }, cluster) => {
       await add(db, 1);
-      const { runs, ended } = work(db, 2, {}, async (entry) => {
+      const { runs, ended } = runLoops(db, 2, {}, async (entry) => {
         if (acksFirst) await ack(db, entry);
         await cluster.sleep(handlerMs);
         if (!acksFirst) await ack(db, entry);
@@ -122,7 +103,7 @@ describe('stopping', () => {
     onOneNode(async ({ db }, cluster) => {
       const other = cluster.db();
       const [lock] = await Promise.all([db.lock('a', { ttlMs: 2_000 }), db.lease('alive', '1'), add(db, 1)]);
-      const { ended } = work(db, 2, {}, async (entry) => {
+      const { ended } = runLoops(db, 2, {}, async (entry) => {
         if (acksFirst) await ack(db, entry);
         await cluster.sleep(handlerMs);
         await db.xack('s', 'g', [entry.id], { fence: lock });
@@ -141,7 +122,7 @@ describe('stopping', () => {
     onOneNode(async ({ db, host }, cluster) => {
       const stop = new AbortController();
       await add(db, 1);
-      const end = track(work(db, 1, { signal: stop.signal }, () => isolate(cluster, host)).ended);
+      const end = track(runLoops(db, 1, { signal: stop.signal }, () => isolate(cluster, host)).ended);
       await cluster.sleep(1_000);
       stop.abort();
       await cluster.sleep(10_100);
@@ -161,7 +142,7 @@ describe('a bad entry', () => {
       for (let start = 0; start < 6; start++) {
         const { db, engine } = tapped(cluster);
         const crash = () => engine.end(new DistributedError('closed', 'crash'));
-        work(db, loops, { consumer, deadLetter, claimAfterMs: 1_000 }, async (entry) => {
+        runLoops(db, loops, { consumer, deadLetter, claimAfterMs: 1_000 }, async (entry) => {
           await cluster.sleep(entry.id === poisonId ? 10 : 20);
           if (entry.id === poisonId) crash();
           else if (await ack(db, entry)) handled.add(entry.id);
@@ -181,7 +162,7 @@ describe('a bad entry', () => {
     onOneNode(async ({ db, warnings }, cluster) => {
       await Promise.all([add(db, 1), db.set('dead', 'not a stream')]);
       const counts: number[] = [];
-      work(db, 3, { deadLetter, claimAfterMs: 200 }, ({ deliveries }) => counts.push(deliveries));
+      runLoops(db, 3, { deadLetter, claimAfterMs: 200 }, ({ deliveries }) => counts.push(deliveries));
       await cluster.sleep(2_000);
       expect([await pendingCount(db), warnings]).toEqual([1, [expect.stringContaining('stays pending')]]);
       await db.delete('dead');
@@ -217,7 +198,7 @@ describe('a bad entry', () => {
   it('cannot be moved without permission, which is reported at the start', () =>
     onOneNode(async ({ db: admin }, cluster) => {
       const { db } = await asUser(cluster, admin, '-xadd');
-      expect(await work(db, 1, { deadLetter }, () => {}).ended).toEqual(['denied']);
+      expect(await runLoops(db, 1, { deadLetter }, () => {}).ended).toEqual(['denied']);
     }));
 });
 
@@ -228,7 +209,7 @@ it.each([
 ])('with renewForMs %s, a slow handler is started again and warned of: %s', (renewForMs, isRepeated) =>
   onOneNode(async ({ db, warnings }, cluster) => {
     await add(db, 1);
-    const { runs } = work(db, 4, { claimAfterMs: 1_000, renewForMs }, (entry) =>
+    const { runs } = runLoops(db, 4, { claimAfterMs: 1_000, renewForMs }, (entry) =>
       cluster.sleep(3_300).then(() => ack(db, entry)),
     );
     await cluster.sleep(7_000);
@@ -242,7 +223,7 @@ it.each([
 it('renewal ends with the handler, so that an entry that it has not acknowledged comes again', () =>
   onOneNode(async ({ db }, cluster) => {
     await add(db, 1);
-    const { runs } = work(db, 1, { claimAfterMs: 1_000, renewForMs: Number.POSITIVE_INFINITY }, () => {});
+    const { runs } = runLoops(db, 1, { claimAfterMs: 1_000, renewForMs: Number.POSITIVE_INFINITY }, () => {});
     await cluster.sleep(1_900);
     expect(runs).toEqual([0, 0]);
   }));
@@ -251,7 +232,7 @@ it('renewal counts no delivery, and ends when the loop is left', () =>
   onOneNode(async ({ db }, cluster) => {
     await add(db, 1);
     const options = { claimAfterMs: 1_000, renewForMs: Number.POSITIVE_INFINITY };
-    await work(db, 1, options, () => cluster.sleep(2_000).then(() => Promise.reject(new Error('failure')))).ended;
+    await runLoops(db, 1, options, () => cluster.sleep(2_000).then(() => Promise.reject(new Error('failure')))).ended;
     const next = track(db.consume('s', { group: 'g', ...options }).next());
     await cluster.sleep(1_900);
     expect(next.value?.value.deliveries).toBe(2);
@@ -269,8 +250,9 @@ it.each([
     expect([await ack(db, entry), warnings]).toEqual([count, count ? [expect.stringContaining('was trimmed')] : []]);
   }));
 
-it('a claimed entry is skipped if its previous worker has just acknowledged it', () =>
-  onOneNode(async ({ db, engine }, cluster) => {
+it('an entry from XAUTOCLAIM is skipped if its previous worker has just acknowledged it', () =>
+  onOneNode(async ({ db: admin }, cluster) => {
+    const { db, engine } = await asUser(cluster, admin, '-xclaim');
     await add(db, 1);
     const { value: entry } = await db.consume('s', { group: 'g' }).next();
     await cluster.sleep(1_500);
@@ -278,7 +260,7 @@ it('a claimed entry is skipped if its previous worker has just acknowledged it',
     vi.spyOn(engine, 'write').mockImplementation((args, options) =>
       write(args, options).finally(() => args[0] === 'XAUTOCLAIM' && ack(db, entry)),
     );
-    const { runs } = work(db, 1, { claimAfterMs: 1_000 }, () => {});
+    const { runs } = runLoops(db, 1, { claimAfterMs: 1_000 }, () => {});
     await cluster.sleep(500);
     expect([runs, await pendingCount(db)]).toEqual([[], 0]);
   }));
@@ -299,7 +281,7 @@ describe('retention', () => {
 
   it('workers that delete their entries cause no warning', () =>
     onOneNode(async ({ db, warnings }, cluster) => {
-      work(db, 4, { claimAfterMs: 200 }, ({ id }) => db.xack('s', 'g', [id], { delete: true }));
+      runLoops(db, 4, { claimAfterMs: 200 }, ({ id }) => db.xack('s', 'g', [id], { delete: true }));
       for (let burst = 0; burst < 5; burst++) await add(db, 10).then(() => cluster.sleep(150));
       expect([await db.command('XLEN', 's'), warnings]).toEqual([0, []]);
     }));
@@ -307,10 +289,10 @@ describe('retention', () => {
   it.each([0, 1])('workers warn of trimmed entries after reading %i, and of a destroyed group', (readCount) =>
     onOneNode(async ({ db, warnings }, cluster) => {
       await add(db, 21);
-      if (readCount) await work(db, 1, {}, () => Promise.reject(new Error('crash'))).ended;
+      if (readCount) await runLoops(db, 1, {}, () => Promise.reject(new Error('crash'))).ended;
       await db.command('XTRIM', 's', 'MAXLEN', 2);
-      const { runs } = work(db, 2, {}, (entry) => ack(db, entry));
-      await cluster.sleep(500);
+      const { runs } = runLoops(db, 2, { claimAfterMs: 1_000 }, (entry) => ack(db, entry));
+      await cluster.sleep(2_000);
       await db.command('XGROUP', 'DESTROY', 's', 'g');
       await cluster.until(() => runs.length === 4);
       const texts = [

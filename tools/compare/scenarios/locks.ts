@@ -1,6 +1,6 @@
 /**
- * Lock and unlock with `connect` on three nodes, and with the package `etcd3` on three nodes of etcd. Each contender is
- * a client of its own, and all are in this process.
+ * Lock and unlock with `connect` on three nodes, and with the package `etcd3` on three nodes of etcd. The contenders
+ * share up to eight clients, which are all in this process.
  */
 import { progress } from '../../../src/bench/statistics.js';
 import { connect, formatAddress } from '../../../src/client/client.js';
@@ -10,12 +10,14 @@ import { medianRateText } from '../text.js';
 import { measureAlternately, repeat, type Scenario } from './scenario.js';
 
 const ttlSeconds = 10;
+const maxClients = 8;
 
 /** The name of each contender's lock. */
 const rows = [
   { title: '1 client', names: ['alone'] },
   { title: '8 clients, a lock each', names: Array.from({ length: 8 }, (_, i) => `own-${i}`) },
   { title: '8 clients, one lock', names: Array.from({ length: 8 }, () => 'shared') },
+  { title: '200 waiters in 8 clients, one lock', names: Array.from({ length: 200 }, () => 'shared') },
 ];
 
 interface Contender {
@@ -80,8 +82,8 @@ function etcdColumns({ Etcd3, EtcdLockFailedError }: Etcd3): readonly Column[] {
 
 async function measureColumn(fleet: Fleet, column: Column, names: readonly string[], seconds: number) {
   const { service } = await fleet.get(column.server);
-  const contenders = names.map(() => column.open(service.targets.map(formatAddress)));
-  const calls = contenders.map((contender, i) => () => contender.lockAndUnlock(names[i]!));
+  const contenders = names.slice(0, maxClients).map(() => column.open(service.targets.map(formatAddress)));
+  const calls = names.map((name, i) => () => contenders[i % maxClients]!.lockAndUnlock(name));
   try {
     // Warm up first, so that connecting, sessions and JIT compilation are not measured.
     await repeat(calls, seconds / 3);

@@ -1,4 +1,4 @@
-/** `consume` and the blocking pops beside a BullMQ worker. Each works off a backlog on the same three nodes. */
+/** `work`, `consume` and the blocking pops beside a BullMQ worker. Each works off a backlog on the same three nodes. */
 import type { Address } from '../../../src/client/address.js';
 import { connect, type Db } from '../../../src/client/client.js';
 import { loadPackage } from '../programs.js';
@@ -17,6 +17,19 @@ interface Side {
 }
 
 const together = (count: number, work: () => Promise<unknown>) => Promise.all(Array.from({ length: count }, work));
+
+const work: Side = {
+  title: 'work',
+  async prepare(db, count) {
+    await together(count, () => db.json.xadd('jobs', { data }, { timeoutMs: 60_000 }));
+    let started = 0;
+    return () => {
+      const options = { group: 'workers', concurrency: loops, delete: true };
+      const worker = db.json.work('jobs', options, () => void (++started === count && worker.close()));
+      return worker.closed;
+    };
+  },
+};
 
 const consume: Side = {
   title: 'consume and xack',
@@ -66,6 +79,7 @@ const bullmq: Side = {
 };
 
 const sides = [
+  work,
   consume,
   popping('blpop', (db) => db.json.blpop('jobs')),
   popping('blmove', (db) => db.json.blmove('jobs', 'taken', 'left', 'right')),
@@ -77,9 +91,9 @@ async function measureSide(address: Address, side: Side, count: number) {
   const logLength = async () => (await db.command<{ commit: number }>('STATUS')).commit;
   try {
     await db.command('FLUSHALL');
-    const work = await side.prepare(db, count, address);
+    const workOff = await side.prepare(db, count, address);
     const [logBefore, startMs] = [await logLength(), performance.now()];
-    await work();
+    await workOff();
     return {
       rate: (1_000 * count) / (performance.now() - startMs),
       entries: ((await logLength()) - logBefore) / count,

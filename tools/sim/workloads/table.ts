@@ -40,6 +40,7 @@ const table = {
   fields: { share: 0.5 },
   freshness: {},
   functions: {},
+  jobs: { share: 0.3, suits: (setting) => onCurrentKernel(setting) && !setting.thresholds },
   journal: { share: 0.6, suits: onCurrentKernel },
   large: { suits: ({ thresholds }) => thresholds !== undefined },
   lists: {},

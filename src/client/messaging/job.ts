@@ -1,0 +1,89 @@
+/** What the handler of `work` gets for one delivery of an entry. */
+import type { Engine } from '../core/engine.js';
+import { DistributedError } from '../core/errors.js';
+import { argumentError } from '../db/arguments.js';
+import type { StreamEntry } from '../db/collections.js';
+import type { Transaction, TransactionOptions } from '../db/transaction.js';
+import { transact } from '../transactions/transact.js';
+import type { Delivery } from './consume.js';
+
+type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
+
+export interface Job<T> extends StreamEntry<T> {
+  /** 1 for a new entry. */
+  readonly deliveries: number;
+  /** Aborts when the claim ends, on `close({ abort: true })`, and when the client closes. */
+  readonly signal: AbortSignal;
+  /**
+   * Runs a transaction that also acknowledges the entry, so its writes happen once. Rejects with the code `lock-lost`,
+   * and writes nothing, if the entry is no longer pending.
+   */
+  commit<R>(body: Body<R>, options?: TransactionOptions): Promise<R>;
+}
+
+export interface JobSource {
+  readonly core: Engine;
+  /** The stream's key with the prefix of its space. */
+  readonly key: string;
+  readonly group: string;
+  readonly ackOptions: { readonly delete: boolean };
+}
+
+export class JobRun<T> {
+  readonly job: Job<T>;
+  readonly #source: JobSource;
+  readonly #controller = new AbortController();
+  #lastCommit: Promise<unknown> | undefined;
+  #isCommitted = false;
+  #hasEnded = false;
+
+  constructor(source: JobSource, { id, fields, deliveries }: Delivery<T>) {
+    const controller = this.#controller;
+    this.#source = source;
+    this.job = {
+      id,
+      fields,
+      deliveries,
+      // Node.js creates a controller's signal on first use, which most handlers save.
+      get signal() {
+        return controller.signal;
+      },
+      commit: (body, options) => this.#commit(body, options),
+    };
+  }
+
+  /** Whether this run's own acknowledgement may have taken effect. */
+  get isAcknowledging(): boolean {
+    return this.#isCommitted || this.#hasEnded;
+  }
+
+  abort(reason: unknown): void {
+    this.#controller.abort(reason);
+  }
+
+  /** Call this when the handler has ended. Returns its last commit, which may still run or may have failed. */
+  end(): Promise<unknown> | undefined {
+    this.#hasEnded = true;
+    return this.#lastCommit;
+  }
+
+  #commit<R>(body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
+    const [{ core, key, group, ackOptions }, { id }] = [this.#source, this.job];
+    if (typeof body !== 'function') throw argumentError('the first argument of commit', 'a function', body);
+    if (this.#hasEnded) throw new TypeError(`the handler of job ${id} has ended before its commit; add an await`);
+    if (this.#isCommitted) throw new TypeError(`job ${id} has a commit already; put all its writes into one`);
+    const acknowledgeAndRun = async (tx: Transaction): Promise<R> => {
+      if ((await tx.xack(key, group, [id], ackOptions)) > 0) return body(tx);
+      const causes = 'another worker has finished it, or it or its consumer was deleted';
+      throw new DistributedError('lock-lost', `job ${id} is no longer pending, so its commit wrote nothing: ${causes}`);
+    };
+    const commit = transact(core, acknowledgeAndRun, options);
+    this.#lastCommit = commit;
+    this.#isCommitted = true;
+    // The handler may try again. The worker reports the last failure, also if the handler does not await it.
+    commit.catch(() => {
+      this.#isCommitted = false;
+    });
+    return commit;
+  }
+}

@@ -1,0 +1,258 @@
+/** The two rules for repeats, and the warnings of `consume`, on a simulated cluster. */
+import { Readable } from 'node:stream';
+import { describe, expect, it } from 'vitest';
+import { type ConsumeOptions, DistributedError } from '../../../src/client/client.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
+import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
+import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
+
+const deadLetter = { key: 'dead', maxDeliveries: 3 };
+const renewed = { claimAfterMs: 3_000, renewForMs: Number.POSITIVE_INFINITY };
+
+/** Starts a process again a second after each crash. Job 0 crashes it half way through `jobMs`. */
+async function supervise(cluster: SimCluster, jobMs: number, options: Partial<ConsumeOptions>, isOver: () => boolean) {
+  while (!isOver()) {
+    const { db, engine } = tapped(cluster);
+    const crash = () => engine.end(new DistributedError('closed', 'crash'));
+    runLoops(db, 20, { ...renewed, deadLetter, ...options }, async (entry) => {
+      await cluster.sleep(entry.fields.n === '0' ? jobMs / 2 : jobMs);
+      await (entry.fields.n === '0' ? crash() : ack(db, entry));
+    });
+    while (!engine.signal.aborted && !isOver()) await cluster.sleep(200);
+    crash();
+    await cluster.sleep(1_000);
+  }
+}
+
+describe('a job that crashes its process', () => {
+  it.each([
+    [3, 500, false],
+    [3, 500, true],
+    [1, 12_000, false],
+    [1, 12_000, true],
+  ])('is the only dead letter with %i processes and jobs of %i ms (named: %s)', (processes, jobMs, isNamed) =>
+    onOneNode(async ({ db }, cluster) => {
+      await add(db, 20);
+      let isOver = false;
+      const running = [];
+      for (let at = 0; at < processes; at++, await cluster.sleep(100))
+        running.push(supervise(cluster, jobMs, isNamed ? { consumer: `p${at}` } : {}, () => isOver));
+      while ((await pendingCount(db)) > 0) await cluster.sleep(1_000);
+      isOver = true;
+      await Promise.all(running);
+      expect((await db.xrange('dead')).map(({ fields }) => fields.n)).toEqual(['0']);
+    }));
+
+  it('does not hide the repeats behind a whole page of others', () =>
+    onOneNode(async ({ db }) => {
+      const ids = await add(db, 151);
+      await db.command('XGROUP', 'CREATE', 's', 'g', '$');
+      const strand = (count: number, some: string[]) =>
+        db.command('XCLAIM', 's', 'g', 'gone', 0, ...some, 'FORCE', 'IDLE', 1e6, 'RETRYCOUNT', count, 'JUSTID');
+      await Promise.all([strand(3, ids.slice(0, 150)), strand(2, ids.slice(150))]);
+      expect((await db.consume('s', { group: 'g' }).next()).value.id).toBe(ids[150]);
+    }));
+});
+
+describe('jobs that fail without a crash', () => {
+  it('do not become dead letters because they overload the pool together', () =>
+    onOneNode(async (_, cluster) => {
+      const { db } = tapped(cluster, { poolSize: 1, timeoutMs: 1_000 });
+      await add(db, 60);
+      runLoops(db, 60, { ...renewed, deadLetter }, ({ id }) =>
+        db.transaction((tx) => cluster.sleep(150).then(() => tx.xack('s', 'g', [id]))).catch(() => {}),
+      );
+      do await cluster.sleep(1_000);
+      while ((await pendingCount(db)) > 0);
+      expect(await db.xlen('dead')).toBe(0);
+    }));
+
+  it('are repeated concurrently, claimAfterMs after their previous start', () =>
+    onOneNode(async ({ db }, cluster) => {
+      await add(db, 20);
+      const starts: number[] = [];
+      runLoops(db, 20, { claimAfterMs: 3_000 }, ({ deliveries }) => {
+        starts[deliveries] = cluster.now;
+        return cluster.sleep(2_500);
+      });
+      await cluster.until(() => starts.length === 5);
+      expect(starts[3]! - starts[2]!).toSatisfy((ms: number) => ms > 2_500 && ms < 5_000);
+    }));
+
+  it('cost a number of requests that is linear, also at their last delivery', () =>
+    onOneNode(async ({ db, sent }, cluster) => {
+      await add(db, 600);
+      const { runs } = runLoops(db, 4, { deadLetter: { key: 'dead', maxDeliveries: 2 } }, () => {});
+      await cluster.until(() => runs.length === 1_200, 100_000);
+      expect(sent('XPENDING')).toBeLessThan(3 * 600);
+    }));
+});
+
+it('a suspect whose handler hangs blocks the others only until its claim ends', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const ids = await add(db, 2);
+    await db.command('XGROUP', 'CREATE', 's', 'g', '$');
+    await db.command('XCLAIM', 's', 'g', 'gone', 0, ...ids, 'FORCE', 'IDLE', 5_000, 'RETRYCOUNT', 2, 'JUSTID');
+    const { runs } = runLoops(db, 2, { claimAfterMs: 1_000 }, () => new Promise(() => {}));
+    await cluster.sleep(900);
+    expect(runs).toEqual([0]);
+    await cluster.sleep(1_000);
+    expect(runs).toEqual([0, 1]);
+  }));
+
+it('workers that race for repeats take no entry that they have not watched', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const ids = await add(db, 2);
+    await db.command('XGROUP', 'CREATE', 's', 'g', '$');
+    const strand = (id: string, count: number) =>
+      db.command('XCLAIM', 's', 'g', 'gone', 0, id, 'FORCE', 'IDLE', 60_000, 'RETRYCOUNT', count, 'JUSTID');
+    await Promise.all([strand(ids[0]!, 1), strand(ids[1]!, 5)]);
+    const workers = [1, 2, 3, 4].map(() => runLoops(tapped(cluster).db, 1, {}, () => new Promise(() => {})));
+    await cluster.sleep(2_000);
+    expect(workers.flatMap(({ runs }) => runs)).toEqual([0]);
+  }));
+
+describe('a renewed job stays with its worker', () => {
+  const outage = async (cluster: SimCluster) => {
+    for (const node of cluster.nodes) cluster.kill(node);
+    await cluster.sleep(12_000);
+    for (const node of cluster.nodes) cluster.restart(node);
+  };
+  const step = (ms: number) => async (cluster: SimCluster) => {
+    for (const node of cluster.nodes) node.host.jump(ms);
+  };
+
+  it.each([
+    ['an outage', outage],
+    ['a step of the clock', step(3_600_000)],
+  ])('through %s', (_, fault) =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      await add(db, 5);
+      const { runs } = runLoops(db, 5, renewed, () => new Promise(() => {}));
+      await cluster.until(() => runs.length === 5);
+      const others = [];
+      for (let at = 0; at < 5; at++, await cluster.sleep(300))
+        others.push(runLoops(tapped(cluster).db, 1, renewed, () => {}));
+      await fault(cluster);
+      await cluster.sleep(15_000);
+      expect(others.flatMap((other) => other.runs)).toEqual([]);
+    }));
+
+  it('but not with a dead one, even if the clock was set back', () =>
+    onOneNode(async ({ db }, cluster) => {
+      await add(db, 1);
+      await db.consume('s', { group: 'g' }).next();
+      await step(-3_600_000)(cluster);
+      const { runs } = runLoops(tapped(cluster).db, 1, renewed, () => {});
+      await cluster.until(() => runs.length === 1, 6_500);
+    }));
+});
+
+describe('warnings', () => {
+  it.each([
+    [5_000, [expect.stringContaining('use work() for concurrency')]],
+    [100, []],
+  ])('name unawaited work of %i ms only if it outlasts half of its claim', (jobMs, expected) =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      await add(db, 3);
+      const handle = (entry: { id: string }) => cluster.sleep(jobMs).then(async () => void (await ack(db, entry)));
+      track(Readable.from(db.consume('s', { group: 'g', ...renewed })).forEach(handle, { concurrency: 20 }));
+      await cluster.sleep(2_500);
+      expect(warnings).toEqual(expected);
+    }));
+
+  it('do not call a failure after awaited work unawaited', () =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      await add(db, 3);
+      runLoops(db, 1, renewed, () => cluster.sleep(10));
+      await cluster.sleep(10_000);
+      expect(warnings).toEqual([]);
+    }));
+
+  it('name a running entry whose consumer was deleted', () =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      await add(db, 1);
+      await db.consume('s', { group: 'g', ...renewed }).next();
+      await db.command('XGROUP', 'DELCONSUMER', 's', 'g', 'default');
+      await cluster.sleep(2_500);
+      expect(warnings).toEqual([expect.stringContaining('is no longer pending while its handler runs')]);
+    }));
+
+  it.each([
+    [0, true],
+    [1, true],
+    [0, false],
+    [2, false],
+  ])('do not call an xdel of waiting job %i trimming (worker is running: %s)', (at, isRunning) =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      const start = () =>
+        runLoops(db, 1, { claimAfterMs: 1_000 }, ({ id }) =>
+          cluster.sleep(700).then(() => db.xack('s', 'g', [id], { delete: true })),
+        );
+      const running = isRunning ? start() : undefined;
+      await add(db, 1).then(() => cluster.sleep(100));
+      await db.xdel('s', [(await add(db, 3))[at]!]);
+      const { runs } = running ?? start();
+      await cluster.sleep(5_000);
+      expect([runs.length, warnings]).toEqual([3, []]);
+    }));
+
+  it.each([
+    [true, true],
+    [false, true],
+    [false, false],
+  ])('do not call SETID 0 trimming (entries were deleted: %s, worker is running: %s)', (deletes, isRunning) =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      const stop = new AbortController();
+      await add(db, 30);
+      const handle = ({ id }: { id: string }) => db.xack('s', 'g', [id], { delete: deletes });
+      const { ended } = runLoops(db, 1, { claimAfterMs: 1_000, signal: stop.signal }, handle);
+      await cluster.sleep(1_000);
+      if (!isRunning) await Promise.all([stop.abort(), ended]);
+      await db.command('XTRIM', 's', 'MAXLEN', 0);
+      await db.command('XGROUP', 'SETID', 's', 'g', 0);
+      if (!isRunning) runLoops(db, 1, { claimAfterMs: 1_000 }, handle);
+      await cluster.sleep(3_000);
+      expect(warnings).toEqual([]);
+    }));
+
+  it('name trimming beside workers that delete their entries', () =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      runLoops(db, 1, { claimAfterMs: 1_000 }, ({ id }) =>
+        cluster.sleep(200).then(() => db.xack('s', 'g', [id], { delete: true })),
+      );
+      await add(db, 100).then(() => cluster.sleep(1_000));
+      await db.command('XTRIM', 's', 'MAXLEN', 10);
+      await cluster.sleep(3_000);
+      expect(warnings).toContainEqual(expect.stringMatching(/at least \d\d entries were trimmed/));
+    }));
+});
+
+it.each(['consume', 'work', 'watch', 'observe'])('%s waits timeoutMs for a cluster that starts later', (call) =>
+  onOneNode(async ({ db: admin }, cluster) => {
+    await Promise.all([add(admin, 1), admin.set('k', '1')]);
+    const [{ db, host }, timeoutMs] = [tapped(cluster), Number.POSITIVE_INFINITY];
+    isolate(cluster, host);
+    const jobs: unknown[] = [];
+    const starts = {
+      consume: () => collect(db.consume('s', { group: 'g', timeoutMs })).items,
+      work: () => db.work('s', { group: 'g', timeoutMs }, (job) => jobs.push(job)) && jobs,
+      watch: () => collect(db.watch('k', { timeoutMs })).items,
+      observe: () => collect(db.election('e').observe({ timeoutMs })).items,
+    };
+    const items = starts[call as keyof typeof starts]();
+    await cluster.sleep(30_000);
+    cluster.heal();
+    await cluster.until(() => items.length === 1);
+  }));
+
+it.each(['-xclaim', '-xpending', '-xclaim -xpending'])('a user with the rules %s still gets repeats', (rules) =>
+  onOneNode(async ({ db: admin }, cluster) => {
+    await add(admin, 3);
+    const { db } = await asUser(cluster, admin, rules);
+    const { runs, ended } = runLoops(db, 2, { claimAfterMs: 500 }, () => {});
+    const end = track(ended);
+    await cluster.until(() => [0, 1, 2].every((n) => runs.filter((run) => run === n).length >= 4), 10_000);
+    expect(end.isSettled).toBe(false);
+  }));
