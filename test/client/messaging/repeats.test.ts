@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { type ConsumeOptions, DistributedError } from '../../../src/client/client.js';
-import type { SimCluster } from '../../../src/sim/sim.js';
+import type { SimCluster, SimHost } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
 
@@ -113,10 +113,14 @@ it('workers that race for repeats take no entry that they have not watched', () 
   }));
 
 describe('a renewed job stays with its worker', () => {
-  const outage = async (cluster: SimCluster) => {
+  /** The job's worker is the last to come back. */
+  const outage = async (cluster: SimCluster, host: SimHost) => {
+    isolate(cluster, host);
     for (const node of cluster.nodes) cluster.kill(node);
-    await cluster.sleep(12_000);
+    await cluster.sleep(25_000);
     for (const node of cluster.nodes) cluster.restart(node);
+    await cluster.sleep(3_000);
+    cluster.heal();
   };
   const step = (ms: number) => async (cluster: SimCluster) => {
     for (const node of cluster.nodes) node.host.jump(ms);
@@ -127,15 +131,15 @@ describe('a renewed job stays with its worker', () => {
     ['a step of the clock', step(3_600_000)],
   ])('through %s', (_, fault) =>
     inCluster(async (cluster) => {
-      const { db } = tapped(cluster);
+      const [{ db, host }, options] = [tapped(cluster), { ...renewed, claimAfterMs: 20_000 }];
       await add(db, 5);
-      const { runs } = runLoops(db, 5, renewed, () => new Promise(() => {}));
+      const { runs } = runLoops(db, 5, options, () => new Promise(() => {}));
       await cluster.until(() => runs.length === 5);
       const others = [];
-      for (let at = 0; at < 5; at++, await cluster.sleep(300))
-        others.push(runLoops(tapped(cluster).db, 1, renewed, () => {}));
-      await fault(cluster);
-      await cluster.sleep(15_000);
+      for (let at = 0; at < 4; at++, await cluster.sleep(2_500))
+        others.push(runLoops(tapped(cluster).db, 1, options, () => {}));
+      await fault(cluster, host);
+      await cluster.sleep(25_000);
       expect(others.flatMap((other) => other.runs)).toEqual([]);
     }));
 
