@@ -9,6 +9,7 @@ import { prefixEnd } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
 import type { Page } from './follow.js';
 import { sortedPrefix, stampOf } from './keys.js';
+import type { Ticket } from './ticket.js';
 
 /** A short listing has room for this many keys besides the holders. It affects only the number of round trips. */
 const spareKeys = 4;
@@ -60,18 +61,31 @@ export class QueueReader {
     return values.size < this.#permits;
   }
 
+  /** Whether a complete listing for another attempt shows that this one holds the lock too. */
+  admits(listing: Listing, { key, token, revision }: Ticket): boolean {
+    // An ascending listing that has a sorted key has all keys with lower stamps.
+    if (!key.startsWith(sortedPrefix(this.#prefix)) || listing.revision < revision) return false;
+    return hasAttempt(listing, key, token) && keysBefore(listing, token).length < this.#permits;
+  }
+
   /** Lists a short queue completely, without a read barrier. */
   glance(options: CallOptions): Promise<Listing> {
     return this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits + spareKeys, flag: 'STALE' }, options);
   }
 
-  /** Lists either all keys that may be ahead of `key`, and itself, or the `permits` sorted keys just before it. */
-  async ahead(key: string, options: CallOptions): Promise<Listing> {
+  /**
+   * Lists either all keys that may be ahead of `key`, and itself, or the `permits` sorted keys just before it. After a
+   * change at the revision `changedAt`, a node that has applied it needs no read barrier.
+   */
+  async ahead(key: string, changedAt: number | undefined, options: CallOptions): Promise<Listing> {
     const [prefix, permits] = [this.#prefix, this.#permits];
     if (!key.startsWith(sortedPrefix(prefix)))
       return this.#list({ from: prefix, to: this.#end, limit: Number.POSITIVE_INFINITY }, options);
-    const head = await this.#list({ from: prefix, to: `${key}\0`, limit: permits + spareKeys }, options);
-    if (head.isComplete) return head;
+    // The keys behind `key` let this listing admit the client's next waiters too.
+    const range = { from: prefix, to: this.#end, limit: permits + spareKeys };
+    let head = changedAt === undefined ? undefined : await this.#list({ ...range, flag: 'STALE' }, options);
+    if (!head || head.revision < changedAt!) head = await this.#list(range, options);
+    if (head.isComplete || [...head.values.keys()].at(-1)! >= key) return { ...head, isComplete: true };
     const nearest = await this.#list({ from: sortedPrefix(prefix), to: key, limit: permits, flag: 'REVERSE' }, options);
     if (nearest.values.size >= permits) return { ...nearest, isComplete: false };
     return this.#list({ from: prefix, to: `${key}\0`, limit: Number.POSITIVE_INFINITY }, options);

@@ -56,6 +56,23 @@ describe('many callers', () => {
       expect(await clients[0]!.db.command('COUNT', 'a')).toBe(0);
     }, oneNode));
 
+  it('of a semaphore share listings, so that renewals do not wait behind one for each caller', () =>
+    inCluster(async (cluster) => {
+      const client = tapped(cluster);
+      const semaphore = client.db.semaphore('a', 100);
+      const bytesBefore = await trafficBytes(client);
+      let [holders, peak] = [0, 0];
+      await together(500, () =>
+        semaphore.withPermit(async () => {
+          peak = Math.max(peak, ++holders);
+          await cluster.sleep(200);
+          holders--;
+        }),
+      );
+      expect([peak, client.sent('RANGE') < 100]).toEqual([100, true]);
+      expect(((await trafficBytes(client)) - bytesBefore) / 500).toBeLessThan(3_000);
+    }, oneNode));
+
   it('that campaign are not listed by leader and observe', () =>
     inCluster(async (cluster) => {
       const client = tapped(cluster);
