@@ -1,6 +1,6 @@
 /** What the handler of `work` gets for one delivery of an entry. */
 import type { Engine } from '../core/engine.js';
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import { argumentError } from '../db/arguments.js';
 import type { StreamEntry } from '../db/collections.js';
 import type { Transaction, TransactionOptions } from '../db/transaction.js';
@@ -27,6 +27,7 @@ export interface JobSource {
   readonly key: string;
   readonly group: string;
   readonly ackOptions: { readonly delete: boolean };
+  isStopping(): boolean;
 }
 
 export class JobRun<T> {
@@ -36,17 +37,20 @@ export class JobRun<T> {
   #lastCommit: Promise<unknown> | undefined;
   #isCommitted = false;
   #hasEnded = false;
+  #isSignalUsed = false;
 
   constructor(source: JobSource, { id, fields, deliveries }: Delivery<T>) {
-    const controller = this.#controller;
+    const useSignal = (): AbortSignal => {
+      this.#isSignalUsed = true;
+      return this.#controller.signal;
+    };
     this.#source = source;
     this.job = {
       id,
       fields,
       deliveries,
-      // Node.js creates a controller's signal on first use, which most handlers save.
       get signal() {
-        return controller.signal;
+        return useSignal();
       },
       commit: (body, options) => this.#commit(body, options),
     };
@@ -55,6 +59,11 @@ export class JobRun<T> {
   /** Whether this run's own acknowledgement may have taken effect. */
   get isAcknowledging(): boolean {
     return this.#isCommitted || this.#hasEnded;
+  }
+
+  /** A handler may obey its signal by returning, and its job is then not done. */
+  get mayHaveStoppedEarly(): boolean {
+    return this.#isSignalUsed && this.#controller.signal.aborted;
   }
 
   abort(reason: unknown): void {
@@ -68,7 +77,7 @@ export class JobRun<T> {
   }
 
   #commit<R>(body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
-    const [{ core, key, group, ackOptions }, { id }] = [this.#source, this.job];
+    const [{ key, group, ackOptions }, { id }] = [this.#source, this.job];
     if (typeof body !== 'function') throw argumentError('the first argument of commit', 'a function', body);
     if (this.#hasEnded) throw new TypeError(`the handler of job ${id} has ended before its commit; add an await`);
     if (this.#isCommitted) throw new TypeError(`job ${id} has a commit already; put all its writes into one`);
@@ -77,7 +86,7 @@ export class JobRun<T> {
       const causes = 'another worker has finished it, or it or its consumer was deleted';
       throw new DistributedError('lock-lost', `job ${id} is no longer pending, so its commit wrote nothing: ${causes}`);
     };
-    const commit = transact(core, acknowledgeAndRun, options);
+    const commit = this.#transact(acknowledgeAndRun, options);
     this.#lastCommit = commit;
     this.#isCommitted = true;
     // The handler may try again. The worker reports the last failure, also if the handler does not await it.
@@ -85,5 +94,14 @@ export class JobRun<T> {
       this.#isCommitted = false;
     });
     return commit;
+  }
+
+  /** Without `timeoutMs`, it outlasts an outage, so that a job that has ended meanwhile does not run again. */
+  #transact<R>(body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
+    return transact(this.#source.core, body, options).catch((error: unknown) => {
+      const isOutage = hasCode(error, 'unreachable') && error.definite;
+      if (!isOutage || options?.timeoutMs !== undefined || this.#source.isStopping()) throw error;
+      return this.#transact(body, options);
+    });
   }
 }

@@ -13,13 +13,16 @@ for i = 3, #ARGV do table.insert(fields, ARGV[i]) end
 redis.call('xadd', KEYS[2], '*', unpack(fields))
 return redis.call('xack', KEYS[1], ARGV[1], ARGV[2])`;
 
+/** As the last field of an entry, it names the only group whose workers handle that entry. */
+export const onlyForGroup = '(only for group)';
+
 /**
  * KEYS: stream, dead letters. ARGV: the owner of retries, and a range of letters. Puts back up to 100 letters or about
  * 1 MB, and returns their number and the range that remains. A letter is deleted last, so that a failure loses none.
  *
  * A job normally returns as a new entry. If other groups would get that too, or the letter lacks the fields, then the
- * original becomes pending again for the letter's group. An entry counts as the original only if its fields match,
- * because several streams may share the dead letters.
+ * original becomes pending again for the letter's group. Without an original, the new entry names that group.
+ * An entry counts as the original only if its fields match, because several streams may share the dead letters.
  */
 export const putBack = `
 local stream, letters = KEYS[1], KEYS[2]
@@ -47,10 +50,11 @@ local function restore(fields)
   local encodedId = popField(fields, 'sourceId') or ''
   local id = string.match(encodedId, '^"?(%d+%-%d+)"?$')
   if not id then return false end
-  local group
+  local group, encodedGroup
   if fields[#fields - 3] == 'sourceKey' and fields[#fields - 1] == 'sourceGroup' then
     local decode = id == encodedId and tostring or cjson.decode
-    group = decode(popField(fields, 'sourceGroup'))
+    encodedGroup = popField(fields, 'sourceGroup')
+    group = decode(encodedGroup)
     if decode(popField(fields, 'sourceKey')) ~= stream then return false end
   end
   local row = redis.call('xrange', stream, id, id)[1]
@@ -63,6 +67,11 @@ local function restore(fields)
     end
   end
   if #fields == 0 then return false end
+  if group and #groups > 1 then
+    popField(fields, '${onlyForGroup}')
+    table.insert(fields, '${onlyForGroup}')
+    table.insert(fields, encodedGroup)
+  end
   redis.call('xadd', stream, '*', unpack(fields))
   if hasOriginal then redis.call('xdel', stream, id) end
   return true

@@ -1,7 +1,7 @@
 /** The two rules for repeats, and the warnings of `consume`, on a simulated cluster. */
 import { Readable } from 'node:stream';
-import { describe, expect, it } from 'vitest';
-import { type ConsumeOptions, DistributedError } from '../../../src/client/client.js';
+import { describe, expect, it, vi } from 'vitest';
+import { type ConsumeOptions, type Db, DistributedError } from '../../../src/client/client.js';
 import type { SimCluster, SimHost } from '../../../src/sim/sim.js';
 import { collect, inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
@@ -100,17 +100,49 @@ it('a suspect whose handler hangs blocks the others only until its claim ends', 
     expect(runs).toEqual([0, 1]);
   }));
 
-it('workers that race for repeats take no entry that they have not watched', () =>
-  onOneNode(async ({ db }, cluster) => {
-    const ids = await add(db, 2);
-    await db.command('XGROUP', 'CREATE', 's', 'g', '$');
-    const strand = (id: string, count: number) =>
-      db.command('XCLAIM', 's', 'g', 'gone', 0, id, 'FORCE', 'IDLE', 60_000, 'RETRYCOUNT', count, 'JUSTID');
-    await Promise.all([strand(ids[0]!, 1), strand(ids[1]!, 5)]);
-    const workers = [1, 2, 3, 4].map(() => runLoops(tapped(cluster).db, 1, {}, () => new Promise(() => {})));
-    await cluster.sleep(2_000);
-    expect(workers.flatMap(({ runs }) => runs)).toEqual([0]);
-  }));
+describe('suspects', () => {
+  const hang = () => new Promise(() => {});
+  async function strand(db: Db, key: string, deliveries: number, idleMs = 1e6): Promise<void> {
+    const id = await db.xadd(key, { n: '0' });
+    await db.command('XGROUP', 'CREATE', key, 'g', '$').catch(() => db.command('XGROUP', 'SETID', key, 'g', '$'));
+    await db.command('XCLAIM', key, 'g', 'gone', 0, id, 'FORCE', 'IDLE', idleMs, 'RETRYCOUNT', deliveries, 'JUSTID');
+  }
+
+  it('of a crash run one at a time in a client, also in different streams, and one that hangs is named', () =>
+    onOneNode(async ({ db, warnings }, cluster) => {
+      const handle = vi.fn(hang);
+      for (const key of ['a', 'b']) await strand(db, key, 2);
+      for (const key of ['a', 'b']) db.work(key, { group: 'g', claimAfterMs: 500 }, handle);
+      await cluster.sleep(6_000);
+      expect([handle.mock.calls.length, warnings]).toEqual([1, [expect.stringContaining('if its handler hangs')]]);
+    }));
+
+  it('that only have their last delivery wait no longer than claimAfterMs for one that hangs', () =>
+    onOneNode(async ({ db }, cluster) => {
+      for (const _ of [1, 2]) await strand(db, 's', 1);
+      const { runs } = runLoops(db, 2, { ...renewed, deadLetter: { key: 'dead', maxDeliveries: 2 } }, hang);
+      await cluster.sleep(2_900);
+      expect(runs).toHaveLength(1);
+      await cluster.until(() => runs.length === 2, 2_000);
+    }));
+
+  it('come at once to a short-lived worker, but after the new entries', () =>
+    onOneNode(async ({ db }, cluster) => {
+      await strand(db, 's', 5, 60_000);
+      await db.xadd('s', { n: '1' });
+      const { runs } = runLoops(db, 1, {}, (entry) => ack(db, entry));
+      await cluster.sleep(500);
+      expect(runs).toEqual([1, 0]);
+    }));
+
+  it('are not taken together by workers that lose the race for another repeat', () =>
+    onOneNode(async ({ db }, cluster) => {
+      for (const deliveries of [1, 2, 2, 2, 2, 2]) await strand(db, 's', deliveries);
+      const workers = [1, 2, 3].map(() => runLoops(tapped(cluster).db, 3, {}, hang));
+      await cluster.sleep(2_000);
+      expect(workers.map(({ runs }) => runs.length).sort()).toEqual([1, 1, 2]);
+    }));
+});
 
 describe('a renewed job stays with its worker', () => {
   /** The job's worker is the last to come back. */

@@ -125,6 +125,17 @@ describe('job.commit', () => {
       expect([await db.llen('done'), warnings]).toEqual([1, [expect.stringContaining('no route')]]);
     }));
 
+  it('outlasts an outage', () =>
+    onOneNode(async ({ db, host }, cluster) => {
+      const { job } = await firstJob(db);
+      isolate(cluster, host);
+      const commit = track(push(job));
+      await cluster.sleep(25_000);
+      cluster.heal();
+      await cluster.until(() => commit.isSettled);
+      expect([commit.error, await db.lrange('done')]).toEqual([undefined, [job.id]]);
+    }));
+
   it('may follow a failed one, but not a successful one or the end of the handler', () =>
     onOneNode(async ({ db, warnings }, cluster) => {
       const { job, finish } = await firstJob(db);
@@ -167,6 +178,13 @@ describe('job.commit', () => {
 });
 
 describe('stopping a worker', () => {
+  it('close with abort acknowledges the job of a handler that never looks at its signal', () =>
+    onOneNode(async ({ db }) => {
+      const { worker, finish } = await firstJob(db);
+      await Promise.all([worker.close({ abort: true }), finish()]);
+      expect(await pendingCount(db)).toBe(0);
+    }));
+
   it('close lets a job finish, however long it takes, and starts no other', () =>
     onOneNode(async ({ db }, cluster) => {
       const { job, worker, finish } = await firstJob(db);
@@ -181,7 +199,11 @@ describe('stopping a worker', () => {
       expect(await pendingCount(db)).toBe(1);
     }));
 
-  it.each(['close with abort', 'db.close', 'the end of renewForMs'])('%s aborts the signal', (how) =>
+  it.each([
+    'close with abort',
+    'db.close',
+    'the end of renewForMs',
+  ])('%s aborts the signal, after which a return does not acknowledge', (how) =>
     onOneNode(async ({ db }, cluster) => {
       const { job, worker, finish } = await firstJob(db, how.includes('renew') ? { renewForMs: 500 } : {});
       const closing = how === 'db.close' ? db.close() : worker.close({ abort: how.includes('abort') });
@@ -189,7 +211,7 @@ describe('stopping a worker', () => {
       finish();
       await Promise.all([closing, worker.closed]);
       expect(job.signal.reason.code).toBe(how.includes('renew') ? 'lock-lost' : 'closed');
-      expect(await pendingCount(tapped(cluster).db)).toBe(0);
+      expect(await pendingCount(tapped(cluster).db)).toBe(1);
     }));
 });
 
@@ -240,6 +262,22 @@ describe('dead letters', () => {
       await db.retryDeadLetters('s', { from });
       await cluster.sleep(2_000);
       expect([other.mock.calls.length, again.mock.calls, await pendingCount(db)]).toEqual([1, [[1]], 0]);
+    }));
+
+  it('go back only to their own group after another one has deleted the original, also twice', () =>
+    onOneNode(async ({ db }, cluster) => {
+      const [other, again] = [vi.fn(), vi.fn()];
+      await db.json.xadd('s', { n: 1 });
+      await failAll(db.json, cluster, 1);
+      db.json.work('s', { ...options, group: 'h', delete: true }, other);
+      while ((await db.xlen('s')) > 0) await cluster.sleep(100);
+      await db.retryDeadLetters('s', { from });
+      await failAll(db.json, cluster, 1);
+      await db.command('XTRIM', 's', 'MAXLEN', 0);
+      await db.retryDeadLetters('s', { from });
+      db.json.work('s', { ...options, delete: true }, ({ fields }) => again(fields));
+      await cluster.sleep(2_000);
+      expect([other.mock.calls.length, again.mock.calls, await db.xlen('s')]).toEqual([1, [[{ n: 1 }]], 0]);
     }));
 
   it('stay if they belong to another stream, are not chosen, or are no dead letters', () =>

@@ -3,8 +3,8 @@
  * It checks that:
  *
  * - each job ends with exactly one effect or exactly one dead letter, also if it was put back;
- * - a process runs one last delivery at a time;
- * - a running job is not started again, if the only faults are steps of clocks.
+ * - no two quick last deliveries run in one process at once, if the only faults are steps of clocks;
+ * - nor does a running job start again then.
  */
 import type { Db } from '../../../../src/client/db/db.js';
 import type { Job } from '../../../../src/client/messaging/job.js';
@@ -83,9 +83,9 @@ export class Jobs {
     const [name, { fail }] = [job.fields.job!, this.#context.stage];
     if (this.#runningIds.has(job.id) && this.#hasOnlyClockSteps)
       fail(new Violation('workers', `the job ${name} was started again while it ran`));
-    if (job.deliveries === maxDeliveries) {
+    if (job.deliveries === maxDeliveries && name.startsWith('failing')) {
       this.counts['last deliveries']++;
-      if ([...lastDeliveries].some(({ signal }) => !signal.aborted))
+      if (lastDeliveries.size > 0 && this.#hasOnlyClockSteps)
         fail(new Violation('workers', `the job ${name} had its last delivery beside another one`));
       lastDeliveries.add(job);
     }
