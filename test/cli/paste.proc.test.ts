@@ -105,6 +105,38 @@ describe('bracketed paste', () => {
     expect(await quit(terminal)).toMatch(/has a control character.* ERR aborted /);
     expect(await other.ask('MGET x y')).toBe('["100","abc"]');
   });
+
+  it('refuses a command with a control character in an earlier line, unless Ctrl-C has dropped that', async () => {
+    const terminal = await open();
+    terminal.type(marked('SET y "1\x01\r2"\rSET y "\x01\r'));
+    await terminal.shows('">');
+    await until('the refusal', hangMs, () => /^(?:ERR syntax|OK)/m.test(terminal.screen));
+    terminal.type('\x03SET x 1\r');
+    await quit(terminal);
+    expect(await other.ask('MGET x y')).toBe('["1","abc"]');
+  });
+
+  it('is off while the CLI is suspended', async () => {
+    const terminal = await open();
+    // Without a shell, the system ignores the signal, and the CLI continues at once.
+    terminal.type('\x1a');
+    await terminal.shows('^Z\n>');
+    expect(terminal.output.match(/(?<=\x1b\[\?2004)./g)).toEqual(['h', 'l', 'h']);
+  });
+
+  it('writes nothing after a BEGIN that it refuses', async () => {
+    const terminal = await open();
+    await terminal.trickle(marked('BEGIN\x1b[0m\rSET x new\rROLLBACK\r'), 3);
+    expect(await quit(terminal)).toMatch(/has a control character.* ERR aborted BEGIN was refused/);
+    expect(await other.ask('GET x')).toBe('"100"');
+  });
+
+  it('does not recall a refused command, which has lost its control characters', async () => {
+    const terminal = await open();
+    terminal.type(`INCR x\r${marked('SET y 1\x012\r')}\x1b[A\r`);
+    await quit(terminal);
+    expect(await other.ask('MGET x y')).toBe('["102","abc"]');
+  });
 });
 
 describe('the prompt without colours', () => {
@@ -171,14 +203,47 @@ describe('leaving', () => {
     expect(await terminal.exited).toBe(0);
   });
 
-  it.each(['a second Ctrl-D', 'SIGTERM'])('with %s reports what has not run, and exits with 1', async (how) => {
+  it.each([
+    'BLPOP list 0',
+    'SET a 1\rBLPOP list 0',
+    'SET a 1\rSUBSCRIBE news',
+  ])('with Ctrl-D ends the wait of %j before it has begun', async (lines) => {
+    const terminal = await open();
+    terminal.type(`${lines}\r\x04`);
+    await until('it has left', hangMs, () => terminal.exitCode !== undefined);
+    expect(terminal.exitCode).toBe(0);
+  });
+
+  it('does not call a transaction rolled back if its COMMIT has no reply', async () => {
+    const { node } = await fakeNode();
+    node.script = (line) => (line.includes('COMMIT') ? 'silent' : undefined);
+    const terminal = await open({}, node.address);
+    terminal.type('BEGIN\rSET a 1\r');
+    await until('both have run', hangMs, () => terminal.screen.match(/^OK$/gm)?.length === 2);
+    terminal.type('COMMIT\r\x04\x04');
+    expect(await terminal.exited).toBe(1);
+    expect(terminal.screen).toContain('may still take effect: COMMIT');
+    expect(terminal.screen).not.toContain('rolled back');
+  });
+
+  it('with Ctrl-D lets a last blocking command take an element that is there', async () => {
+    const terminal = await open();
+    terminal.type('RPUSH list job\rBLPOP list 0\r\x04');
+    expect([await terminal.exited, await other.ask('LLEN list')]).toEqual([0, '(integer) 0']);
+  });
+
+  it.each([
+    'a second Ctrl-D',
+    'Ctrl-C',
+    'SIGTERM',
+  ])('with %s reports what has not run, and exits with 1', async (how) => {
     const { node } = await fakeNode();
     node.script = (line) => (line.includes('SET') ? 'silent' : undefined);
     const terminal = await open({}, node.address);
     await terminal.trickle('SET a 1\rSET b 2\rSET c 3\r\x04', 3);
     await until('it waits', hangMs, () => terminal.screen.includes('leaving after 3 commands'));
     if (how === 'SIGTERM') process.kill(childrenOf(terminal.child.pid!)[0]!, how);
-    else terminal.type('\x04');
+    else terminal.type(how === 'Ctrl-C' ? '\x03' : '\x04');
     expect(await terminal.exited).toBe(1);
     expect(terminal.screen).toMatch(/may still take effect: SET a 1\)\n\(dropped 2 commands .*: SET b 2\)/);
   });

@@ -477,6 +477,17 @@ describe('distributed up', () => {
     expect(await terminal.exited).toBe(0);
   });
 
+  it('exits with 1 if the CLI drops commands on leaving', async () => {
+    const here = await place();
+    const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });
+    ended.push(() => terminal.kill());
+    await terminal.shows('leaves and stops the nodes.\n>', 30_000);
+    terminal.type('BLPOP list 0\rSET a 1\r\x04\x04');
+    expect(await terminal.exited).toBe(1);
+    expect(terminal.screen).toContain('dropped 1 command');
+    await expectNothingLeft(here);
+  });
+
   it('exits when its terminal closes', async () => {
     const here = await place();
     const terminal = new PseudoTerminal(here.args, { DISTRIBUTED_HISTORY: '' });

@@ -61,7 +61,7 @@ export async function runUp(options: UpOptions): Promise<number> {
       await Promise.race([terminal.start(), stopRequested, supervisor.failed]);
       await Promise.race([terminal.exited, stopRequested, supervisor.failed]);
       terminal.close();
-      terminal = undefined;
+      exitCode ||= await terminal.exited;
     } else await Promise.race([stopRequested, supervisor.failed]);
   } finally {
     terminal?.close();

@@ -122,6 +122,10 @@ interface PendingLine {
   readonly undecided?: 'COMMIT' | 'EXEC' | undefined;
   /** For the ROLLBACK that replaces a COMMIT or EXEC: the reply that the user gets. */
   readonly rollbackReply?: string;
+  /** Whether the caller has refused the line, in place of the node. */
+  readonly isRefused?: true;
+  /** Whether a blocking command's wait is to end as soon as the line is sent. */
+  endsWait?: true;
   /** The line's sequence number in the retry session. */
   sequence?: number;
   /** The line must be sent without a sequence. */
@@ -240,7 +244,8 @@ export class ClusterClient {
 
   /** Takes the place of a line that must not be sent: delivers `answer` as its reply, after the earlier replies. */
   refuse(answer: string, line: Buffer = emptyBuffer): void {
-    this.#items.push({ line, kind: 'constant', answer });
+    const kind = intendedKindOf(line) === 'begin' ? 'begin' : 'constant';
+    this.#items.push({ line, kind, answer, isRefused: true });
     this.#pendingBytes += line.length;
     this.#deliverAnswers();
   }
@@ -301,6 +306,12 @@ export class ClusterClient {
     return true;
   }
 
+  /** Like `unblock` for the last line, but also if that is still to be sent. */
+  unblockWhenSent(): boolean {
+    if (this.unanswered > 0) this.#items.at(-1)!.endsWait = true;
+    return this.unblock();
+  }
+
   /** Stops waiting: gives every pending line an error, sends nothing again, and opens a new connection. */
   interrupt(): void {
     if (this.unanswered === 0) return;
@@ -350,6 +361,7 @@ export class ClusterClient {
     }
     if (out.length > 0) connection.send(Buffer.concat(out));
     this.#deliverAnswers();
+    if (this.#items[this.#head]?.endsWait) this.unblock();
     // If a COMMIT was waiting only for locally generated replies, no node reply will resume it, so do that here.
     if (this.#link.wire && this.#items[this.#head]?.undecided) this.#transmit();
   }
@@ -475,7 +487,7 @@ export class ClusterClient {
       const mayBeProgram = this.#handlers.mayBeProgram === true;
       const isAwaited = this.#isAwaited(item);
       this.#transaction = new TransactionRecord(mayBeProgram && isAwaited);
-      if (answer !== undefined) return;
+      if (answer !== undefined && !item.isRefused) return;
       this.inTransaction = reply === 'OK';
       const isSeen = isAwaited && (mayBeProgram || !reply.startsWith('ERR syntax '));
       if (leavesNoTransaction(reply) && !isSeen) this.#abortReply = beginRefused;

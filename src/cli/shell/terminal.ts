@@ -166,7 +166,8 @@ export class Terminal {
   }
 
   get #unsentNote(): string {
-    return `dropped ${countOf(this.#queue.length)} that had not been sent, from: ${excerptOf(Buffer.from(this.#queue[0]!.line))}`;
+    const first = excerptOf(Buffer.from(this.#queue[0]!.line));
+    return `dropped ${countOf(this.#queue.length)} that had not been sent, from: ${first}`;
   }
 
   get #view(): View {
@@ -217,7 +218,9 @@ export class Terminal {
       return;
     }
     if (!isFirstLine) history[0] = command;
-    if (!this.#hasControls) this.#history.add(isFirstLine ? line : command);
+    // A recalled command would run with U+FFFD in place of its control characters.
+    if (this.#hasControls) history.shift();
+    else this.#history.add(isFirstLine ? line : command);
     const { curly } = this.#converter;
     this.#converter = new InputConverter();
     if (curly !== undefined) this.#editor!.print([`(${curlyQuoteWarning(curly)})`]);
@@ -242,8 +245,9 @@ export class Terminal {
       else if (stream) void this.#runStream(stream);
       else this.#client.send(bytes);
     }
-    if (this.#isLeaving && this.#command === undefined) this.close();
-    else this.#prompt();
+    if (!this.#isLeaving) this.#prompt();
+    else if (this.#command === undefined) this.close();
+    else this.#endWait();
   }
 
   async #runStream(command: StreamCommand): Promise<void> {
@@ -321,6 +325,10 @@ export class Terminal {
   }
 
   #onInterrupt(): void {
+    if (this.#isLeaving) {
+      this.close();
+      return;
+    }
     const editor = this.#editor!;
     const isIdle = this.#command === undefined && this.#converter.open === undefined && editor.line === '';
     this.#converter = new InputConverter();
@@ -364,8 +372,12 @@ export class Terminal {
       return;
     }
     this.#isLeaving = true;
-    if (this.#stream) this.#stream.abort();
-    else if (this.#queue.length > 0 || !this.#client.unblock())
-      this.#printNote(`leaving after ${countOf(this.#queue.length + 1)}; Ctrl-D again leaves now`);
+    if (!this.#endWait()) this.#printNote(`leaving after ${countOf(this.#queue.length + 1)}; Ctrl-D again leaves now`);
+  }
+
+  /** Ends a subscription, or the wait of a last blocking command. Returns whether it has done so at once. */
+  #endWait(): boolean {
+    this.#stream?.abort();
+    return this.#stream !== undefined || (this.#queue.length === 0 && this.#client.unblockWhenSent());
   }
 }
