@@ -1,6 +1,6 @@
 /** The pages hold what a reader looks for, and what they name exists. */
 import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { versions } from '../src/store/store.js';
 import { filesUnder, read, root } from './support/sources.js';
@@ -36,12 +36,27 @@ describe('the docs', () => {
 
   it('say to install the package wherever npx could download a different one', () => {
     const risky = pages.filter((page) => read(page).includes('npx distributed'));
-    expect(risky.filter((page) => !/client\.md#install\)|^## Install$/m.test(read(page)))).toEqual([]);
+    expect(risky.filter((page) => !/install\.md[#)]|^# Installing$/m.test(read(page)))).toEqual([]);
   });
 
-  it('are all linked from the README', () => {
-    const readme = read('README.md');
-    expect(pages.slice(1).filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+  it('are all linked from the index of the manual, and the index from the README', () => {
+    const index = 'docs/README.md';
+    const others = pages.filter((page) => page !== index && page !== 'README.md');
+    expect(others.filter((page) => !read(index).includes(`](${relative('docs', page).replaceAll(sep, '/')})`))).toEqual(
+      [],
+    );
+    expect(read('README.md')).toContain(`](${index})`);
+  });
+
+  it('have a heading for each call of the client', () => {
+    const classes = ['keys', 'collections', 'space', 'db'].map((name) => read(`src/client/db/${name}.ts`));
+    const bodies = classes.flatMap((source) => source.match(/^export class .*?^}/gms) ?? []).join('\n');
+    const calls = [...bodies.matchAll(/^ {2}(?:async )?\*?(\w+)[(<]/gm)].map(([, name]) => name!);
+    expect(calls.length).toBeGreaterThan(60);
+    const reference = ['client', 'coordination', 'messaging'].map((name) => read(`docs/reference/${name}.md`)).join('');
+    // "State and events" covers the listeners.
+    const exempt = ['constructor', 'on', 'once', 'off', 'removeListener'];
+    expect(calls.filter((name) => !exempt.includes(name) && !reference.includes(`# ${name}\n`))).toEqual([]);
   });
 
   it('keep the README within 1,125 words, and the overview within 3,700', () => {

@@ -28,6 +28,7 @@ const guides = [
   'job-queue',
   'cache',
   'locks-and-cron',
+  'rate-limits',
   'live-configuration',
   'tracing',
   'health',
@@ -275,6 +276,24 @@ it('locks and cron: one of three runs writes the report', async () => {
   const runs = [1, 2, 3].map(() => start('locks-and-cron', (code) => code.replace('Date()', 'Date(0)')));
   for (const run of runs) expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
   expect(runs.map(({ stdout }) => stdout).sort()).toEqual(['already done\n', 'already done\n', 'report written\n']);
+});
+
+it('rate limits: two servers together allow five of twenty concurrent requests', async () => {
+  const serve = async (): Promise<string> => {
+    const port = await freePort();
+    // A busy machine must not end the window or a call early.
+    const edit = (code: string) =>
+      code.replace('3000', `${port}, '127.0.0.1'`).replace('windowMs: 60_000', 'windowMs: 600_000, timeoutMs: 60_000');
+    await prints(start('rate-limits', edit), 'listening');
+    return `http://127.0.0.1:${port}/`;
+  };
+  const urls = [await serve(), await serve()];
+  const responses = await Promise.all(Array.from({ length: 20 }, (_, at) => fetch(urls[at % 2]!)));
+  const bodies = await Promise.all(responses.filter(({ ok }) => ok).map((response) => response.text()));
+  expect(bodies.sort()).toEqual(['0 left', '1 left', '2 left', '3 left', '4 left']);
+  const refused = responses.filter(({ status }) => status === 429);
+  expect(refused).toHaveLength(15);
+  expect(Number(refused[0]!.headers.get('retry-after'))).toSatisfy((seconds: number) => seconds > 0 && seconds <= 600);
 });
 
 it('live configuration: the program follows changes, and survives a bad value', async () => {
