@@ -136,9 +136,15 @@ describe('the headline table', () => {
     };
     const redis: Cell = { server: 'redisDisk', runs: [run(30_000, 1)] };
     const text = of(three, etcd, redis, { server: 'postgres', runs: [run(900, 1)] });
-    expect(text).toContain('| SET, 100 clients | 18,500/s ±2 % | 5,400/s | etcd, 3 nodes |\n');
-    expect(text).toContain('| BullMQ, adding jobs | 18,500/s ±2 % | 900/s | PostgreSQL, 3 nodes |\n');
-    expect(text).toContain('| BullMQ, working on jobs | 18,500/s ±2 % | 30,000/s | Redis, appendfsync always |\n');
+    expect(text!.split('\n')).toEqual([
+      '| workload | Distributed, 3 nodes | etcd, 3 nodes | PostgreSQL, 3 nodes | Redis, appendfsync always |',
+      '|---|---|---|---|---|',
+      '| SET, 100 clients | 18,500/s ±2 % | 5,400/s |  |  |',
+      '| linearizable GET, 100 clients | 18,500/s ±2 % | 5,400/s |  |  |',
+      '| BullMQ, adding jobs | 18,500/s ±2 % |  | 900/s | 30,000/s |',
+      '| BullMQ, working on jobs | 18,500/s ±2 % |  | 900/s | 30,000/s |',
+      '',
+    ]);
     expect(of(three, etcd, redis)).toBeUndefined();
   });
 });

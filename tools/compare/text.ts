@@ -129,25 +129,29 @@ export function markdown(report: Report): string {
   ].join('');
 }
 
-const headlines: readonly (readonly [row: string, title: string, other: ServiceName])[] = [
-  ['1', 'SET, 100 clients', 'etcd'],
-  ['4', 'linearizable GET, 100 clients', 'etcd'],
-  ['queues-0', 'BullMQ, adding jobs', 'postgres'],
-  ['queues-2', 'BullMQ, working on jobs', 'postgres'],
-  ['queues-2', 'BullMQ, working on jobs', 'redisDisk'],
+const headlineColumns: readonly ServiceName[] = ['three', 'etcd', 'postgres', 'redisDisk'];
+const headlines: readonly (readonly [row: string, title: string, servers: readonly ServiceName[]])[] = [
+  ['1', 'SET, 100 clients', ['three', 'etcd']],
+  ['4', 'linearizable GET, 100 clients', ['three', 'etcd']],
+  ['queues-0', 'BullMQ, adding jobs', ['three', 'postgres', 'redisDisk']],
+  ['queues-2', 'BullMQ, working on jobs', ['three', 'postgres', 'redisDisk']],
 ];
 
-/** The table for the README. Undefined if the report lacks one of its figures. */
+/** The table for the README, with a column for each server. Undefined if the report lacks one of its figures. */
 export function headline({ sections }: Report): string | undefined {
   const rows = sections.flatMap((section) => section.rows);
-  const lines = headlines.flatMap(([name, title, other]) => {
-    const [own, theirs] = ['three', other].map((server) => {
-      const cell = rows.find((row) => row.name === name)?.cells.find((one) => one.server === server);
-      return cell && summaryOf(cell);
-    });
-    return own && theirs ? [[title, speedText(own), speedText(theirs), serviceNames[other]]] : [];
-  });
-  return lines.length < headlines.length ? undefined : markdownOf([['', 'Distributed', 'beside it', ''], ...lines]);
+  const figureOf = (name: string, server: ServiceName): string | undefined => {
+    const cell = rows.find((row) => row.name === name)?.cells.find((one) => one.server === server);
+    const summary = cell && summaryOf(cell);
+    return summary && speedText(summary);
+  };
+  if (headlines.some(([name, , servers]) => servers.some((server) => !figureOf(name, server)))) return undefined;
+  const names = headlineColumns.map((server) => serviceNames[server] + (server === 'three' ? ', 3 nodes' : ''));
+  const lines = headlines.map(([name, title, servers]) => [
+    title,
+    ...headlineColumns.map((server) => (servers.includes(server) ? figureOf(name, server)! : '')),
+  ]);
+  return markdownOf([['workload', ...names], ...lines]);
 }
 
 function markdownOf(rows: readonly (readonly string[])[]): string {
