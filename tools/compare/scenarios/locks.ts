@@ -28,6 +28,8 @@ interface Contender {
 interface Column {
   readonly title: string;
   readonly server: ServiceName;
+  /** A lock without a queue takes minutes to serve each of 200 contenders once. */
+  readonly isPolled?: boolean;
   open(addresses: readonly string[]): Contender;
 }
 
@@ -65,15 +67,18 @@ function etcdColumns({ Etcd3, EtcdLockFailedError }: Etcd3): readonly Column[] {
     },
   });
   return [
-    column('etcd3 lock', async (etcd, name) => {
-      for (;;) {
-        try {
-          return await (await etcd.lock(name).ttl(ttlSeconds).acquire()).release();
-        } catch (error) {
-          if (!(error instanceof EtcdLockFailedError)) throw error;
+    {
+      ...column('etcd3 lock', async (etcd, name) => {
+        for (;;) {
+          try {
+            return await (await etcd.lock(name).ttl(ttlSeconds).acquire()).release();
+          } catch (error) {
+            if (!(error instanceof EtcdLockFailedError)) throw error;
+          }
         }
-      }
-    }),
+      }),
+      isPolled: true,
+    },
     column('etcd3 election', async (etcd, name) =>
       (await etcd.election(name, ttlSeconds).campaign('').wait()).resign(),
     ),
@@ -102,13 +107,16 @@ export const locks: Scenario = {
     const table = [['lock and unlock', ...columns.map(({ title }) => title), 'ratio']];
     for (const { title, names } of rows) {
       progress(`  ${title}`);
-      const medians = await measureAlternately(columns, rounds, (column) =>
+      const measured = columns.filter(({ isPolled }) => !isPolled || names.length <= maxClients);
+      const medians = await measureAlternately(measured, rounds, (column) =>
         measureColumn(fleet, column, names, seconds),
       );
       const rates = medians.map(({ rate }) => rate);
       table.push([
         title,
-        ...medians.map((one) => medianRateText(one, 'rate')),
+        ...columns.map((one) =>
+          measured.includes(one) ? medianRateText(medians[measured.indexOf(one)]!, 'rate') : '',
+        ),
         (rates[0]! / Math.max(...rates.slice(1))).toFixed(1),
       ]);
     }
