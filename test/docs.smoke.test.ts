@@ -59,10 +59,10 @@ describe('the docs', () => {
     expect(calls.filter((name) => !exempt.includes(name) && !reference.includes(`# ${name}\n`))).toEqual([]);
   });
 
-  it('keep the README within 1,125 words, and the overview within 3,700', () => {
+  it('keep the README within 1,125 words, and the overview within 2,000', () => {
     const words = (page: string) => read(page).match(/\S+/g)!.length;
     expect(words('README.md')).toBeLessThanOrEqual(1_125);
-    expect(words('ARCHITECTURE.md')).toBeLessThanOrEqual(3_700);
+    expect(words('ARCHITECTURE.md')).toBeLessThanOrEqual(2_000);
   });
 
   it('have no table cell of more than 240 characters', () => {

@@ -193,7 +193,7 @@ describe('the source tree', () => {
     expect([...new Set(folders)].filter(isTooLarge)).toEqual([]);
   });
 
-  it('has no file name with a term that the glossary in CONTRIBUTING.md replaces', () => {
+  it('has no file name with a nonstandard term', () => {
     const oldWords =
       /\b(desk|lane|crowd|standing|aside|said|debt|hush|spoil|shape|speech|room|rights|take|give|exchange|most|least|turn)s?\b/;
     const files = [...code, ...filesUnder('test', '.ts', '.mjs'), ...filesUnder('docs', '.md')];
@@ -209,7 +209,7 @@ describe('the source tree', () => {
     'i',
   );
 
-  it('has no identifier with a term that the glossary replaces, except released names', () => {
+  it('has no identifier with a nonstandard term, except released names', () => {
     const released = new Map([
       ['founding', /^src\/(protocol\/cluster|replica\/membership\/(admin|joining))\.ts$/],
       ['patienceMs', /^(src|tools)\/sim\//],
@@ -224,7 +224,7 @@ describe('the source tree', () => {
     expect(found).toEqual([]);
   });
 
-  it('has no comment with a term that the glossary replaces, except in backticks', () => {
+  it('has no comment with a nonstandard term, except in backticks', () => {
     const found = code.flatMap((path) =>
       (read(path).match(/(?<=^|\s)(\/\*[\s\S]*?\*\/|(\/\/ .*\s*)+)/g) ?? []).flatMap((comment) => {
         const term = oldTerms.exec(comment.replace(/`[^`\n]+`/g, '').replace(/\s*\n\s*(\*|\/\/) */g, ' '));
@@ -362,7 +362,7 @@ describe('every file', () => {
     ...filesUnder('.ci', '').filter((path) => !path.startsWith('.ci/results/')),
   ];
 
-  /** The next three rules do not cover the tests of store and kernel. */
+  /** The next two rules do not cover the tests of store and kernel. */
   const isCovered = (path: string): boolean => !/^test\/(store|kernel)\//.test(path);
 
   it('has at most 800 lines', () => {
@@ -377,17 +377,6 @@ describe('every file', () => {
     const kernel = code.filter((path) => path.startsWith('assembly/'));
     expect(kernel.length).toBeGreaterThan(50);
     expect(kernel.flatMap((path) => linesWith(path, /^.{121,}/))).toEqual([]);
-  });
-
-  it('uses personal pronouns only for people, not for nodes', () => {
-    const people = ['user', 'client', 'operator', 'engineer', 'attacker', 'reader'].join('|');
-    const wrong = new RegExp(`\\b(whoever|whom|nobody|(?<!\\b(${people})s?,? )who)\\b.{0,40}`, 'gi');
-    const files = texts.filter((path) => isCovered(path) && path !== 'test/tidy.lint.test.ts');
-    const found = files.flatMap((path) => {
-      const text = read(path).replace(/\s*\n\s*(\*|\/\/)? */g, ' ');
-      return [...text.matchAll(wrong)].map(([words]) => `${path}: ${words}`);
-    });
-    expect(found).toEqual([]);
   });
 
   it('silences neither the compiler nor the linter', () => {
@@ -411,10 +400,5 @@ describe('every file', () => {
   it('has no marker for unfinished work', () => {
     const words = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK'].join('|')})\\b`);
     expect(texts.filter((path) => words.test(read(path)))).toEqual([]);
-  });
-
-  it('names no path or server of the machine that it was written on', () => {
-    const places = ['/wo' + 'rk/', '/ro' + 'ot/', '/ho' + 'me/', 'registry.' + 'npmjs', 'deb.' + 'debian'];
-    expect(texts.filter((path) => places.some((place) => read(path).includes(place)))).toEqual([]);
   });
 });

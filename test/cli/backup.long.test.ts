@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
 import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import { Cluster, freePort, NodePlace, Program, runProgram, temporaryDirectory, until } from '../support/cluster.js';
-import { released, unpack } from '../support/released.js';
+import { released, releases, unpack } from '../support/released.js';
 import { SmallDisk } from '../support/small-disk.js';
 
 const deadlineMs = 120_000;
@@ -141,15 +141,15 @@ it('saves from a node whose disk is full', async () => {
   }
 });
 
-it.each(readdirSync(released))('backs up a node started on a data directory that %s wrote', async (commit) => {
+it.each(releases)('backs up a node started on a data directory that %s wrote', async (release) => {
   const folder = temporaryDirectory();
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
-  unpack(commit, 'folder', node.directory);
+  unpack(release, 'folder', node.directory);
   try {
     await node.start();
     const file = join(folder, 'backup');
     expect((await runProgram(['backup', 'save', file, '--data-dir', node.directory], { deadlineMs })).code).toBe(0);
-    const expected = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8'));
+    const expected = JSON.parse(readFileSync(join(released, release, 'expected.json'), 'utf8'));
     expect((await verify(file)).keys).toBe(expected.keys);
   } finally {
     await node.kill();

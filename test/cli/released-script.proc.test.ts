@@ -20,7 +20,7 @@ it('a piped script without errors gives the same output and exit code as in 0.9'
   const parent = temporaryDirectory();
   onTestFinished(() => removeDirectory(parent));
   const released = join(parent, '0.9');
-  unpack('d698220', 'program', released);
+  unpack('0.9', 'program', released);
   symlinkSync(join(root, 'node_modules'), join(released, 'node_modules'));
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster.stop());

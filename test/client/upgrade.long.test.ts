@@ -18,7 +18,7 @@ const clusters = {} as Record<'oldLeader' | 'oldFollower', Cluster>;
 
 beforeAll(async () => {
   const directory = join(folder, 'released');
-  unpack('5ebbb17', 'program', directory);
+  unpack('0.7', 'program', directory);
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   const program = join(directory, 'dist/cli/main.js');
   const start = (oldId: number) =>

@@ -1,17 +1,9 @@
 /**
  * Data directories of released programs. Every later program opens them and goes on with what is in them.
- *
- * Each directory under test/released is named after the commit of the program that wrote it. `folder.tar.br` is the
- * data directory of a cluster of one, as that program left it when it was killed. `expected.json` says what is in it:
- * the number of keys, the state hash, the SHA-1 of values by their key in base64, and a session whose command 1, `INCR
- * once`, had the answer `counted`. Later ones also have a user that `reads` one prefix, and the digest of a stored
- * script that returns the value of its key; and collections, with the SHA-1 of what `redis-cli` prints for `replies`.
- * `functions` has the same form, and `fields` has the replies of HEXPIRETIME at the Unix time `made`. `ruled` names
- * users with rules for single commands. `archive.tar.br` is a continuous backup, which has all of this data at the date
- * `archivedAt`.
+ * test/released/README.md describes the files.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../src/client/client.js';
@@ -26,7 +18,7 @@ import {
   type Status,
   temporaryDirectory,
 } from '../support/cluster.js';
-import { released, unpack } from '../support/released.js';
+import { released, releases, unpack } from '../support/released.js';
 
 interface Expected {
   readonly version: number;
@@ -52,17 +44,17 @@ interface Expected {
 
 const sha1 = (value: Uint8Array | null): string => createHash('sha1').update(value!).digest('hex');
 
-const expectedOf = (commit: string): Expected =>
-  JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as Expected;
+const expectedOf = (release: string): Expected =>
+  JSON.parse(readFileSync(join(released, release, 'expected.json'), 'utf8')) as Expected;
 
 /**
  * Starts a node on the directory, and asks for its state as it was written. A node soon raises the data version,
  * which is part of the state. On a busy machine that can come first, and then this begins again.
  */
-async function open(commit: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
+async function open(release: string, store: string, version: number): Promise<{ node: NodePlace; status: Status }> {
   for (;;) {
     const directory = join(temporaryDirectory(), 'node');
-    unpack(commit, 'folder', directory);
+    unpack(release, 'folder', directory);
     const node = new NodePlace({ id: 1, port: await freePort(), directory, args: ['--store', store] });
     await node.start();
     // A read waits until the whole log is applied.
@@ -149,10 +141,10 @@ async function expectCollections({ port }: NodePlace, expected: Expected): Promi
 }
 
 it.each(
-  readdirSync(released).flatMap((commit) => ['wasm', 'js'].map((store) => [commit, store] as const)),
-)('a node opens the data directory that %s wrote, finds all its data, and accepts writes (store: %s)', async (commit, store) => {
-  const expected = expectedOf(commit);
-  const { node, status } = await open(commit, store, expected.version);
+  releases.flatMap((release) => ['wasm', 'js'].map((store) => [release, store] as const)),
+)('a node opens the data directory that %s wrote, finds all its data, and accepts writes (store: %s)', async (release, store) => {
+  const expected = expectedOf(release);
+  const { node, status } = await open(release, store, expected.version);
   try {
     expect(status).toMatchObject({ keys: expected.keys, stateHash: expected.stateHash });
     if (store === 'wasm') await expectWritingScript(node);
@@ -179,12 +171,12 @@ it.each(
 });
 
 it.each(
-  readdirSync(released).filter((commit) => expectedOf(commit).archivedAt),
-)('restores the archive that %s wrote', async (commit) => {
-  const [expected, folder] = [expectedOf(commit), temporaryDirectory()];
+  releases.filter((release) => expectedOf(release).archivedAt),
+)('restores the archive that %s wrote', async (release) => {
+  const [expected, folder] = [expectedOf(release), temporaryDirectory()];
   const node = new NodePlace({ id: 1, port: await freePort(), directory: join(folder, 'node') });
   onTestFinished(() => node.kill().then(() => removeDirectory(folder)));
-  unpack(commit, 'archive', join(folder, 'archive'));
+  unpack(release, 'archive', join(folder, 'archive'));
   const moment = [join(folder, 'archive'), '--until', expected.archivedAt!];
   const verified = await runProgram(['backup', 'verify', ...moment, '--json']);
   expect(JSON.parse(verified.stdout)).toMatchObject({ keys: expected.keys, dataVersion: expected.version });

@@ -1,6 +1,6 @@
 /** `backup restore` and `recover` as an operator runs them: real processes, with a user, also with TLS. */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { Client } from '../../src/client/client.js';
@@ -14,7 +14,7 @@ import {
   until,
 } from '../support/cluster.js';
 import type { LineClient } from '../support/line-client.js';
-import { released, unpack } from '../support/released.js';
+import { released, releases, unpack } from '../support/released.js';
 
 const deadlineMs = 90_000;
 const password = 'a password of the tests';
@@ -182,10 +182,10 @@ it('nodes without flags on loopback join a restored node 2, although node 1 star
   expect(await succeeds(['cli', third.address], 'GET a\n')).toBe('"1"\n');
 }, 400_000);
 
-it.each(readdirSync(released))('the directory that %s wrote can be recovered', async (commit) => {
-  const expected = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8'));
+it.each(releases)('the directory that %s wrote can be recovered', async (release) => {
+  const expected = JSON.parse(readFileSync(join(released, release, 'expected.json'), 'utf8'));
   const directory = join(temporaryDirectory(), 'node');
-  unpack(commit, 'folder', directory);
+  unpack(release, 'folder', directory);
   await succeeds(['recover', '--data-dir', directory, '--yes']);
   const node = new NodePlace({ id: 1, port: await freePort(), directory });
   cleanups.push(() => node.kill().then(() => removeDirectory(directory)));

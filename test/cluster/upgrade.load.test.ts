@@ -24,7 +24,7 @@ import {
   until,
 } from '../support/cluster.js';
 import { Writer } from '../support/durability.js';
-import { released, unpack, upgradedCommits } from '../support/released.js';
+import { released, unpack, upgradedReleases } from '../support/released.js';
 import { Gate } from '../support/roaming-client.js';
 import { Scripter } from '../support/scripter.js';
 import { root } from '../support/sources.js';
@@ -47,12 +47,12 @@ const reach = (members: Cluster, version: number) =>
     return statuses.length === 3 && statuses.every((status) => numberOf(status) === version);
   });
 
-async function startReleased(commit: string, steady = false): Promise<{ started: Cluster; version: number }> {
-  const directory = join(folder, commit);
-  unpack(commit, 'program', directory);
+async function startReleased(release: string, steady = false): Promise<{ started: Cluster; version: number }> {
+  const directory = join(folder, release);
+  unpack(release, 'program', directory);
   symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(directory, 'node_modules'));
   cluster = await Cluster.start({ program: join(directory, 'dist/cli/main.js'), steady });
-  const { version } = JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')) as { version: number };
+  const { version } = JSON.parse(readFileSync(join(released, release, 'expected.json'), 'utf8')) as { version: number };
   await reach(cluster, version);
   return { started: cluster, version };
 }
@@ -91,7 +91,7 @@ async function askNewCommands(node: NodePlace): Promise<void> {
 }
 
 it('an upgraded follower refuses commands that its older leader lacks, unless it can serve them as reads', async () => {
-  const { started } = await startReleased('e03d795');
+  const { started } = await startReleased('0.4');
   await upgrade(started, started.node(1));
   await handOver(started, started.node(3));
   const connection = new RespConnection(started.node(1).port);
@@ -103,9 +103,9 @@ it('an upgraded follower refuses commands that its older leader lacks, unless it
 });
 
 it.each(
-  upgradedCommits,
-)('members that run %s are upgraded one by one under load, and nothing is lost', async (commit) => {
-  const { started, version } = await startReleased(commit);
+  upgradedReleases,
+)('members that run %s are upgraded one by one under load, and nothing is lost', async (release) => {
+  const { started, version } = await startReleased(release);
   const writers = Array.from({ length: 12 }, (_, i) => new Writer(`c${i}`, started, started.nodes[i % 3]!));
   const gate = new Gate();
   // The first release has no scripts.
@@ -139,10 +139,10 @@ it.each(
   }
 });
 
-it('ioredis on database 1 keeps its keys through an upgrade from e03d795, and the documented steps move them', async () => {
+it('ioredis on database 1 keeps its keys through an upgrade from 0.4, and the documented steps move them', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
   const { Redis } = createRequire(join(root, 'test/redis/package.json'))('ioredis');
-  const { started } = await startReleased('e03d795', true);
+  const { started } = await startReleased('0.4', true);
   const { address } = started.node(3);
   const [program, admin] = [1, 0].map((database) => {
     const client = new Redis(`redis://${address}/${database}`, { maxRetriesPerRequest: null }).on('error', () => {});
@@ -199,9 +199,9 @@ function startCleaning({ nodes }: Cluster) {
   };
 }
 
-it('members that run 1a0d523 are upgraded under BullMQ and long scripts, and no job is lost', async () => {
+it('members that run 0.3 are upgraded under BullMQ and long scripts, and no job is lost', async () => {
   await promisify(execFile)(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
-  const { started, version } = await startReleased('1a0d523', true);
+  const { started, version } = await startReleased('0.3', true);
   const [jobs, cleaning, last] = [startQueues('bullmq', started), startCleaning(started), started.node(1)];
   await jobs.wentOn();
 

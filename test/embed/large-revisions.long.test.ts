@@ -35,7 +35,7 @@ it.each([
   'js',
 ] as const)('readers, sessions and transactions continue after a recovery (store: %s)', async (store) => {
   const dataDir = join(temporaryDirectory(), 'node');
-  unpack('e44c908', 'folder', dataDir);
+  unpack('0.2', 'folder', dataDir);
   expect(await runProgram(['recover', '--data-dir', dataDir, '--yes'], { deadlineMs: 90_000 })).toMatchObject({
     code: 0,
   });

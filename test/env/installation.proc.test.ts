@@ -24,7 +24,7 @@ it('a node refuses long requests and asks for a restart, until its own files are
   });
   const script = () => db.command('EVAL', "for i = 1, 3e6 do end return redis.call('incr', 'n')", 0);
   renameSync(installed, saved);
-  unpack('920fb33', 'program', installed);
+  unpack('0.8', 'program', installed);
   await expect(script()).rejects.toMatchObject({
     definite: true,
     message: expect.stringContaining('restart the node'),

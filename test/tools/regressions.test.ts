@@ -1,5 +1,5 @@
 /** The comparison with earlier releases: a small part of its grid, and that each of its checks can fail. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { DistributedError } from '../../src/client/client.js';
@@ -7,10 +7,10 @@ import type { Application, Cell } from '../../tools/regressions/cell.js';
 import { grid } from '../../tools/regressions/grid.js';
 import { compare, main } from '../../tools/regressions/main.js';
 import { type Measurement, measure } from '../../tools/regressions/measure.js';
-import { commits, lastRelease, loadProgram } from '../../tools/regressions/programs.js';
-import { released } from '../../tools/regressions/released.js';
+import { lastRelease, loadProgram } from '../../tools/regressions/programs.js';
 import { regressions } from '../../tools/regressions/verdict.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
+import { releases } from '../support/released.js';
 
 const scratch = temporaryDirectory();
 afterAll(() => removeDirectory(scratch));
@@ -70,12 +70,9 @@ describe('the command', () => {
   });
 
   it('knows the newest program in test/released as the last release', async () => {
-    const madeAt = (commit: string): number =>
-      JSON.parse(readFileSync(join(released, commit, 'expected.json'), 'utf8')).made ?? 0;
-    const newest = readdirSync(released).sort((a, b) => madeAt(b) - madeAt(a))[0]!;
-    expect(commits[lastRelease]).toBe(newest);
+    expect(lastRelease).toBe(releases.at(-1));
     await loadProgram(lastRelease, scratch);
-    const { version } = JSON.parse(readFileSync(join(scratch, newest, 'package.json'), 'utf8'));
+    const { version } = JSON.parse(readFileSync(join(scratch, lastRelease, 'package.json'), 'utf8'));
     expect(version).toBe(`${lastRelease}.0`);
   });
 });

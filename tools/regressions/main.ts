@@ -12,13 +12,13 @@ import { parseArgs } from 'node:util';
 import type { Cell } from './cell.js';
 import { grid } from './grid.js';
 import { type Measurement, measure } from './measure.js';
-import { commits, lastRelease, loadProgram, type Program, workingTree } from './programs.js';
+import { lastRelease, loadProgram, type Program, releases, workingTree } from './programs.js';
 import { defects, regressions } from './verdict.js';
 
 const usage = `npm run regressions -- [PATTERN ...] [flags]
 
 Runs the cells whose names match one of the regular expressions, or all cells.
-A program is ${Object.keys(commits).join(', ')}, ${workingTree} (this checkout),
+A program is ${releases.join(', ')}, ${workingTree} (this checkout),
 or the directory of another built checkout.
 
   --before A,B  the programs to compare with (default: ${lastRelease})

@@ -9,8 +9,8 @@ import { unpack } from './released.js';
 const root = fileURLToPath(packageFile('.'));
 
 /** The releases whose client has all calls of the grid, oldest first. */
-export const commits: Readonly<Record<string, string>> = { '0.8': '920fb33', '0.9': 'd698220' };
-export const lastRelease = Object.keys(commits).at(-1)!;
+export const releases: readonly string[] = ['0.8', '0.9'];
+export const lastRelease = releases.at(-1)!;
 export const workingTree = 'tree';
 
 export interface Program {
@@ -21,15 +21,15 @@ export interface Program {
 /** `name` is a release, `tree`, or the directory of a built checkout. A release is unpacked below `scratch`. */
 export async function loadProgram(name: string, scratch: string): Promise<Program> {
   if (name === workingTree) return { name, simulate };
-  const commit = Object.hasOwn(commits, name) ? commits[name] : undefined;
-  const directory = commit ? join(scratch, commit) : resolve(name);
-  if (commit && !existsSync(directory)) {
-    unpack(commit, 'program', directory);
+  const isRelease = releases.includes(name);
+  const directory = isRelease ? join(scratch, name) : resolve(name);
+  if (isRelease && !existsSync(directory)) {
+    unpack(name, 'program', directory);
     symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   }
   const module = join(directory, 'dist', 'sim', 'sim.js');
   if (!existsSync(module))
-    throw new Error(`'${name}' is not ${Object.keys(commits).join(', ')}, ${workingTree} or a built checkout`);
+    throw new Error(`'${name}' is not ${releases.join(', ')}, ${workingTree} or a built checkout`);
   const loaded: Pick<Program, 'simulate'> = await import(pathToFileURL(module).href);
   return { name, simulate: loaded.simulate };
 }

@@ -25,7 +25,7 @@ function unpackOldClient(): string {
   const parent = temporaryDirectory();
   onTestFinished(() => removeDirectory(parent));
   const directory = join(parent, '0.9');
-  unpack('d698220', 'program', directory);
+  unpack('0.9', 'program', directory);
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   return join(directory, 'dist/client/client.js');
 }

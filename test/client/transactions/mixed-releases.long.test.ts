@@ -14,8 +14,8 @@ const old = join(directory, '0.8');
 const previous = join(directory, '0.9');
 
 beforeAll(() => {
-  unpack('920fb33', 'program', old);
-  unpack('d698220', 'program', previous);
+  unpack('0.8', 'program', old);
+  unpack('0.9', 'program', previous);
   for (const program of [old, previous]) symlinkSync(join(root, 'node_modules'), join(program, 'node_modules'));
 });
 

@@ -23,7 +23,7 @@ function clientOf(port) {
 
 const clients = new Map(process.argv.slice(2).map((port) => [port, clientOf(port)]));
 
-/** Contention, a change of leader, or the fixed time limits of release 1a0d523, which a busy machine reaches. */
+/** Contention, a change of leader, or the fixed time limits of release 0.3, which a busy machine reaches. */
 const transient =
   /^(TRYAGAIN|CLUSTERDOWN|UNKNOWN) |took more than (5000 ms|\d+ ms in all of its runs); nothing was done/;
 
