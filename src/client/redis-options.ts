@@ -125,7 +125,7 @@ function settingsOf(addresses: Addresses | undefined, options: RedisClientOption
   const { masterName: name = 'mymaster' } = options;
   if (!isMasterName(name)) throw new TypeError(`masterName must be ${masterNameForm}`);
   const { nodes, tls, others } = resolveCluster(addresses, options);
-  if (tls?.fingerprint !== undefined) throw new TypeError('clients of Redis cannot check tls.fingerprint; pass tls.ca');
+  if (tls?.fingerprint !== undefined) throw new TypeError('Redis clients cannot check tls.fingerprint; pass tls.ca');
   const login = loginOf(others, 'the log-in');
   return {
     nodes,

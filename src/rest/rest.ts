@@ -157,5 +157,5 @@ function parseError({ code }: NodeJS.ErrnoException): HttpError {
   if (code === 'HPE_HEADER_OVERFLOW')
     return new HttpError(431, 'ERR the URL and the headers are too long; send the command in the body');
   if (code === 'HPE_INVALID_URL') return badRequest('the URL has an invalid character; percent-encode it');
-  return badRequest('this is not valid HTTP/1.1; clients of Redis use the port of --port');
+  return badRequest('this is not valid HTTP/1.1; Redis clients use the port of --port');
 }

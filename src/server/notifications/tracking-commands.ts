@@ -71,7 +71,7 @@ function tracking(request: Request): Reply {
     return ok;
   }
   if (!/^on$/i.test(args[2]!)) return syntaxError;
-  if (client.protocol === 'line') return new Failure('ERR CLIENT TRACKING needs RESP; use a client of Redis');
+  if (client.protocol === 'line') return new Failure('ERR CLIENT TRACKING needs RESP; use a Redis client');
   const oldMode = node.tracking.modeOf(client);
   const conflict = conflictOf(mode, oldMode);
   if (conflict) return conflict;
