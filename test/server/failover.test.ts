@@ -1,4 +1,4 @@
-/** The times that the docs promise for a change of leader, in simulated time, with the default options. */
+/** How soon the nodes serve writes after a change of leader, in simulated time, with the default options. */
 import { expect, it } from 'vitest';
 import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
 import { Load, three } from '../support/sim-clusters.js';

@@ -39,10 +39,10 @@ export const promises = [
     command: scenario('lost-replies'),
   },
   {
-    promise: "writes resume within two seconds of a leader's failure, in simulated time",
+    promise: 'calls resume within the documented failover times, in simulated time',
     checkers: [],
-    tests: ['test/server/failover.test.ts'],
-    command: test('test/server/failover.test.ts'),
+    tests: ['test/client/failover.test.ts', 'test/server/failover.test.ts'],
+    command: test('test/client/failover.test.ts'),
   },
   {
     promise: 'fenced writes never overlap',
