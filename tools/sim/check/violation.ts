@@ -49,6 +49,7 @@ export const checkers = [
   'tokens',
   'watch',
   'workers',
+  'tables',
 ] as const;
 
 export type Checker = (typeof checkers)[number];

@@ -52,6 +52,7 @@ const table = {
   retries: {},
   scripts: {},
   singles: {},
+  tables: { share: 0.2, suits: (setting) => onCurrentKernel(setting) && !setting.thresholds },
   'write once': { share: 0.2 },
 } satisfies Record<string, Workload>;
 

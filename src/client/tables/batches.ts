@@ -1,0 +1,130 @@
+/** Passes over a table's records or entries in short transactions, so that others can write meanwhile. */
+import type { CallOptions } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
+import { hasCode } from '../core/errors.js';
+import { argumentError, checkOptions } from '../db/arguments.js';
+import { textCodec } from '../db/codecs.js';
+import { Keys } from '../db/keys.js';
+import { type Transaction, targetOf } from '../db/transaction.js';
+import { transact } from '../transactions/transact.js';
+import { Access, type Operation, untilDone } from './access.js';
+import type { AnyDefinition } from './definition.js';
+import { entryOf, type Index, type IndexEntry, objectIn, recordKey } from './layout.js';
+import { describeIndex, duplicate, notBuilt, unindexable } from './problems.js';
+import { writeEntry } from './write.js';
+
+/** `timeoutMs` applies to each batch. */
+export interface PassOptions extends CallOptions {
+  /** Called after each batch, with the number of records so far. */
+  readonly onProgress?: ((progress: { readonly records: number }) => void) | undefined;
+}
+
+const [firstBatch, maxBatch] = [15, 240];
+/** An import starts each TTL when it writes that key, so a record and its entries can differ slightly. */
+const maxTtlSkewMs = 5_000;
+const isSameTtl = (a: number, b: number): boolean => a < 0 === b < 0 && Math.abs(a - b) <= maxTtlSkewMs;
+
+export function inTransaction<R>(
+  engine: Engine,
+  table: AnyDefinition,
+  operation: Operation<R>,
+  options: CallOptions,
+  author: 'application' | 'client' = 'client',
+): Promise<R> {
+  const body = (tx: Transaction) => untilDone(() => new Access(engine, targetOf(tx), table), operation);
+  return transact(engine, body, options, author);
+}
+
+/** One call of `sync` or `verify`. */
+export class Pass {
+  readonly engine: Engine;
+  readonly table: AnyDefinition;
+  readonly options: CallOptions;
+  readonly #onProgress: PassOptions['onProgress'];
+
+  constructor(engine: Engine, table: AnyDefinition, method: string, options: PassOptions, optionName: string) {
+    checkOptions(method, options, optionName, 'onProgress');
+    const { signal, timeoutMs, onProgress } = options;
+    if (onProgress !== undefined && typeof onProgress !== 'function')
+      throw argumentError('onProgress', 'a function', onProgress);
+    this.engine = engine;
+    this.table = table;
+    this.options = { signal, timeoutMs };
+    this.#onProgress = onProgress;
+  }
+
+  run<R>(operation: Operation<R>): Promise<R> {
+    return inTransaction(this.engine, this.table, operation, this.options);
+  }
+
+  /** Runs `work` on the keys under a prefix. A batch shrinks if it conflicts, or is too large or too slow. */
+  async *batches<R>(prefix: string, indexes: readonly Index[], work: (access: Access, keys: string[]) => Promise<R>) {
+    const listing = new Keys(this.engine, prefix, textCodec).keys('', this.options);
+    const keys: string[] = [];
+    for (let size = firstBatch; ; ) {
+      while (keys.length < size) {
+        const key = await listing.next();
+        if (key.done) break;
+        keys.push(key.value);
+      }
+      if (keys.length === 0) return;
+      let tries = 0;
+      const done = await this.run(async (access) => {
+        if (tries++ > 0) size = Math.ceil(size / 4);
+        const batch = keys.slice(0, size);
+        const tokens = (await access.catalog())?.indexes.map(({ token }) => token);
+        const dropped = indexes.find(({ token }) => !tokens?.includes(token));
+        if (dropped) throw notBuilt(this.table, `${describeIndex(dropped.name, dropped)}, which was just dropped,`);
+        return { result: await work(access, batch), count: batch.length };
+      }).catch((error: unknown) => {
+        if (size === 1 || !hasCode(error, 'too-large', 'timeout', 'conflict')) throw error;
+      });
+      size = done ? Math.min(2 * size, maxBatch) : Math.ceil(size / 4);
+      if (!done) continue;
+      keys.splice(0, done.count);
+      yield done.result;
+    }
+  }
+
+  /** Finds the entries that records lack, and writes them unless it only counts. A build throws at a bad record. */
+  async addEntries(indexes: readonly Index[], mode: 'build' | 'repair' | 'count', maxInvalid = 0) {
+    const total = { records: 0, missing: 0, invalid: [] as string[] };
+    const work = (access: Access, ids: string[]) => addEntriesOf(access, ids, indexes, mode);
+    for await (const { records, missing, invalid } of this.batches(recordKey(this.table.name), indexes, work)) {
+      total.records += records;
+      total.missing += missing;
+      total.invalid.push(...[...invalid].slice(0, maxInvalid - total.invalid.length));
+      this.#onProgress?.({ records: total.records });
+    }
+    return total;
+  }
+}
+
+async function addEntriesOf(access: Access, ids: string[], indexes: readonly Index[], mode: string) {
+  const { table } = access;
+  const records = await access.read(ids.map((id) => recordKey(table.name, id)));
+  const invalid = new Set<string>();
+  const wanted: { id: string; entry: IndexEntry; ttlMs: number }[] = [];
+  for (const [at, stored] of records.entries()) {
+    if (!stored) continue;
+    const [id, record] = [ids[at]!, objectIn(stored.text)];
+    if (record?.id !== id) invalid.add(id);
+    for (const index of indexes) {
+      const entry = entryOf(table.name, index, id, record);
+      if (entry) wanted.push({ id, entry, ttlMs: stored.ttlMs });
+      else if (mode === 'build') throw unindexable(table, index, id, record);
+      else invalid.add(id);
+    }
+  }
+  const found = await access.read(wanted.map(({ entry }) => entry.key));
+  const written = new Map<string, string>();
+  for (const [at, { id, entry, ttlMs }] of wanted.entries()) {
+    const owner = written.get(entry.key) ?? found[at]?.text;
+    if (owner === undefined || (owner === id && !isSameTtl(found[at]!.ttlMs, ttlMs))) {
+      written.set(entry.key, id);
+      if (mode !== 'count') writeEntry(access, entry, id, ttlMs < 0 ? [] : ['KEEPTTL']);
+    } else if (owner !== id && mode === 'build') throw duplicate(table, entry.index, owner, id);
+    else if (owner !== id) invalid.add(id);
+  }
+  return { records: records.filter(Boolean).length, missing: written.size, invalid };
+}

@@ -1,0 +1,45 @@
+/** The errors of tables. Each names the table, the field or index, and the remedy. */
+import { DistributedError } from '../core/errors.js';
+import { type AnyDefinition, hasShape, type Issue, type Shape } from './definition.js';
+import { type Fields, type Index, maxEntryLength, partOfField } from './layout.js';
+
+export const notBuilt = ({ name }: AnyDefinition, what: string): DistributedError =>
+  new DistributedError('no-index', `${what} of the table ${name} is not built; await sync() on the table first`);
+
+export const describeIndex = (name: string, { fields, unique }: Shape): string =>
+  `the ${unique ? 'unique ' : ''}index '${name}' on ${fields.join(', ')}`;
+
+/** `cause` has the issues, in the form of Standard Schema. */
+export function invalid({ name }: AnyDefinition, issues: readonly Issue[], remedy = 'correct the record') {
+  const pathOf = ({ path = [] }: Issue) =>
+    Array.from(path, (step) => String(typeof step === 'object' ? step.key : step));
+  const texts = Array.from(issues)
+    .slice(0, 3)
+    .map((issue) => `${pathOf(issue).join('.') || 'the record'}: ${issue.message}`);
+  const message = `the table ${name} refuses this record (${texts.join('; ')}); ${remedy}`;
+  return new DistributedError('invalid', message, { cause: issues });
+}
+
+export function unindexable(table: AnyDefinition, index: Index, id: string, record: Fields = {}): DistributedError {
+  const field = index.fields.find((one) => partOfField(record, one) === undefined);
+  const rule = field ? 'well-formed strings, numbers, booleans and null' : `about ${maxEntryLength} characters`;
+  const message = `${describeIndex(index.name, index)} holds only ${rule}`;
+  return invalid(table, [{ path: [field ?? index.fields[0]!], message }], `correct the record ${JSON.stringify(id)}`);
+}
+
+/** `cause` names the index, and the record that has the values. `otherId` is that of a second stored record. */
+export function duplicate(table: AnyDefinition, index: Omit<Index, 'token' | 'ready'>, id: string, otherId?: string) {
+  const [name] = [...table.shapes].find(([, shape]) => hasShape(shape, index)) ?? [index.name];
+  const same = `the same ${index.fields.join(' and ')}`;
+  const text = otherId
+    ? `the records ${JSON.stringify(id)} and ${JSON.stringify(otherId)} have ${same}; ` +
+      'delete one, or change it through a definition without that index, and call sync() again'
+    : `another record has ${same}; use another value, or update that record`;
+  return new DistributedError('duplicate', `in the table ${table.name}, ${text}`, { cause: { index: name, id } });
+}
+
+export function damaged({ name }: AnyDefinition, key: string, isEntry: boolean): DistributedError {
+  const problem = isEntry ? 'matches no record; call verify({ repair: true })' : 'is no record; put or delete it';
+  const message = `a write has bypassed the table ${name}, and ${JSON.stringify(key)} ${problem}`;
+  return new DistributedError('bad-value', message);
+}

@@ -1,0 +1,81 @@
+/**
+ * Turns the conditions of a query into a range of entries.
+ *
+ * Invariant: `where` takes only plain values, and neither `range` nor a cursor can widen it. So no value from a request
+ * body selects the records of another user.
+ */
+import { argumentError, checkNames, checkString } from '../db/arguments.js';
+import { prefixEnd } from '../db/keys.js';
+import { type Fields, isObject, partOf } from './layout.js';
+
+/** `from` is inclusive and `to` exclusive. An empty `to` is unbounded. */
+export type Bounds = readonly [from: Buffer, to: Buffer];
+
+export interface Conditions {
+  readonly where?: unknown;
+  readonly range?: unknown;
+}
+
+const none = Buffer.alloc(0);
+const operators = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const;
+/** Longer than any cursor that a page returns, and shorter than the longest key. */
+const maxCursorLength = 16_384;
+
+const under = (prefix: string): Bounds => [Buffer.from(prefix), prefixEnd(Buffer.from(prefix))];
+
+const within = ([from, to]: Bounds, [otherFrom, otherTo]: Bounds): Bounds => [
+  from.compare(otherFrom) > 0 ? from : otherFrom,
+  otherTo.length === 0 || (to.length > 0 && to.compare(otherTo) < 0) ? to : otherTo,
+];
+
+/** The entries that match, without the index's prefix. `title` names the index and its table in errors. */
+export function boundsOf(title: string, fields: readonly string[], { where = {}, range = {} }: Conditions): Bounds {
+  const [values, ranges] = [fieldsIn(title, 'where', where, fields), fieldsIn(title, 'range', range, fields)];
+  const count = Object.keys(values).length;
+  let equal = '';
+  for (const field of fields.slice(0, count)) {
+    if (!Object.hasOwn(values, field)) throw new TypeError(`where needs ${field} too, which comes first in ${title}`);
+    const expected = `a string, a number, a boolean or null${isObject(values[field]) ? ' (use range for others)' : ''}`;
+    equal += `${partOf(values[field]) ?? fail(`where.${field} for ${title}`, expected, values[field])}#`;
+  }
+  let bounds = under(equal);
+  for (const [field, limits] of Object.entries(ranges)) {
+    if (field !== fields[count])
+      throw new TypeError(`range.${field} must be the field after those of where; ${title} has ${fields.join(', ')}`);
+    const name = `range.${field} for ${title}`;
+    if (limits !== undefined) checkNames(name, limits, operators);
+    for (const [operator, value] of Object.entries(limits ?? {}))
+      if (value !== undefined) bounds = within(bounds, spanOf(name, equal, operator as 'prefix', value));
+  }
+  return bounds;
+}
+
+function fail(name: string, expected: string, value: unknown): never {
+  throw argumentError(name, typeof value === 'string' ? 'well-formed text' : expected, value);
+}
+
+function fieldsIn(title: string, option: string, given: unknown, fields: readonly string[]): Fields {
+  if (!isObject(given)) throw argumentError(`${option} for ${title}`, 'an object with fields', given);
+  const unknown = Object.keys(given).find((field) => !fields.includes(field));
+  if (unknown === undefined) return given;
+  const known = fields.length > 0 ? `has ${fields.join(', ')}` : 'takes no conditions';
+  throw new TypeError(`${option} has the field ${JSON.stringify(unknown)}, but ${title} ${known}; use another index`);
+}
+
+/** As in SQL, a comparison matches neither null nor values of another type. */
+function spanOf(name: string, equal: string, operator: (typeof operators)[number], value: unknown): Bounds {
+  if (operator === 'prefix') checkString(`prefix of ${name}`, value);
+  const part =
+    (value !== null && partOf(value)) || fail(`${operator} of ${name}`, 'a string, number or boolean', value);
+  const [[first, end], [at, past]] = [under(equal + part[0]), under(`${equal}${part}#`)];
+  const spans = { gt: [past, end], gte: [at, end], lt: [first, at], lte: [first, past] } as const;
+  return operator === 'prefix' ? under(equal + part) : spans[operator];
+}
+
+export const cursorOf = (keyWithoutPrefix: Buffer): string => keyWithoutPrefix.toString('base64url');
+
+/** The part of the bounds that follows a cursor. */
+export function boundsAfter(bounds: Bounds, cursor: string, reverse: boolean): Bounds {
+  const key = Buffer.from(cursor.slice(0, maxCursorLength), 'base64url');
+  return within(bounds, reverse ? [none, key] : [Buffer.concat([key, Buffer.of(0)]), none]);
+}

@@ -1,0 +1,56 @@
+/** `verify`: compares the ready indexes of a table with its records. */
+import type { Engine } from '../core/engine.js';
+import { isSet } from '../db/keys.js';
+import type { Access } from './access.js';
+import { Pass, type PassOptions } from './batches.js';
+import type { AnyDefinition } from './definition.js';
+import { entryOf, entryPrefix, type Index, objectIn, recordKey } from './layout.js';
+import { notBuilt } from './problems.js';
+
+export interface VerifyOptions extends PassOptions {
+  /** Adds the missing entries, and deletes the extra ones. */
+  readonly repair?: boolean | undefined;
+}
+
+export interface Verification {
+  readonly records: number;
+  /** The entries that a record should have, or that have another deadline than their record. */
+  readonly missing: number;
+  /** The entries that match no record. */
+  readonly extra: number;
+  /** Up to 100 ids of records that an index cannot hold, or that duplicate another. `repair` leaves them. */
+  readonly invalid: string[];
+}
+
+const maxInvalid = 100;
+
+export function verify(engine: Engine, table: AnyDefinition, options: VerifyOptions): Promise<Verification> {
+  return compare(new Pass(engine, table, 'verify', options, 'repair'), isSet('repair', options.repair));
+}
+
+async function compare(pass: Pass, repairs: boolean): Promise<Verification> {
+  const { table } = pass;
+  const indexes = await pass.run(async (access) => {
+    const catalog = await access.catalog();
+    if (!catalog && !(await access.isEmpty())) throw notBuilt(table, 'the catalog');
+    return catalog?.indexes.filter(({ ready }) => ready) ?? [];
+  });
+  let extra = 0;
+  // Extra entries go first, because one may occupy the claim of a record.
+  for (const index of indexes) {
+    const work = (access: Access, suffixes: string[]) => countExtra(access, index, suffixes, repairs);
+    for await (const count of pass.batches(entryPrefix(table.name, index.token), [index], work)) extra += count;
+  }
+  const { records, missing, invalid } = await pass.addEntries(indexes, repairs ? 'repair' : 'count', maxInvalid);
+  return { records, missing, extra, invalid };
+}
+
+async function countExtra(access: Access, index: Index, suffixes: string[], deletes: boolean): Promise<number> {
+  const { name } = access.table;
+  const keys = suffixes.map((suffix) => entryPrefix(name, index.token) + suffix);
+  const live = (await access.read(keys)).flatMap((entry, at) => (entry ? [{ key: keys[at]!, id: entry.text }] : []));
+  const records = await access.read(live.map(({ id }) => recordKey(name, id)));
+  const extra = live.filter(({ key, id }, at) => entryOf(name, index, id, objectIn(records[at]?.text))?.key !== key);
+  if (deletes) for (const { key } of extra) access.write(key, ['DEL', key]);
+  return extra.length;
+}

@@ -1,0 +1,110 @@
+/** A table with one unique and one ordinary index, beside a replicated PostgreSQL. All callers are in this process. */
+import { randomUUID } from 'node:crypto';
+import type { Address } from '../../../src/client/address.js';
+import { connect, defineTable, unchecked } from '../../../src/client/client.js';
+import { serviceNames } from '../fleet.js';
+import { POSTGRES_USER } from '../postgres.js';
+import { loadPackage } from '../programs.js';
+import { medianRateText } from '../text.js';
+import { measureAlternately, repeat, type Scenario } from './scenario.js';
+
+const [callers, records, users, pageSize, recordsPerLoad] = [16, 100_000, 1_000, 20, 500];
+
+type Booking = { id: string; code: string; userId: string; day: number; note: string };
+
+const anyUser = (): string => `user${Math.floor(Math.random() * users)}`;
+const newBooking = (): Booking => ({
+  id: randomUUID(),
+  code: randomUUID(),
+  userId: anyUser(),
+  day: Math.floor(Math.random() * 1_000),
+  note: 'x'.repeat(100),
+});
+
+interface Store {
+  load(bookings: readonly Booking[]): Promise<unknown>;
+  insert(booking: Booking): Promise<unknown>;
+  /** The user's latest bookings. */
+  page(userId: string): Promise<readonly unknown[]>;
+  close(): Promise<void>;
+}
+
+const Bookings = defineTable('bookings', {
+  schema: unchecked<Booking>(),
+  unique: { code: ['code'] },
+  indexes: { byUser: ['userId', 'day'] },
+});
+
+async function openDistributed(address: Address): Promise<Store> {
+  const db = connect(address, { timeoutMs: 60_000 });
+  const bookings = db.table(Bookings);
+  await bookings.sync();
+  return {
+    load: (batch) => Promise.all(batch.map((booking) => bookings.insert(booking))),
+    insert: (booking) => bookings.insert(booking),
+    page: async (userId) =>
+      (await bookings.page('byUser', { where: { userId }, reverse: true, limit: pageSize })).items,
+    close: () => db.close(),
+  };
+}
+
+interface Pool {
+  query(statement: string | object, values?: readonly unknown[]): Promise<{ rows: unknown[] }>;
+  end(): Promise<void>;
+}
+
+async function openPostgres({ host, port }: Address): Promise<Store> {
+  const pg = loadPackage<{ Pool: new (options: object) => Pool }>('test/redis', 'pg');
+  const pool = new pg.Pool({ host, port, user: POSTGRES_USER, database: 'postgres', max: callers });
+  await pool.query(`
+    CREATE TABLE bookings (id text PRIMARY KEY, code text UNIQUE, "userId" text, day integer, note text);
+    CREATE INDEX ON bookings ("userId", day)`);
+  const load = 'INSERT INTO bookings SELECT * FROM json_populate_recordset(null::bookings, $1)';
+  const insert = { name: 'insert', text: 'INSERT INTO bookings VALUES ($1, $2, $3, $4, $5)' };
+  const page = { name: 'page', text: `SELECT * FROM bookings WHERE "userId" = $1 ORDER BY day DESC LIMIT ${pageSize}` };
+  return {
+    load: (batch) => pool.query(load, [JSON.stringify(batch)]),
+    insert: (booking) => pool.query(insert, Object.values(booking)),
+    page: async (userId) => (await pool.query(page, [userId])).rows,
+    close: () => pool.end(),
+  };
+}
+
+const calls: Readonly<Record<string, (store: Store) => Promise<unknown>>> = {
+  async [`a page of ${pageSize} records`](store) {
+    const { length } = await store.page(anyUser());
+    if (length !== pageSize) throw new Error(`a page has ${length} records`);
+  },
+  'an insert': (store) => store.insert(newBooking()),
+};
+
+export const tables: Scenario = {
+  name: 'tables',
+  title: `A table of ${records.toLocaleString('en')} records, ${callers} callers`,
+  programs: ['postgres'],
+  async measure(fleet, { rounds, seconds }) {
+    const sides: { title: string; store: Store }[] = [];
+    try {
+      for (const [server, open] of [['three', openDistributed] as const, ['postgres', openPostgres] as const]) {
+        const store = await open((await fleet.get(server)).service.targets[0]!);
+        sides.push({ title: serviceNames[server], store });
+        for (let n = 0; n < records; n += recordsPerLoad)
+          await store.load(Array.from({ length: recordsPerLoad }, newBooking));
+      }
+      const table = [['', ...sides.map(({ title }) => title), 'ratio']];
+      for (const [title, call] of Object.entries(calls)) {
+        const measure = ({ store }: (typeof sides)[number]) =>
+          repeat(
+            Array(callers).fill(() => call(store)),
+            seconds,
+          );
+        const medians = await measureAlternately(sides, rounds, measure);
+        const ratio = medians[0]!.rate / medians[1]!.rate;
+        table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
+      }
+      return [table];
+    } finally {
+      await Promise.all(sides.map(({ store }) => store.close()));
+    }
+  },
+};
