@@ -1,0 +1,72 @@
+/** What a table does when a build fails, or when a call is cut short, on a simulated cluster. */
+import { expect, it, vi } from 'vitest';
+import type { Db } from '../../../src/client/client.js';
+import { tapped } from '../coordination/support.js';
+import { onOneNode } from '../messaging/support.js';
+import { rejectionOf, together } from '../transactions/support.js';
+import { clean, dump, Old, Plain, Users, userOf } from './support.js';
+
+async function fill(db: Db, count: number): Promise<void> {
+  await db.table(Old).insert(userOf(0));
+  await together(count - 1, (n) => db.table(Old).insert(userOf(n + 1)));
+}
+
+it('a record that a new index cannot hold ends the build, which removes only what it has added', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 20);
+    await db.table(Old).insert({ id: 'z', team: {} as never });
+    const before = await dump(db);
+    const error = await rejectionOf(db.table(Users).sync());
+    expect([error.code, error.message]).toEqual(['invalid', expect.stringMatching(/team: .*"z"/)]);
+    expect(await dump(db)).toEqual(before);
+  }));
+
+it('a build finds two duplicates in the same batch', () =>
+  onOneNode(async ({ db }) => {
+    for (const id of ['a', 'b']) await db.table(Plain).insert({ id, email: 'same' });
+    const error = await rejectionOf(db.table(Old).sync());
+    expect([error.code, error.message]).toEqual(['duplicate', expect.stringContaining('"a" and "b"')]);
+  }));
+
+it('verify names a record that duplicates another, and a repair leaves the claim to its owner', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    await db.set('app/users#r/copy', JSON.stringify({ ...userOf(0), id: 'copy' }));
+    expect(await db.table(Old).verify({ repair: true })).toEqual({ ...clean(2), invalid: ['copy'] });
+    expect((await db.table(Old).getBy('email', { email: '0@example.com' }))?.id).toBe('u0');
+  }));
+
+it('a repair stops if its index is dropped, and brings back no entries', () =>
+  onOneNode(async ({ db, engine }, cluster) => {
+    await fill(db, 3);
+    const other = tapped(cluster).db.table(Plain);
+    const read = engine.read.bind(engine);
+    vi.spyOn(engine, 'read').mockImplementationOnce(async (args, options) => {
+      await other.sync({ prune: true });
+      return read(args, options);
+    });
+    const error = await rejectionOf(db.table(Old).verify({ repair: true }));
+    expect([error.code, error.message]).toEqual(['no-index', expect.stringContaining('just dropped')]);
+    expect((await dump(db)).filter(({ key }) => key.includes('#i/'))).toEqual([]);
+  }));
+
+it('an update that is cancelled after its read writes nothing', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const stop = new AbortController();
+    const edit = () => {
+      stop.abort();
+      return { score: 1 };
+    };
+    const error = await rejectionOf(db.table(Old).update('u0', edit, { signal: stop.signal }));
+    expect([error.code, await db.table(Old).get('u0')]).toEqual(['cancelled', userOf(0)]);
+  }));
+
+it('close waits for an update that is between its read and its write', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 1);
+    const closing = tapped(cluster).db;
+    const updated = closing.table(Old).update('u0', () => cluster.sleep(100).then(() => ({ score: 1 })));
+    await Promise.all([updated, closing.close()]);
+    expect((await db.table(Old).get('u0'))?.score).toBe(1);
+  }));
