@@ -339,6 +339,23 @@ describe('the kernel', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('names its fields: outside a class, only an access to bytes or text has a number as its offset', () => {
+    const wrong = files
+      .filter((path) => path !== 'assembly/memory/crc.ts')
+      .flatMap((path) =>
+        violations(path, (node) => {
+          if (!ts.isCallExpression(node) || ts.findAncestor(node, ts.isClassDeclaration)) return undefined;
+          const name = node.expression.getText();
+          const offset = node.arguments[name === 'load' ? 1 : 2];
+          if ((name !== 'load' && name !== 'store') || !offset || !/(^|\+ )\d\w*$/.test(offset.getText()))
+            return undefined;
+          const isText = /ascii\(|INTEGER_REST/.test(ts.findAncestor(node, ts.isStatement)!.getText());
+          return node.typeArguments?.[0]?.getText() === 'u8' || isText ? undefined : node.getText();
+        }),
+      );
+    expect(wrong).toEqual([]);
+  });
+
   it('has a state half that does not depend on the front', () => {
     const below = files.filter((path) => !path.startsWith('assembly/front/') && path.split('/').length > 2);
     expect(below.length).toBeGreaterThan(20);

@@ -18,24 +18,59 @@ import { FLAG_SYSTEM } from '../table/record';
 import { growSome, locate } from '../table/table';
 import { findCurrent, newest, visible } from '../table/version';
 
+/** An origin with a sequence, as drawn above. */
+@unmanaged
+export class Origin {
+  identityLow: u64; // directory identity
+  identityHigh: u64;
+  starts: u32; // start counter
+  nonce: u32;
+  sequence: u64;
+
+  /** Start counter and nonce as one number. */
+  get incarnation(): u64 { return load<u64>(changetype<usize>(this), 16); }
+}
+
+// @ts-ignore: decorator
+@inline
+function asOrigin(at: usize): Origin {
+  return changetype<Origin>(at);
+}
+
+/** The value of an origin's record. */
+@unmanaged
+class OriginValue {
+  starts: u32;
+  nonce: u32;
+  sequence: u64;
+
+  get incarnation(): u64 { return load<u64>(changetype<usize>(this)); }
+}
+
+// @ts-ignore: decorator
+@inline
+function asOriginValue(at: usize): OriginValue {
+  return changetype<OriginValue>(at);
+}
+
 export const ORIGIN_BYTES: u32 = 24;
 const IDENTITY_BYTES: u32 = 16;
 const KEY = ORIGINS_STATE + ORIGIN_BYTES;
 const KEY_BYTES: u32 = 1 + IDENTITY_BYTES;
-const PREFIX: u8 = 0x6f;
+const PREFIX: u8 = ascii('o');
 export const ORIGIN_VALUE_BYTES: u32 = 16;
 export const ORIGIN_RECORD_BYTES: u32 = KEY_BYTES + ORIGIN_VALUE_BYTES;
 
 /** Sets the origin of this node's own entries. `identity` is the address of 16 bytes. */
 export function setOrigin(identity: u32, starts: u32, nonce: u32): void {
   copy(ORIGINS_STATE, identity, IDENTITY_BYTES);
-  store<u32>(ORIGINS_STATE, starts, IDENTITY_BYTES);
-  store<u32>(ORIGINS_STATE, nonce, IDENTITY_BYTES + 4);
+  asOrigin(ORIGINS_STATE).starts = starts;
+  asOrigin(ORIGINS_STATE).nonce = nonce;
 }
 
 /** Whether the node has restarted and loaded nothing yet, so that its disk may hold any key. */
 export function isUnloaded(): bool {
-  return load<u32>(ORIGINS_STATE, IDENTITY_BYTES) > 1 && visible.applied == 0;
+  return asOrigin(ORIGINS_STATE).starts > 1 && visible.applied == 0;
 }
 
 /** The address of this node's own origin, without a sequence. */
@@ -48,7 +83,7 @@ export function isOwn(origin: u32): bool {
 }
 
 export function sequenceOf(origin: u32): u64 {
-  return load<u64>(origin, ORIGIN_BYTES);
+  return asOrigin(origin).sequence;
 }
 
 /** Whether a system record's key is an origin key. */
@@ -72,9 +107,9 @@ export function stateOfOrigin(origin: u32): u32 {
 export function isNextInSequence(last: u32, origin: u32): bool {
   const sequence = sequenceOf(origin);
   if (last == 0) return sequence == 1;
-  const incarnation = load<u64>(origin, IDENTITY_BYTES);
-  if (load<u64>(last) == incarnation) return sequence == load<u64>(last, 8) + 1;
-  return <u32>incarnation > load<u32>(last) && sequence == 1;
+  const incarnation = asOrigin(origin).incarnation;
+  if (asOriginValue(last).incarnation == incarnation) return sequence == asOriginValue(last).sequence + 1;
+  return <u32>incarnation > asOriginValue(last).starts && sequence == 1;
 }
 
 /** Writes the record of an origin, at the revision that the caller has taken. */
@@ -88,5 +123,7 @@ export function putOrigin(origin: u32): void {
 /** This node's last applied sequence; 0 if its origin record is missing or belongs to another incarnation. */
 export function ownSequence(): u64 {
   const last = stateOfOrigin(ORIGINS_STATE);
-  return last != 0 && load<u64>(last) == load<u64>(ORIGINS_STATE, IDENTITY_BYTES) ? load<u64>(last, 8) : 0;
+  return last != 0 && asOriginValue(last).incarnation == asOrigin(ORIGINS_STATE).incarnation
+    ? asOriginValue(last).sequence
+    : 0;
 }

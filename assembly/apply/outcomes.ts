@@ -40,6 +40,7 @@ import {
 } from '../memory/chain';
 import { channelAt, fronts } from '../memory/fronts';
 import { addressOf, copy, pad4 } from '../memory/memory';
+import { asPackedArg } from './packed-arg';
 
 export const DONE: u32 = 0;
 export const NIL: u32 = 1;
@@ -81,6 +82,33 @@ export const MAX_OUTCOME_BYTES: u32 = 4 << 20;
 
 // ---- writing to the stream or buffer chain `stream`: `to` is the connection slot and its flags
 
+/** The payload of BYTES_AT and TEXT_AT. */
+@unmanaged
+class Reference {
+  length: u32;
+  address: u32;
+}
+
+/** The payload of SESSION. */
+@unmanaged
+class SessionNote {
+  number: u64;
+  owner: u64;
+}
+
+/** The payload of MET, which a session also keeps as an answer. */
+@unmanaged
+export class Written {
+  revision: u64;
+  deletedKeys: u32;
+}
+
+// @ts-ignore: decorator
+@inline
+export function asWritten(at: usize): Written {
+  return changetype<Written>(at);
+}
+
 /** Writes the head of an outcome with space for `bytes` more. Returns the address for them. */
 function put(stream: usize, to: u32, kind: u32, bytes: u32): usize {
   const at = chainReserve(stream, 4 + bytes);
@@ -116,15 +144,15 @@ function putWithLength(stream: usize, to: u32, kind: u32, p: usize, length: u32)
 /** Writes the header of a BYTES or LINE outcome. Returns the address at which the caller writes the content. */
 export function putBlank(stream: usize, to: u32, kind: u32, length: u32): usize {
   const at = put(stream, to, kind, 4 + pad4(length));
-  store<u32>(at, length);
+  asPackedArg(at).length = length;
   return at + 4;
 }
 
 /** Writes a reference to bytes, which must stay in place until the outcome is read. */
 export function putBytesAt(stream: usize, to: u32, p: usize, length: u32): void {
-  const at = put(stream, to, BYTES_AT, 8);
-  store<u32>(at, length);
-  store<u32>(at, <u32>p, 4);
+  const reference = changetype<Reference>(put(stream, to, BYTES_AT, 8));
+  reference.length = length;
+  reference.address = <u32>p;
 }
 
 /** Begins VALUES or a LIST. The caller adds `elements` outcomes, which take at most `bytes` bytes together. */
@@ -141,7 +169,7 @@ export function putError(stream: usize, to: u32, error: u32): void {
 export function putErrorArg(stream: usize, to: u32, error: u32, arg: usize, length: u32): void {
   const quotedBytes = min(length, SHOWN);
   const at = put(stream, to | (error << 24), ERROR_WORD, 4 + pad4(quotedBytes));
-  store<u32>(at, length);
+  asPackedArg(at).length = length;
   copy(<u32>at + 4, <u32>arg, quotedBytes);
 }
 
@@ -150,22 +178,22 @@ export function putErrorNumber(stream: usize, to: u32, error: u32, n: u64): void
 }
 
 export function putTextAt(stream: usize, to: u32, text: usize, length: u32): void {
-  const at = put(stream, to, TEXT_AT, 8);
-  store<u32>(at, length);
-  store<u32>(at, <u32>text, 4);
+  const reference = changetype<Reference>(put(stream, to, TEXT_AT, 8));
+  reference.length = length;
+  reference.address = <u32>text;
 }
 
 export function putSessionNote(stream: usize, to: u32, number: u64, owner: u64): void {
   chainReserve(stream, SESSION_NOTE_BYTES + 12);
-  const at = put(stream, to, SESSION, 16);
-  store<u64>(at, number);
-  store<u64>(at, owner, 8);
+  const note = changetype<SessionNote>(put(stream, to, SESSION, 16));
+  note.number = number;
+  note.owner = owner;
 }
 
 export function putWritten(stream: usize, to: u32, revision: u64, deletedCount: u32): void {
-  const at = put(stream, to, MET, 12);
-  store<u64>(at, revision);
-  store<u32>(at, deletedCount, 8);
+  const written = asWritten(put(stream, to, MET, 12));
+  written.revision = revision;
+  written.deletedKeys = deletedCount;
 }
 
 /** Begins the outcome of a read at a revision. The caller adds one outcome of at most `bytes` bytes. */

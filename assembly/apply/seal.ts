@@ -39,7 +39,33 @@ export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
  */
 export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 
-const PARTS: usize = ARGS_BASE + 16;
+@unmanaged
+class SealState {
+  firstFront: u32;
+}
+const state = changetype<SealState>(SEAL_STATE);
+
+/** What the host finds at ARGS. The parts follow. */
+@unmanaged
+class SealedEntry {
+  sequence: f64;
+  crc: u32;
+  partCount: u32;
+}
+const sealedEntry = changetype<SealedEntry>(ARGS_BASE);
+
+@unmanaged
+class Part {
+  address: u32;
+  bytes: u32;
+}
+const PARTS: usize = ARGS_BASE + offsetof<SealedEntry>();
+
+// @ts-ignore: decorator
+@inline
+function partAt(i: u32): Part {
+  return changetype<Part>(PARTS + (i << 3));
+}
 
 /** Seals the fronts' open entries into one entry. Returns the number of parts, or 0 if there are no commands. */
 export function seal(): u32 {
@@ -51,7 +77,7 @@ export function seal(): u32 {
   let sessions: u32 = 0;
   let carried: u32 = 0;
   let sequence: u64 = 0;
-  const firstFront = load<u32>(SEAL_STATE);
+  const firstFront = state.firstFront;
   for (let i: u32 = 0; i < frontCount; i++) {
     const frontIndex = (firstFront + i) % frontCount;
     const channel = channelAt(frontIndex);
@@ -64,7 +90,7 @@ export function seal(): u32 {
     const isFull = bytes > MAX_OPERATIONS || persists > MAX_PERSISTS || sessions > MAX_SESSIONS;
     if (parts != 0 && (isFull || (frontCarried != 0 && carried > MAX_EXPECTED))) {
       // The remaining fronts wait for the next entry, and go first in it.
-      store<u32>(SEAL_STATE, frontIndex);
+      state.firstFront = frontIndex;
       break;
     }
     if (parts == 0) sequence = nextSequence();
@@ -81,8 +107,8 @@ export function seal(): u32 {
 function addPart(i: u32, channel: Channel): void {
   const entry = <u32>(<usize>addressOf(channel) - F_CHANNEL + F_ENTRY);
   const bytes = channel.bytes;
-  store<u32>(PARTS + (i << 3), i == 0 ? entry : entry + OPERATIONS);
-  store<u32>(PARTS + (i << 3), i == 0 ? OPERATIONS + bytes : bytes, 4);
+  partAt(i).address = i == 0 ? entry : entry + OPERATIONS;
+  partAt(i).bytes = i == 0 ? OPERATIONS + bytes : bytes;
 }
 
 /** Tells a front that its open entry is empty now. */
@@ -98,18 +124,18 @@ function resetOpenEntry(channel: Channel): void {
 
 /** Fills in the payload header, and writes the entry's sequence, CRC and part count to ARGS for the host. */
 function describeEntry(sequence: u64, commands: u32, parts: u32): void {
-  const record: usize = load<u32>(PARTS);
+  const record: usize = partAt(0).address;
   memory.fill(record, 0, HEADROOM);
   memory.copy(record + HEADROOM, ownOrigin(), 24);
   const payload = asPayload(record + HEADROOM);
   payload.sequence = sequence;
   payload.commands = commands;
   payload.reserved = 0;
-  let crc = crc32c(<u32>record + HEADROOM, load<u32>(PARTS, 4) - HEADROOM, 0);
-  for (let i: u32 = 1; i < parts; i++) crc = crc32c(load<u32>(PARTS + (i << 3)), load<u32>(PARTS + (i << 3), 4), crc);
-  store<f64>(ARGS_BASE, <f64>sequence);
-  store<u32>(ARGS_BASE, crc, 8);
-  store<u32>(ARGS_BASE, parts, 12);
+  let crc = crc32c(<u32>record + HEADROOM, partAt(0).bytes - HEADROOM, 0);
+  for (let i: u32 = 1; i < parts; i++) crc = crc32c(partAt(i).address, partAt(i).bytes, crc);
+  sealedEntry.sequence = <f64>sequence;
+  sealedEntry.crc = crc;
+  sealedEntry.partCount = parts;
 }
 
 // ---- giving up
@@ -133,8 +159,8 @@ export function giveUp(sequence: f64, reason: u32, mayHaveLeft: u32): void {
   check(entrySequence > 0 && entrySequence <= lastSequence(), FAIL_SEQUENCE);
   const unknownError = reason == 2 ? Err.STOPPING_UNKNOWN : Err.WRITE_TIMEOUT;
   giveUpSealed(entrySequence, refusal(reason), mayHaveLeft != 0 ? unknownError : refusal(reason));
-  store<u32>(PARTS, SEAL_STATE + EMPTY_ENTRY);
-  store<u32>(PARTS, OPERATIONS, 4);
+  partAt(0).address = SEAL_STATE + EMPTY_ENTRY;
+  partAt(0).bytes = OPERATIONS;
   describeEntry(entrySequence, 0, 1);
 }
 

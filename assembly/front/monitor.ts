@@ -15,6 +15,7 @@ import { heapAllocate, heapFree } from './heap';
 import { unmapKeys, argAt, argCount } from './input/arg-list';
 import { currentCommand } from './command-stats';
 import { pad4 } from '../memory/memory';
+import { asPackedArg } from '../apply/packed-arg';
 
 /** Must match `monitoredSize` in src/store/excerpts.ts. */
 const MONITOR_ARGS: u32 = 64;
@@ -22,6 +23,18 @@ const MONITOR_ARG_BYTES: u32 = 1024;
 /** Size of the MONITOR buffer. Kept small, because the host needs tens of milliseconds to format it. */
 const BUFFER_BYTES: u32 = 512 << 10;
 const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
+
+@unmanaged
+class MonitorBuffer {
+  bytes: u32;
+  droppedCommands: u32;
+}
+
+@unmanaged
+class MonitoredCommand {
+  slot: u32;
+  argCount: u32;
+}
 
 /** Turns monitoring on or off. Returns the buffer's address; 0 if off or out of memory. */
 export function setMonitoring(on: bool): u32 {
@@ -45,19 +58,21 @@ function copyCommand(c: Connection): void {
   unmapKeys();
   const count = argCount();
   const buffer: usize = front.monitorBuffer;
-  if (load<u32>(buffer) + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
-    store<u32>(buffer, load<u32>(buffer, 4) + 1, 4);
+  const head = changetype<MonitorBuffer>(buffer);
+  if (head.bytes + 8 + MAX_COMMAND_BYTES > BUFFER_BYTES) {
+    head.droppedCommands++;
     return;
   }
-  let at = buffer + 8 + load<u32>(buffer);
-  store<u32>(at, connSlot(c));
-  store<u32>(at, count, 4);
+  let at = buffer + 8 + head.bytes;
+  const command = changetype<MonitoredCommand>(at);
+  command.slot = connSlot(c);
+  command.argCount = count;
   at += 8;
   for (let i: u32 = 0, end = min(count, MONITOR_ARGS); i < end; i++) {
     const keptBytes = min(argAt(i).length, MONITOR_ARG_BYTES);
-    store<u32>(at, argAt(i).length);
+    asPackedArg(at).length = argAt(i).length;
     memory.copy(at + 4, argAt(i).start, keptBytes);
     at += 4 + pad4(keptBytes);
   }
-  store<u32>(buffer, <u32>(at - buffer) - 8);
+  head.bytes = <u32>(at - buffer) - 8;
 }

@@ -1,11 +1,12 @@
 /** Operations as a front writes them into entries (docs/internals/formats.md, "Operation"): header and padding. */
 import { pad4 } from '../memory/memory';
+import { asOperation } from '../apply/operations/step-format';
 
 /** Writes an operation's header and returns the address for its data. */
 export function putOperation(at: usize, code: u32, flags: u32, keyLength: u32, valueLength: u32): usize {
   store<u32>(at, code | (flags << 8));
-  store<u32>(at, keyLength, 4);
-  store<u32>(at, valueLength, 8);
+  asOperation(at).keyLength = keyLength;
+  asOperation(at).valueLength = valueLength;
   return at + 12;
 }
 

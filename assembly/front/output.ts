@@ -62,6 +62,9 @@ class OutputRecord {
   tag: u32; // slot and kind
   length: u32;
   eventArg: u64;
+
+  /** Overlays `eventArg` in an event whose payload begins with a u32. */
+  set eventNumber(n: u32) { store<u32>(changetype<usize>(this), n, 8); }
 }
 
 // @ts-ignore: decorator
@@ -273,7 +276,7 @@ function eventSpace(event: u32, slot: u32, n: u32, bytes: u32): usize {
   beginRecord(slot | (event << 16));
   const record: usize = output.record;
   asOutputRecord(record).length = bytes + 4;
-  store<u32>(record, n, 8);
+  asOutputRecord(record).eventNumber = n;
   chainAdvance(OWN + F_OUTPUT_CHAIN, record + 12 + bytes);
   output.record = 0;
   return record + 12;

@@ -72,7 +72,7 @@ function writeSubcommandName(): u32 {
   const bar = argAt(0).length;
   const length = min(bar + 1 + argAt(1).length, MAX_NAME_BYTES);
   for (let i: u32 = 0; i < length; i++) {
-    const byte: u32 = i == bar ? 0x7c : load<u8>(i < bar ? argAt(0).start + i : argAt(1).start + i - bar - 1);
+    const byte: u32 = i == bar ? ascii('|') : load<u8>(i < bar ? argAt(0).start + i : argAt(1).start + i - bar - 1);
     store<u8>(OWN + F_SCRATCH + i, byte | 0x20);
   }
   return length;

@@ -4,7 +4,8 @@
  *
  * ```
  *  0  u32  magic 0x31545844 ("DXT1")     4  u32  number of commands     8  u32  number of messages
- * 12  u32  offset of HELP's reply       16  u32  its length            20  u32  bytes of the blob     24  8 B zeros
+ * 12  u32  offset of HELP's reply       16  u32  its length            20  u32  bytes of the blob
+ * 24  u32  offset of the RESP texts    28  u32  their number
  * 32  commands, in the order of their codes, which run from 1: a Command for each
  * after the commands: the messages, 8 bytes each: u32 offset, u32 length
  * after the messages: the texts, lines without their newline. \x01 stands for an argument, \x02 for a number.
@@ -24,6 +25,39 @@ const COMMAND_BYTES = <u32>offsetof<Command>();
 /** The class of commands that write (src/protocol/commands.ts). */
 const CLASS_WRITE: u32 = 1;
 const NAMES_MASK: u32 = 63;
+
+@unmanaged
+export class BlobHeader {
+  magic: u32;
+  commandCount: u32;
+  messageCount: u32;
+  helpOffset: u32;
+  helpLength: u32;
+  bytes: u32;
+  respTextsOffset: u32; // of the table in resp/texts.ts
+  respTextCount: u32;
+}
+export const blob = changetype<BlobHeader>(TEXT_BASE);
+
+/** An entry of a table of texts. */
+@unmanaged
+export class TextEntry {
+  offset: u32;
+  length: u32;
+}
+
+/** An entry of the hash table of names. */
+@unmanaged
+class NameEntry {
+  name: u64;
+  command: Command | null;
+}
+
+// @ts-ignore: decorator
+@inline
+function nameEntry(slot: u32): NameEntry {
+  return changetype<NameEntry>(OWN + F_NAMES + (slot << 4));
+}
 
 /** A command of the line protocol. Offsets count from the start of the blob. */
 @unmanaged
@@ -55,23 +89,23 @@ export class Command {
 
 /** The reply to HELP without a name. */
 export function helpText(): usize {
-  return TEXT_BASE + load<u32>(TEXT_BASE, 12);
+  return TEXT_BASE + blob.helpOffset;
 }
 
 export function helpLength(): u32 {
-  return load<u32>(TEXT_BASE, 16);
+  return blob.helpLength;
 }
 
-function messageEntry(id: u32): usize {
-  return COMMANDS + load<u32>(TEXT_BASE, 4) * COMMAND_BYTES + (id << 3);
+function messageEntry(id: u32): TextEntry {
+  return changetype<TextEntry>(COMMANDS + blob.commandCount * COMMAND_BYTES + (id << 3));
 }
 
 export function messageText(id: u32): usize {
-  return TEXT_BASE + load<u32>(messageEntry(id));
+  return TEXT_BASE + messageEntry(id).offset;
 }
 
 export function messageLength(id: u32): u32 {
-  return load<u32>(messageEntry(id), 4);
+  return messageEntry(id).length;
 }
 
 function homeBucket(name: u64): u32 {
@@ -87,28 +121,28 @@ export function findCommand(arg: usize, length: u32): Command | null {
   const name = load<u64>(arg) & mask & 0xdfdfdfdfdfdfdfdf;
   let slot = homeBucket(name);
   while (true) {
-    const entry = OWN + F_NAMES + (slot << 4);
-    const command = load<Command | null>(entry, 8);
+    const entry = nameEntry(slot);
+    const command = entry.command;
     if (command == null) return null;
-    if (load<u64>(entry) == name) return command;
+    if (entry.name == name) return command;
     slot = (slot + 1) & NAMES_MASK;
   }
 }
 
 /** Checks the blob and builds the hash table of names. */
 export function textsInit(): void {
-  const commandCount = load<u32>(TEXT_BASE, 4);
-  check(load<u32>(TEXT_BASE) == MAGIC, FAIL_TEXTS);
+  const commandCount = blob.commandCount;
+  check(blob.magic == MAGIC, FAIL_TEXTS);
   check(commandCount < NAMES_MASK, FAIL_TEXTS);
-  check(load<u32>(TEXT_BASE, 20) <= TEXT_SIZE, FAIL_TEXTS);
+  check(blob.bytes <= TEXT_SIZE, FAIL_TEXTS);
   memory.fill(OWN + F_NAMES, 0, (NAMES_MASK + 1) << 4);
   for (let i: u32 = 0; i < commandCount; i++) {
     const command = changetype<Command>(COMMANDS + i * COMMAND_BYTES);
     check(command.code == i + 1, FAIL_TEXTS);
     const name = command.letters;
     let slot = homeBucket(name);
-    while (load<u32>(OWN + F_NAMES + (slot << 4), 8) != 0) slot = (slot + 1) & NAMES_MASK;
-    store<u64>(OWN + F_NAMES + (slot << 4), name);
-    store<Command>(OWN + F_NAMES + (slot << 4), command, 8);
+    while (nameEntry(slot).command != null) slot = (slot + 1) & NAMES_MASK;
+    nameEntry(slot).name = name;
+    nameEntry(slot).command = command;
   }
 }

@@ -109,7 +109,7 @@ export function free(ptr: u32): void {
 
 /** The number of bytes that the owner of a block may use: at least what it asked for. */
 export function usable(ptr: u32): u32 {
-  if (CHECKS) return load<u32>(ptr - GUARD_BEFORE);
+  if (CHECKS) return asGuard(ptr - GUARD_BEFORE).bytes;
   return blockBytes(ptr);
 }
 
@@ -411,6 +411,21 @@ function unlinkPage(list: u32, page: u32, entry: Page): void {
   }
 }
 
+/** The GUARD_BEFORE bytes before a block, in builds with checks. */
+@unmanaged
+class Guard {
+  bytes: u32; // what the owner asked for
+  canary1: u32;
+  canary2: u32;
+  canary3: u32;
+}
+
+// @ts-ignore: decorator
+@inline
+function asGuard(at: usize): Guard {
+  return changetype<Guard>(at);
+}
+
 /** The canary of an address. Neighbouring addresses have different canaries, and none is a small number. */
 function canary(ptr: u32): u32 {
   return (ptr * 0x9e3779b1) ^ 0xc0ffee11;
@@ -420,10 +435,11 @@ function addCanaries(block: u32, bytes: u32): u32 {
   const ptr = block + GUARD_BEFORE;
   const word = canary(ptr);
   memory.fill(ptr, 0xa5, bytes);
-  store<u32>(block, bytes);
-  store<u32>(block, word, 4);
-  store<u32>(block, word, 8);
-  store<u32>(block, word, 12);
+  const guard = asGuard(block);
+  guard.bytes = bytes;
+  guard.canary1 = word;
+  guard.canary2 = word;
+  guard.canary3 = word;
   store<u32>(ptr + bytes, word);
   return ptr;
 }
@@ -432,8 +448,9 @@ function checkCanaries(ptr: u32): u32 {
   check(isBlock(ptr), FAIL_FREE);
   const block = ptr - GUARD_BEFORE;
   const word = canary(ptr);
-  const bytes = load<u32>(block);
-  check(load<u32>(block, 4) == word && load<u32>(block, 8) == word && load<u32>(block, 12) == word, FAIL_CANARY);
+  const guard = asGuard(block);
+  const bytes = guard.bytes;
+  check(guard.canary1 == word && guard.canary2 == word && guard.canary3 == word, FAIL_CANARY);
   check(bytes <= LARGEST_RUN && load<u32>(ptr + bytes) == word, FAIL_CANARY);
   memory.fill(block, 0xdd, bytes + GUARD_BEFORE + GUARD_AFTER);
   return block;

@@ -75,6 +75,7 @@ export const NO_HEADS: u32 = 0xffffffff;
 
 /** Offset of the path of the last search: for each level from the leaf on, u32 node, u32 position in it. */
 export const OR_PATH: u32 = 32;
+const OR_PATH_POSITION: u32 = OR_PATH + 4;
 /** Offset of the batch: up to 128 keys (keys.ts). */
 export const OR_KEYS: u32 = 192;
 /** Offset of the scratch array of u64 words used while a node changes its base. */
@@ -121,13 +122,13 @@ export function pathNode(level: u32): IndexNode {
 // @ts-ignore: decorator
 @inline
 export function pathAt(level: u32): u32 {
-  return load<u32>(ORDER_STATE + (level << 3), OR_PATH + 4);
+  return load<u32>(ORDER_STATE + (level << 3), OR_PATH_POSITION);
 }
 // @ts-ignore: decorator
 @inline
 export function setPath(level: u32, node: IndexNode, at: u32): void {
   store<u32>(ORDER_STATE + (level << 3), addressOf(node), OR_PATH);
-  store<u32>(ORDER_STATE + (level << 3), at, OR_PATH + 4);
+  store<u32>(ORDER_STATE + (level << 3), at, OR_PATH_POSITION);
 }
 
 /** Takes the sequence lock, so that readers on other threads wait while nodes change. */

@@ -25,9 +25,15 @@ export function initHash(seed: u32): void {
   memory.copy(FIRST_STATE, HASH_STATE, offsetof<HashState>());
 }
 
+@unmanaged
+class Seed {
+  k0: u64;
+  k1: u64;
+}
+
 function setSeed(seed: u32): void {
-  const k0 = load<u64>(seed);
-  const k1 = load<u64>(seed, 8);
+  const k0 = changetype<Seed>(seed).k0;
+  const k1 = changetype<Seed>(seed).k1;
   state.v0 = k0 ^ 0x736f6d6570736575;
   state.v1 = k1 ^ 0x646f72616e646f6d;
   state.v2 = k0 ^ 0x6c7967656e657261;

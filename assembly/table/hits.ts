@@ -8,23 +8,29 @@
 import { HITS_BASE, HITS_SIZE } from '../layout';
 import { copy, pad4 } from '../memory/memory';
 
+@unmanaged
+class Hits {
+  freeBytes: u32;
+}
+const hits = changetype<Hits>(HITS_BASE);
+
 // @ts-ignore: decorator
 @inline
 export function recordLookup(key: usize, length: u32, isFound: bool): void {
-  if (load<u32>(HITS_BASE) != 0) addLookup(key, length, isFound);
+  if (hits.freeBytes != 0) addLookup(key, length, isFound);
 }
 
 function addLookup(key: usize, length: u32, isFound: bool): void {
-  const freeBytes = <i32>load<u32>(HITS_BASE) - <i32>(4 + pad4(length));
+  const freeBytes = <i32>hits.freeBytes - <i32>(4 + pad4(length));
   if (freeBytes <= 0) return;
-  store<u32>(HITS_BASE, freeBytes);
+  hits.freeBytes = freeBytes;
   store<u32>(HITS_BASE + 4 + freeBytes, (length << 1) | u32(isFound));
   copy(HITS_BASE + 8 + freeBytes, <u32>key, length);
 }
 
 /** Empties the buffer. Returns the address of its keys, which stay readable until the next read. */
 export function takeHits(): u32 {
-  const freeBytes = load<u32>(HITS_BASE);
-  store<u32>(HITS_BASE, HITS_SIZE - 4);
+  const freeBytes = hits.freeBytes;
+  hits.freeBytes = HITS_SIZE - 4;
   return HITS_BASE + (freeBytes == 0 ? HITS_SIZE : 4 + freeBytes);
 }

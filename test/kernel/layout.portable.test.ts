@@ -14,16 +14,22 @@ const code = readdirSync(assembly, { recursive: true, encoding: 'utf8' })
   .map(source)
   .join('');
 
-/** The size of a class of the state half: each field is aligned to its size, and a reference has 4 bytes. */
-function sizeOf(name: string): number {
-  const [, base, body] = new RegExp(`class ${name}(?: extends (\\w+))? \\{\n([^}]*)\\}`).exec(code)!;
-  let size = base === undefined ? 0 : sizeOf(base);
-  for (const [, type] of body!.matchAll(/^ {2}\w+: (\w+);/gm)) {
+/** The layout of a class of the state half: each field is aligned to its size, and a reference has 4 bytes. */
+function layoutOf(name: string): { size: number; offsets: Record<string, number> } {
+  const [, base, body] = new RegExp(`class ${name}(?: extends (\\w+))? \\{\n([^]*?)\n\\}`).exec(code)!;
+  const layout = base === undefined ? { size: 0, offsets: {} as Record<string, number> } : layoutOf(base);
+  for (const [, field, type] of body!.matchAll(/^ {2}(\w+): (\w+);/gm)) {
     const bytes = Number(/^[uif](\d+)$/.exec(type!)?.[1] ?? 32) / 8;
-    size = (Math.ceil(size / bytes) + 1) * bytes;
+    const offset = Math.ceil(layout.size / bytes) * bytes;
+    layout.offsets[field!] = offset;
+    layout.size = offset + bytes;
   }
-  return size;
+  for (const [, field, offset] of body!.matchAll(/get (\w+)\(\).* load<\w+>\(changetype<usize>\(this\), (\d+)\)/g))
+    layout.offsets[field!] = Number(offset);
+  return layout;
 }
+
+const sizeOf = (name: string): number => layoutOf(name).size;
 
 describe('a kernel struct', () => {
   test.each([
@@ -37,6 +43,25 @@ describe('a kernel struct', () => {
     ['SnapshotEntry', 'SE_HEAD', 24],
   ])('has the size that formats and alignment need: %s', (name, size, bytes) => {
     expect([sizeOf(name), constant(size)]).toEqual([bytes, bytes]);
+  });
+
+  test.each([
+    ['LogHeader', { magic: 0, index: 8, term: 16, time: 24, wall: 32, payloadBytes: 40, type: 48, format: 49 }],
+    ['Payload', { starts: 16, nonce: 20, incarnation: 16, sequence: 24, commands: 32, reserved: 36 }],
+    ['ConfigRecord', { keyLength: 0, valueLength: 4 }],
+    ['OriginValue', { starts: 0, nonce: 4, sequence: 8 }],
+    ['Operation', { code: 0, flags: 1, reserved: 2, keyLength: 4, valueLength: 8 }],
+    ['CommitCheck', { keyLength: 0, revision: 4 }],
+    ['RangeData', { seed: 0, hashSum: 8, keyCount: 16, withRevisions: 20 }],
+    ['SpliceData', { offset: 0, maxLength: 4 }],
+    ['SessionOperation', { session: 12, sequence: 20, lowest: 28, nextCode: 36 }],
+    ['SequenceData', { session: 0, sequence: 8, lowest: 16 }],
+    ['SessionKey', { prefix: 0, number: 1 }],
+    ['SessionValue', { lowestAndFlag: 0, owner: 8 }],
+    ['Answer', { above: 0, code: 1, lineLength: 2, keyLength: 2 }],
+    ['Written', { revision: 0, deletedKeys: 8 }],
+  ])('that is stored or replicated has the documented offsets: %s', (name, offsets) => {
+    expect(layoutOf(name).offsets).toMatchObject(offsets);
   });
 
   test('a struct at a fixed address uses at most half of its STATE section, leaving the rest for arrays', () => {

@@ -26,6 +26,7 @@ import { growSome, locate } from '../../table/table';
 import { newest, nextRevision, removeRecord } from '../../table/version';
 import { asOperation } from './step-format';
 import { residentOf, residentSize } from '../../table/resident';
+import { asCheck } from './data-format';
 
 /** Progress of the current COMMIT. The range comparison state follows it in memory (range.ts). */
 @unmanaged
@@ -50,9 +51,6 @@ const STEPS_PASS: u32 = 4;
 const RANGE_UNITS: i32 = 256;
 /** The most bytes of operations that `cannotFail` examines. It cannot pause. */
 const MAX_ESTIMATED_BYTES: u32 = 16 << 10;
-
-/** A check: u32 key length, u64 revision, key. */
-const CHECK_REVISION: u32 = 4;
 
 /**
  * Begins or continues the COMMIT at `at`. Returns the remaining budget. The COMMIT is finished once
@@ -190,7 +188,7 @@ function endCommit(at: u32): void {
 /** Ends the COMMIT at `at` with a conflict on the key of the check at `failedCheck`. */
 function endWithConflict(at: u32, failedCheck: u32): void {
   const key = failedCheck + HEAD;
-  const length = load<u32>(failedCheck);
+  const length = asCheck(failedCheck).keyLength;
   endCommit(at);
   command.endConflict(key, length);
 }
@@ -208,7 +206,7 @@ function checkWindow(at: u32): i32 {
   let p = at;
   for (let i: u32 = 0; i < n; i++) {
     const entry = windowEntry(i);
-    const keyLen = load<u32>(p);
+    const keyLen = asCheck(p).keyLength;
     entry.hash = hashKey(p + HEAD, keyLen);
     entry.operation = p;
     p += HEAD + pad4(keyLen);
@@ -217,10 +215,10 @@ function checkWindow(at: u32): i32 {
   for (let i: u32 = 0; i < n; i++) {
     const entry = windowEntry(i);
     const check = entry.operation;
-    const keyLen = load<u32>(check);
+    const keyLen = asCheck(check).keyLength;
     const record = liveIn(windowSlot(entry, check + HEAD, keyLen));
     command.countChecks(1);
-    if ((!record ? 0 : record.revision) != load<u64>(check, CHECK_REVISION)) {
+    if ((!record ? 0 : record.revision) != asCheck(check).revision) {
       state.place = check;
       return -1;
     }

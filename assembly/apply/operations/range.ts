@@ -2,7 +2,7 @@
  * Checks a RANGE in a COMMIT: the range must still hold the keys that the transaction saw (docs/internals/formats.md,
  * "Ranges").
  */
-import { HEAD, RANGE_HEAD, RANGE_NUMBER, RANGE_REVISIONS } from '../validate';
+import { HEAD, RANGE_HEAD } from '../validate';
 import { Op } from '../../format';
 import { COMMIT_STATE, RANGE_KEY, RANGE_KEY_SIZE } from '../../layout';
 import { copy } from '../../memory/memory';
@@ -12,6 +12,7 @@ import { AFTER, FROM } from '../../order/walk';
 import { RecordHeader } from '../../table/record';
 import { newest } from '../../table/version';
 import { asOperation } from './step-format';
+import { asRangeData } from './data-format';
 
 /** The digest of the keys compared so far, and the position at which to resume. */
 @unmanaged
@@ -36,7 +37,7 @@ export function isRange(at: u32): bool {
 /** Compares the next batch of keys of the RANGE at `at` with the current state. */
 export function compareRange(at: u32): u32 {
   const data = at + HEAD + asOperation(at).keyLength;
-  const expectedKeys = <u64>load<u32>(data, RANGE_NUMBER);
+  const expectedKeys = <u64>asRangeData(data).keyCount;
   let key = at + HEAD;
   let length = asOperation(at).keyLength;
   let start = FROM;
@@ -66,14 +67,14 @@ export function compareRange(at: u32): u32 {
 }
 
 function digestSome(data: u32, key: u32, length: u32, start: u32, toLength: u32): RecordHeader {
-  const revisions = load<u32>(data, RANGE_REVISIONS) != 0;
+  const revisions = asRangeData(data).withRevisions != 0;
   const to = data + RANGE_HEAD;
   const time = newest.time;
-  const seed = load<u64>(data);
+  const seed = asRangeData(data).seed;
   return digestKeys(RANGE_STATE, key, length, start, to, toLength, KEYS_PER_CALL, u64.MAX_VALUE, time, seed, revisions);
 }
 
 function digestMatches(data: u32): bool {
   const keyCount = state.keys;
-  return keyCount == <u64>load<u32>(data, RANGE_NUMBER) && state.sum == load<u64>(data, 8);
+  return keyCount == <u64>asRangeData(data).keyCount && state.sum == asRangeData(data).hashSum;
 }

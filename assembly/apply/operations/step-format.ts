@@ -18,6 +18,9 @@ export class Operation {
   effects: u8; // in a STEP: bits 0 to 3 value effect, bits 4 to 7 deadline effect
   keyLength: u32; // in a COMMIT: the number of checks
   valueLength: u32; // in a COMMIT: the body size in bytes
+
+  /** `conditions` and `effects` as one number, for operations that are not a STEP. */
+  get reserved(): u16 { return load<u16>(changetype<usize>(this), 2); }
 }
 
 // @ts-ignore: decorator
@@ -31,8 +34,31 @@ export const STEP_DATA: u32 = 12;
 /** Number of decimal digits in a stamp, which is the write's revision as text. The largest revision, 2^53 - 1, fits. */
 export const STAMP_DIGITS: u32 = 16;
 
-/** Data of a splice: u32 offset, u32 greatest length of the new value, the bytes. */
-export const SPLICE_LONGEST: u32 = 4;
+/** The value that a CAS or a condition expects. Its bytes follow, without padding. */
+@unmanaged
+export class Operand {
+  length: u32;
+}
+
+// @ts-ignore: decorator
+@inline
+export function asOperand(at: usize): Operand {
+  return changetype<Operand>(at);
+}
+
+/** The data of a splice. The bytes to insert follow. */
+@unmanaged
+export class SpliceData {
+  offset: u32;
+  maxLength: u32; // greatest length of the new value
+}
+
+// @ts-ignore: decorator
+@inline
+export function asSpliceData(at: usize): SpliceData {
+  return changetype<SpliceData>(at);
+}
+
 export const SPLICE_BYTES: u32 = 8;
 /** Special splice offset that means "append". */
 export const AT_END: u32 = 0xffffffff;
@@ -68,7 +94,7 @@ export function operandOf(at: u32): u32 {
 export function dataOf(at: u32): u32 {
   const operand = operandOf(at);
   const condition = valueCondition(at);
-  if (condition == Condition.EQUAL || condition == Condition.DIFFERENT) return operand + 4 + load<u32>(operand);
+  if (condition == Condition.EQUAL || condition == Condition.DIFFERENT) return operand + 4 + asOperand(operand).length;
   return condition == Condition.REVISION ? operand + 8 : operand;
 }
 
@@ -80,7 +106,8 @@ export function valueEnd(at: u32): u32 {
 export function keepsValue(at: u32): bool {
   const effect = valueEffect(at);
   if (effect == Effect.KEEP) return true;
-  return effect == Effect.SPLICE && valueEnd(at) - dataOf(at) == SPLICE_BYTES && load<u32>(dataOf(at)) != AT_END;
+  return effect == Effect.SPLICE && valueEnd(at) - dataOf(at) == SPLICE_BYTES &&
+    asSpliceData(dataOf(at)).offset != AT_END;
 }
 
 /** The time operand (ms) of a STEP that has the TIME flag. */
@@ -121,7 +148,7 @@ function valueFits(at: u32): bool {
   if (condition == Condition.REVISION) operand = 8;
   else if (condition == Condition.EQUAL || condition == Condition.DIFFERENT) {
     if (bytes < 4) return false;
-    operand = 4 + <u64>load<u32>(operandOf(at));
+    operand = 4 + <u64>asOperand(operandOf(at)).length;
   }
   if (operand > bytes) return false;
   const left = bytes - <u32>operand;

@@ -61,19 +61,32 @@ export function reserveInput(bytes: u32): u32 {
   return <u32>(OWN + F_STAGING) + stagedBytes + 8;
 }
 
+/** The head of a staged chunk. */
+@unmanaged
+class Chunk {
+  slot: u32;
+  bytes: u32;
+}
+
+// @ts-ignore: decorator
+@inline
+function asChunk(at: usize): Chunk {
+  return changetype<Chunk>(at);
+}
+
 /** Stages a chunk of `bytes` bytes, which the host has copied to the address from `reserveInput`. */
 export function addInput(slot: u32, bytes: u32): void {
   const at: usize = OWN + F_STAGING + front.stagedBytes;
-  store<u32>(at, slot);
-  store<u32>(at, bytes, 4);
+  asChunk(at).slot = slot;
+  asChunk(at).bytes = bytes;
   front.stagedBytes += 8 + pad4(bytes);
 }
 
 /** Stages the end of a client's input (FIN). `reserveInput(0)` must not have returned 0. */
 export function stagedFin(slot: u32): void {
   const at: usize = OWN + F_STAGING + front.stagedBytes;
-  store<u32>(at, slot);
-  store<u32>(at, FIN, 4);
+  asChunk(at).slot = slot;
+  asChunk(at).bytes = FIN;
   front.stagedBytes += 8;
 }
 
@@ -97,9 +110,9 @@ export function ingest(now: f64): void {
   }
   const end: usize = OWN + F_STAGING + front.stagedBytes;
   for (let at: usize = OWN + F_STAGING; at < end; ) {
-    const bytes = load<u32>(at, 4);
+    const bytes = asChunk(at).bytes;
     const from = at + 8;
-    const c = conn(load<u32>(at));
+    const c = conn(asChunk(at).slot);
     if (bytes == FIN) {
       finishInput(c);
       at = from;
@@ -228,7 +241,7 @@ function parseRange(c: Connection, p: usize, end: usize): usize {
     if (newlineAt == end) return p;
     let cause = inline.always(blockedCause(c, outputBytesBefore));
     if (cause == Cause.NONE) {
-      const contentEnd = newlineAt > p && load<u8>(newlineAt - 1) == 13 ? newlineAt - 1 : newlineAt;
+      const contentEnd = newlineAt > p && load<u8>(newlineAt - 1) == ascii('\r') ? newlineAt - 1 : newlineAt;
       if (contentEnd - p > front.maxLine) {
         c.flags |= Flag.OVERLONG;
         return p;

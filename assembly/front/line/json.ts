@@ -143,7 +143,7 @@ function utf8LengthAt(p: usize, end: usize): u32 {
 }
 
 function isSpecial(byte: u32): bool {
-  return byte < 32 || byte == 34 || byte == 92 || byte >= 0x80;
+  return byte < 32 || byte == ascii('"') || byte == ascii('\\') || byte >= 0x80;
 }
 
 /**
@@ -176,19 +176,19 @@ function hexDigit(n: u32): u32 {
 /** The letter of an escape of two bytes, or 0. */
 function shortEscape(byte: u32): u32 {
   switch (byte) {
-    case 34:
-    case 92:
+    case ascii('"'):
+    case ascii('\\'):
       return byte;
-    case 8:
-      return 98;
-    case 12:
-      return 102;
-    case 10:
-      return 110;
-    case 13:
-      return 114;
-    case 9:
-      return 116;
+    case ascii('\b'):
+      return ascii('b');
+    case ascii('\f'):
+      return ascii('f');
+    case ascii('\n'):
+      return ascii('n');
+    case ascii('\r'):
+      return ascii('r');
+    case ascii('\t'):
+      return ascii('t');
     default:
       return 0;
   }

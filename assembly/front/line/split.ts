@@ -53,7 +53,7 @@ function findQuoteOrEscape(p: usize, end: usize): usize {
 }
 
 function isBlank(byte: u32): bool {
-  return byte == 32 || byte == 9;
+  return byte == ascii(' ') || byte == ascii('\t');
 }
 
 /** Splits the line from `p` to `end`. Returns 0, or the error number for the first bad argument. */
@@ -124,20 +124,20 @@ function escapeLengthAt(p: usize, end: usize): u32 {
 /** The byte that a backslash followed by the character `escapeLetter` stands for, or -1. */
 function simpleEscape(escapeLetter: u32): i32 {
   switch (escapeLetter) {
-    case 34:
-    case 92:
-    case 47:
+    case ascii('"'):
+    case ascii('\\'):
+    case ascii('/'):
       return escapeLetter;
-    case 98:
-      return 8;
-    case 102:
-      return 12;
-    case 110:
-      return 10;
-    case 114:
-      return 13;
-    case 116:
-      return 9;
+    case ascii('b'):
+      return ascii('\b');
+    case ascii('f'):
+      return ascii('\f');
+    case ascii('n'):
+      return ascii('\n');
+    case ascii('r'):
+      return ascii('\r');
+    case ascii('t'):
+      return ascii('\t');
     default:
       return -1;
   }
@@ -156,7 +156,7 @@ function hexUnit(p: usize, end: usize): i32 {
 }
 
 function hexDigit(byte: u32): i32 {
-  if (byte - 48 < 10) return byte - 48;
+  if (byte - ascii('0') < 10) return byte - ascii('0');
   const letter = byte | 0x20;
   return letter - 97 < 6 ? letter - 87 : -1;
 }

@@ -19,13 +19,13 @@ import { RedisCommand } from '../redis/command';
 import { RespCmd } from '../resp/messages';
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import {
-  ABSENT, entryEnd, findEntry, keyEnd, openTree, referencedBytes, referencedPage, Tree, UNREADABLE,
+  ABSENT, asTreeEntry, entryEnd, findEntry, keyEnd, openTree, referencedBytes, referencedPage, Tree, UNREADABLE,
 } from './tree';
 import { Err } from '../../apply/errors';
 import { isInteger } from '../../apply/operations/integer';
 import { putError } from '../../apply/outcomes';
 import { lookUp } from '../../apply/reads';
-import { asRequest, COLLECTION, COLLECTION_KEY, requestBytes, requestSlot } from '../../apply/requests';
+import { asRequest, COLLECTION, COLLECTION_KEY, Request, requestBytes, requestSlot } from '../../apply/requests';
 import { PageFormat, ValueType } from '../../format';
 import { F_SCRATCH, OWN } from '../../layout';
 import { recordLookup } from '../../table/hits';
@@ -90,12 +90,24 @@ export function collectionRead(c: Connection, code: u32): u32 {
   const request = joinRequest(c, COLLECTION, bytes);
   if (request == 0) return Cause.NO_MEMORY;
   asRequest(request).length = bytes - 8;
-  store<RedisCommand>(request, front.command, 8);
+  asCollectionRequest(request).command = front.command;
   for (let i: u32 = 1, to = request + COLLECTION_KEY; i < n; i++, to = nextArg(to)) {
     asPackedArg(to).length = argAt(i).length;
     putArg(to + 4, argAt(i));
   }
   return Cause.NONE;
+}
+
+/** A COLLECTION request. Its key and fields follow. */
+@unmanaged
+export class CollectionRequest extends Request {
+  command: RedisCommand;
+}
+
+// @ts-ignore: decorator
+@inline
+export function asCollectionRequest(at: usize): CollectionRequest {
+  return changetype<CollectionRequest>(at);
 }
 
 function nextArg(at: usize): usize {
@@ -105,7 +117,7 @@ function nextArg(at: usize): usize {
 /** Answers a collection read. False if it must be deferred or handed to the host. The connection must be open. */
 export function answerCollection(request: usize, maxBytes: u32): bool {
   const slot = requestSlot(request);
-  const code: u32 = load<RedisCommand>(request, 8).code;
+  const code: u32 = asCollectionRequest(request).command.code;
   const key = request + COLLECTION_KEY;
   const head = lookUp(asPackedArg(key).start, asPackedArg(key).length, false);
   if (head && head.type != typeReadBy(code)) {
@@ -149,14 +161,14 @@ function putReply(tree: Tree, code: u32, request: usize, maxBytes: u32): bool {
     if (code == RespCmd.HSTRLEN && entry != ABSENT) return putLength(entry);
     if (code != RespCmd.HGET && code != RespCmd.HMGET) putHead(COLON, i64(entry != ABSENT));
     else if (entry == ABSENT) putNull(isResp3);
-    else if (!putElement(tree, load<u8>(entry, 1), entryEnd(entry), maxBytes)) return false;
+    else if (!putElement(tree, asTreeEntry(entry).valueLength, entryEnd(entry), maxBytes)) return false;
   }
   return true;
 }
 
 function putLength(entry: u32): bool {
-  const isLarge = <u32>load<u8>(entry, 1) == PageFormat.LARGE_MARK;
-  const length = isLarge ? referencedBytes(keyEnd(entry)) : <u32>load<u8>(entry, 1);
+  const isLarge = <u32>asTreeEntry(entry).valueLength == PageFormat.LARGE_MARK;
+  const length = isLarge ? referencedBytes(keyEnd(entry)) : <u32>asTreeEntry(entry).valueLength;
   putHead(COLON, length);
   return !isLarge || length != 0;
 }
@@ -182,8 +194,8 @@ function putAll(tree: Tree, isHash: bool, isResp3: bool, maxBytes: u32): bool {
   else putHead(STAR, isHash ? 2 * tree.size : tree.size);
   for (let i: u32 = 0; i < tree.size; i++) {
     const entry = listedEntry(i);
-    if (!putElement(tree, load<u8>(entry), keyEnd(entry), maxBytes)) return false;
-    if (isHash && !putElement(tree, load<u8>(entry, 1), entryEnd(entry), maxBytes)) return false;
+    if (!putElement(tree, asTreeEntry(entry).keyLength, keyEnd(entry), maxBytes)) return false;
+    if (isHash && !putElement(tree, asTreeEntry(entry).valueLength, entryEnd(entry), maxBytes)) return false;
   }
   return true;
 }
@@ -216,7 +228,7 @@ function orderEntries(tree: Tree): bool {
  * and length are already in order of magnitude.
  */
 function orderIntegers(size: u32): void {
-  for (let i: u32 = 0; i < size; i++) if (!isInteger(listedEntry(i) + 2, load<u8>(listedEntry(i)))) return;
+  for (let i: u32 = 0; i < size; i++) if (!isInteger(listedEntry(i) + 2, asTreeEntry(listedEntry(i)).keyLength)) return;
   for (let i: u32 = 1; i < size; i++) {
     const entry = listedEntry(i);
     const length = signedLength(entry);
@@ -229,5 +241,6 @@ function orderIntegers(size: u32): void {
 }
 
 function signedLength(entry: u32): i32 {
-  return <u32>load<u8>(entry, 2) == MINUS ? -(<i32>load<u8>(entry)) : <i32>load<u8>(entry);
+  const head = asTreeEntry(entry);
+  return <u32>head.firstKeyByte == MINUS ? -(<i32>head.keyLength) : <i32>head.keyLength;
 }

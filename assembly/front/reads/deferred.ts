@@ -90,7 +90,7 @@ function packDeferred(c: Connection): void {
   const left = <u32>(requests.listEnd(list) - list) - at;
   if (at - requests.LIST_HEADER <= left) return;
   memory.copy(list + requests.LIST_HEADER, list + at, left);
-  store<u32>(list, requests.LIST_HEADER + left, 4);
+  requests.asList(list).end = requests.LIST_HEADER + left;
   c.deferredAt = requests.LIST_HEADER;
 }
 

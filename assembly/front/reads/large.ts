@@ -11,7 +11,6 @@ import { Connection, connSlot, Flag } from '../conn';
 import { front } from '../front';
 import { heapAllocate, heapFree } from '../heap';
 import { requestSpace } from '../output';
-import { RedisCommand } from '../redis/command';
 import { dropFirstTransform, LENGTH, nextTransform, PLAIN, RANGE, rangeBound } from '../redis/transforms';
 import { Err } from '../../apply/errors';
 import { formatInteger } from '../../apply/operations/integer';
@@ -24,6 +23,7 @@ import { pad4 } from '../../memory/memory';
 import { copyLarge, stringLength } from '../../table/large';
 import { RecordHeader } from '../../table/record';
 import { asPackedArg } from '../../apply/packed-arg';
+import { asCollectionRequest } from './collections';
 
 /** Spare bytes at the end of the buffer, because encoders read 16 bytes at a time. */
 const SLACK: u32 = 16;
@@ -68,7 +68,7 @@ export function handOver(c: Connection, request: usize): void {
 }
 
 function emitCollectionRead(c: Connection, request: usize): void {
-  const command = load<RedisCommand>(request, 8);
+  const command = asCollectionRequest(request).command;
   const key = request + COLLECTION_KEY;
   const fieldsAt = key + asPackedArg(key).size;
   const end = request + requestBytes(request);

@@ -139,6 +139,13 @@ export function failReads(error: u32): void {
   endFlight(list);
 }
 
+/** The head of a request that is built at F_SCRATCH. */
+@unmanaged @at(F_SCRATCH)
+class ScratchRequest {
+  slotAndKind: u32;
+  length: u32;
+}
+
 /** Answers a read with an error, after the connection's deferred reads. */
 function failRead(request: usize, error: u32): void {
   const slot = requests.requestSlot(request);
@@ -146,8 +153,9 @@ function failRead(request: usize, error: u32): void {
   if (requests.requestKind(request) == requests.ANSWERED) return deferRead(request);
   putError(localOutcome(), 0, error);
   const bytes = localReplyBytes();
-  store<u32>(OWN, slot | (requests.ANSWERED << 16), F_SCRATCH);
-  store<u32>(OWN, bytes, F_SCRATCH + 4);
+  const answered = changetype<ScratchRequest>(OWN);
+  answered.slotAndKind = slot | (requests.ANSWERED << 16);
+  answered.length = bytes;
   memory.copy(OWN + F_SCRATCH + 8, OWN + F_LOCAL_REPLY_BYTES, bytes);
   deferRead(OWN + F_SCRATCH);
 }

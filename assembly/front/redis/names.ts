@@ -16,6 +16,7 @@ import { F_REDIS_NAMES, OWN, TEXT_BASE } from '../../layout';
 import { check } from '../../memory/memory';
 import { Arg } from '../input/arg';
 import { RedisCommand } from './command';
+import { blob } from '../text';
 
 const COMMAND_BYTES = <u32>offsetof<RedisCommand>();
 const MASK: u32 = 1023;
@@ -24,7 +25,7 @@ const MAX_COMMANDS: u32 = 255;
 const LOWER: u64 = 0x2020202020202020;
 
 function commandTable(): usize {
-  return TEXT_BASE + load<u32>(TEXT_BASE, 24) + (load<u32>(TEXT_BASE, 28) << 3);
+  return TEXT_BASE + blob.respTextsOffset + (blob.respTextCount << 3);
 }
 
 // ---- metadata
@@ -73,7 +74,7 @@ function homeBucket(low: u64, high: u64): u32 {
 export function redisCommand(w: Arg): RedisCommand | null {
   const length = w.length;
   if (length == 0 || length > 24) return null;
-  if (length >= 8 && load<u8>(w.start, 7) == 0x0d) return null;
+  if (length >= 8 && load<u8>(w.start, 7) == ascii('\r')) return null;
   const low = lowerCase(w.start, length);
   const high = length > 8 ? lowerCase(w.start + 8, length - 8) : 0;
   const tail = length > 16 ? lowerCase(w.start + 16, length - 16) : 0;
@@ -85,7 +86,7 @@ export function redisCommand(w: Arg): RedisCommand | null {
 /** Restores the underscores of `text`, which lower-casing turned into 0x7f in `word`. */
 function fixUnderscores(word: u64, text: usize): u64 {
   for (let bit: u64 = 0; bit < 64; bit += 8) {
-    if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == 0x5f) word ^= <u64>0x20 << bit;
+    if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == ascii('_')) word ^= <u64>0x20 << bit;
   }
   return word;
 }

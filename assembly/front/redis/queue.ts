@@ -2,7 +2,7 @@
 import { Cause, Connection } from '../conn';
 import { front } from '../front';
 import { addTransform, LOCAL_REPLY } from './transforms';
-import { BYTES } from '../../apply/outcomes';
+import { asOutcome, BYTES } from '../../apply/outcomes';
 import { F_LOCAL_REPLY_BYTES, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
 import { Arg } from '../input/arg';
@@ -26,7 +26,7 @@ export function queueArg(c: Connection, arg: Arg): u32 {
   const dataAt = addTransform(c.queuedTransformsHolder, LOCAL_REPLY, 0, 8 + pad4(arg.length));
   if (dataAt == 0) return Cause.NO_MEMORY;
   store<u32>(dataAt, BYTES << 16);
-  store<u32>(dataAt, arg.length, 4);
+  asOutcome(dataAt).length = arg.length;
   memory.copy(dataAt + 8, arg.start, arg.length);
   return Cause.NONE;
 }

@@ -209,6 +209,19 @@ export function nextTransform(c: Connection): u32 {
   return hasTransform ? firstTransform(c).kind : PLAIN;
 }
 
+/** The data of a RANGE. */
+@unmanaged
+class Bounds {
+  start: i64;
+  end: i64;
+}
+
+// @ts-ignore: decorator
+@inline
+function asBounds(at: usize): Bounds {
+  return changetype<Bounds>(at);
+}
+
 /**
  * The start (`boundIndex` 0) or end (`boundIndex` 1) offset of the connection's next transform, which must be a RANGE.
  */
@@ -269,7 +282,7 @@ function putTransformed(transform: Transform, at: usize, isResp3: bool): usize {
   if (kind == REFUSAL) resp.respElement(outcomes.outcomeKind(at) == outcomes.NIL ? at : transform.data, isResp3);
   else if (kind == BAD_CONDITION) putBadCondition(at);
   else if (kind == LENGTH) resp.putHead(resp.COLON, valueLength(at));
-  else if (kind == RANGE) putRange(at, load<i64>(transform.data), load<i64>(transform.data, 8));
+  else if (kind == RANGE) putRange(at, asBounds(transform.data).start, asBounds(transform.data).end);
   else putNumber(kind, asOutcome(at).integer);
   return outcomes.afterOutcome(at);
 }

@@ -26,7 +26,7 @@ export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
   if (newlineAt - p > LONGEST_LINE) return RespMsg.BAD_INLINE_LENGTH;
   r.rest = newlineAt == end ? <u32>(end - p) : 0;
   if (newlineAt == end) return MORE;
-  const lineEndAt = newlineAt > p && load<u8>(newlineAt - 1) == 13 ? newlineAt - 1 : newlineAt;
+  const lineEndAt = newlineAt > p && load<u8>(newlineAt - 1) == ascii('\r') ? newlineAt - 1 : newlineAt;
   while (p < lineEndAt) {
     if (isBlank(load<u8>(p))) p++;
     else p = splitArg(r, p, lineEndAt);
@@ -37,7 +37,7 @@ export function splitInline(r: PartialRequest, p: usize, end: usize): usize {
 
 /** Equivalent to C's `isspace`. */
 function isBlank(byte: u32): bool {
-  return byte == 32 || byte - 9 < 5;
+  return byte == ascii(' ') || byte - 9 < 5;
 }
 
 /** Adds the argument at `p`. Returns the address after it, or RespMsg.BAD_QUOTES. */
@@ -78,7 +78,9 @@ function escapeLengthAt(p: usize, lineEndAt: usize, quote: u32): u32 {
   if (load<u8>(p) != BACKSLASH || p + 1 == lineEndAt) return 0;
   const kind: u32 = load<u8>(p + 1);
   if (quote == SINGLE_QUOTE) return kind == SINGLE_QUOTE ? 2 : 0;
-  return kind == 120 && p + 3 < lineEndAt && hexDigit(load<u8>(p + 2)) < 16 && hexDigit(load<u8>(p + 3)) < 16 ? 4 : 2;
+  return kind == ascii('x') && p + 3 < lineEndAt && hexDigit(load<u8>(p + 2)) < 16 && hexDigit(load<u8>(p + 3)) < 16
+    ? 4
+    : 2;
 }
 
 /** The byte for which the escape of `escapeBytes` bytes at `p` stands. */
@@ -86,15 +88,15 @@ function escapedByte(p: usize, escapeBytes: u32): u32 {
   if (escapeBytes == 4) return (hexDigit(load<u8>(p + 2)) << 4) | hexDigit(load<u8>(p + 3));
   const kind: u32 = load<u8>(p + 1);
   switch (kind) {
-    case 110:
-      return 10;
-    case 114:
-      return 13;
-    case 116:
-      return 9;
-    case 98:
-      return 8;
-    case 97:
+    case ascii('n'):
+      return ascii('\n');
+    case ascii('r'):
+      return ascii('\r');
+    case ascii('t'):
+      return ascii('\t');
+    case ascii('b'):
+      return ascii('\b');
+    case ascii('a'):
       return 7;
     default:
       return kind;
@@ -103,7 +105,7 @@ function escapedByte(p: usize, escapeBytes: u32): u32 {
 
 /** The value of a hexadecimal digit; at least 16 if the byte is not a hex digit. */
 function hexDigit(byte: u32): u32 {
-  if (byte - 48 < 10) return byte - 48;
+  if (byte - ascii('0') < 10) return byte - ascii('0');
   const letter = (byte | 0x20) - 97;
   return letter < 6 ? letter + 10 : 16;
 }

@@ -83,7 +83,7 @@ function splitAgain(r: PartialRequest, p: usize, end: usize): usize {
 }
 
 function splitArray(r: PartialRequest, p: usize, end: usize): usize {
-  const smallCount = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - 48 : 0;
+  const smallCount = end - p >= 4 && load<u8>(p, 2) == CR ? <u32>load<u8>(p, 1) - ascii('0') : 0;
   if (smallCount >= 1 && smallCount <= 9) return splitArgs(r, p, p + 4, end, smallCount);
   const crAt = lineEnd(p, end);
   if (crAt == 0) return end - p > LONGEST_LINE ? RespMsg.BAD_COUNT_LENGTH : <u32>MORE;
@@ -126,13 +126,13 @@ function splitArgs(r: PartialRequest, p: usize, at: usize, end: usize, argsLeft:
 // @ts-ignore: decorator
 @inline
 function shortLengthLine(at: usize): u32 {
-  const digit1 = <u32>load<u8>(at, 1) - 48;
+  const digit1 = <u32>load<u8>(at, 1) - ascii('0');
   if (load<u8>(at) != DOLLAR || digit1 > 9) return 0;
   if (load<u8>(at, 2) == CR) return (digit1 << 8) | 4;
-  const digit2 = <u32>load<u8>(at, 2) - 48;
+  const digit2 = <u32>load<u8>(at, 2) - ascii('0');
   if (digit1 == 0 || digit2 > 9) return 0;
   if (load<u8>(at, 3) == CR) return ((10 * digit1 + digit2) << 8) | 5;
-  const digit3 = <u32>load<u8>(at, 3) - 48;
+  const digit3 = <u32>load<u8>(at, 3) - ascii('0');
   return digit3 <= 9 && load<u8>(at, 4) == CR ? ((100 * digit1 + 10 * digit2 + digit3) << 8) | 6 : 0;
 }
 
@@ -162,7 +162,7 @@ function lineEnd(p: usize, end: usize): usize {
 
 /** The number in the text from `p` to `end`, or NO_NUMBER. */
 function numberIn(p: usize, end: usize): i64 {
-  const digit = <u32>load<u8>(p) - 48;
+  const digit = <u32>load<u8>(p) - ascii('0');
   if (end - p == 1 && digit < 10) return digit;
   return isInteger(<u32>p, <u32>(end - p)) ? parseInteger(<u32>p, <u32>(end - p)) : NO_NUMBER;
 }

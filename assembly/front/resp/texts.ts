@@ -7,15 +7,16 @@
  * ```
  */
 import { TEXT_BASE } from '../../layout';
+import { blob, TextEntry } from '../text';
 
-function textEntry(id: u32): usize {
-  return TEXT_BASE + load<u32>(TEXT_BASE, 24) + (id << 3);
+function textEntry(id: u32): TextEntry {
+  return changetype<TextEntry>(TEXT_BASE + blob.respTextsOffset + (id << 3));
 }
 
 export function respText(id: u32): usize {
-  return TEXT_BASE + load<u32>(textEntry(id));
+  return TEXT_BASE + textEntry(id).offset;
 }
 
 export function respTextLength(id: u32): u32 {
-  return load<u32>(textEntry(id), 4);
+  return textEntry(id).length;
 }
