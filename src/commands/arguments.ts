@@ -3,7 +3,7 @@
 import { read } from '../lua/deferred-cost.js';
 import { DATABASE_COUNT, type DatabaseMode, MAX_KEY_BYTES } from '../protocol/databases.js';
 import type { Keyspace } from './keyspace.js';
-import { Failure, type Reply } from './replies/reply.js';
+import { CodedFailure, Failure, type Reply } from './replies/reply.js';
 
 export { wrongType } from './keyspace.js';
 
@@ -18,8 +18,8 @@ export type Family = Readonly<Record<string, Command>>;
 
 export const maxKeyBytes = MAX_KEY_BYTES;
 
-export const notInteger = new Failure('ERR value is not an integer or out of range');
-export const syntaxError = new Failure('ERR syntax error');
+export const notInteger = new CodedFailure('not-an-integer', 'ERR value is not an integer or out of range');
+export const syntaxError = new CodedFailure('syntax', 'ERR syntax error');
 
 /** Two integers of up to this many characters can be added exactly as JavaScript numbers. */
 const maxExactDigits = 15;
@@ -68,7 +68,7 @@ export function deadlineOf(
   const ms = typeof time === 'number' ? time * unit.ms : time * BigInt(unit.ms);
   const overflows = typeof ms === 'bigint' && (ms > (unit.isDate ? maxInteger : maxTtlMs) || ms < minInteger);
   if (overflows || (isPositive && time <= 0))
-    return new Failure(`ERR invalid expire time in '${name.toLowerCase()}' command`);
+    return new CodedFailure('syntax', `ERR invalid expire time in '${name.toLowerCase()}' command`);
   const clampedMs = Math.min(Number(ms), Number.MAX_SAFE_INTEGER);
   return unit.isDate ? keyspace.deadlineAt(clampedMs) : keyspace.deadlineIn(clampedMs);
 }

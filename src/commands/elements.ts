@@ -15,7 +15,7 @@ import { Failure, nullArray, type Reply } from './replies/reply.js';
 // Arguments
 
 /** Parses a 64-bit integer of at least `min`. Rounding beyond 2^53 is harmless for indexes and counts. */
-export function integer(arg: string, failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
+export function integer(arg: string, failure: Failure = notInteger, min = Number.NEGATIVE_INFINITY): number {
   const value = integerOf(arg);
   if (value === undefined || value < min) throw failure;
   return Number(value);

@@ -18,7 +18,7 @@ import {
 } from './fields/hash.js';
 import type { Keyspace } from './keyspace.js';
 import { add, format, isFiniteNumber, maxNumberLength, parse } from './numbers/long-double.js';
-import { Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
+import { CodedFailure, Failure, Fields, ok, Pairs, type Reply } from './replies/reply.js';
 import { wrongArgCount } from './table/lookup.js';
 
 const fieldAt = (keyspace: Keyspace, args: readonly string[]): string | undefined =>
@@ -96,7 +96,7 @@ function hincrby(keyspace: Keyspace, [, key, field, arg]: readonly string[]): Re
   if (increment === undefined) return notInteger;
   const hash = openFields(keyspace, key!, [field!]);
   const oldValue = integerOf(numberText(hash, field!));
-  if (oldValue === undefined) return new Failure('ERR hash value is not an integer');
+  if (oldValue === undefined) return new CodedFailure('not-an-integer', 'ERR hash value is not an integer');
   const sum =
     typeof oldValue === 'number' && typeof increment === 'number'
       ? oldValue + increment

@@ -30,7 +30,7 @@ import {
 import type { Keyspace } from './keyspace.js';
 import { endOf } from './listing/scan.js';
 import { boundOf, SCORE_BYTES, scoreBytes, scoreIn, scoreOf, showDouble } from './numbers/scores.js';
-import { double, Failure, nullArray, Pairs, type Reply, type Resp3Scalar } from './replies/reply.js';
+import { CodedFailure, double, Failure, nullArray, Pairs, type Reply, type Resp3Scalar } from './replies/reply.js';
 import {
   type Aggregate,
   addMember,
@@ -237,9 +237,12 @@ function rangeOptionsOf(args: readonly string[], at: number, { by, isReverse }: 
   }
   by ??= 'RANK';
   if (by === 'RANK' && count !== -1)
-    throw new Failure('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
+    throw new CodedFailure(
+      'syntax',
+      'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX',
+    );
   if (by === 'BYLEX' && hasScores)
-    throw new Failure('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
+    throw new CodedFailure('syntax', 'ERR syntax error, WITHSCORES not supported in combination with BYLEX');
   return { by, isReverse: isReverse ?? false, hasScores, offset, count };
 }
 

@@ -1,5 +1,7 @@
 /** WAIT and WAITAOF. Every acknowledged write is on the disks of a majority, so there is nothing to wait for. */
-import { Failure, type Reply } from './replies/reply.js';
+
+import { notInteger } from './arguments.js';
+import { CodedFailure, Failure, type Reply } from './replies/reply.js';
 import { integerIn } from './table/lookup.js';
 
 /** The replica count that WAIT reports: a majority of the voters, minus one for the primary. */
@@ -7,8 +9,8 @@ export const acknowledgingReplicas = (voters: number): number => Math.floor(vote
 
 export function wait(args: readonly string[], replicas: number): Reply {
   const [, wantedReplicas, timeout] = args.map(integerIn);
-  if (wantedReplicas === undefined) return new Failure('ERR value is not an integer or out of range');
-  if (timeout === undefined) return new Failure('ERR timeout is not an integer or out of range');
+  if (wantedReplicas === undefined) return notInteger;
+  if (timeout === undefined) return new CodedFailure('not-an-integer', 'ERR timeout is not an integer or out of range');
   if (timeout < 0) return new Failure('ERR timeout is negative');
   return replicas;
 }
@@ -16,7 +18,7 @@ export function wait(args: readonly string[], replicas: number): Reply {
 /** Implements WAITAOF. One member of the majority is reported as the local disk, and the rest as replicas. */
 export function waitForDisks(args: readonly string[], replicas: number): Reply {
   const [, wantedLocal, wantedReplicas = -1] = args.map(integerIn);
-  if (wantedLocal === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (wantedLocal === undefined) return notInteger;
   if (wantedLocal !== 0 && wantedLocal !== 1)
     return new Failure('ERR value is out of range, value must between 0 and 1');
   if (wantedReplicas < 0) return new Failure('ERR value is out of range, must be positive');

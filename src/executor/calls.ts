@@ -1,5 +1,6 @@
 /** Parses arguments into executor calls. */
 
+import { notInteger } from '../commands/arguments.js';
 import { Failure } from '../commands/replies/reply.js';
 import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
@@ -30,7 +31,7 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
   const keyCount = integerIn(args[2]!);
   const isFunction = name.startsWith('fcall');
   if (keyCount === undefined && isFunction) return new Failure('ERR Bad number of keys provided');
-  if (keyCount === undefined) return new Failure('ERR value is not an integer or out of range');
+  if (keyCount === undefined) return notInteger;
   if (keyCount > length - 3) return new Failure("ERR Number of keys can't be greater than number of args");
   if (keyCount < 0) return new Failure("ERR Number of keys can't be negative");
   if (!name.startsWith('evalsha')) {

@@ -1,6 +1,6 @@
 /** Errors for requests that the executor refuses or abandons. They match the kernel's errors for plain commands. */
 
-import { Failure } from '../commands/replies/reply.js';
+import { CodedFailure, Failure } from '../commands/replies/reply.js';
 import type { MessageName } from '../protocol/commands.js';
 import { messageNames } from '../protocol/commands.js';
 import { respTexts } from '../protocol/resp.js';
@@ -24,7 +24,7 @@ const refusals: Readonly<Record<GiveUpReason, MessageName>> = {
 export const refusedFor = (why: GiveUpReason): Failure => failure(refusals[why]);
 
 /** The error for a request that needs a thread while the node is stopping. */
-export const threadsStopped = new Failure('TRYAGAIN this node is stopping; nothing was done');
+export const threadsStopped = new CodedFailure('stopping', 'TRYAGAIN this node is stopping; nothing was done');
 
 const shutdownRefusals = [refusedFor('stopping'), threadsStopped].map(({ text }) => `-${text}\r\n`);
 

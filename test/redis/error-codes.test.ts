@@ -3,10 +3,12 @@
  * released-errors.json lists the texts by code, with `x` for a name and 7 for a number. Add to it, and change no pair.
  */
 import { describe, expect, it } from 'vitest';
+import { codeOfForeignText } from '../../src/commands/replies/foreign-errors.js';
 import { lineReply } from '../../src/commands/replies/line-reply.js';
-import { pack, unpack } from '../../src/commands/replies/packed.js';
-import { Failure, Ready, type Reply, ScriptFailure } from '../../src/commands/replies/reply.js';
-import { read } from '../support/sources.js';
+import { fromThreadReply, pack, unpack } from '../../src/commands/replies/packed.js';
+import { CodedFailure, Failure, Ready, type Reply, ScriptFailure } from '../../src/commands/replies/reply.js';
+import { filesUnder, read } from '../support/sources.js';
+import { ts, violations } from '../support/syntax.js';
 
 const released: Readonly<Record<string, readonly string[]>> = JSON.parse(read('test/redis/released-errors.json'));
 
@@ -27,5 +29,36 @@ describe.each(Object.entries(released))('the released texts of %s', (code, texts
   it('keep their code if a script returns them, unless a client would retry', () => {
     const isRetryable = code.startsWith('UNKNOWN ') || retryable.includes(code.slice('ERR '.length));
     expect(withOtherCode(isRetryable ? 'ERR failed' : code, (text) => new ScriptFailure(text))).toEqual([]);
+  });
+});
+
+describe('a failure with a code', () => {
+  const reworded = new CodedFailure('syntax', 'ERR these options do not go together');
+
+  it('keeps it whatever its text says, also between threads', () => {
+    expect(lineReply(reworded, false)).toBe('ERR syntax these options do not go together');
+    expect(codeOf(fromThreadReply({ lineCode: reworded.lineCode, text: reworded.text }))).toBe('ERR syntax');
+  });
+
+  it('has the bytes of a plain failure in batches and rounds', () => {
+    expect(pack(reworded)).toEqual(pack(new Failure(reworded.text)));
+  });
+
+  // A script can pass on the text of a failure, without its code. So a new wording needs an entry in foreign-errors.ts.
+  it('states the code that its text gets when a script passes it on', () => {
+    const files = ['commands', 'executor', 'server'].flatMap((folder) => filesUnder(`src/${folder}`, '.ts'));
+    const wrong = files
+      .filter((path) => /new \w*(Failure|KeyTooLong)\(/.test(read(path)))
+      .flatMap((path) =>
+        violations(path, (node) => {
+          if (!ts.isNewExpression(node) || !/^(Failure|CodedFailure|KeyTooLong)$/.test(node.expression.getText()))
+            return undefined;
+          const [text, code] = [...node.arguments!].reverse().map((arg) => arg.getText().slice(1, -1));
+          // A text that is only assembled at run time is in released-errors.json.
+          if (!/^[A-Z]+ (?!\$)/.test(text!)) return undefined;
+          return codeOfForeignText(text!.replace(/\$\{.*?\}/g, '7')) === code ? undefined : text;
+        }),
+      );
+    expect(wrong).toEqual([]);
   });
 });

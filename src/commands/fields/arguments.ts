@@ -2,7 +2,7 @@
 import { type TimeUnit, timeUnits } from '../arguments.js';
 import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
-import { Failure } from '../replies/reply.js';
+import { CodedFailure, Failure } from '../replies/reply.js';
 import { wrongArgCount } from '../table/lookup.js';
 import { maxFieldDateMs } from './deadlines.js';
 
@@ -25,9 +25,10 @@ export function countedFields(args: Args): Args {
  */
 export function parseFieldDeadline({ logTime, wallTime }: Keyspace, [name]: Args, arg: string, unit: TimeUnit): number {
   const time = integer(arg);
-  if (time < 0) throw new Failure('ERR invalid expire time, must be >= 0');
+  if (time < 0) throw new CodedFailure('syntax', 'ERR invalid expire time, must be >= 0');
   const date = time * unit.ms + (unit.isDate ? 0 : wallTime);
-  if (date > maxFieldDateMs) throw new Failure(`ERR invalid expire time in '${name!.toLowerCase()}' command`);
+  if (date > maxFieldDateMs)
+    throw new CodedFailure('syntax', `ERR invalid expire time in '${name!.toLowerCase()}' command`);
   return date <= wallTime ? -1 : logTime + date - wallTime;
 }
 
@@ -110,6 +111,6 @@ function parseFieldArgs(args: Args, at: number, { width, badCount, tooShort }: G
   const count = integer(args[at + 1]!, badCount, 1);
   if (count >= 2 ** 31) throw badCount;
   const end = at + 2 + count * width;
-  if (end > args.length) throw new Failure('ERR wrong number of arguments');
+  if (end > args.length) throw new CodedFailure('syntax', 'ERR wrong number of arguments');
   return args.slice(at + 2, end);
 }

@@ -4,7 +4,7 @@ import { syntaxError } from '../arguments.js';
 import type { Collection } from '../collections/collection.js';
 import { integer } from '../elements.js';
 import { scoreIn } from '../numbers/scores.js';
-import { Failure } from '../replies/reply.js';
+import { CodedFailure, Failure } from '../replies/reply.js';
 import { notFloat, score } from '../sorted-sets.js';
 import type { Shape } from './areas.js';
 import { maxLatitude, maxLongitude, type Point, pointOf } from './grid.js';
@@ -30,7 +30,7 @@ const units: ReadonlyMap<string, number> = new Map(Object.entries({ m: 1, km: 1_
 /** Returns the length of the named unit in metres. */
 export function unitNamed(arg: string): number {
   const unit = units.get(arg.toLowerCase());
-  if (unit === undefined) throw new Failure('ERR unsupported unit provided. please use M, KM, FT, MI');
+  if (unit === undefined) throw new CodedFailure('failed', 'ERR unsupported unit provided. please use M, KM, FT, MI');
   return unit;
 }
 

@@ -3,12 +3,12 @@
 import { commandsNamed } from '../../protocol/command-rules.js';
 import { Access, categories } from '../../protocol/needs.js';
 import { mayRun, type Permissions, type Rule } from '../../protocol/permissions.js';
+import { notInteger, syntaxError } from '../arguments.js';
 import type { Allowed } from '../keyspace.js';
-import { Failure } from '../replies/reply.js';
+import { CodedFailure, Failure } from '../replies/reply.js';
 import { integerIn } from '../table/lookup.js';
 import { compileGlob, type Glob, type Meter } from './glob.js';
 
-const syntaxError = new Failure('ERR syntax error');
 /** SCAN's COUNT is capped at this value. */
 const maxCount = 100_000;
 
@@ -98,7 +98,7 @@ export interface Scan {
 export function parseScanArgs([, cursor, ...args]: readonly string[], meter: Meter): Scan | Failure {
   // Limit the number of digits first, because BigInt parsing takes superlinear time.
   const digits = /^-?0*([1-9]\d{0,19})?$/.exec(cursor!);
-  if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new Failure('ERR invalid cursor');
+  if (!digits || BigInt(digits[1] ?? 0) >= 2n ** 64n) return new CodedFailure('syntax', 'ERR invalid cursor');
   const options = { pattern: '*', count: 10, type: undefined as string | undefined };
   for (let i = 0; i < args.length; i += 2) {
     const value = args[i + 1];
@@ -108,7 +108,7 @@ export function parseScanArgs([, cursor, ...args]: readonly string[], meter: Met
     else if (name === 'TYPE') options.type = value.toLowerCase();
     else {
       const count = integerIn(value);
-      if (count === undefined) return new Failure('ERR value is not an integer or out of range');
+      if (count === undefined) return notInteger;
       if (count < 1) return syntaxError;
       options.count = Math.min(count, maxCount);
     }

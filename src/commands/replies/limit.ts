@@ -5,7 +5,7 @@
 
 import { Overrun } from '../../lua/budget.js';
 import { type Limits, replyRemedy } from '../limits.js';
-import { Failure, shortReplyBytes } from './reply.js';
+import { CodedFailure, Failure, shortReplyBytes } from './reply.js';
 
 /** The reply size limit of a command outside a script or MULTI is never lower than this. */
 const minStandaloneReplyBytes = 32 * 1024 ** 2;
@@ -35,7 +35,8 @@ export const takesLongReplies = (): boolean => isOnNodeThread || replyBytes > sh
 export const replyExcess = (advice: string, bytes = replyBytes): string =>
   `reply of more than ${bytes} bytes; ${advice}${replyRemedy(bytes)}`;
 
-export const replyTooLong = (advice = 'ask for less at a time'): Failure => new Failure(`ERR ${replyExcess(advice)}`);
+export const replyTooLong = (advice = 'ask for less at a time'): Failure =>
+  new CodedFailure('too-large', `ERR ${replyExcess(advice)}`);
 
 export const execTooLong = (bytes = replyBytes): Failure =>
   new Failure(`UNKNOWN EXEC took effect, but its reply has more than ${bytes} bytes${replyRemedy(bytes)}`);

@@ -1,5 +1,6 @@
 /** Serializes replies for transfer between threads and members, where objects lose their classes. */
 import {
+  CodedFailure,
   Elements,
   Failure,
   FailureAfterEffects,
@@ -41,11 +42,14 @@ interface PackedObject {
 
 export type Packed = null | number | bigint | string | PackedObject | readonly Packed[];
 
-/** A reply sent between threads. Unlike a reply in a batch, it may be a `LongReply`. */
-export type ThreadReply = Packed | Pick<LongReply, 'chunks' | 'lengths'>;
+/** A reply sent between threads. Unlike a reply in a batch, it may be a `LongReply`, or a failure with its code. */
+export type ThreadReply = Packed | Pick<LongReply, 'chunks' | 'lengths'> | Pick<CodedFailure, 'lineCode' | 'text'>;
 
-export const fromThreadReply = (reply: ThreadReply): Reply =>
-  typeof reply === 'object' && reply && 'chunks' in reply ? new LongReply(reply.chunks, reply.lengths) : unpack(reply);
+export function fromThreadReply(reply: ThreadReply): Reply {
+  if (typeof reply !== 'object' || !reply) return reply;
+  if ('chunks' in reply) return new LongReply(reply.chunks, reply.lengths);
+  return 'lineCode' in reply ? new CodedFailure(reply.lineCode, reply.text) : unpack(reply);
+}
 
 export function pack(reply: Reply): Packed {
   if (reply === null || typeof reply !== 'object') return reply;

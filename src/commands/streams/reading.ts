@@ -5,14 +5,14 @@ import type { TreeItem } from '../collections/tree.js';
 import { integer } from '../elements.js';
 import type { Keyspace } from '../keyspace.js';
 import { replyFits, replyTooLong, takesLongReplies } from '../replies/limit.js';
-import { Failure, NestedFields, nullArray, type Reply, sizeOf } from '../replies/reply.js';
+import { CodedFailure, Failure, NestedFields, nullArray, type Reply, sizeOf } from '../replies/reply.js';
 import { Group } from './group.js';
 import { after, type Id, idOf, idText, maxId, minId } from './ids.js';
 import { entryReply, fewerEntries, Stream } from './stream.js';
 
 /** The default COUNT for a call that has blocked, as in Redis. */
 const countAfterWaiting = 1_000;
-const badTimeout = new Failure('ERR timeout is not an integer or out of range');
+const badTimeout = new CodedFailure('not-an-integer', 'ERR timeout is not an integer or out of range');
 
 interface Options {
   count: number;

@@ -76,7 +76,7 @@ export interface Span {
 }
 
 /** Parses a 64-bit integer without rounding, for values that later replies must repeat exactly. */
-export function exactInteger(text: string, failure = notInteger): bigint {
+export function exactInteger(text: string, failure: Failure = notInteger): bigint {
   const value = integerOf(text);
   if (value === undefined) throw failure;
   return BigInt(value);

@@ -10,7 +10,7 @@
 
 import { hasFunction } from '../../commands/commands.js';
 import { type Limits, requestBytesOf, requestTooLarge, valueTooLarge } from '../../commands/limits.js';
-import { Failure, Status } from '../../commands/replies/reply.js';
+import { CodedFailure, Failure, Status } from '../../commands/replies/reply.js';
 import { commandNamed, fitsArity, wrongArgCount } from '../../commands/table/lookup.js';
 import { firstArgs, isSubscriber, type Submitted } from '../../executor/client.js';
 import { failure } from '../../executor/errors.js';
@@ -236,7 +236,7 @@ function acceptsLargeArgs(row: RedisCommand): boolean {
 }
 
 const valueTooLongError = (bytes: number): Failure =>
-  new Failure(`ERR value of ${bytes} bytes; the limit is ${maxValue}`);
+  new CodedFailure('too-large', `ERR value of ${bytes} bytes; the limit is ${maxValue}`);
 
 /** Applies the kernel's validation to a large request. The executor checks permissions for later arguments. */
 function refusalOf(

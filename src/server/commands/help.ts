@@ -1,7 +1,8 @@
 /** COMMAND, from the command table. */
 
+import { syntaxError } from '../../commands/arguments.js';
 import { compileGlob } from '../../commands/listing/glob.js';
-import { Elements, Failure, type Reply } from '../../commands/replies/reply.js';
+import { CodedFailure, Elements, Failure, type Reply } from '../../commands/replies/reply.js';
 import { docsOf, fields, statusSet } from '../../commands/table/docs.js';
 import { commandNamed, fitsArity } from '../../commands/table/lookup.js';
 import { redisCategoriesOf } from '../../protocol/command-rules.js';
@@ -75,7 +76,8 @@ function describe(one: RedisCommand): Reply {
 
 /** The maximum number of descriptions per reply, because a request may repeat one command name many times. */
 const maxDescriptions = 2_000;
-const tooManyCommands = new Failure(
+const tooManyCommands = new CodedFailure(
+  'too-large',
   `ERR reply of more than ${maxDescriptions} commands and subcommands; ask for fewer`,
 );
 
@@ -104,7 +106,7 @@ const filters = new Map<string, (arg: string) => readonly RedisCommand[] | Failu
 function list({ args }: Request): Reply {
   const [, , option, kind, arg] = args.map((one) => one.toLowerCase());
   const filter = args.length === 5 && option === 'filterby' ? filters.get(kind!) : undefined;
-  if (!filter && args.length > 2) return new Failure('ERR syntax error');
+  if (!filter && args.length > 2) return syntaxError;
   const matchedCommands = filter?.(arg!) ?? commandsAndSubcommands;
   return matchedCommands instanceof Failure ? matchedCommands : matchedCommands.map(({ name }) => name);
 }
