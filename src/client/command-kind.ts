@@ -1,4 +1,7 @@
 /** Classifies a line before it is sent: whether a client may send it twice, and what it does to a transaction. */
+
+import type { CommandSet } from '../protocol/command-sets/command-set.js';
+import { popsWithTimeoutFirst, popsWithTimeoutLast, streamReads } from '../protocol/command-sets/execution.js';
 import { CommandClass } from '../protocol/commands.js';
 import { lineCommands } from '../protocol/line-commands.js';
 
@@ -121,17 +124,17 @@ export function waitMsOf(line: Uint8Array): number {
 }
 
 /** For each blocking command, the pattern that finds its timeout and the timeout's unit in ms. */
-const blockingTimeouts: readonly (readonly [name: RegExp, timeout: RegExp, unitMs: number])[] = [
-  [/^(B[LR]POP|BZPOPM(IN|AX)|BLMOVE|BRPOPLPUSH)$/, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
-  [/^B[LZ]MPOP$/, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
-  [/^XREAD(GROUP)?$/, /[\s"]BLOCK"?\s+"?(\d+)/i, 1],
+const blockingTimeouts: readonly (readonly [names: CommandSet, timeout: RegExp, unitMs: number])[] = [
+  [popsWithTimeoutLast, /[\s"]([^\s"]{1,64})"?\s{0,64}$/, 1_000],
+  [popsWithTimeoutFirst, /MPOP"?\s+"?([^\s"]+)/i, 1_000],
+  [streamReads, /[\s"]BLOCK"?\s+"?(\d+)/i, 1],
 ];
 
 /** How long a line may block; Infinity for a timeout of 0. */
 export function blockMsOf(line: Uint8Array): number {
   let name = nameOf(line) ?? '';
   if (name === 'SEQ') name = firstArgs(line, 6).find((arg) => !/^(SEQ|FROM|ORDERED|\d+)$/.test(arg)) ?? '';
-  const timeoutRule = blockingTimeouts.find(([names]) => names.test(name));
+  const timeoutRule = blockingTimeouts.find(([names]) => names.has(name));
   if (!timeoutRule) return 0;
   const timeout = Number(timeoutRule[1].exec(Buffer.from(line).toString('latin1'))?.[1]);
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout > 0 ? timeout * timeoutRule[2] : 0;

@@ -5,6 +5,7 @@ import { Failure } from '../commands/replies/reply.js';
 import { parseShebang } from '../commands/scripts/head.js';
 import type { Script } from '../commands/scripts/run.js';
 import { commandNamed, integerIn, keysOf } from '../commands/table/lookup.js';
+import { callsByDigest } from '../protocol/command-sets/execution.js';
 import { type ArgStream, PackedArgs } from '../store/packed-args.js';
 import { firstArgs, type Submitted } from './client.js';
 import { scriptIn } from './long/bulk.js';
@@ -49,7 +50,7 @@ function scriptOf(name: string, args: Args, length: number, scripts: Scripts): S
 
 /** Adds the script's source to `sources` if the command names the script by digest. */
 export function recordSource(sources: Map<string, string>, args: Args, part: Part): void {
-  if ('source' in part && /^evalsha/i.test(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
+  if ('source' in part && callsByDigest.has(args[0]!)) sources.set(args[1]!.toLowerCase(), part.source);
 }
 
 /** Reads the leading arguments of a packed command that has `length` in all. A script's source is never truncated. */

@@ -10,6 +10,8 @@ import { hasFunction } from '../commands/commands.js';
 import { Failure, ok, type Status } from '../commands/replies/reply.js';
 import { Writer } from '../commands/replies/wire.js';
 import { commandNamed, subcommandNamed } from '../commands/table/lookup.js';
+import { isNamed } from '../protocol/command-sets/command-set.js';
+import { functionCalls } from '../protocol/command-sets/execution.js';
 import { isExecutable } from '../protocol/redis-row.js';
 import { ListedArgs, PackedArgs, takeInSlices } from '../store/packed-args.js';
 import { type Args, leadingArgsOf, partOf, recordSource } from './calls.js';
@@ -101,7 +103,7 @@ class ExecPlan {
    */
   add(command: Args, length: number, selectedDatabase: number | Failure, scripts: Scripts): number {
     this.#hasNewLibraries ||= changesLibraries(command);
-    const refusal = this.#hasNewLibraries && /^fcall/i.test(command[0]!) ? staleFunctionError : selectedDatabase;
+    const refusal = this.#hasNewLibraries && functionCalls.has(command[0]!) ? staleFunctionError : selectedDatabase;
     const { part, place } = refusal instanceof Failure ? { place: refusal } : placeOf(command, length, scripts);
     if (part) this.#addPart(command, part);
     this.places.push(place);
@@ -156,7 +158,7 @@ export async function execOf(
 
 /** Library changes run after the other commands of their EXEC, so a later FCALL would run the old code. */
 const changesLibraries = (command: Args): boolean =>
-  /^function$/i.test(command[0]!) && subcommandNamed(command)?.needs === 'write';
+  isNamed(command[0]!, 'function') && subcommandNamed(command)?.needs === 'write';
 const staleFunctionError = new Failure(
   'ERR FCALL cannot follow a change of libraries in one EXEC; change them before MULTI',
 );
@@ -173,7 +175,7 @@ async function resolveSelect([, index]: Args, client: Client, { server }: Depend
 function placeOf(command: Args, length: number, scripts: Scripts): { part?: Part; place?: ReplySlot } {
   const row = commandNamed(command[0]!)!;
   // Load the script now: SCRIPT LOAD is answered after the key commands, but a later EVALSHA may need it.
-  if (row.name === 'script' && /^load$/i.test(command[1]!)) scripts.add(command[2]!);
+  if (row.name === 'script' && isNamed(command[1] ?? '', 'load')) scripts.add(command[2]!);
   if (row.runs === 'node') return { place: command };
   // This is UNWATCH, which has no effect inside EXEC.
   if (!isExecutable(row) && !hasFunction(row.name)) return { place: ok };

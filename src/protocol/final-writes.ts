@@ -6,16 +6,16 @@
  * Invariant: the list fits the 1 KiB that a session keeps, so a repeated COMMIT gets it too.
  */
 
+import { isNamed } from './command-sets/command-set.js';
+import { finalWrites } from './command-sets/execution.js';
+
 export const maxFinalWrites = 32;
 export const maxFinalArgs = 1_000;
 
-/** Writes whose reply is a number or a status. That excludes SET with GET. */
-const shortReplies =
-  /^(SET|DEL|INCRBY|PEXPIRE|H(SET|DEL|INCRBY)|[LR]PUSH|L(REM|TRIM)|S(ADD|REM)|Z(ADD|INCRBY|REM)|X(ADD|ACK))$/i;
-
+/** SET with GET is excluded, because its reply is a value. */
 export const canBeFinal = ([name, , , ...options]: readonly unknown[]): boolean =>
-  shortReplies.test(name as string) &&
-  (!/^SET$/i.test(name as string) || options.every((arg) => /^(NX|PX|\d+)$/i.test(`${arg}`)));
+  finalWrites.has(String(name)) &&
+  (!isNamed(String(name), 'set') || options.every((arg) => /^(NX|PX|\d+)$/i.test(`${arg}`)));
 
 /** Splits the arguments after WITH into commands. Returns undefined if they are not valid. */
 export function finalWritesIn(args: readonly string[]): string[][] | undefined {

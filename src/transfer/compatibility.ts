@@ -1,5 +1,6 @@
 /** The compatibility report of `import --dry-run`: features that a running Redis uses and a cluster lacks. */
 import type { Address } from '../client/address.js';
+import { internalCommands } from '../protocol/command-sets/import.js';
 import { redisRows } from '../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../protocol/resp-client.js';
 import { newUser } from '../replica/users/record.js';
@@ -11,8 +12,6 @@ import { Redis } from './redis.js';
 import type { Args } from './source.js';
 import { pluralize } from './streams.js';
 
-/** Only replicas and the nodes of a Redis Cluster send these. */
-const internalCommands = /^(psync|sync|replconf|restore-asking)$/;
 /** Rules that a cluster does not need: `alldbs`, which every user has, and the importer's replication commands. */
 const ignoredRules = /^(alldbs|[+-](psync|replconf))$/;
 
@@ -53,7 +52,7 @@ function isBuiltIn(module: string, info: string): boolean {
 export function serverFindings(info: string): Args {
   const usedCommands = [...info.matchAll(/^cmdstat_([^:]+):calls=([1-9]\d*)/gm)]
     .map(([, name, calls]) => ({ name: name!.toLowerCase(), calls: Number(calls) }))
-    .filter(({ name }) => !internalCommands.test(name));
+    .filter(({ name }) => !internalCommands.has(name));
   const missingCommands = usedCommands
     .filter(({ name }) => !redisRows.has(name))
     .sort((a, b) => b.calls - a.calls)

@@ -4,6 +4,15 @@
  *
  * Invariant: every text of a table is printable.
  */
+
+import { CommandSet } from '../../protocol/command-sets/command-set.js';
+import {
+  blockingSortedSetPops,
+  hashCommands,
+  pairScans,
+  sortedSetCommands,
+  sortedSetPops,
+} from '../../protocol/command-sets/shell.js';
 import { printable } from '../../terminal/report.js';
 import { type Json, pairsOf } from './json.js';
 import type { Cell } from './layout.js';
@@ -21,18 +30,18 @@ export interface Table {
 export type Fields = Map<string, Json>;
 
 /** Column headings for list replies, matched by command name and number of columns. */
-const headingsByCommand: readonly (readonly [RegExp, readonly string[]])[] = [
-  [/^B?Z/, ['member', 'score']],
-  [/^H/, ['field', 'value']],
-  [/^XPENDING$/, ['id', 'consumer', 'idle ms', 'deliveries']],
-  [/^XPENDING$/, ['consumer', 'pending']],
-  [/^BZPOPM/, ['key', 'member', 'score']],
-  [/^CHANGES$/, ['change', 'key', 'value', 'revision']],
-  [/^RANGE$/, ['key']],
-  [/^RANGE$/, ['key', 'value']],
-  [/^RANGE$/, ['key', 'value', 'revision', 'ttl ms']],
-  [/^ENTRY$/, ['value', 'revision', 'ttl ms']],
-  [/^METRICS$/, ['up to', 'count']],
+const headingsByCommand: readonly (readonly [CommandSet, readonly string[]])[] = [
+  [sortedSetCommands, ['member', 'score']],
+  [hashCommands, ['field', 'value']],
+  [new CommandSet('xpending'), ['id', 'consumer', 'idle ms', 'deliveries']],
+  [new CommandSet('xpending'), ['consumer', 'pending']],
+  [blockingSortedSetPops, ['key', 'member', 'score']],
+  [new CommandSet('changes'), ['change', 'key', 'value', 'revision']],
+  [new CommandSet('range'), ['key']],
+  [new CommandSet('range'), ['key', 'value']],
+  [new CommandSet('range'), ['key', 'value', 'revision', 'ttl ms']],
+  [new CommandSet('entry'), ['value', 'revision', 'ttl ms']],
+  [new CommandSet('metrics'), ['up to', 'count']],
 ];
 
 export const isScalar = (json: Json): json is Exclude<Json, Json[] | Fields> =>
@@ -63,8 +72,8 @@ export function tableOfReply(command: string, subcommand: string, json: Json): T
   if (command === 'SLOWLOG' && subcommand === 'GET') return slowLog(json);
   if (command === 'LATENCY' && subcommand === 'LATEST') return latencyTable(json);
   if (command === 'FUNCTION' && subcommand === 'LIST') return functionsTable(json);
-  if (/^[HZ]SCAN$/.test(command) && isScan(json)) return withFooter(command, pairsOf(json[1]), cursorNote(json[0]));
-  return tableOfList(command, /^B?ZPOPM/.test(command) && isRow(json) ? [json] : json);
+  if (pairScans.has(command) && isScan(json)) return withFooter(command, pairsOf(json[1]), cursorNote(json[0]));
+  return tableOfList(command, sortedSetPops.has(command) && isRow(json) ? [json] : json);
 }
 
 /** Converts a list to a table. Returns undefined unless all items have the same columns. */
@@ -111,7 +120,7 @@ function rowsOfLists(command: string, items: readonly Json[]): Table | undefined
   if (!items.every(isRow)) return undefined;
   const [, headings] =
     headingsByCommand.find(
-      ([commands, { length }]) => commands.test(command) && items.every((row) => row.length === length),
+      ([commands, { length }]) => commands.has(command) && items.every((row) => row.length === length),
     ) ?? [];
   return headings && { headings, rows: items.map((row) => row.map(cellOf)) };
 }

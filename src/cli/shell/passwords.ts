@@ -1,13 +1,13 @@
 /** Recognizes lines that may contain a password, which the CLI neither saves nor repeats. */
+
+import { takingPasswords } from '../../protocol/command-sets/shell.js';
 import { lineCommands } from '../../protocol/line-commands.js';
 import { editDistance } from './spelling.js';
 import { argsOf, InputConverter } from './typed.js';
 
-/** Commands that take a password, a setting that may be one, or another command. */
-const takingPasswords = /^(?:AUTH|ACL|COMMAND|CONFIG|HELLO|MIGRATE|SEQ)$/;
 /** The arguments of these commands are data. Any other line is suspect, because it may be a typo or a shell command. */
 const takingData: ReadonlySet<string> = new Set(
-  lineCommands.map(({ name }) => name).filter((name) => !takingPasswords.test(name)),
+  lineCommands.map(({ name }) => name).filter((name) => !takingPasswords.has(name)),
 );
 /** A word that announces a password, or is one: `>secret` in ACL SETUSER, `-a` of redis-cli, or a URL with a login. */
 const passwordMark = /AUTH|PASS|SECRET|TOKEN|LOGIN|SETUSER|^[<>].|^-A$|:.*@/;

@@ -5,6 +5,7 @@
  * Invariant: every text from a node passes `printable`.
  */
 
+import { nameScans, reportCommands } from '../../protocol/command-sets/shell.js';
 import { printable } from '../../terminal/report.js';
 import { indentJson, type Json, parseJson } from '../display/json.js';
 import { hangingIndent, narrowed, table, type View, wrap } from '../display/layout.js';
@@ -22,9 +23,6 @@ import {
 } from '../display/tables.js';
 import { linesOf, quoted, quoteIfAmbiguous } from '../display/words.js';
 import { nameOf } from './typed.js';
-
-/** Commands whose string replies are multi-line reports. */
-const reportCommands = /^(?:INFO|CLIENT|CLUSTER|MEMORY)$/;
 
 const jsonOf = (reply: string): Json | undefined => (/^["[{]/.test(reply) ? parseJson(reply) : undefined);
 const subcommandOf = (line: string): string => nameOf(line.replace(/^\s*\S+/, ''));
@@ -72,8 +70,8 @@ class Layout {
     const command = this.#command;
     const replyTable = tableOfReply(command, subcommand, json);
     if (replyTable) return tableLines(replyTable, view);
-    if (typeof json === 'string' && reportCommands.test(command) && json.includes('\n')) return linesOf(json);
-    if (!/^S?SCAN$/.test(command) || !isScan(json)) return this.#lines(json, view);
+    if (typeof json === 'string' && reportCommands.has(command) && json.includes('\n')) return linesOf(json);
+    if (!nameScans.has(command) || !isScan(json)) return this.#lines(json, view);
     return [...this.#lines(json[1], view), view.paint('dim', cursorNote(json[0]))];
   }
 

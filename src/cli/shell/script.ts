@@ -10,6 +10,7 @@
  * written it on purpose, and warns the user with the number of the line.
  */
 import { isUtf8 } from 'node:buffer';
+import { checkedForJson } from '../../protocol/command-sets/shell.js';
 import { closingQuote, curlyQuoteWarning, InputConverter, isBlankOrComment } from './typed.js';
 
 /** The byte-order mark. It can also begin a later line, where several files were joined. */
@@ -99,9 +100,6 @@ function lineEnd(text: string, start: number): number {
   }
 }
 
-/** Commands checked for unquoted JSON. Fewer than on a terminal, as scripts may depend on the exact warnings. */
-const checkedForJson = /^(?:set|cas|[lr]pushx?|lset|hset|hsetnx|hmset|[sxz]add)$/;
-
 /** A warning if the user probably meant something else than the line says; otherwise undefined. */
 function warningFor(line: Buffer): string | undefined {
   if (!isUtf8(line)) return 'this is not UTF-8, and is stored byte for byte; if it is text, save the script as UTF-8';
@@ -109,7 +107,7 @@ function warningFor(line: Buffer): string | undefined {
     return 'a CR without LF does not end a line here, and is part of a word; save the script with LF or CR LF';
   if (!hasSuspiciousWord(line.toString('latin1'))) return undefined;
   const text = line.toString().trim();
-  const converter = new InputConverter((command) => checkedForJson.test(command));
+  const converter = new InputConverter((command) => checkedForJson.has(command));
   const suggestion = converter.add(text);
   if (converter.curly !== undefined) return curlyQuoteWarning(converter.curly);
   // The server refuses a double quote that is not closed.

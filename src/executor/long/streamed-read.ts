@@ -15,6 +15,7 @@ import { type ExecutionContext, type Item, Keyspace, type StoredItem } from '../
 import { limitReply, replyFits, replyTooLong } from '../../commands/replies/limit.js';
 import { encode, Failure, shortReplyBytes } from '../../commands/replies/reply.js';
 import { ScriptEnd } from '../../lua/values.js';
+import { streamedReads } from '../../protocol/command-sets/execution.js';
 import { storedKey } from '../../protocol/databases.js';
 import type { ReplicaApi } from '../../replica/api.js';
 import { isString, ValueType } from '../../store/collections.js';
@@ -57,7 +58,7 @@ export const isStreamable = ({ program, bulk }: Call, client: Client): boolean =
   !client.isRedirectTarget &&
   !client.isMonitor &&
   Array.isArray(program) &&
-  /^m?get$/i.test(program[0]) &&
+  streamedReads.has(program[0]) &&
   Object.values(client.subscriptions).every(({ size }) => size === 0);
 
 /** An item's revision, or 0. The cast is safe, because a keyspace without writes returns only stored items. */

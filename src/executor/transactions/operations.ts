@@ -26,6 +26,7 @@
 import { HEAD_BYTES, OpFlag, pad4, TTL_BYTES } from '../../base/format.js';
 import { Failure, type Reply, Status } from '../../commands/replies/reply.js';
 import { Reader, Writer } from '../../commands/replies/wire.js';
+import { appends } from '../../protocol/command-sets/execution.js';
 
 export interface Operation {
   readonly code: number;
@@ -92,4 +93,4 @@ export const queuedReply = new Status('QUEUED');
 
 /** Replaces the reply to LPUSH, RPUSH and XADD with QUEUED. Revealing a length or id would make appends conflict. */
 export const visibleReply = (name: string, reply: Reply): Reply =>
-  reply !== null && !(reply instanceof Failure) && /^([lr]push|xadd)$/i.test(name) ? queuedReply : reply;
+  reply !== null && !(reply instanceof Failure) && appends.has(name) ? queuedReply : reply;

@@ -1,6 +1,7 @@
 /** Following by PSYNC: the snapshot, and then the stream of commands. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
+import { keyDeletions, keylessCommands } from '../../protocol/command-sets/import.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { rdbKeys } from '../rdb.js';
 import { Unreachable } from '../redis.js';
@@ -119,7 +120,7 @@ export async function keysWritten(url: Address, before: Info, after: Info): Prom
     // Expiry is replicated as a deletion, and must not be mistaken for a client's write.
     for await (const { commands } of batchesIn(backlogAfter(url, id, offset), { offset, database: 0 }, untilOffset))
       for (const [name = '', ...args] of commands)
-        if (!/^(SELECT|SWAPDB|FLUSH.*)$/.test(name) && (!/^(DEL|UNLINK)$/.test(name) || hasClientDeletes))
+        if (!keylessCommands.has(name) && (!keyDeletions.has(name) || hasClientDeletes))
           keys.add(args[(keyArgIndexes[name] ?? 1) - 1]!);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;

@@ -1,5 +1,6 @@
 /** Turns the keys and commands of the source into commands for the cluster, with shifted dates (position.ts). */
 import { Encoding, Opcode } from '../../commands/rdb/format.js';
+import { aggregatingStores } from '../../protocol/command-sets/import.js';
 import { commandsOf } from '../collections.js';
 import { displayKey } from '../import-stats.js';
 import { type DateSpan, MAX_TTL_MS, shifted } from '../position.js';
@@ -210,7 +211,7 @@ function plainStreamWrite(args: Args): Args[] {
 /** Throws for an option of Redis 8 or Valkey 9 that the cluster would refuse as a mere syntax error. */
 function checkOptions(args: Args): void {
   const options = (from: number): string => ` ${args.slice(from).join(' ').toUpperCase()} `;
-  if (/^Z(UNION|INTER)STORE$/.test(args[0]!) && options(3 + Number(args[2])).includes(' AGGREGATE COUNT '))
+  if (aggregatingStores.has(args[0]!) && options(3 + Number(args[2])).includes(' AGGREGATE COUNT '))
     throw cannotFollow(args, 'AGGREGATE COUNT');
   if (args[0] === 'GEOSEARCHSTORE' && /(?<! FROMMEMBER) BYPOLYGON /.test(options(3)))
     throw cannotFollow(args, 'BYPOLYGON');

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBytes } from '../../base/sizes.js';
 import type { Address } from '../../client/address.js';
+import { foreignWrites, replicatedExpiries } from '../../protocol/command-sets/import.js';
 import { isDatabase } from '../../protocol/databases.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { Failure, type RespValue } from '../../protocol/resp-client.js';
@@ -70,8 +71,8 @@ export function writesBetween(before: Info, after: Info): string[] {
     .filter((field) => field.startsWith('cmdstat_') && before[field]?.split(',')[0] !== after[field]!.split(',')[0])
     .filter((field) => !after[field]!.startsWith('calls=0,'))
     .map((field) => field.slice('cmdstat_'.length))
-    .filter((name) => redisRows.get(name)?.flags.includes('write') ?? /^(delifeq|increx|xnack)$/.test(name))
-    .filter((name) => after.role !== 'slave' || !/^(del|unlink|hdel)$/.test(name));
+    .filter((name) => redisRows.get(name)?.flags.includes('write') ?? foreignWrites.has(name))
+    .filter((name) => after.role !== 'slave' || !replicatedExpiries.has(name));
 }
 
 /** The sources of the function libraries, by name. */
