@@ -10,11 +10,10 @@ import { watchReplyTimeout } from '../client/reply-timeout.js';
 import { dial } from '../client/tls.js';
 import { maxLimits } from '../commands/limits.js';
 import { whyClosed } from '../env/reasons.js';
-import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { Failure, ReplyDecoder, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { defaultLimits } from '../store/store.js';
 import { CliError } from '../terminal/report.js';
 import { waitForOpen } from './download.js';
-import { ReplyDecoder } from './replies.js';
 import type { Args } from './source.js';
 
 /** The retry period, counted from the first refusal, which may follow a long wait for a reservation. */

@@ -15,11 +15,10 @@ import { readUrl } from '../client/url.js';
 import { maxLimits } from '../commands/limits.js';
 import { lacksCa, whyClosed } from '../env/reasons.js';
 import { DATABASE_COUNT, isDatabase } from '../protocol/databases.js';
-import { Failure, type RespValue, respRequest } from '../protocol/resp-client.js';
+import { Failure, ReplyDecoder, type RespValue, respRequest } from '../protocol/resp-client.js';
 import { CliError, printable, printNotice } from '../terminal/report.js';
 import { type Ask, partsOf, skipReasonFor } from './collections.js';
 import { type Read, readerOf, waitForOpen } from './download.js';
-import { ReplyDecoder } from './replies.js';
 import {
   type Args,
   type Findings,

@@ -11,8 +11,6 @@ export const budgetedBytes = 128 * 1024;
 /** Replies up to this size (2 MiB of values plus framing) never wait for clients that are reading longer replies. */
 export const mediumBytes = 2.5 * 1024 ** 2;
 
-export const asLongReply = (text: string): LongReply => new LongReply([Buffer.from(text, 'latin1')]);
-
 export class ChunkWriter {
   /** The number of bytes written so far. */
   bytes = 0;

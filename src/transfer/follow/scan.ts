@@ -7,11 +7,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../../client/address.js';
 import { whyClosed } from '../../env/reasons.js';
-import { Failure, respRequest } from '../../protocol/resp-client.js';
+import { Failure, ReplyDecoder, respRequest } from '../../protocol/resp-client.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { differences } from '../compare.js';
 import { fetchKeys, keyPages, Redis } from '../redis.js';
-import { ReplyDecoder } from '../replies.js';
 import type { Args } from '../source.js';
 import { pluralize } from '../streams.js';
 import type { Copy } from './copy.js';

@@ -25,6 +25,13 @@ it('decodes frames that are split anywhere', () => {
   }
 });
 
+it('takes a line that is not RESP for an error, and goes on', () => {
+  const frames: Frame[] = [];
+  const reader = new FrameReader((frame) => frames.push(frame));
+  for (const line of ['ERR busy', ':1\r', '-ERR für\r']) reader.add(Buffer.from(line));
+  expect(frames).toEqual([new Failure('ERR busy'), 1, new Failure('ERR für')]);
+});
+
 it('a request that a dead node left unanswered does not take a reply of the next node', () =>
   inCluster(async (cluster) => {
     const { db } = tapped(cluster);
