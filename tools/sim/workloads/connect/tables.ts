@@ -27,7 +27,11 @@ const releases = [First, Second, Third] as (typeof First)[];
 /** More than the first batch of a build. */
 const fixedIds = Array.from({ length: 18 }, (_, n) => `fixed${10 + n}`);
 
-const tolerateRefusal = (error: unknown) => (hasCode(error, 'duplicate', 'no-index') ? undefined : tolerate(error));
+function tolerateRefusal(error: unknown): void {
+  if (error instanceof Violation) throw error;
+  if (hasCode(error, 'bad-value')) throw new Violation('tables', error.message);
+  if (!hasCode(error, 'duplicate', 'no-index')) tolerate(error);
+}
 
 /** The values have only letters and digits, which need no escapes. */
 function keyOf({ token, fields, unique }: Index, row: Row): string {
