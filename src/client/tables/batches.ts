@@ -4,7 +4,7 @@ import type { Engine } from '../core/engine.js';
 import { hasCode } from '../core/errors.js';
 import { argumentError, checkOptions } from '../db/arguments.js';
 import { textCodec } from '../db/codecs.js';
-import { Keys } from '../db/keys.js';
+import { Keys, type ListOptions } from '../db/keys.js';
 import { type Transaction, targetOf } from '../db/transaction.js';
 import { transact } from '../transactions/transact.js';
 import { Access, type Operation, untilDone } from './access.js';
@@ -19,7 +19,7 @@ export interface PassOptions extends CallOptions {
   readonly onProgress?: ((progress: { readonly records: number }) => void) | undefined;
 }
 
-const [firstBatch, maxBatch] = [15, 240];
+const [firstBatch, maxBatch, keysPerListing] = [15, 240, 1_000];
 /** An import starts each TTL when it writes that key, so a record and its entries can differ slightly. */
 const maxTtlSkewMs = 5_000;
 const isSameTtl = (a: number, b: number): boolean => a < 0 === b < 0 && Math.abs(a - b) <= maxTtlSkewMs;
@@ -57,9 +57,30 @@ export class Pass {
     return inTransaction(this.engine, this.table, operation, this.options);
   }
 
+  /**
+   * The keys that exist now. Writers index later records themselves, and might add them faster than they are read.
+   * Each page is from a snapshot that has the indexes, so a lagging node cannot hide an older record.
+   */
+  async *#keysUnder(prefix: string, indexes: readonly Index[]): AsyncGenerator<string> {
+    const list = (options: ListOptions) =>
+      this.run(async (access) => {
+        await requireIndexes(access, indexes);
+        const keys: string[] = [];
+        for await (const key of new Keys(access.target, prefix, textCodec).keys('', options)) keys.push(key);
+        return keys;
+      });
+    const [last] = await list({ reverse: true, limit: 1 });
+    for (let after: string | undefined; last !== undefined; ) {
+      const keys = await list({ after, limit: keysPerListing });
+      yield* keys;
+      after = keys.at(-1);
+      if (after === undefined || Buffer.from(after).compare(Buffer.from(last)) >= 0) return;
+    }
+  }
+
   /** Runs `work` on the keys under a prefix. A batch shrinks if it conflicts, or is too large or too slow. */
   async *batches<R>(prefix: string, indexes: readonly Index[], work: (access: Access, keys: string[]) => Promise<R>) {
-    const listing = new Keys(this.engine, prefix, textCodec).keys('', this.options);
+    const listing = this.#keysUnder(prefix, indexes);
     const keys: string[] = [];
     for (let size = firstBatch; ; ) {
       while (keys.length < size) {
@@ -72,9 +93,7 @@ export class Pass {
       const done = await this.run(async (access) => {
         if (tries++ > 0) size = Math.ceil(size / 4);
         const batch = keys.slice(0, size);
-        const tokens = (await access.catalog())?.indexes.map(({ token }) => token);
-        const dropped = indexes.find(({ token }) => !tokens?.includes(token));
-        if (dropped) throw notBuilt(this.table, `${describeIndex(dropped.name, dropped)}, which was just dropped,`);
+        await requireIndexes(access, indexes);
         return { result: await work(access, batch), count: batch.length };
       }).catch((error: unknown) => {
         if (size === 1 || !hasCode(error, 'too-large', 'timeout', 'conflict')) throw error;
@@ -98,6 +117,12 @@ export class Pass {
     }
     return total;
   }
+}
+
+async function requireIndexes(access: Access, indexes: readonly Index[]): Promise<void> {
+  const tokens = (await access.catalog())?.indexes.map(({ token }) => token);
+  const dropped = indexes.find(({ token }) => !tokens?.includes(token));
+  if (dropped) throw notBuilt(access.table, `${describeIndex(dropped.name, dropped)}, which was just dropped,`);
 }
 
 async function addEntriesOf(access: Access, ids: string[], indexes: readonly Index[], mode: string) {

@@ -6,6 +6,12 @@ import { type Fields, type Index, maxEntryLength, partOfField } from './layout.j
 export const notBuilt = ({ name }: AnyDefinition, what: string): DistributedError =>
   new DistributedError('no-index', `${what} of the table ${name} is not built; await sync() on the table first`);
 
+export const tooLate = ({ name }: AnyDefinition): DistributedError =>
+  new DistributedError(
+    'timeout',
+    `a call on the table ${name} has written nothing before its deadline; raise timeoutMs`,
+  );
+
 export const describeIndex = (name: string, { fields, unique }: Shape): string =>
   `the ${unique ? 'unique ' : ''}index '${name}' on ${fields.join(', ')}`;
 

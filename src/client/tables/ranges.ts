@@ -56,6 +56,9 @@ function fail(name: string, expected: string, value: unknown): never {
 
 function fieldsIn(title: string, option: string, given: unknown, fields: readonly string[]): Fields {
   if (!isObject(given)) throw argumentError(`${option} for ${title}`, 'an object with fields', given);
+  // An inherited value would be no condition at all.
+  const inherited = fields.find((field) => field in given && !Object.hasOwn(given, field) && !(field in {}));
+  if (inherited) throw new TypeError(`${option}.${inherited} for ${title} is inherited; pass a plain object`);
   const unknown = Object.keys(given).find((field) => !fields.includes(field));
   if (unknown === undefined) return given;
   const known = fields.length > 0 ? `has ${fields.join(', ')}` : 'takes no conditions';

@@ -1,4 +1,5 @@
 /** Validates a record, and turns it into the text that is stored. */
+import { isDeepStrictEqual } from 'node:util';
 import { DistributedError } from '../core/errors.js';
 import { lostTypeIn } from '../db/lost-types.js';
 import type { AnyDefinition } from './definition.js';
@@ -14,14 +15,16 @@ export interface Encoded {
   readonly fields: Fields;
 }
 
-export async function validate(table: AnyDefinition, input: unknown): Promise<Fields> {
-  const verdict = await table.schema['~standard'].validate(input);
+/** With a synchronous schema, it is done with the input when it returns, so the caller may reuse that object. */
+export async function validated(table: AnyDefinition, input: unknown): Promise<Encoded> {
+  const result = table.schema['~standard'].validate(input);
+  const verdict = 'then' in result ? await result : result;
   if (verdict.issues) throw invalid(table, verdict.issues);
   if (!isObject(verdict.value)) throw invalid(table, [{ message: 'must be a plain object' }]);
-  return verdict.value;
+  return encode(table, verdict.value);
 }
 
-export function encode(table: AnyDefinition, record: Fields): Encoded {
+function encode(table: AnyDefinition, record: Fields): Encoded {
   const text = losslessJson(record);
   if (text === undefined) {
     const field = Object.keys(record).find((name) => losslessJson([record[name]]) === undefined);
@@ -52,17 +55,44 @@ function losslessJson(value: unknown): string | undefined {
 export async function patched(table: AnyDefinition, id: string, stored: Fields, patch: unknown): Promise<Encoded> {
   if (!isObject(patch)) throw invalid(table, [{ message: 'is no object' }], 'give update an object with fields');
   const input = { ...stored, ...patch };
-  const record = encode(table, withStripped(await validate(table, input), input, stored));
-  if (record.id === id) return record;
-  throw invalid(table, [{ path: ['id'], message: 'cannot change' }], 'delete the record, and insert a new one');
+  const record = await validated(table, input);
+  if (record.id !== id)
+    throw invalid(table, [{ path: ['id'], message: 'cannot change' }], 'delete the record, and insert a new one');
+  const isChanged = (field: string) => !isDeepStrictEqual(record.fields[field], input[field]);
+  const changed = Object.keys(stored).filter(isChanged);
+  if (changed.length === 0) return record;
+  await checkStable(
+    table,
+    record.fields,
+    changed.filter((field) => !Object.hasOwn(patch, field)),
+  );
+  const known = await validated(table, stored).catch(() => undefined);
+  return encode(table, withStripped(record.fields, input, stored, known?.fields ?? {}));
 }
 
-/** Puts back the stored fields that the schema has stripped, because a newer program may have added them. */
-function withStripped(output: Fields, input: Fields, stored: Fields): Fields {
+/** Refuses a transform that would change a field at each update, as a hash does. A clock may tick once meanwhile. */
+async function checkStable(table: AnyDefinition, output: Fields, fields: readonly string[]): Promise<void> {
+  let [previous, unstable] = [output, fields];
+  for (let round = 0; round < 2 && unstable.length > 0; round++) {
+    const next = (await validated(table, previous).catch(() => undefined))?.fields ?? previous;
+    unstable = unstable.filter((field) => !isDeepStrictEqual(next[field], previous[field]));
+    previous = next;
+  }
+  const issues = unstable.map((field) => ({ path: [field], message: 'the schema changes its own output' }));
+  if (issues.length > 0) throw invalid(table, issues, 'convert the value before the write, and not in the schema');
+}
+
+/**
+ * Puts back the stored fields that the schema does not know, because a newer program may have added them. `known` is
+ * its output for the stored record, so a field in it was removed on purpose.
+ */
+function withStripped(output: Fields, input: Fields, stored: Fields, known: Fields): Fields {
   const kept = Object.entries(stored).flatMap(([field, value]): [string, unknown][] => {
-    if (!Object.hasOwn(output, field)) return input[field] === undefined ? [] : [[field, value]];
+    const isRemoved = input[field] === undefined || Object.hasOwn(known, field);
+    if (!Object.hasOwn(output, field)) return isRemoved ? [] : [[field, value]];
     const [inner, given] = [output[field], input[field]];
-    return isObject(inner) && isObject(given) && isObject(value) ? [[field, withStripped(inner, given, value)]] : [];
+    if (!isObject(inner) || !isObject(given) || !isObject(value)) return [];
+    return [[field, withStripped(inner, given, value, Object(known[field]))]];
   });
   return { ...output, ...Object.fromEntries(kept) };
 }

@@ -39,7 +39,8 @@ async function syncUnderLock(pass: Pass, prune: boolean | readonly string[]): Pr
   const { engine, table, options } = pass;
   const catalog = await new Access(engine, engine, table, () => options).catalog();
   const isComplete = catalog && [...table.shapes.values()].every((shape) => readyIndex(catalog, shape));
-  if (isComplete && !prune) return { built: [], dropped: [] };
+  // An earlier call may have ended before its sweep.
+  if (isComplete && !prune) return sweep(pass, catalog.indexes).then(() => ({ built: [], dropped: [] }));
   // The lock only keeps processes from repeating each other's work. No invariant depends on it.
   const queue = new Queue({ core: engine, prefix: '' }, 'lock', `${table.name}#sync`);
   const lock = await queue.acquire('lock', { signal: options.signal });
@@ -99,15 +100,15 @@ async function drop(pass: Pass, names: true | readonly string[]): Promise<Index[
 }
 
 /** Deletes the entries of dropped indexes. The catalog is read after an entry, so a new index is never mistaken. */
-async function sweep(pass: Pass): Promise<void> {
+async function sweep(pass: Pass, known: readonly Index[] = []): Promise<void> {
   const { engine, table, options } = pass;
   const entries = new Keys(engine, entryPrefix(table.name), textCodec);
   for (let after = ''; ; ) {
     const token = (await entries.keys('', { ...options, after, limit: 1 }).next()).value?.split('/')[0];
     if (!token) return;
+    const hasToken = (indexes: readonly Index[] = []) => indexes.some((index) => index.token === token);
     // A transaction's snapshot is current even if the node serves stale reads.
-    const catalog = await pass.run((access) => access.catalog());
-    if (!catalog?.indexes.some((index) => index.token === token))
+    if (!hasToken(known) && !hasToken((await pass.run((access) => access.catalog()))?.indexes))
       await deletePrefix(engine, entryPrefix(table.name, token), options);
     // '0' is the character after '/'.
     after = `${token}0`;

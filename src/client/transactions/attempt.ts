@@ -90,6 +90,7 @@ export class Attempt implements Target {
   readonly #onCommitted: (() => void)[] = [];
   #state: 'running' | 'returned' | 'committing' | 'committed' | 'ended' = 'running';
   #hasWritten = false;
+  #compoundWrites = 0;
   #isTickScheduled = false;
   /** Set once the function has returned. Called when the last subscriber of its calls has run. */
   #onDrained: (() => void) | undefined;
@@ -160,6 +161,11 @@ export class Attempt implements Target {
     return call;
   }
 
+  beginCompoundWrite(): () => void {
+    this.#compoundWrites++;
+    return () => void this.#compoundWrites--;
+  }
+
   expose<R>(call: Promise<Answer>, result: Promise<R>): Promise<R> {
     const write = this.#held.last;
     if (write?.reply.promise === call && needsRoundTrip(write)) return observed(result, write.reply);
@@ -175,6 +181,7 @@ export class Attempt implements Target {
       const result = await body();
       if (this.#state !== 'running') return result;
       this.#state = 'returned';
+      if (this.#compoundWrites > 0) this.failure ??= this.#lateCallError(["a table's write"]);
       await new Promise<void>((resolve) => {
         this.#onDrained = resolve;
         this.#scheduleTick();

@@ -40,10 +40,12 @@ it('a repair stops if its index is dropped, and brings back no entries', () =>
   onOneNode(async ({ db, engine }, cluster) => {
     await fill(db, 3);
     const other = tapped(cluster).db.table(Plain);
-    const read = engine.read.bind(engine);
-    vi.spyOn(engine, 'read').mockImplementationOnce(async (args, options) => {
-      await other.sync({ prune: true });
-      return read(args, options);
+    const withPipeline = engine.withPipeline.bind(engine);
+    let transactions = 0;
+    // Three transactions read the catalog and list the entries, and the fourth is the first batch.
+    vi.spyOn(engine, 'withPipeline').mockImplementation(async (...args) => {
+      if (++transactions === 4) await other.sync({ prune: true });
+      return withPipeline(...args);
     });
     const error = await rejectionOf(db.table(Old).verify({ repair: true }));
     expect([error.code, error.message]).toEqual(['no-index', expect.stringContaining('just dropped')]);

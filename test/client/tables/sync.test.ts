@@ -143,3 +143,26 @@ it('an entry that outlasts its record by a moment, as after an import, is no dam
     await cluster.sleep(1_300);
     expect((await users.page('byTeam')).items).toEqual([]);
   }));
+
+it('a build does not chase the records that are added meanwhile', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1_001);
+    let [added, seen] = [0, 0];
+    const inserts: Promise<unknown>[] = [];
+    const onProgress = ({ records }: { records: number }) => {
+      seen = records;
+      if (added < 2_500) inserts.push(together(500, () => db.table(Old).insert({ id: `z${1e6 + added++}` })));
+    };
+    await db.table(Users).sync({ onProgress });
+    await Promise.all(inserts);
+    expect([added, seen <= 2_000]).toEqual([2_500, true]);
+  }));
+
+it('the next sync deletes the entries that an interrupted prune has left', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const before = await dump(db);
+    await db.set('app/users#i/0123456789/sa#', 'u0');
+    await db.table(Old).sync();
+    expect(await dump(db)).toEqual(before);
+  }));

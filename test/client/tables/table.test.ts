@@ -179,6 +179,63 @@ it('update keeps the fields that an older schema strips, but takes none from its
     expect(updated).toEqual({ ...userOf(0), email: 'new', note: { a: 1, b: 2 } });
   }));
 
+it('update does not bring back a field that the schema removes on purpose', () =>
+  onOneNode(async ({ db }) => {
+    const schema = schemaOf<User>(({ id, team, email }) => (team === 'gone' ? { id, team } : { id, team, email }));
+    const users = db.table(defineTable('app/users', { schema, unique: { email: ['email'] } }));
+    await users.insert(userOf(0));
+    expect(await users.update('u0', { team: 'gone' })).toEqual({ id: 'u0', team: 'gone' });
+  }));
+
+it('update refuses a transform that would apply twice, but not one that settles', () =>
+  onOneNode(async ({ db }) => {
+    const tableOf = (change: (user: User) => Partial<User>) =>
+      db.table(defineTable('app/users', { schema: schemaOf<User>((user) => ({ ...user, ...change(user) })) }));
+    const cents = tableOf(({ score }) => ({ score: score! * 100 }));
+    await cents.insert(userOf(1));
+    expect((await rejectionOf(cents.update('u1', { note: 1 }))).message).toContain('score: the schema changes');
+    const upper = tableOf(({ team }) => ({ team: team!.toUpperCase() }));
+    expect(await upper.update('u1', {})).toMatchObject({ score: 100, team: 'T1' });
+  }));
+
+it('an inherited value is refused, because it would be no condition', () =>
+  onOneNode(async ({ db }) => {
+    const values = Object.create({ email: 'nobody' });
+    expect(() => db.table(Users).getBy('email', values)).toThrow('is inherited');
+    expect(() => db.table(Users).page('email', { where: values })).toThrow('is inherited');
+  }));
+
+it('a caller may reuse its object at once', () =>
+  onOneNode(async ({ db }) => {
+    const [users, user] = [db.table(Users), { id: '' }];
+    await Promise.all(['a', 'b'].map((id) => users.put(Object.assign(user, { id }))));
+    expect(idsOf(await users.page('id'))).toEqual(['a', 'b']);
+  }));
+
+it('an update whose function outlasts the deadline ends then, and writes nothing', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await db.table(Users).insert(userOf(0));
+    const [edit, startMs] = [() => cluster.sleep(3_000).then(() => ({ note: 1 })), cluster.now];
+    const error = await rejectionOf(db.table(Users).update('u0', edit, { timeoutMs: 1_000 }));
+    expect([error.code, error.definite, cluster.now - startMs < 1_100]).toEqual(['timeout', true, true]);
+    await cluster.sleep(3_000);
+    expect(await db.table(Users).get('u0')).toEqual(userOf(0));
+  }));
+
+it('a write that is not awaited fails its transaction, also while its schema waits', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const validate = (value: unknown) => cluster.sleep(50).then(() => ({ value: value as User }));
+    const Slow = defineTable('app/users', { schema: { '~standard': { validate } } });
+    const call = db.transaction(async (tx) => {
+      await tx.set('app/half', '1');
+      void tx.table(Slow).insert(userOf(0));
+    });
+    expect([(await rejectionOf(call)).message, await dump(db)]).toEqual([
+      expect.stringContaining('await is missing'),
+      [],
+    ]);
+  }));
+
 it('a rolled back first write leaves no catalog that a later one relies on', () =>
   onOneNode(async ({ db }) => {
     await rejectionOf(
