@@ -181,6 +181,8 @@ export class Reader {
     const from = this.at + 1;
     const quote = this.#line[this.at] === QUOTE ? this.#line.indexOf(QUOTE, from) : -1;
     if (quote < 0) return undefined;
+    // This is the usual case for JSON, and needs no view of the bytes.
+    if (this.#line[quote - 1] === BACKSLASH) return this.#readEscaped(from);
     const rawBytes = this.#line.subarray(from, quote);
     if (rawBytes.includes(BACKSLASH)) return this.#readEscaped(from);
     this.at = quote + 1;
