@@ -10,7 +10,17 @@ it('one simulation in ten uses the twin, and `--store any` changes only the stor
   const twinShare = (plans: typeof usual) => plans.filter(({ stores }) => stores.includes('js')).length / plans.length;
   expect(twinShare(usual)).toBeCloseTo(1 / 10, 1);
   expect(twinShare(any)).toBeCloseTo(2 / 3, 1);
-  const needKernel = ['client caches', 'coordination', 'deployments', 'elements', 'events', 'journal', 'messaging'];
+  const needKernel = [
+    'client caches',
+    'coordination',
+    'deployments',
+    'elements',
+    'events',
+    'jobs',
+    'journal',
+    'messaging',
+    'tables',
+  ];
   for (const [i, plan] of usual.slice(0, 50).entries()) {
     const { stores } = any[i]!;
     const workloads = plan.workloads.filter((name) => !stores.includes('js') || !needKernel.includes(name));
