@@ -130,6 +130,10 @@ export class Attempt implements Target {
     return this.#state === 'running' && this.#replies.isEmpty;
   }
 
+  get readsStale(): boolean {
+    return this.#pipeline.readsStale;
+  }
+
   get isCommitting(): boolean {
     return this.#state === 'committing';
   }
