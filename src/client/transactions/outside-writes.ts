@@ -2,6 +2,7 @@
  * Records the writes that one run of a transaction's function makes outside the transaction, through `db` or a nested
  * transaction, and tells whether they have caused its conflict. A rerun would repeat such a write, and conflict.
  */
+import { atomicClauses } from '../../protocol/commands.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { keysIn } from '../../protocol/redis-keys.js';
 import type { DistributedError } from '../core/errors.js';
@@ -15,7 +16,7 @@ type Part = 'value' | 'length' | 'all' | `.${string}`;
 const binaryText = (arg: Word): string => Buffer.from(arg).toString('latin1');
 
 function partRead([name, , field]: readonly string[]): Part | undefined {
-  if (name === 'GET' || name === 'MGET' || name === 'INCR') return 'value';
+  if (name === 'GET' || name === 'MGET' || name === 'ENTRY' || name === 'INCR') return 'value';
   if (name === 'HGET' || name === 'HINCRBY') return `.${field}`;
   if (name === 'HGETALL') return 'all';
   return name === 'LLEN' ? 'length' : undefined;
@@ -28,7 +29,21 @@ function partsChanged([name, , field, amount]: readonly string[], reply: Answer)
   return name === 'LPUSH' || name === 'RPUSH' ? ['length'] : [];
 }
 
-/** ATOMIC has no row, so each of its arguments counts as a key. */
+const clauseLengths = new Map(
+  [...atomicClauses.conditions, ...atomicClauses.effects].map((usage) => [
+    usage.split(' ')[0],
+    usage.split(' ').length,
+  ]),
+);
+
+/** The keys whose values an ATOMIC has set. */
+function* keysSetBy(args: readonly string[], reply: Answer): Generator<string> {
+  if (args[0] !== 'ATOMIC' || 'failed' in Object(reply)) return;
+  for (let at = 1; at < args.length; at += clauseLengths.get(args[at]) ?? args.length)
+    if (args[at]!.startsWith('SET')) yield args[at + 1]!;
+}
+
+/** ATOMIC and ENTRY have no row, so each of their arguments counts as a key. */
 function keysOf(args: readonly string[]): readonly string[] {
   const row = redisRows.get(args[0]!.toLowerCase());
   return row ? keysIn(row.keys, args) : args;
@@ -66,6 +81,7 @@ export class OutsideWrites {
       const parts = partsChanged(args, reply);
       for (const key of keysOf(args))
         this.#changes.set(key, this.#changes.has(key) && parts[0] !== 'value' ? [] : parts);
+      for (const key of keysSetBy(args, reply)) this.#changes.set(key, ['value']);
     };
     outcome.then(record, () => {});
   }

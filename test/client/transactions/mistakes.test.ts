@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Db, Transaction } from '../../../src/client/client.js';
 import { withDb } from '../simulated.js';
+import { Users, userOf } from '../tables/support.js';
 import { collectWarnings, rejectionOf, withCluster } from './support.js';
 
 describe('a missing await', () => {
@@ -64,6 +65,12 @@ describe('a write through db inside the function', () => {
     ['a string', (tx) => tx.get('k'), (db) => db.increment('k')],
     ['a long key', (tx) => tx.getMany(['a', '"ä'.repeat(90)]), (db) => db.set('"ä'.repeat(90), 'a')],
     ['a field', (tx) => tx.hget('k', 'f'), (db) => db.hincrby('k', 'f')],
+    ['a record', (tx) => tx.table(Users).get('u1'), (db) => db.table(Users).put(userOf(1))],
+    [
+      'an updated record',
+      (tx) => tx.table(Users).update('u1', {}),
+      (db) => db.table(Users).put(userOf(1), { ttlMs: 1e6 }),
+    ],
     ['a string, in a nested transaction', (tx) => tx.get('k'), (db) => db.transaction((tx) => tx.increment('k'))],
   ])('ends the call at the seventh run if it changes what was read: %s', (_, read, write) =>
     withCluster(async (db) => {
@@ -92,6 +99,21 @@ describe('a write through db inside the function', () => {
         if (++runs < 12) await other.hincrby('h', 'hot');
       });
       expect([await db.hget('h', 'hot'), warnings.length]).toEqual(['12', warningCount]);
+    }));
+
+  it('is not blamed for a key that an atomic write only checks, has as a value, or fails to set', () =>
+    withCluster(async (db, cluster) => {
+      const other = cluster.db();
+      collectWarnings();
+      let runs = 0;
+      await db.set('k', '0');
+      await db.transaction(async (tx) => {
+        await tx.increment('k');
+        if (++runs % 2) await db.atomic().check('k', { exists: true }).set('SET', 'k').commit();
+        else await db.atomic().check('k', { exists: false }).set('k', '0').commit();
+        if (runs < 12) await other.increment('k');
+      });
+      expect(await db.get('k')).toBe('12');
     }));
 
   it('causes a warning, and is named at the deadline, if it may be the cause', () =>
