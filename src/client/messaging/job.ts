@@ -1,6 +1,6 @@
 /** What the handler of `work` gets for one delivery of an entry. */
 import type { Engine } from '../core/engine.js';
-import { DistributedError, hasCode } from '../core/errors.js';
+import { DistributedError } from '../core/errors.js';
 import { argumentError } from '../db/arguments.js';
 import type { StreamEntry } from '../db/collections.js';
 import type { Transaction, TransactionOptions } from '../db/transaction.js';
@@ -98,10 +98,7 @@ export class JobRun<T> {
 
   /** Without `timeoutMs`, it outlasts an outage, so that a job that has ended meanwhile does not run again. */
   #transact<R>(body: Body<R>, options: TransactionOptions | undefined): Promise<R> {
-    return transact(this.#source.core, body, options).catch((error: unknown) => {
-      const isOutage = hasCode(error, 'unreachable') && error.definite;
-      if (!isOutage || options?.timeoutMs !== undefined || this.#source.isStopping()) throw error;
-      return this.#transact(body, options);
-    });
+    const outlastsStalls = options?.timeoutMs === undefined ? () => !this.#source.isStopping() : undefined;
+    return transact(this.#source.core, body, options, 'application', outlastsStalls);
   }
 }

@@ -78,6 +78,8 @@ export class Attempt implements Target {
   begin: Promise<Answer> | undefined;
   /** The time from the reply to BEGIN until the COMMIT. */
   durationMs = 0;
+  /** The number of commands that have succeeded. */
+  replyCount = 0;
   readonly #engine: Engine;
   readonly #pipeline: Pipeline;
   readonly #options: AttemptOptions;
@@ -268,7 +270,10 @@ export class Attempt implements Target {
   #track(call: Promise<Answer>, reply: Reply, mayFail: boolean): Promise<Answer> {
     this.#replies.add(reply);
     call.then(
-      (answer) => this.#replies.settle(reply, { answer }),
+      (answer) => {
+        this.replyCount++;
+        this.#replies.settle(reply, { answer });
+      },
       (error: unknown) => {
         if (!mayFail || hasCode(error, 'aborted')) this.failure ??= error;
         if (hasCode(error, 'cancelled', 'unreachable')) reply.deliver({ error });
