@@ -49,3 +49,8 @@ export function damaged({ name }: AnyDefinition, key: string, isEntry: boolean):
   const message = `a write has bypassed the table ${name}, and ${JSON.stringify(key)} ${problem}`;
   return new DistributedError('bad-value', message);
 }
+
+export function wrongType({ name }: AnyDefinition, key: string): DistributedError {
+  const problem = `a write has bypassed the table ${name}, and ${JSON.stringify(key)} holds a collection`;
+  return new DistributedError('wrong-type', `${problem}; rename that key, or remove it with db.delete`);
+}

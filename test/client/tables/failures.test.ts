@@ -72,3 +72,15 @@ it('close waits for an update that is between its read and its write', () =>
     await Promise.all([updated, closing.close()]);
     expect((await db.table(Old).get('u0'))?.score).toBe(1);
   }));
+
+it('verify, sync and delete name a collection among the records, and work once it is deleted', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 3);
+    await db.command('HSET', 'app/users#r/u1x', 'a', '1');
+    const users = db.table(Users);
+    const message = expect.stringMatching(/"app\/users#r\/u1x" .* db\.delete/);
+    for (const call of [() => users.verify(), () => users.sync(), () => users.delete('u1x')])
+      expect(await rejectionOf(call())).toMatchObject({ code: 'wrong-type', message });
+    await db.delete('app/users#r/u1x');
+    expect([(await users.sync()).built, await users.verify()]).toEqual([['byTeam'], clean(3)]);
+  }));
