@@ -1,10 +1,10 @@
 /** What a table does when a build fails, or when a call is cut short, on a simulated cluster. */
 import { expect, it, vi } from 'vitest';
-import type { Db } from '../../../src/client/client.js';
-import { tapped } from '../coordination/support.js';
+import { type Db, defineTable, type Schema } from '../../../src/client/client.js';
+import { tapped, track } from '../coordination/support.js';
 import { onOneNode } from '../messaging/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
-import { clean, dump, Old, Plain, Users, userOf } from './support.js';
+import { clean, dump, Old, Plain, type User, Users, userOf } from './support.js';
 
 async function fill(db: Db, count: number): Promise<void> {
   await db.table(Old).insert(userOf(0));
@@ -83,4 +83,21 @@ it('verify, sync and delete name a collection among the records, and work once i
       expect(await rejectionOf(call())).toMatchObject({ code: 'wrong-type', message });
     await db.delete('app/users#r/u1x');
     expect([(await users.sync()).built, await users.verify()]).toEqual([['byTeam'], clean(3)]);
+  }));
+
+it('a schema that hangs holds a write only until its deadline or its signal', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 1);
+    const schema: Schema<User> = { '~standard': { validate: () => new Promise(() => {}) } };
+    const users = db.table(defineTable('app/users', { schema }));
+    const stop = new AbortController();
+    const calls = [{ timeoutMs: 100 }, { signal: stop.signal }, { signal: AbortSignal.abort() }].map((options) => [
+      track(users.insert(userOf(1), options)),
+      track(users.update('u0', {}, options)),
+    ]);
+    await cluster.sleep(50);
+    stop.abort();
+    await cluster.sleep(100);
+    const both = (code: string) => [{ error: { code } }, { error: { code } }];
+    expect(calls).toMatchObject(['timeout', 'cancelled', 'cancelled'].map(both));
   }));
