@@ -42,7 +42,7 @@ export class TicketWriter {
     return { key, value: stampedValue(token, suffix), ttlMs, sentMs, title, token, revision: token };
   }
 
-  /** On a full store the ticket stays as it is, because only a STAMP may use the memory reserve. */
+  /** The ticket stays as it is if its sorted key does not fit: that is longer, and may not use the memory reserve. */
   async move(ticket: Ticket): Promise<Ticket | undefined> {
     const { key: from, value, ttlMs } = ticket;
     const [key, sentMs] = [sortedKey(this.#queue, ticket.token), this.#core.leaseNow()];
@@ -50,7 +50,7 @@ export class TicketWriter {
       const revision = await this.#send(key, ['IFVALUE', from, value, 'DEL', from, 'SETPX', key, value, `${ttlMs}`]);
       return revision === undefined ? undefined : { ...ticket, key, sentMs, revision };
     } catch (error) {
-      if (hasCode(error, 'out-of-memory')) return ticket;
+      if (hasCode(error, 'out-of-memory', 'too-large')) return ticket;
       throw error;
     }
   }

@@ -39,3 +39,15 @@ it('a withLock that has ended causes no warning in a later wait', () =>
     await cluster.sleep(12_000);
     expect([waiting.isSettled, warnings]).toEqual([false, []]);
   }, oneNode));
+
+it('callers take turns at a lock whose name leaves no room for a sorted key', () =>
+  inCluster(async (cluster) => {
+    const { db } = tapped(cluster);
+    let holders = 0;
+    const work = async () => {
+      holders++;
+      await cluster.sleep(50);
+      return holders--;
+    };
+    expect(await together(3, () => db.withLock('x'.repeat(65_506), work))).toEqual([1, 1, 1]);
+  }, oneNode));
