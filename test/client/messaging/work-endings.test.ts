@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import type { Job } from '../../../src/client/client.js';
 import { isolate, track } from '../coordination/support.js';
-import { together } from '../transactions/support.js';
+import { rejectionOf, together } from '../transactions/support.js';
 import { add, onOneNode, untilArrived } from './support.js';
 
 const options = { group: 'g' };
@@ -61,4 +61,15 @@ it('retryDeadLetters leaves the letters that arrive while it runs', () =>
     await together(150, addLetter);
     const [count] = await Promise.all([db.retryDeadLetters('s', { from: 'dead' }), addLetter(150)]);
     expect([count, await db.xlen('dead')]).toEqual([150, 1]);
+  }));
+
+it.each(['all letters', 'ids'])('an interrupted retryDeadLetters of %s reports what it has put back', (kind) =>
+  onOneNode(async ({ db }, cluster) => {
+    const ids = await together(150, (n) => db.xadd('dead', { n: `${n}`, sourceId: '1-1' }));
+    const retryOptions = { from: 'dead', ...(kind === 'ids' && { ids }) };
+    const closing = cluster.db();
+    await closing.set('ready', '1');
+    const [error] = await Promise.all([rejectionOf(closing.retryDeadLetters('s', retryOptions)), closing.close()]);
+    expect(error).toMatchObject({ code: 'closed', definite: false, message: expect.stringContaining('put back 100') });
+    expect([await db.retryDeadLetters('s', retryOptions), await db.xlen('s')]).toEqual([50, 150]);
   }));
