@@ -5,7 +5,7 @@ import type { Db } from '../../src/client/client.js';
 import { hangMs, until } from '../support/cluster.js';
 
 export class ShopLoad {
-  readonly delivered: string[] = [];
+  readonly #delivered: string[] = [];
   readonly #ordered: string[] = [];
   readonly #db: Db;
   readonly #name: string;
@@ -16,6 +16,11 @@ export class ShopLoad {
     this.#db = db;
     this.#name = name;
     this.#workers = Promise.allSettled([this.#ship(), this.#ship(), this.#deliver(), this.#deliver()]);
+  }
+
+  /** Counts that grow as long as the load makes progress. */
+  get counts(): number[] {
+    return [this.#delivered.length];
   }
 
   async step(): Promise<void> {
@@ -38,14 +43,14 @@ export class ShopLoad {
   }
 
   async #deliver(): Promise<void> {
-    for (;;) this.delivered.push(await this.#db.blpop(`${this.#name}/shipped`, { signal: this.#stopping.signal }));
+    for (;;) this.#delivered.push(await this.#db.blpop(`${this.#name}/shipped`, { signal: this.#stopping.signal }));
   }
 
   async stopAndVerify(): Promise<void> {
-    await until('all orders are delivered', hangMs, () => this.delivered.length >= this.#ordered.length);
+    await until('all orders are delivered', hangMs, () => this.#delivered.length >= this.#ordered.length);
     this.#stopping.abort();
     for (const result of await this.#workers) expect(result).toMatchObject({ reason: { code: 'cancelled' } });
-    expect(this.delivered.toSorted()).toEqual(this.#ordered.toSorted());
+    expect(this.#delivered.toSorted()).toEqual(this.#ordered.toSorted());
     expect(await this.#db.hget('shop/sold', this.#name)).toBe(`${this.#ordered.length}`);
     expect(await this.#db.llen(`${this.#name}/shipped`)).toBe(0);
   }

@@ -1,0 +1,85 @@
+/**
+ * Clients of an old release and of this one share a lock, under which they number tickets, and a consumer group that
+ * handles them. The new worker records its tickets in a table, and the old one in a list. No call may fail.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
+import { type Db, defineTable, unchecked, type Worker } from '../../src/client/client.js';
+import { hangMs, until } from '../support/cluster.js';
+
+const Tickets = defineTable('tickets', {
+  schema: unchecked<{ id: string; number: string }>(),
+  unique: { byNumber: ['number'] },
+});
+const queue = 'tickets/queue';
+const group = { group: 'g', claimAfterMs: 5_000 };
+
+export class TicketLoad {
+  readonly #old: Db;
+  readonly #current: Db;
+  readonly #tokens: number[] = [];
+  readonly #handled = { old: 0, current: 0 };
+  readonly #errors: unknown[] = [];
+  readonly #stopping = new AbortController();
+  readonly #oldWorker: Promise<unknown>;
+  readonly #worker: Worker;
+
+  constructor(old: Db, current: Db) {
+    this.#old = old;
+    this.#current = current;
+    this.#oldWorker = this.#consume().catch((error) => error);
+    const onError = (error: unknown) => void this.#errors.push(error);
+    this.#worker = current.work(queue, { ...group, onError }, async (job) => {
+      await job.commit((tx) => tx.table(Tickets).insert({ id: job.id, number: job.fields.number! }));
+      this.#handled.current++;
+    });
+  }
+
+  /** Counts that grow as long as the load makes progress. */
+  get counts(): number[] {
+    return [this.#tokens.length, this.#handled.old, this.#handled.current];
+  }
+
+  async step(): Promise<void> {
+    await Promise.all([this.#old, this.#current, this.#old, this.#current].map((db) => this.#issue(db)));
+    // The pause lets the workers keep up.
+    await sleep(50);
+  }
+
+  #issue(db: Db): Promise<void> {
+    return db.withLock('tickets', { ttlMs: 2 * hangMs }, async (lock) => {
+      this.#tokens.push(lock.token);
+      // This is no transaction, so only the lock keeps the numbers unique.
+      const number = (await db.get('tickets/next')) ?? '0';
+      await db.set('tickets/next', `${Number(number) + 1}`, { fence: lock });
+      await db.xadd(queue, { number });
+    });
+  }
+
+  async #consume(): Promise<void> {
+    for await (const { id, fields } of this.#old.consume(queue, { ...group, signal: this.#stopping.signal })) {
+      const isHandled = await this.#old.transaction(async (tx) => {
+        const isPending = (await tx.xack(queue, group.group, [id])) === 1;
+        if (isPending) await tx.rpush('tickets/list', [fields.number!]);
+        return isPending;
+      });
+      if (isHandled) this.#handled.old++;
+    }
+  }
+
+  async stopAndVerify(): Promise<void> {
+    const tokens = this.#tokens;
+    await until('all tickets are handled', hangMs, () => this.#handled.old + this.#handled.current >= tokens.length);
+    this.#stopping.abort();
+    await this.#worker.close();
+    expect(await this.#oldWorker).toMatchObject({ code: 'cancelled' });
+    // An old worker may take a running job after an outage, and commit it first.
+    for (const error of this.#errors) expect(error).toMatchObject({ code: 'lock-lost' });
+    const table = this.#current.table(Tickets);
+    const numbers = await this.#current.lrange('tickets/list');
+    for await (const { number } of table.list('byNumber')) numbers.push(number);
+    expect(numbers.map(Number).sort((a, b) => a - b)).toEqual([...tokens.keys()]);
+    expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+    expect(await table.verify()).toEqual({ records: this.#handled.current, missing: 0, extra: 0, invalid: [] });
+  }
+}
