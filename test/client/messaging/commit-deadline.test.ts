@@ -63,3 +63,16 @@ it.each([
     await cluster.sleep(11_000);
     expect(onError.mock.calls.map(([{ code }]) => code)).toEqual(['unreachable']);
   }));
+
+it('a commit leaves no timer running', () =>
+  onOneNode(async ({ db, engine }, cluster) => {
+    await add(db, 1);
+    const body = vi.fn();
+    const worker = db.work('s', options, (job) => job.commit(body));
+    await cluster.until(() => body.mock.calls.length === 1);
+    await worker.close();
+    await db.close();
+    const after = vi.spyOn(engine, 'after');
+    await cluster.sleep(5_000);
+    expect(after).not.toHaveBeenCalled();
+  }));

@@ -1,9 +1,10 @@
 /** What `work` and `retryDeadLetters` do when a job, a worker or a pass ends at an awkward moment. */
 import { expect, it, vi } from 'vitest';
-import type { Job } from '../../../src/client/client.js';
+import type { Job, Lock } from '../../../src/client/client.js';
 import { isolate, track } from '../coordination/support.js';
+import { clean, Users, userOf } from '../tables/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
-import { add, onOneNode, untilArrived } from './support.js';
+import { add, onOneNode, pendingCount, untilArrived } from './support.js';
 
 const options = { group: 'g' };
 
@@ -72,4 +73,19 @@ it.each(['all letters', 'ids'])('an interrupted retryDeadLetters of %s reports w
     const [error] = await Promise.all([rejectionOf(closing.retryDeadLetters('s', retryOptions)), closing.close()]);
     expect(error).toMatchObject({ code: 'closed', definite: false, message: expect.stringContaining('put back 100') });
     expect([await db.retryDeadLetters('s', retryOptions), await db.xlen('s')]).toEqual([50, 150]);
+  }));
+
+it('a commit whose fence is lost writes no record, and leaves its job pending', () =>
+  onOneNode(async ({ db }) => {
+    await add(db, 1);
+    const job = await new Promise<Job<string>>((resolve) =>
+      db.work('s', options, (started) => new Promise(() => resolve(started))),
+    );
+    const insert = (fence: Lock) => job.commit((tx) => tx.table(Users).insert(userOf(1)), { fence });
+    const lost = await db.lock('l');
+    await lost.release();
+    const { code } = await rejectionOf(insert(lost));
+    expect([code, await pendingCount(db), await db.table(Users).verify()]).toEqual(['lock-lost', 1, clean(0)]);
+    await db.withLock('l', insert);
+    expect([await pendingCount(db), await db.table(Users).verify()]).toEqual([0, clean(1)]);
   }));

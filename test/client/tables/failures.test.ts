@@ -1,4 +1,5 @@
 /** What a table does when a build fails, or when a call is cut short, on a simulated cluster. */
+import { getEventListeners } from 'node:events';
 import { expect, it, vi } from 'vitest';
 import { type Db, defineTable, type Schema } from '../../../src/client/client.js';
 import { tapped, track } from '../coordination/support.js';
@@ -100,4 +101,12 @@ it('a schema that hangs holds a write only until its deadline or its signal', ()
     await cluster.sleep(100);
     const both = (code: string) => [{ error: { code } }, { error: { code } }];
     expect(calls).toMatchObject(['timeout', 'cancelled', 'cancelled'].map(both));
+  }));
+
+it('a write leaves no listener on its signal', () =>
+  onOneNode(async ({ db }) => {
+    const { signal } = new AbortController();
+    await db.table(Old).insert(userOf(0), { signal });
+    await rejectionOf(db.table(Old).update('u0', { id: 'other' }, { signal }));
+    expect(getEventListeners(signal, 'abort')).toEqual([]);
   }));

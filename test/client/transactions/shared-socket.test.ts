@@ -183,3 +183,15 @@ it('input that arrives while the node does not read a connection is kept in orde
     await call;
     expect((await db.get('k')) === value).toBe(true);
   }, oneNode));
+
+it('the node drops the idle connections that the pool closes, while their socket stays', () =>
+  inCluster(async (cluster) => {
+    const { db, wires } = tapped(cluster, { clientName: 'app' });
+    const connectionCount = async () => (await db.command<string>('CLIENT', 'LIST')).match(/name=app/g)!.length;
+    await together(60, () => db.transaction(() => cluster.sleep(50)));
+    expect(await connectionCount()).toBe(61);
+    await cluster.sleep(25_000);
+    await increment(db, 'k');
+    expect(await connectionCount()).toBeLessThan(30);
+    expect(wires.length).toBe(2);
+  }, oneNode));
