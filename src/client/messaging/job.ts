@@ -2,14 +2,15 @@
 import type { Engine } from '../core/engine.js';
 import { DistributedError } from '../core/errors.js';
 import { argumentError } from '../db/arguments.js';
-import type { StreamEntry } from '../db/collections.js';
 import type { Transaction, TransactionOptions } from '../db/transaction.js';
 import { transact } from '../transactions/transact.js';
 import type { Delivery } from './consume.js';
 
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
-export interface Job<T> extends StreamEntry<T> {
+export interface Job<T, Fields = Record<string, T>> {
+  readonly id: string;
+  readonly fields: Fields;
   /** 1 for a new entry. */
   readonly deliveries: number;
   /** Aborts when the claim ends, on `close({ abort: true })`, and when the client closes. */

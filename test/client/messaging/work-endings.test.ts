@@ -89,3 +89,13 @@ it('a commit whose fence is lost writes no record, and leaves its job pending', 
     await db.withLock('l', insert);
     expect([await pendingCount(db), await db.table(Users).verify()]).toEqual([0, clean(1)]);
   }));
+
+it('the warning of a dead letter names work', () =>
+  onOneNode(async ({ db, warnings }, cluster) => {
+    await db.xadd('s', { n: '1' });
+    const failing = { group: 'g', claimAfterMs: 200, deadLetter: { key: 'dead', maxDeliveries: 1 }, onError: () => {} };
+    const worker = db.work('s', failing, () => Promise.reject(new Error('failed')));
+    await cluster.sleep(2_000);
+    await worker.close();
+    expect(warnings).toEqual([expect.stringMatching(/^work\("s", .* has reached maxDeliveries/)]);
+  }));
