@@ -278,6 +278,24 @@ it('locks and cron: one of three runs writes the report', async () => {
   expect(runs.map(({ stdout }) => stdout).sort()).toEqual(['already done\n', 'already done\n', 'report written\n']);
 });
 
+it('locks and cron: the periodic task outlasts the loss of its lock, and moves on after SIGTERM', async () => {
+  const token = logins.get('locks-and-cron')!.DISTRIBUTED_TOKEN;
+  const db = connect(cluster.node(1).address, { token, timeoutMs: 60_000 });
+  onTestFinished(() => db.close());
+  const startInstance = () => start('locks-and-cron', (code) => code.replace('5_000', '100'), 1);
+  const tokensOf = ({ stdout }: Program) => [...new Set(stdout.match(/\d+(?=\n)/g))].map(Number);
+  const first = startInstance();
+  await prints(first, 'sampled');
+  const [, lockKeys] = await db.command<[string, string[]]>('SCAN', 0, 'MATCH', 'reports/sampler*', 'COUNT', 1_000);
+  await db.command('DEL', ...lockKeys);
+  await until('a second token', 60_000, () => tokensOf(first).length > 1);
+  const second = startInstance();
+  first.signal('SIGTERM');
+  expect(await first.finish(60_000), first.stderr).toMatchObject({ code: 0 });
+  await prints(second, '\n');
+  expect(tokensOf(second)[0]).toBeGreaterThan(tokensOf(first).at(-1)!);
+});
+
 it('rate limits: two servers together allow five of twenty concurrent requests', async () => {
   const serve = async (): Promise<string> => {
     const port = await freePort();

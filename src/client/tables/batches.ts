@@ -5,7 +5,7 @@ import { hasCode } from '../core/errors.js';
 import { argumentError, checkOptions } from '../db/arguments.js';
 import { textCodec } from '../db/codecs.js';
 import { Keys, type ListOptions } from '../db/keys.js';
-import { type Transaction, targetOf } from '../db/transaction.js';
+import { type Transaction, type TransactionOptions, targetOf } from '../db/transaction.js';
 import { transact } from '../transactions/transact.js';
 import { Access, type Operation, untilDone } from './access.js';
 import type { AnyDefinition } from './definition.js';
@@ -28,7 +28,7 @@ export function inTransaction<R>(
   engine: Engine,
   table: AnyDefinition,
   operation: Operation<R>,
-  options: CallOptions,
+  options: TransactionOptions,
   author: 'application' | 'client' = 'client',
 ): Promise<R> {
   const body = (tx: Transaction) => untilDone(() => new Access(engine, targetOf(tx), table), operation);

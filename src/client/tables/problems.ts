@@ -1,7 +1,18 @@
 /** The errors of tables. Each names the table, the field or index, and the remedy. */
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import { type AnyDefinition, hasShape, type Issue, type Shape } from './definition.js';
 import { type Fields, type Index, maxEntryLength, partOfField } from './layout.js';
+
+interface Causes {
+  readonly invalid: readonly Issue[];
+  readonly duplicate: { readonly index: string; readonly id: string };
+}
+
+/** Whether a table has refused a call with this code. It also gives the error's `cause` its type. */
+export const isTableError = <C extends keyof Causes>(
+  error: unknown,
+  code: C,
+): error is DistributedError & { readonly code: C; readonly cause: Causes[C] } => hasCode(error, code);
 
 export const notBuilt = ({ name }: AnyDefinition, what: string): DistributedError =>
   new DistributedError('no-index', `${what} of the table ${name} is not built; await sync() on the table first`);
@@ -24,6 +35,11 @@ export function invalid({ name }: AnyDefinition, issues: readonly Issue[], remed
     .map((issue) => `${pathOf(issue).join('.') || 'the record'}: ${issue.message}`);
   const message = `the table ${name} refuses this record (${texts.join('; ')}); ${remedy}`;
   return new DistributedError('invalid', message, { cause: issues });
+}
+
+export function invalidCursor(indexTitle: string): DistributedError {
+  const message = `after is not a cursor of ${indexTitle}; pass the value of next from the previous page`;
+  return new DistributedError('invalid', message, { cause: [{ path: ['after'], message }] });
 }
 
 export function unindexable(table: AnyDefinition, index: Index, id: string, record: Fields = {}): DistributedError {

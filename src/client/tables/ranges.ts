@@ -77,8 +77,14 @@ function spanOf(name: string, equal: string, operator: (typeof operators)[number
 
 export const cursorOf = (keyWithoutPrefix: Buffer): string => keyWithoutPrefix.toString('base64url');
 
+/** Whether `cursorOf` can return this text: for an id, or with `isEntry` for an entry of an index. */
+export function isCursor(text: string, isEntry: boolean): boolean {
+  const key = Buffer.from(text.slice(0, maxCursorLength), 'base64url').toString();
+  return cursorOf(Buffer.from(key)) === text && (!isEntry || key.endsWith('#'));
+}
+
 /** The part of the bounds that follows a cursor. */
 export function boundsAfter(bounds: Bounds, cursor: string, reverse: boolean): Bounds {
-  const key = Buffer.from(cursor.slice(0, maxCursorLength), 'base64url');
+  const key = Buffer.from(cursor, 'base64url');
   return within(bounds, reverse ? [none, key] : [Buffer.concat([key, Buffer.of(0)]), none]);
 }

@@ -110,3 +110,24 @@ it('a write leaves no listener on its signal', () =>
     await rejectionOf(db.table(Old).update('u0', { id: 'other' }, { signal }));
     expect(getEventListeners(signal, 'abort')).toEqual([]);
   }));
+
+it('each write with a fence takes effect only while its lock is held', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 2);
+    const [users, fence] = [db.table(Old), await db.lock('lock')];
+    const writes = [
+      (n: number) => users.insert(userOf(10 + n), { fence }),
+      (n: number) => users.put(userOf(20 + n), { fence, ttlMs: 60_000 }),
+      (n: number) => users.update('u10', { note: n }, { fence }),
+      (n: number) => users.delete(`u${n}`, { fence }),
+    ];
+    for (const write of writes) await write(0);
+    expect((await users.page('id')).items).toEqual([userOf(1), { ...userOf(10), note: 0 }, userOf(20)]);
+    const before = await dump(db);
+    await db.command('DEL', fence.key);
+    for (const write of writes) expect((await rejectionOf(write(1))).code).toBe('lock-lost');
+    expect(() => users.delete('u1', { fence: undefined as never })).toThrow('fence must be a lock');
+    const inTransaction = db.transaction((tx) => tx.table(Old).delete('u1', { fence } as never));
+    await expect(inTransaction).rejects.toThrow('use transaction(fn, { fence })');
+    expect(await dump(db)).toEqual(before);
+  }));

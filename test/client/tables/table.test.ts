@@ -1,6 +1,6 @@
 /** The calls of a table, on `db` and in a transaction, on a simulated cluster. */
 import { describe, expect, it, vi } from 'vitest';
-import { type Db, defineTable, type Table, unchecked } from '../../../src/client/client.js';
+import { type Db, defineTable, isTableError, type Table, unchecked } from '../../../src/client/client.js';
 import { collect, tapped } from '../coordination/support.js';
 import { asUser, onOneNode } from '../messaging/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
@@ -117,10 +117,22 @@ describe.each(Object.keys(ways))('on %s', (way) => {
       const id = '\ud800';
       const results = await use((users) => Promise.all([users.get(id), users.update(id, {}), users.delete(id)]));
       expect(results).toEqual([undefined, undefined, false]);
-      for (const [key, reverse] of [['s', false] as const, ['z', true] as const]) {
+      for (const [key, reverse] of [['s#', false] as const, ['z#', true] as const]) {
         const options = { where: { team: 't1' }, after: Buffer.from(key).toString('base64url'), reverse };
         expect(idsOf(await use((users) => users.page('byTeam', options)))).toEqual(['u1']);
       }
+    }));
+
+  it('a malformed cursor is refused, and an empty one begins at the first page', () =>
+    withUsers(3, async (use) => {
+      const { next } = await use((users) => users.page('byTeam', { limit: 1 }));
+      for (const after of ['junk', 'undefined', next!.slice(0, -4), `${next}!`, 'IyMj'.repeat(50_000)]) {
+        const error = await rejectionOf(use((users) => users.page('byTeam', { after })));
+        expect(isTableError(error, 'invalid') && error.cause[0]!.path).toEqual(['after']);
+        expect(isTableError(error, 'duplicate')).toBe(false);
+      }
+      expect((await rejectionOf(use((users) => users.page('id', { after: 'junk' })))).code).toBe('invalid');
+      expect(idsOf(await use((users) => users.page('id', { after: '', reverse: true })))).toEqual(['u2', 'u1', 'u0']);
     }));
 
   it('a record and its entries have one deadline', () =>
