@@ -79,6 +79,18 @@ describe('jobs that fail without a crash', () => {
       expect(starts[3]! - starts[2]!).toSatisfy((ms: number) => ms > 2_500 && ms < 5_000);
     }));
 
+  it('have only the three requests of a claim between their last deliveries', () =>
+    onOneNode(async ({ db, packets }, cluster) => {
+      await add(db, 10);
+      const sentAtRun: number[] = [];
+      const options = { claimAfterMs: 10_000, deadLetter: { key: 'dead', maxDeliveries: 2 } };
+      runLoops(db, 1, options, () => sentAtRun.push(packets.length));
+      await cluster.sleep(60_000);
+      const between = packets.slice(sentAtRun[18], sentAtRun[19]).join('');
+      expect(between.match(/XPENDING|XRANGE|XCLAIM/g)).toEqual(['XPENDING', 'XRANGE', 'XCLAIM']);
+      expect([sentAtRun.length, await db.xlen('dead')]).toEqual([20, 10]);
+    }));
+
   it('cost a number of requests that is linear, also at their last delivery', () =>
     onOneNode(async ({ db, sent }, cluster) => {
       await add(db, 600);
