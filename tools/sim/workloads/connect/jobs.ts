@@ -16,6 +16,8 @@ const [stream, deadLetters, effects] = ['work-stream', 'work-dead', 'work-effect
 const claimAfterMs = 1_500;
 const maxDeliveries = 2;
 const options = { group: 'workers', concurrency: 4, claimAfterMs, deadLetter: { key: deadLetters, maxDeliveries } };
+/** Failing jobs are put back again and again, and their last deliveries are serial. This bounds that backlog. */
+const roundsWithFailures = 10;
 const failure = new Error('a job that always fails');
 
 export class Jobs {
@@ -45,7 +47,8 @@ export class Jobs {
     const added: string[] = [];
     const add = (job: string) => db.xadd(stream, { job }).then(() => added.push(job), tolerate);
     for (let n = 0; !this.#context.over; n++) {
-      await Promise.all(['quick', 'slow', 'failing', 'failing too'].map((kind) => add(`${kind} ${n}`)));
+      const kinds = ['quick', 'slow', ...(n < roundsWithFailures ? ['failing', 'failing too'] : [])];
+      await Promise.all(kinds.map((kind) => add(`${kind} ${n}`)));
       await this.#clients.sleep(this.#clients.random.between(3_000, 6_000));
       if (n % 2 === 1)
         this.counts['dead letters put back'] +=
