@@ -34,6 +34,6 @@ it.each(['--quick', '--rounds=4', '--seconds=1.5'])('bench:compare refuses --doc
 });
 
 it('bench:compare lists the valid rows when given an unknown one', async () => {
-  const wrong = compare('--rows', '2,tables');
-  await expect(wrong).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('no "tables". The rows are') });
+  const wrong = compare('--rows', '2,tabels');
+  await expect(wrong).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('no "tabels". The rows are') });
 });
