@@ -9,12 +9,22 @@ const counts = Object.fromEntries(counters.map((counter) => [counter, 1e9]));
 const range = (first: number, length: number) => Array.from({ length }, (_, i) => first + i);
 
 /** `change` alters the report of a seed, which by default reaches every minimum in a simulated minute. */
-async function run(set: keyof typeof seedSets, change = (_seed: number, _isRepeat: boolean): object => ({})) {
+async function run(
+  set: keyof typeof seedSets,
+  change = (_seed: number, _isRepeat: boolean, _name: string): object => ({}),
+) {
   const ran: string[] = [];
   async function* simulate(seeds: readonly number[], { flags }: { flags: readonly string[] }) {
     for (const seed of seeds) {
       const name = [seed, ...flags].join(' ');
-      yield { seed, simulatedMs: 60_000, traceHash: 'a', faults: {}, counts, ...change(seed, ran.includes(name)) };
+      yield {
+        seed,
+        simulatedMs: 60_000,
+        traceHash: 'a',
+        faults: {},
+        counts,
+        ...change(seed, ran.includes(name), name),
+      };
       ran.push(name);
     }
   }
@@ -41,6 +51,17 @@ it('a release runs further seeds until a rare counter is reached, and fails if n
     failures: ['refused: 0 in all, expected at least 4'],
     seeds: range(1, 720),
   });
+});
+
+it('only a release takes a rare counter from the scenario that aims at it, whose failures count', async () => {
+  const inScenario = (report: object) => (_seed: number, _isRepeat: boolean, name: string) =>
+    name.endsWith('--scenario chains') ? report : { counts: { ...counts, 'chains interrupted': 0 } };
+  const shortfall = 'chains interrupted: 0 in all, expected at least 4';
+  expect(await run('release', inScenario({}))).toEqual({ failures: [], seeds: range(1, 240), runs: 266 });
+  expect((await run('release', inScenario({ counts: {} }))).failures).toEqual([shortfall]);
+  expect((await run('search', inScenario({}))).failures).toEqual([shortfall]);
+  const { failures } = await run('release', inScenario({ checker: 'locks', message: 'two' }));
+  expect(failures[0]).toBe('npm run sim -- --seed 1 --scenario chains: locks: two');
 });
 
 it.each(['release', 'search'] as const)('the set %s fails if a repeated seed has another trace', async (set) => {

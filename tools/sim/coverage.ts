@@ -178,17 +178,29 @@ export function lowRates(reports: readonly SeedReport[], share = 1): string[] {
   );
 }
 
-/** Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. */
+/** For the counters that 240 random seeds seldom reach: the flags of short runs that aim at them. */
+export const aimedRuns: Readonly<Record<string, readonly string[]>> = {
+  'chains interrupted': ['--scenario', 'chains'],
+  'trash number crossed 2^31': ['--scenario', 'queues', '--age', '31'],
+  'trash number crossed 2^32': ['--scenario', 'queues', '--age', '32'],
+};
+
+/**
+ * Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. `aimedCounts` has
+ * what `aimedRuns` add to their counters.
+ */
 export function shortfalls(
   reports: readonly SeedReport[],
   repeats: readonly SeedReport[],
   minHours = minSimulatedHours,
+  aimedCounts: Readonly<Record<string, number>> = {},
 ): string[] {
   const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
   const traces = new Map(reports.map(({ seed, traceHash }) => [seed, traceHash]));
   return [
     ...lowRates(reports),
     ...totalsOf(reports)
+      .map((row) => ({ ...row, total: row.total + (aimedCounts[row.counter] ?? 0) }))
       .filter(({ minimum, total }) => minimum === 'rare' && total < minRareCount)
       .map(({ counter, total }) => `${counter}: ${total} in all, expected at least ${minRareCount}`),
     ...repeats

@@ -32,6 +32,10 @@ const plainCluster = {
   restMs: 50,
 } satisfies Partial<Plan>;
 
+/** An aged cluster grows from the data directory of node 1. */
+export const withAge = (scenario: Scenario, age: Plan['age'] | undefined): Scenario =>
+  age === undefined ? scenario : { ...scenario, plan: { ...scenario.plan, age, bootstrap: 'one by one' } };
+
 /** `only` has the numbers of the faults to keep. Default: all. */
 export function planOfScenario(scenario: Scenario, seed: number | string, only?: readonly number[]): Plan {
   const { workloads, ms } = scenario;

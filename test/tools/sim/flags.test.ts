@@ -8,7 +8,7 @@ it.each([
   ['--seeds=', 2, /^sim: --seeds must be a number, not nothing; npm/],
   ['--store disk', 2, /^sim: --store is js, wasm or any, not disk; npm/],
   ['--scenario locks,frob', 2, /^sim: there is no scenario frob, only deposed-leader, /],
-  ['--scenario locks --age 0', 2, /^sim: a scenario sets --store, --age and --ms itself; npm/],
+  ['--scenario locks --ms 100', 2, /^sim: a scenario sets --store and --ms itself; npm/],
   ['--seconds 0', 2, /^sim: no seed was run; npm/],
 ])('npm run sim %s exits with code %i and prints a hint', async (args, code, text) => {
   const lines: string[] = [];
