@@ -2,24 +2,10 @@
 import { expect, onTestFinished } from 'vitest';
 import { Cluster, type ClusterOptions } from '../support/cluster.js';
 
-declare module 'vitest' {
-  interface TaskMeta {
-    missedTargets?: string[];
-  }
-}
-
-/**
- * Prints a measurement. If it misses its target, the benchmark continues and then fails. With `--mode record`, the miss
- * goes into the JSON report instead, from which `.ci/full` publishes it.
- */
+/** Prints a measurement. If it misses its target, the benchmark continues and then fails. */
 export function report(what: string, figure: number, target: number): void {
-  const line = `${what}: ${figure.toFixed(1)} (target: below ${target})`;
-  console.log(line);
-  if (process.env.MODE !== 'record' || !Number.isFinite(figure)) expect.soft(figure, what).toBeLessThan(target);
-  else if (figure >= target)
-    onTestFinished(({ task: { meta } }) => {
-      meta.missedTargets = [line, ...(meta.missedTargets ?? [])];
-    });
+  console.log(`${what}: ${figure.toFixed(1)} (target: below ${target})`);
+  expect.soft(figure, what).toBeLessThan(target);
 }
 
 export async function elapsedMs(work: () => unknown): Promise<number> {

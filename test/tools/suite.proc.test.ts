@@ -168,18 +168,3 @@ it.each([
 it('a variable that shrinks tests does not reach the stages', async () => {
   expect(await setUp().run([stage('a', 'test -z "$CASES"')])).toMatchObject({ code: 0, ran: 'a' });
 });
-
-it.each([
-  ['record', "report('slow, ms', 7, 5); report('quick, ms', 1, 5);", 0],
-  ['record', "report('slow, ms', 7, 5); throw new Error('a wrong result');", 1],
-  ['record', "report('slow, ms', 7, 5); report('not measured, ms', NaN, 5);", 1],
-  ['test', "report('slow, ms', 7, 5);", 1],
-])('in the mode %s, the timings `%s` exit with %i', async (mode, body, exitCode) => {
-  const { write, run } = setUp();
-  const measure = JSON.stringify(join(root, 'test/timings/measure.ts'));
-  write('scratch/a.test.js', `import { report } from ${measure}; it('a', () => { ${body} });`);
-  const vitest = ['node', join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', '--root', 'scratch'];
-  const { code, page } = await run([{ name: 'timings', command: [...vitest, '--mode', mode], report: 'timings' }]);
-  const published = mode === 'record' ? ['slow, ms: 7.0 (target: below 5)'] : null;
-  expect([code, page.match(/(?<=missed timing target \| ).*(?= \|)/g)]).toEqual([exitCode, published]);
-});

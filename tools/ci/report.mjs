@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem, type } from 'node:os';
 import { promises } from './promises.mjs';
-import { failuresOf, missedTargetsOf, sum } from './runner.mjs';
+import { failuresOf, sum } from './runner.mjs';
 
 export const resultsPage = 'docs/how-it-is-tested.md';
 const maxListedFailures = 20;
@@ -88,7 +88,6 @@ export function formatRelease(run) {
     row('tests that passed', count(sum(run.results, 'tests'))),
     row('random simulation', simulated(run.results)),
     row('planted bugs caught', caught(bugs)),
-    ...missedTargetsOf(run.results).map((line) => row('missed timing target', line)),
     row('stages', run.results.map(({ name }) => name).join(', ')),
     '',
     row('promise', 'checkers and tests', 'planted bugs caught', 'try it'),

@@ -27,24 +27,15 @@ function readTests({ testResults, numPassedTests }) {
   return { tests: numPassedTests, files, failures };
 }
 
-function readTimings(report) {
-  const benchmarks = report.testResults.flatMap((file) => file.assertionResults);
-  const missedTargets = benchmarks.flatMap(({ meta }) => meta.missedTargets ?? []);
-  return { failures: readTests(report).failures, missedTargets };
-}
-
 function readBugs(verdicts) {
   const failures = verdicts.flatMap(({ name, isCaught }) => (isCaught ? [] : `not caught: ${name}`));
   const bugs = verdicts.map(({ name, isCaught }) => ({ name, isCaught }));
   return { bugs, failures: bugs.length > 0 ? failures : ['no bug was tried'] };
 }
 
-const vitestFlags = (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`];
-
 /** For each kind of report: the flags that ask for it, and what it adds to the result of the stage. */
 const reports = {
-  tests: { flags: vitestFlags, read: readTests },
-  timings: { flags: vitestFlags, read: readTimings },
+  tests: { flags: (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`], read: readTests },
   bugs: { flags: (file) => ['--json', file], read: readBugs },
   seeds: { flags: (file) => ['--json', file], read: ({ seeds, hours, failures }) => ({ seeds, hours, failures }) },
 };
@@ -103,8 +94,6 @@ export async function runGroup(group, signal) {
 export const failuresOf = (results) =>
   results.flatMap(({ name, failures }) => failures.map((one) => `${name}: ${one}`));
 
-export const missedTargetsOf = (results) => results.flatMap(({ missedTargets = [] }) => missedTargets);
-
 export const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
 
 /** Runs stages until one fails, and returns the results. */
@@ -130,7 +119,6 @@ export function summarize(results) {
       .slice(0, 20)
       .map(row),
     stages: [...results, { name: 'total', ms: performance.now() }].map(row),
-    'missed targets': missedTargetsOf(results),
     failures,
   };
   for (const [title, lines] of Object.entries(sections))
