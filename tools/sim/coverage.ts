@@ -30,6 +30,7 @@ const gate = { firstSeed: 10_001, seeds: 20, seedsPerWorkload: 3 };
 const kinds = faultKinds.map(({ name }) => name);
 const allRare = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'rare' as const]));
 const isKernelOnly = (plan: Plan): boolean => !plan.stores.includes('js');
+const hasSteadyClocks = (plan: Plan): boolean => !plan.faults.some(({ kind }) => kind.startsWith('clock '));
 const hasTinyThresholds = (plan: Plan): boolean => plan.options.thresholds !== undefined;
 
 /** The minimums of the runs that have a workload and meet the `condition`. */
@@ -110,6 +111,8 @@ export const workloads: readonly Workload[] = [
     { name: 'subscriptions', condition: (plan) => !plan.isSecure },
   ),
   ofWorkload('deployments', { 'jobs done': 8, 'dead letters': 1.5, 'graceful stops checked': 4, 'repeats timed': 0.5 }),
+  // Repeats are timed only until a clock fails.
+  ofWorkload('deployments', {}, { name: 'deployments with steady clocks', condition: hasSteadyClocks }),
   ofWorkload('jobs', { 'jobs of work': 1, 'last deliveries': 1, 'renewed jobs': 0.5, 'dead letters put back': 'rare' }),
   ofWorkload('tables', { 'records written': 5, 'table snapshots checked': 2, 'indexes built': 'rare' }),
   ofWorkload('journal', { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 }),
