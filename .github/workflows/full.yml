@@ -19,8 +19,8 @@ jobs:
         node: [20, 24]
         # The other stages need Kubernetes or an idle machine.
         stage:
-          [lint, types, tests, long-1, long-2, long-3, load-1, load-2, load-3,
-           seeds, mutants, faults, regressions, redis-diff]
+          [lint, types, load-3, seeds, tests, long-1, regressions, long-2, faults,
+           long-3, load-1, redis-diff, load-2, mutants]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init

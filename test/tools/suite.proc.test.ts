@@ -168,3 +168,16 @@ it.each([
 it('a variable that shrinks tests does not reach the stages', async () => {
   expect(await setUp().run([stage('a', 'test -z "$CASES"')])).toMatchObject({ code: 0, ran: 'a' });
 });
+
+it('a missed timing target fails the run, and the page has its figure', async () => {
+  const { write, run } = setUp();
+  const measure = JSON.stringify(join(root, 'test/timings/measure.ts'));
+  const body = "report('slow, ms', 7, 5); report('quick, ms', 1, 5);";
+  write('scratch/a.test.js', `import { report } from ${measure}; it('a', () => { ${body} });`);
+  const command = ['node', join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', '--root', 'scratch'];
+  const { code, page } = await run([{ name: 'timings', command, report: 'timings' }]);
+  expect(code).toBe(1);
+  expect(page.match(/^- .*/gm)).toEqual([
+    expect.stringMatching(/timings: a: .*slow, ms: expected 7 to be less than 5/),
+  ]);
+});

@@ -27,15 +27,26 @@ function readTests({ testResults, numPassedTests }) {
   return { tests: numPassedTests, files, failures };
 }
 
+/** Benchmarks do not count as tests. The message of a missed target has its figure. */
+function readTimings({ testResults }) {
+  const failures = testResults
+    .flatMap((file) => file.assertionResults)
+    .flatMap(({ title, failureMessages }) => failureMessages.map((message) => `${title}: ${message.split('\n')[0]}`));
+  return { failures: [...failures, ...testResults.flatMap(({ message }) => message || [])] };
+}
+
 function readBugs(verdicts) {
   const failures = verdicts.flatMap(({ name, isCaught }) => (isCaught ? [] : `not caught: ${name}`));
   const bugs = verdicts.map(({ name, isCaught }) => ({ name, isCaught }));
   return { bugs, failures: bugs.length > 0 ? failures : ['no bug was tried'] };
 }
 
+const vitestFlags = (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`];
+
 /** For each kind of report: the flags that ask for it, and what it adds to the result of the stage. */
 const reports = {
-  tests: { flags: (file) => ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`], read: readTests },
+  tests: { flags: vitestFlags, read: readTests },
+  timings: { flags: vitestFlags, read: readTimings },
   bugs: { flags: (file) => ['--json', file], read: readBugs },
   seeds: { flags: (file) => ['--json', file], read: ({ seeds, hours, failures }) => ({ seeds, hours, failures }) },
 };
