@@ -80,6 +80,8 @@ export interface Socket {
   readonly queued: number;
   /** Unsent bytes of the current write, if known. `queued` counts that write in full until it completes. */
   readonly inFlight?: number | undefined;
+  /** Whether the node itself delays the queued bytes, so that the client is not to blame. */
+  readonly isOutputHeld?: boolean | undefined;
   /** Queues bytes. The caller must not change them until `queued` is zero: then the system has copied all of them. */
   write(bytes: Uint8Array): void;
   /** Writes `bytes[start, end)`. Bytes that cannot be sent now are copied, so the caller may reuse the buffer. */

@@ -6,6 +6,7 @@ import { TLS_HANDSHAKE } from '../protocol/sniff.js';
 import type { ClientMemory } from '../server/clients/memory/client-memory.js';
 import { type Holder, Lease } from '../server/clients/memory/pool.js';
 import { HttpError, keepAliveSeconds, minBytesPerSecond, transferSeconds } from './limits.js';
+import type { Pacer } from './pacer.js';
 import type { Session } from './session.js';
 
 /** The seconds that each phase may take. The node's own timeouts bound a running request. */
@@ -28,15 +29,17 @@ export class HttpConnection extends Duplex {
   /** One of these two leases reserves memory for the current request's body until the response is sent. */
   readonly lease: Lease;
   readonly largeLease: Lease;
+  readonly pacer: Pacer;
   #awaitsMemory = false;
   #transferredBytes = 0;
   #secondsLeft = transferSeconds;
   #isInHandshake = false;
   #onDrain: (() => void) | undefined;
 
-  constructor(socket: Socket, tls: Tls | undefined, { pools }: ClientMemory) {
+  constructor(socket: Socket, tls: Tls | undefined, { pools }: ClientMemory, pacer: Pacer) {
     super({ decodeStrings: false });
     this.socket = socket;
+    this.pacer = pacer;
     const holder: Holder = {
       isAwaited: () => this.#awaitsClient,
       transferredBytes: () => this.#transferredBytes,

@@ -17,6 +17,7 @@ export class Link implements Socket {
   readonly remote: string;
   /** Whether the node has stopped writing. Earlier replies may still be queued. */
   isClosed = false;
+  isOutputHeld = false;
   readonly #timers: Timers;
   readonly #replies = new ReplyQueue();
   #handlers: SocketHandlers | undefined;

@@ -1,6 +1,5 @@
 /** Sends a short response whole, and a long one as fast as the client reads it. */
 import type { ServerResponse } from 'node:http';
-import { setImmediate } from 'node:timers/promises';
 import type { HttpConnection } from './connection.js';
 import type { ReplyEncoder } from './replies.js';
 import { pieceBytes } from './reply-queue.js';
@@ -61,7 +60,10 @@ export class ResponseWriter {
     await new Promise((resolve) => this.#response.write(this.#takeText(), 'latin1', resolve));
     if (this.#bytesSinceYield < yieldAfterBytes) return;
     this.#bytesSinceYield = 0;
-    await setImmediate();
+    const { link } = this.#client.session!;
+    link.isOutputHeld = true;
+    await this.#client.pacer.pause();
+    link.isOutputHeld = false;
   }
 
   #takeText(): string {

@@ -25,6 +25,7 @@ import {
   stopping,
   unknownOutcome,
 } from './limits.js';
+import { Pacer } from './pacer.js';
 import { batchKindOf, parseCall } from './requests.js';
 import { respond } from './response-writer.js';
 import { answer } from './responses.js';
@@ -41,6 +42,7 @@ export class RestServer {
   readonly #http = createServer({ keepAliveTimeout: keepAliveSeconds * 1_000, requireHostHeader: false });
   readonly #clients = new Set<HttpConnection>();
   readonly #excessClients = new Set<HttpConnection>();
+  readonly #pacer: Pacer;
   /** Runs while there are clients. */
   #ticker: Timer | undefined;
 
@@ -64,6 +66,7 @@ export class RestServer {
   private constructor(runtime: NodeRuntime, takesAnyHost: boolean) {
     this.#runtime = runtime;
     this.#takesAnyHost = takesAnyHost;
+    this.#pacer = new Pacer(() => runtime.node.replica.now());
     // Otherwise node:http drops the pending responses when a client closes its sending side.
     Object.assign(this.#http, { httpAllowHalfOpen: true });
     this.#http.on('request', (request, response) => this.#enqueue(request, response));
@@ -72,9 +75,10 @@ export class RestServer {
 
   #accept(socket: Socket): void {
     const { env, node } = this.#runtime;
+    this.#pacer.onAccept();
     const isAdmitted = node.connections.admitExternal();
     if (!isAdmitted && this.#excessClients.size >= maxExcess) return void socket.destroy();
-    const client = new HttpConnection(socket, env.network.tls, node.connections.memory);
+    const client = new HttpConnection(socket, env.network.tls, node.connections.memory, this.#pacer);
     if (!isAdmitted) this.#excessClients.add(client);
     if (this.#clients.add(client).size === 1) this.#ticker = env.timers.every(1_000, () => this.#tick());
     client.on('close', () => {

@@ -42,6 +42,10 @@ export class PacedSocket implements Socket {
     return this.#socket.queued + this.#shortOutputBytes;
   }
 
+  get isOutputHeld(): boolean | undefined {
+    return this.#socket.isOutputHeld;
+  }
+
   get inFlight(): number | undefined {
     return this.#socket.inFlight;
   }

@@ -70,6 +70,7 @@ export class UnreadOutput implements Holder {
 
   isAwaited(): boolean {
     const { paced, socket } = this.#connection;
+    if (socket.isOutputHeld) return false;
     return paced ? paced.isBlocked : socket.queued > 0;
   }
 
