@@ -139,6 +139,43 @@ describe('a large transaction that waits for its turn', () => {
   });
 });
 
+describe('a write of a large transaction that finds no space in the heap', () => {
+  const sets = Array.from({ length: 14 }, (_, i) => `SET k${i} ${value}\n`);
+
+  /** Fills the heap with other clients' partial requests, and writes until a SET gets no OK. */
+  function starved(): { h: Harness; others: number[]; writer: number; index: number } {
+    const h = started();
+    h.nowMs += 1_000;
+    const writer = begin(h);
+    const others = Array.from({ length: 40 }, () => h.open());
+    for (const slot of others) expect(h.send(slot, 'PING'.padEnd(400_000))).toBe('');
+    let reply = 'OK\n';
+    let index = -1;
+    while (reply === 'OK\n' && ++index < sets.length) reply = h.send(writer, sets[index]!);
+    expect(reply).toBe('');
+    return { h, others, writer, index };
+  }
+
+  test('waits until other requests have freed their memory', () => {
+    const { h, others, writer, index } = starved();
+    for (const slot of others) expect(h.send(slot, '\n')).toBe('PONG\n');
+    h.store.refuseHeld(h.nowMs - 1, 'timeout');
+    expect(h.send(writer, 'COMMIT\nCOUNT\n')).toBe(`OK\nOK\n(integer) ${index + 1}\n`);
+    expect(h.send(writer, `GET k${index}\n`) === `"${value}"\n`).toBe(true);
+  });
+
+  test('is refused once it has waited too long, however often it was retried', () => {
+    const { h, writer, index } = starved();
+    const startedAt = h.nowMs;
+    h.nowMs += 1_000;
+    h.store.refuseHeld(startedAt - 1, 'timeout');
+    expect(h.send(writer, '')).toBe('');
+    h.store.refuseHeld(startedAt, 'timeout');
+    expect(h.send(writer, '')).toMatch(/^ERR out-of-memory this node has no memory for more requests/);
+    expect(h.send(writer, `GET k${index}\nROLLBACK\n`)).toBe('(nil)\nOK\n');
+  });
+});
+
 test('a large transaction waits while an undecided replay fills the budget', () => {
   const h = started();
   const waiter = begin(h, `SET a ${value}\n`);

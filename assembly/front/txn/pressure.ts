@@ -9,8 +9,8 @@
  *   the heap is free, large transactions lose their old snapshots but stay open (txn.ts). A small transaction keeps its
  *   snapshot until the next entry needs that memory.
  *
- * Invariants: connections wait only while `front.overdraftTxn` is set or a replay is counted. COMMIT and ROLLBACK
- * never wait here.
+ * Invariants: connections wait only while `front.overdraftTxn` is set, while a replay is counted, or for a limited time
+ * after an allocation has failed. COMMIT and ROLLBACK never wait here.
  */
 import { Cause, conn, connWakeWaiting } from '../conn';
 import { front } from '../front';
@@ -38,6 +38,17 @@ export function admitGrowth(txn: Transaction): bool {
   front.overdrawingSince = front.now;
   txn.mayOverdraw = true;
   return true;
+}
+
+/**
+ * Whether a write of `valueBytes` that found no space in the heap should wait, with Cause.BUDGET. The budget does not
+ * guarantee contiguous pages: an entry, compaction or other requests may hold them for a moment. But idle clients may
+ * hold them forever, so the wait ends like any other wait for capacity, at `refuseHeld`, which also triggers retries.
+ */
+export function awaitsHeapSpace(txn: Transaction, valueBytes: u32): bool {
+  if (txn.bytes + valueBytes < LARGE_BYTES) return false;
+  if (txn.starvedSince == 0) txn.starvedSince = front.now;
+  return txn.starvedSince > front.refusedSince;
 }
 
 /** Counts a replay that the host begins, or with negative `bytes`, one that it has decided. */
