@@ -19,7 +19,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
 import { compilers, compilersWithPage, install, isInstalled, run, say } from './packages.mjs';
-import { allBuilds, isBuilt, packageBuilds, runtimeBuilds } from './stamp.mjs';
+import { allBuilds, outdated, packageBuilds, runtimeBuilds } from './stamp.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -64,7 +64,7 @@ const testBuilds = allBuilds(root).filter((build) => flag !== '--smoke' || !buil
 const wanted = buildsByFlag[flag] ?? testBuilds;
 const needsVite = wanted.includes('page') || wanted.includes('bundle');
 const needed = buildsByFlag[flag] && (needsVite ? compilersWithPage : compilers);
-const stale = () => wanted.filter((build) => !isBuilt(root, build));
+const stale = () => outdated(root, wanted);
 
 if (wasJustInstalled() && !isInstalled(root, needed)) {
   if (stale().length > 0)
