@@ -19,8 +19,8 @@ jobs:
         node: [20, 24]
         # The other stages need Kubernetes or an idle machine.
         stage:
-          [lint, types, load-3, seeds, tests, long-1, regressions, long-2, faults,
-           long-3, load-1, redis-diff, load-2, mutants]
+          [lint, types, tests, regressions, load-3, long-1, mutants, long-2, faults,
+           long-3, load-1, redis-diff, load-2, seeds]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
