@@ -6,12 +6,13 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Client } from '../../src/client/client.js';
+import { Client, connect, defineTable, unchecked } from '../../src/client/client.js';
 import { type RespValue, respValue } from '../../src/protocol/resp-client.js';
 import { request } from '../redis/fixtures.js';
 import { RespConnection } from '../redis/play.js';
 import {
   freePort,
+  hangMs,
   NodePlace,
   removeDirectory,
   runProgram,
@@ -20,7 +21,16 @@ import {
 } from '../support/cluster.js';
 import { released, releases, unpack } from '../support/released.js';
 
+type Person = { id: string; mail: string; team: string; rank: string | number | boolean | null };
+
 interface Expected {
+  readonly table?: {
+    readonly name: string;
+    readonly unique: { readonly mail: ['mail'] };
+    readonly indexes: { readonly byRank: ['team', 'rank'] };
+    readonly records: readonly Person[];
+    readonly cursorAfterThree: string;
+  };
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly ruled?: {
@@ -107,6 +117,18 @@ async function expectValues(client: Client, expected: Expected): Promise<void> {
   expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
 }
 
+async function expectTable({ port }: NodePlace, { table }: Expected): Promise<void> {
+  if (!table) return;
+  const { name, unique, indexes, records, cursorAfterThree } = table;
+  const db = connect(`127.0.0.1:${port}`, { timeoutMs: hangMs });
+  onTestFinished(() => db.close());
+  const people = db.table(defineTable(name, { schema: unchecked<Person>(), unique, indexes }));
+  expect(await people.page('byRank', { limit: 3 })).toEqual({ items: records.slice(0, 3), next: cursorAfterThree });
+  expect((await people.page('byRank', { after: cursorAfterThree })).items).toEqual(records.slice(3));
+  expect(await people.verify()).toEqual({ records: records.length, missing: 0, extra: 0, invalid: [] });
+  await db.close();
+}
+
 /** It has to wait for the data version to rise. */
 async function expectWritingScript({ port }: NodePlace): Promise<void> {
   const redis = new RespConnection(port);
@@ -151,6 +173,7 @@ it.each(
     const client = await Client.connect(node.address);
     await expectValues(client, expected);
     if (store === 'wasm') await expectCollections(node, expected);
+    if (store === 'wasm') await expectTable(node, expected);
     if (store === 'wasm') await expectUserAndScript(node, expected);
     if (store === 'wasm') await expectCommandRules(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);
@@ -186,6 +209,7 @@ it.each(
   await expectValues(client, expected);
   client.close();
   await expectCollections(node, expected);
+  await expectTable(node, expected);
   await expectUserAndScript(node, expected);
   await expectCommandRules(node, expected);
 });
