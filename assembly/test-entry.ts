@@ -90,8 +90,18 @@ export const VS_PUBLISHED = offsetof<Published>('revision');
 export const VS_NEWEST = offsetof<Published>();
 
 // The parts of a record, for tests that have its address.
-export function recKey(record: RecordHeader): u32 { return record.key; }
-export function recKeyLen(record: RecordHeader): u32 { return record.keyLength; }
-export function recValue(record: RecordHeader): u32 { return record.value; }
-export function recValueLen(record: RecordHeader): u32 { return record.valueLength; }
-export function recRevision(record: RecordHeader): u64 { return record.revision; }
+export function recKey(record: RecordHeader): u32 {
+  return record.key;
+}
+export function recKeyLen(record: RecordHeader): u32 {
+  return record.keyLength;
+}
+export function recValue(record: RecordHeader): u32 {
+  return record.value;
+}
+export function recValueLen(record: RecordHeader): u32 {
+  return record.valueLength;
+}
+export function recRevision(record: RecordHeader): u64 {
+  return record.revision;
+}

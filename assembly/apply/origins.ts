@@ -28,7 +28,9 @@ export class Origin {
   sequence: u64;
 
   /** Start counter and nonce as one number. */
-  get incarnation(): u64 { return load<u64>(changetype<usize>(this), 16); }
+  get incarnation(): u64 {
+    return load<u64>(changetype<usize>(this), 16);
+  }
 }
 
 // @ts-ignore: decorator
@@ -44,7 +46,9 @@ class OriginValue {
   nonce: u32;
   sequence: u64;
 
-  get incarnation(): u64 { return load<u64>(changetype<usize>(this)); }
+  get incarnation(): u64 {
+    return load<u64>(changetype<usize>(this));
+  }
 }
 
 // @ts-ignore: decorator

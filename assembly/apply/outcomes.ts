@@ -35,8 +35,18 @@
  */
 import { ARGS_BASE, OUTCOMES_STATE } from '../layout';
 import {
-  asStream, BLOCK_HEADER, blockEnd, chainAt, chainBytes, chainFirst, chainReserve, chainAdvance, clearLast, dropFirst,
-  nextBlock, Stream,
+  asStream,
+  BLOCK_HEADER,
+  blockEnd,
+  chainAt,
+  chainBytes,
+  chainFirst,
+  chainReserve,
+  chainAdvance,
+  clearLast,
+  dropFirst,
+  nextBlock,
+  Stream,
 } from '../memory/chain';
 import { channelAt, fronts } from '../memory/fronts';
 import { addressOf, copy, pad4 } from '../memory/memory';
@@ -228,11 +238,19 @@ export class Outcome {
   deletedKeys: u32;
 
   // The 64-bit values overlay the fields above. They are getters because their offsets are not 8-byte aligned.
-  get integer(): i64 { return load<i64>(changetype<usize>(this), 4); }
-  get number(): u64 { return load<u64>(changetype<usize>(this), 4); }
-  get owner(): u64 { return load<u64>(changetype<usize>(this), 12); }
+  get integer(): i64 {
+    return load<i64>(changetype<usize>(this), 4);
+  }
+  get number(): u64 {
+    return load<u64>(changetype<usize>(this), 4);
+  }
+  get owner(): u64 {
+    return load<u64>(changetype<usize>(this), 12);
+  }
   /** The address of the bytes that follow `length`. */
-  get data(): usize { return changetype<usize>(this) + 8; }
+  get data(): usize {
+    return changetype<usize>(this) + 8;
+  }
 }
 
 // @ts-ignore: decorator
@@ -246,7 +264,7 @@ export function outcomeSlot(at: usize): u32 {
 }
 
 export function outcomeKind(at: usize): u32 {
-  return <u32>asOutcome(at).kindAndFlags & 63;
+  return (<u32>asOutcome(at).kindAndFlags) & 63;
 }
 
 export function outcomeError(at: usize): u32 {

@@ -80,7 +80,9 @@ export class Request {
   slotAndKind: u32;
   length: u32; // size of `data` in bytes; kinds without data lack this field
 
-  get data(): usize { return changetype<usize>(this) + 8; }
+  get data(): usize {
+    return changetype<usize>(this) + 8;
+  }
 }
 
 // @ts-ignore: decorator

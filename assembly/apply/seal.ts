@@ -39,6 +39,7 @@ export const MAX_OPERATIONS: u32 = STAGE_SIZE - OPERATIONS - 4096;
  */
 export const MAX_EXPECTED: u32 = <u32>MAX_CARRIED / 2;
 
+
 @unmanaged
 class SealState {
   firstFront: u32;
@@ -53,6 +54,7 @@ class SealedEntry {
   partCount: u32;
 }
 const sealedEntry = changetype<SealedEntry>(ARGS_BASE);
+
 
 @unmanaged
 class Part {

@@ -21,6 +21,7 @@ import { addressOf, check, FAIL_REQUESTS, none } from '../memory/memory';
 import { leavesOwed, SPARE_PAGES } from '../memory/pages';
 import { serveHolders } from '../table/holders';
 
+
 @unmanaged
 export class UndecidedState {
   first: requests.RequestList;

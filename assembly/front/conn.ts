@@ -92,13 +92,27 @@ export class Connection {
   }
 
   // The addresses of the lists' fields, for lists.ts.
-  get queuedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queued'); }
-  get queuedTransformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedTransforms'); }
-  get queuedArgsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('queuedArgs'); }
-  get watchedHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('watched'); }
-  get transformsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('transforms'); }
-  get commandsHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('commands'); }
-  get deferredHolder(): usize { return changetype<usize>(this) + offsetof<Connection>('deferred'); }
+  get queuedHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('queued');
+  }
+  get queuedTransformsHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('queuedTransforms');
+  }
+  get queuedArgsHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('queuedArgs');
+  }
+  get watchedHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('watched');
+  }
+  get transformsHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('transforms');
+  }
+  get commandsHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('commands');
+  }
+  get deferredHolder(): usize {
+    return changetype<usize>(this) + offsetof<Connection>('deferred');
+  }
 }
 
 /** The bits of `Connection.flags`. */
@@ -205,7 +219,7 @@ export function conn(slot: u32): Connection {
 }
 
 export function connSlot(c: Connection): u32 {
-  return <u32>(changetype<usize>(c) - (OWN + F_CONN)) >> CONN_SHIFT;
+  return (<u32>(changetype<usize>(c) - (OWN + F_CONN))) >> CONN_SHIFT;
 }
 
 /** The transaction of a connection that is known to have one. */

@@ -8,7 +8,7 @@ import { F_STORED_KEYS, OWN } from '../layout';
 const USED_RESERVED_PREFIX: u8 = 128;
 
 export function setDatabase(slot: u32, database: u32): void {
-  conn(slot).database = (conn(slot).database & USED_RESERVED_PREFIX) | <u8>database;
+  conn(slot).database = (conn(slot).database & USED_RESERVED_PREFIX) | (<u8>database);
 }
 
 /**

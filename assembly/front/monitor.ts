@@ -24,11 +24,13 @@ const MONITOR_ARG_BYTES: u32 = 1024;
 const BUFFER_BYTES: u32 = 512 << 10;
 const MAX_COMMAND_BYTES: u32 = 8 + MONITOR_ARGS * (4 + MONITOR_ARG_BYTES);
 
+
 @unmanaged
 class MonitorBuffer {
   bytes: u32;
   droppedCommands: u32;
 }
+
 
 @unmanaged
 class MonitoredCommand {

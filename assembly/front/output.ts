@@ -24,8 +24,17 @@
 import { copyWithSlack, front } from './front';
 import { formatInteger } from '../apply/operations/integer';
 import {
-  BLOCK_HEADER, chainAddFixed, chainAt, chainBytes, chainFirst, chainHasSpace, chainTryAdd, chainAdvance, detachBlocks,
-  dropFirst, freeBlock,
+  BLOCK_HEADER,
+  chainAddFixed,
+  chainAt,
+  chainBytes,
+  chainFirst,
+  chainHasSpace,
+  chainTryAdd,
+  chainAdvance,
+  detachBlocks,
+  dropFirst,
+  freeBlock,
 } from '../memory/chain';
 import { F_OUTPUT, F_OUTPUT_CHAIN, F_SPARE, F_SPARE_SIZE, OWN } from '../layout';
 import { allArgsBytes, putAllArgs, argCount } from './input/arg-list';
@@ -64,7 +73,9 @@ class OutputRecord {
   eventArg: u64;
 
   /** Overlays `eventArg` in an event whose payload begins with a u32. */
-  set eventNumber(n: u32) { store<u32>(changetype<usize>(this), n, 8); }
+  set eventNumber(n: u32) {
+    store<u32>(changetype<usize>(this), n, 8);
+  }
 }
 
 // @ts-ignore: decorator
@@ -72,6 +83,7 @@ class OutputRecord {
 function asOutputRecord(at: usize): OutputRecord {
   return changetype<OutputRecord>(at);
 }
+
 
 @unmanaged @at(F_OUTPUT)
 export class Output {

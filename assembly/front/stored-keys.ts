@@ -13,6 +13,7 @@ export namespace Mode {
   export const ENABLING: u32 = 1;
 }
 
+
 @unmanaged @at(F_DATABASES)
 export class Databases {
   mode: u32;
@@ -36,7 +37,7 @@ export function mayHaveDatabases(): bool {
 }
 
 export function prefixOf(database: u32): u64 {
-  return DB_MARK | (<u64>database << 56);
+  return DB_MARK | ((<u64>database) << 56);
 }
 
 /** The length of a stored key's database prefix; 0 if it has none. */

@@ -26,6 +26,7 @@ const COMMAND_BYTES = <u32>offsetof<Command>();
 const CLASS_WRITE: u32 = 1;
 const NAMES_MASK: u32 = 63;
 
+
 @unmanaged
 export class BlobHeader {
   magic: u32;
@@ -78,13 +79,27 @@ export class Command {
   helpOffset: u32;
   helpLength: u32;
 
-  get name(): usize { return changetype<usize>(this); }
-  get nameLength(): u32 { return 8 - (<u32>clz(this.letters) >> 3); }
-  get writes(): bool { return this.kind == CLASS_WRITE; }
-  get inTransaction(): bool { return (this.flags & 1) != 0; }
-  get takesSequence(): bool { return (this.flags & 2) != 0; }
-  get usage(): usize { return TEXT_BASE + this.usageOffset; }
-  get help(): usize { return TEXT_BASE + this.helpOffset; }
+  get name(): usize {
+    return changetype<usize>(this);
+  }
+  get nameLength(): u32 {
+    return 8 - ((<u32>clz(this.letters)) >> 3);
+  }
+  get writes(): bool {
+    return this.kind == CLASS_WRITE;
+  }
+  get inTransaction(): bool {
+    return (this.flags & 1) != 0;
+  }
+  get takesSequence(): bool {
+    return (this.flags & 2) != 0;
+  }
+  get usage(): usize {
+    return TEXT_BASE + this.usageOffset;
+  }
+  get help(): usize {
+    return TEXT_BASE + this.helpOffset;
+  }
 }
 
 /** The reply to HELP without a name. */

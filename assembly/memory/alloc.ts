@@ -31,8 +31,26 @@
 import { HEAP_BASE, OWN, OWNERS_BASE } from '../layout';
 import { check, FAIL_ACCOUNTING, FAIL_CANARY, FAIL_FREE } from './memory';
 import {
-  allocatePages, firstHeapPage, holdFree, KIND_BLOCKS, KIND_FENCED, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, KIND_NONE,
-  KIND_RUN, OWNER, Owner, ownPool, Page, PAGE_BYTES, pageEntry, pageOf, paidPages, releasePages, segmentPages,
+  allocatePages,
+  firstHeapPage,
+  holdFree,
+  KIND_BLOCKS,
+  KIND_FENCED,
+  KIND_FENCED_RUN,
+  KIND_FREE,
+  KIND_HELD,
+  KIND_NONE,
+  KIND_RUN,
+  OWNER,
+  Owner,
+  ownPool,
+  Page,
+  PAGE_BYTES,
+  pageEntry,
+  pageOf,
+  paidPages,
+  releasePages,
+  segmentPages,
   totalPages,
 } from './pages';
 
@@ -231,7 +249,7 @@ export function freePagesOf(front: u32): void {
 
 /** Frees the pages and runs that hold records (`front` is 0), or those of a front. */
 function freeAll(front: u32): void {
-  for (let page = firstHeapPage(); page < totalPages(); ) {
+  for (let page = firstHeapPage(); page < totalPages();) {
     const pages = segmentPages(page);
     const entry = pageEntry(page);
     const kind = entry.kind;

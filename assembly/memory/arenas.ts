@@ -58,6 +58,7 @@ export class Arenas {
 }
 export const arenas = changetype<Arenas>(ARENAS_STATE);
 
+
 @unmanaged
 class Segment {
   live: u32;

@@ -32,8 +32,20 @@ import { moveNode } from '../order/tree';
 import { IndexNode, UNLINKED_NODE } from '../order/node';
 import { check, FAIL_COMPACT } from './memory';
 import {
-  firstHeapPage, growWhole, heap, KIND_BLOCKS, KIND_FENCED_RUN, KIND_FREE, KIND_HELD, PAGE_BYTES, pageBudget, pageEntry,
-  reserve, segmentPages, splitFree, totalPages,
+  firstHeapPage,
+  growWhole,
+  heap,
+  KIND_BLOCKS,
+  KIND_FENCED_RUN,
+  KIND_FREE,
+  KIND_HELD,
+  PAGE_BYTES,
+  pageBudget,
+  pageEntry,
+  reserve,
+  segmentPages,
+  splitFree,
+  totalPages,
 } from './pages';
 import { isPending, movePending } from '../table/pending';
 import { anyReaders } from '../table/readers';
@@ -44,6 +56,7 @@ import { sweep } from '../table/sweep';
 import { locateRecord, slotRecord, tableBytes } from '../table/table';
 import { allReclaimed, moveKept, moveRecord, nextEpoch, openGate, removeDeletions } from '../table/version';
 import { snapshotRunning } from '../table/snapshot-state';
+
 
 @unmanaged
 export class CompactState {
@@ -163,7 +176,7 @@ function beginWindow(need: u32): bool {
   if (compaction.failures == MAX_FAILED) return false;
   if (!chooseWindow(need + EXTRA_PAGES, u32.MAX_VALUE) && !chooseWindow(need, u32.MAX_VALUE) && !chooseShorter(need))
     return false;
-  for (let page = compaction.first; page < compaction.end; ) {
+  for (let page = compaction.first; page < compaction.end;) {
     const pages = segmentPages(page);
     alloc.fence(page);
     page += pages;

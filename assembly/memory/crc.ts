@@ -86,6 +86,6 @@ function crcByTables(p: u32, n: u32, c: u32): u32 {
     c = word(12, load<u32>(p) ^ c) ^ word(8, load<u32>(p, 4)) ^ word(4, load<u32>(p, 8)) ^ word(0, load<u32>(p, 12));
   }
   for (; n >= 4; n -= 4, p += 4) c = word(0, load<u32>(p) ^ c);
-  for (; n > 0; n--, p++) c = entry(0, c ^ <u32>load<u8>(p)) ^ (c >> 8);
+  for (; n > 0; n--, p++) c = entry(0, c ^ (<u32>load<u8>(p))) ^ (c >> 8);
   return c;
 }

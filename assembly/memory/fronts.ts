@@ -11,6 +11,7 @@ import { F_BLOCKS, F_BLOCKS_SIZE, F_CHANNEL, FRONT_FIXED, FRONT_SIZE, FRONTS_STA
 import { Stream } from './chain';
 import { addressOf, none } from './memory';
 
+
 @unmanaged
 export class Fronts {
   listLength: u32; // high-water mark of the list of fronts

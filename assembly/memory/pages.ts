@@ -40,6 +40,7 @@ export class Page {
   prev: u16; // previous page on the same list, or 0
 }
 
+
 @unmanaged
 export class Heap {
   total: u32; // current size of memory, in pages
@@ -288,11 +289,7 @@ function binOf(n: u32): u32 {
 
 function findRun(n: u32): u32 {
   let bin = binOf(n);
-  for (
-    let page = load<u32>(PAGES_STATE + (bin << 2), PS_BINS);
-    page != 0;
-    page = <u32>pageEntry(page).next
-  ) {
+  for (let page = load<u32>(PAGES_STATE + (bin << 2), PS_BINS); page != 0; page = <u32>pageEntry(page).next) {
     if (pageEntry(page).length >= n) return page;
   }
   for (bin++; bin < 17; bin++) {

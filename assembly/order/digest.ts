@@ -10,6 +10,7 @@ import { isBefore } from './word';
 import { lastExamined, listKeys } from './walk';
 import { none } from '../memory/memory';
 
+
 @unmanaged
 export class Digest {
   sum: u64; // sum of the key hashes, mod 2^64

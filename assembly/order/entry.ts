@@ -46,9 +46,9 @@ export function isExact(encodedOffset: u32): bool {
 // @ts-ignore: decorator
 @inline
 export function exactWord(node: IndexNode, i: u32, offset: u32): u64 {
-  const word = <u64>(storedWord(node, i) & 0xffffff) << 24;
-  const extraSymbols: u64 = node.level == 0 ? 0xffffff : <u64>load<u32>(addressOf(node) + (i << 2), N_MORE) >> 8;
-  return (<u64>offset << 48) | word | extraSymbols;
+  const word = (<u64>(storedWord(node, i) & 0xffffff)) << 24;
+  const extraSymbols: u64 = node.level == 0 ? 0xffffff : (<u64>load<u32>(addressOf(node) + (i << 2), N_MORE)) >> 8;
+  return ((<u64>offset) << 48) | word | extraSymbols;
 }
 
 /** The partial-key word of entry `i` (not the first). Reads the keys if the offset is not stored exactly. */
@@ -61,8 +61,8 @@ export function wordAt(node: IndexNode, i: u32): u64 {
 export function setWordAt(node: IndexNode, i: u32, word: u64): void {
   const offset = storedOffset(offsetOf(word), <u32>node.base);
   const exact = isExact(offset);
-  store<u32>(addressOf(node) + (i << 2), (offset << 24) | (exact ? <u32>(word >> 24) & 0xffffff : 0), N_WORDS);
-  if (node.level != 0) store<u32>(addressOf(node) + (i << 2), <u32>word << 8, N_MORE);
+  store<u32>(addressOf(node) + (i << 2), (offset << 24) | (exact ? (<u32>(word >> 24)) & 0xffffff : 0), N_WORDS);
+  if (node.level != 0) store<u32>(addressOf(node) + (i << 2), (<u32>word) << 8, N_MORE);
 }
 
 /**

@@ -37,8 +37,8 @@ function setHeadAt(node: IndexNode, i: u32, head: i32): void {
 export function headOf(key: u32, length: u32, skipBytes: u32): i32 {
   // Load backwards to stay within the key, then shift out the earlier bytes.
   const end = min(length, skipBytes + 4);
-  const bytes = <u64>bswap<u32>(load<u32>(key + end - 4)) << <u64>((skipBytes + 4 - end) << 3);
-  return <i32>bytes ^ MIN_HEAD;
+  const bytes = (<u64>bswap<u32>(load<u32>(key + end - 4))) << (((skipBytes + 4 - end) << 3) as u64);
+  return (<i32>bytes) ^ MIN_HEAD;
 }
 
 /**
@@ -108,12 +108,12 @@ export function advanceHead(node: IndexNode, at: u32, word: u64): void {
   if (at == 0 || offset < skipBytes || offset == FAR_OFFSET) return updateHead(node, at);
   if (offset >= skipBytes + 4) return;
   let shift = (skipBytes + 3 - offset) << 3;
-  let bytes = ((<u32>(headAt(node, at) ^ MIN_HEAD) >> shift) & ~0xff) | (<u32>(word >> 40) & 0xff);
+  let bytes = (((<u32>(headAt(node, at) ^ MIN_HEAD)) >> shift) & ~0xff) | ((<u32>(word >> 40)) & 0xff);
   for (let symbols = <u32>(word >> 8); shift != 0 && symbols >> 24 != 0; symbols <<= 8, shift -= 8) {
     if (symbols >> 24 == UNKNOWN) return updateHead(node, at);
     bytes = (bytes << 8) | ((symbols >> 24) - 1);
   }
-  setHeadAt(node, at, <i32>(bytes << shift) ^ MIN_HEAD);
+  setHeadAt(node, at, (<i32>(bytes << shift)) ^ MIN_HEAD);
 }
 
 export function clearHeads(node: IndexNode): void {

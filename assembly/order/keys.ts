@@ -16,8 +16,25 @@ import { setWordAt } from './entry';
 import { hasNodePrefix } from './heads';
 import { addLeafEntry, dropLeafEntry } from './leaf';
 import {
-  childAt, IndexNode, lockNodes, MAX_ENTRIES, N_HEADS, N_SKIP, nameAt, NODE_OF_ORDER, OR_KEYS, OR_LEAVERS, order, Order,
-  orderWork, pathAt, pathNode, setNameAt, setPath, tryNode, unlockNodes,
+  childAt,
+  IndexNode,
+  lockNodes,
+  MAX_ENTRIES,
+  N_HEADS,
+  N_SKIP,
+  nameAt,
+  NODE_OF_ORDER,
+  OR_KEYS,
+  OR_LEAVERS,
+  order,
+  Order,
+  orderWork,
+  pathAt,
+  pathNode,
+  setNameAt,
+  setPath,
+  tryNode,
+  unlockNodes,
 } from './node';
 import { childByHeads, findChild, findIn, findKey, findLeaf, findName, SAME_WORD, UNDECIDED } from './search';
 import { mayJoin, removeEntry, splitNode } from './tree';

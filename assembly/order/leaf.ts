@@ -67,6 +67,6 @@ function joinStoredWords(b: u32, c: u32): u32 {
   const sharedBytes = <i32>(b >> 24) - <i32>(c >> 24);
   // c shares its first `sharedBytes` bytes with b; the rest come from c.
   const ownSymbols = (min(((c >> 16) & 0xff) + 1, UNKNOWN) << 8) | ((c >> 8) & 0xff);
-  const shift = <u32>min(sharedBytes - 1, 2) << 3;
+  const shift = (<u32>min(sharedBytes - 1, 2)) << 3;
   return select<u32>(c, (b & ~(0xffff >> shift)) | (ownSymbols >> shift), sharedBytes <= 0);
 }

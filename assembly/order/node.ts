@@ -20,6 +20,7 @@ export class IndexNode {
   kind: u32; // NODE_OF_ORDER, or UNLINKED_NODE when the index holds it no longer
 }
 
+
 @unmanaged
 export class Order {
   root: IndexNode;

@@ -104,11 +104,11 @@ export function childByHeads(node: nodes.IndexNode, key: u32, length: u32, skip:
   const target = headOf(key, length, skip);
   const at = lastNotGreater(node, target);
   const diff = <u32>(headAt(node, at) ^ target);
-  const equalBytes = <u32>clz(diff) >> 3;
+  const equalBytes = (<u32>clz(diff)) >> 3;
   if (diff == 0) return UNDECIDED;
   // If the last equal byte is 0, it may be padding after the end of a key, so the heads cannot decide.
-  const bytes = 0x1_0000_0000 | <u64>(<u32>target ^ 0x80000000);
-  if (((bytes >> <u64>(32 - (equalBytes << 3))) & 0xff) == 0) return UNDECIDED;
+  const bytes = 0x1_0000_0000 | (<u64>((<u32>target) ^ 0x80000000));
+  if (((bytes >> (<u64>(32 - (equalBytes << 3)))) & 0xff) == 0) return UNDECIDED;
   store<u32>(result, select<u32>(differs, skip + equalBytes, at == 0));
   return at;
 }

@@ -31,8 +31,22 @@ import { check, FAIL_ORDER } from '../memory/memory';
 import { namedRecord } from '../table/table';
 import { addEntry, chooseBase, copyEntries, dropEntry, setWordAt, wordAt, wordFromFirst } from './entry';
 import {
-  childAt, freeNode, IndexNode, lockNodes, MAX_ENTRIES, nameAt, newNode, order, orderWork, pathAt, pathNode, setChildAt,
-  setNameAt, setPath, tryNode, unlockNodes,
+  childAt,
+  freeNode,
+  IndexNode,
+  lockNodes,
+  MAX_ENTRIES,
+  nameAt,
+  newNode,
+  order,
+  orderWork,
+  pathAt,
+  pathNode,
+  setChildAt,
+  setNameAt,
+  setPath,
+  tryNode,
+  unlockNodes,
 } from './node';
 import { advanceHead, clearHeads } from './heads';
 import { findKey } from './search';

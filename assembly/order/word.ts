@@ -41,8 +41,8 @@ export function offsetOf(word: u64): u32 {
 /** The partial-key word of a key that differs first at offset `at` from the key before it. */
 export function wordOf(key: u32, length: u32, at: u32): u64 {
   if (at >= FAR_OFFSET) return FAR_WORD;
-  let word = ((<u64>at) << 8) | <u64>load<u8>(key + at);
-  for (let i: u32 = 1; i <= 5; i++) word = (word << 8) | <u64>symbolAt(key, length, at + i);
+  let word = ((<u64>at) << 8) | (<u64>load<u8>(key + at));
+  for (let i: u32 = 1; i <= 5; i++) word = (word << 8) | (<u64>symbolAt(key, length, at + i));
   return word;
 }
 
@@ -54,7 +54,7 @@ export function joinWords(b: u64, c: u64): u64 {
   const sharedBytes = offsetOf(c) - offsetOf(b);
   if (sharedBytes > 5) return b;
   // c shares its first `sharedBytes` bytes with b; the rest come from c.
-  const leadSymbol = <u64>min((<u32>(c >> 40) & 0xff) + 1, UNKNOWN);
+  const leadSymbol = <u64>min(((<u32>(c >> 40)) & 0xff) + 1, UNKNOWN);
   const ownSymbols = offsetOf(c) == FAR_OFFSET ? u64.MAX_VALUE : (leadSymbol << 40) | (c & 0xffffffffff);
   const lowMask = ((<u64>1) << (48 - ((<u64>sharedBytes) << 3))) - 1;
   return (b & ~lowMask) | ((ownSymbols >> ((<u64>sharedBytes) << 3)) & lowMask);
@@ -80,8 +80,8 @@ export function splitWords(b: u64, c: u64, nameB: u32, nameC: u32): u64 {
 function firstSymbol(a: u64, b: u64): u32 {
   if (offsetOf(a) == FAR_OFFSET) return 0;
   for (let i: u32 = 1, shift: u64 = 32; i <= 5; i++, shift -= 8) {
-    const symbolA = <u32>(a >> shift) & 0xff;
-    const symbolB = <u32>(b >> shift) & 0xff;
+    const symbolA = (<u32>(a >> shift)) & 0xff;
+    const symbolB = (<u32>(b >> shift)) & 0xff;
     if (symbolA == UNKNOWN || symbolB == UNKNOWN) return 0;
     if (symbolA != symbolB) return i;
   }

@@ -59,7 +59,7 @@ export function unchanged(reader: ReaderSlot): bool {
 // @ts-ignore: decorator
 @inline
 export function isInMemory(at: u32, bytes: u32): bool {
-  return <u64>at + <u64>bytes <= <u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total')) << 16;
+  return <u64>at + <u64>bytes <= (<u64>atomic.load<u32>(PAGES_STATE, offsetof<Heap>('total'))) << 16;
 }
 
 /** The live record of a key at the reader's revision; 0: absent. `keyWord` is its length, and FLAG_PAGE for a page. */
@@ -78,7 +78,7 @@ export function find(reader: ReaderSlot, key: u32, keyWord: u32): RecordHeader {
 function probe(reader: ReaderSlot, slots: u32, log: u32, first: u32, hash: u64, key: u32, keyWord: u32): RecordHeader {
   const mask = (((<u32>1) << log) - 1) << 3;
   if (!isInMemory(slots, mask + 8)) return none<RecordHeader>();
-  let at = (<u32>(hash >> (64 - <u64>log)) << 3) & mask;
+  let at = ((<u32>(hash >> (64 - <u64>log))) << 3) & mask;
   for (let steps: u32 = 1; steps <= (<u32>1) << log; steps++) {
     const slot = atomic.load<u64>(slots + at);
     if (slot == 0) return none<RecordHeader>();

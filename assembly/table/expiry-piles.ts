@@ -24,6 +24,7 @@ class Pile {
 const PILE_BYTES = <u32>offsetof<Pile>();
 const MAX_PILES: u32 = 8192;
 
+
 @unmanaged
 class Piles {
   count: u32;
@@ -46,7 +47,7 @@ function pilesBefore(record: RecordHeader): u32 {
   const deadline = record.deadline;
   const revision = <u32>record.revision;
   let low: u32 = 0;
-  for (let n = piles.count; n > 0; ) {
+  for (let n = piles.count; n > 0;) {
     const half = n >> 1;
     const pile = pileAt(low + half);
     const winsTie = u32(pile.deadline == deadline) & u32(pile.revision < revision);

@@ -25,6 +25,7 @@ export function initHash(seed: u32): void {
   memory.copy(FIRST_STATE, HASH_STATE, offsetof<HashState>());
 }
 
+
 @unmanaged
 class Seed {
   k0: u64;
@@ -63,7 +64,7 @@ function lastBytes(ptr: u32, n: u32): u64 {
   if (n >= 8) return load<u64>(ptr + n - 8) >> (64 - ((<u64>tailBytes) << 3));
   if (n >= 4) {
     const high: u64 = load<u32>(ptr + n - 4);
-    return <u64>load<u32>(ptr) | (high << (((<u64>n) << 3) - 32));
+    return (<u64>load<u32>(ptr)) | (high << (((<u64>n) << 3) - 32));
   }
   const half: u64 = n >> 1;
   const low: u64 = load<u8>(ptr);

@@ -8,6 +8,7 @@
 import { HITS_BASE, HITS_SIZE } from '../layout';
 import { copy, pad4 } from '../memory/memory';
 
+
 @unmanaged
 class Hits {
   freeBytes: u32;

@@ -3,6 +3,7 @@
  */
 import { KEY_COUNTS_STATE } from '../layout';
 
+
 @unmanaged
 export class KeyCounts {
   lookups: u64;

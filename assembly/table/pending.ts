@@ -11,6 +11,7 @@ import { PENDING_STATE } from '../layout';
 import { none } from '../memory/memory';
 import { freeRecord } from './value';
 
+
 @unmanaged
 export class PendingRecords {
   first: RecordHeader; // 0: there are none

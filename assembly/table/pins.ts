@@ -20,6 +20,7 @@ export class Pin {
   mark: u64; // revision of the last wipe at or before this pin (wipe.ts)
 }
 
+
 @unmanaged
 class PinsState {
   length: u32; // entries in use

@@ -21,6 +21,7 @@ import { READERS_STATE } from '../layout';
 import { allocator } from '../memory/alloc';
 import { barrier, check, FAIL_READER } from '../memory/memory';
 
+
 @unmanaged
 export class Readers {
   epoch: u32; // epoch; odd: no thread may read now; 0: this state has no readers
@@ -130,7 +131,5 @@ export function epochIsOver(publishedRevision: u64): bool {
 
 /** The lowest revision at which another thread can be reading, or u64.MAX_VALUE if no thread can read. */
 export function oldestReader(): u64 {
-  return (readers.epoch & 1) != 0 || !anyReaders()
-    ? u64.MAX_VALUE
-    : readers.floor;
+  return (readers.epoch & 1) != 0 || !anyReaders() ? u64.MAX_VALUE : readers.floor;
 }

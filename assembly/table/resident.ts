@@ -10,6 +10,7 @@ import { MAX_ITEM_BYTES } from '../memory/arenas';
 import { LARGEST_BLOCK, roundUp } from '../memory/alloc';
 import { PAGE_BYTES } from '../memory/pages';
 
+
 @unmanaged
 export class Residency {
   spillable: u64; // spillable bytes of all records counted in the logical size

@@ -44,12 +44,21 @@ export class Change {
   keyWord: u32; // key length | type << TYPE_SHIFT
   valueLength: u32;
 
-  get type(): u32 { return (this.keyWord >> TYPE_SHIFT) & ~AFTER_EXPIRY; }
-  get key(): u32 { return addressOf(this) + CHANGE_HEAD; }
-  get keyLength(): u32 { return this.keyWord & ((1 << TYPE_SHIFT) - 1); }
-  get bytes(): u32 { return CHANGE_HEAD + pad4(this.keyLength + this.valueLength); }
+  get type(): u32 {
+    return (this.keyWord >> TYPE_SHIFT) & ~AFTER_EXPIRY;
+  }
+  get key(): u32 {
+    return addressOf(this) + CHANGE_HEAD;
+  }
+  get keyLength(): u32 {
+    return this.keyWord & ((1 << TYPE_SHIFT) - 1);
+  }
+  get bytes(): u32 {
+    return CHANGE_HEAD + pad4(this.keyLength + this.valueLength);
+  }
 }
 const CHANGE_HEAD = <u32>offsetof<Change>();
+
 
 @unmanaged
 class Segment {
@@ -63,6 +72,7 @@ const SEGMENT_ENTRY: u32 = 16;
  */
 const SEGMENT_BYTES: u32 = 4096;
 const CACHE_LINE: u32 = 64;
+
 
 @unmanaged
 export class Ring {
@@ -289,7 +299,7 @@ export function omittedIn(database: u32): u64 {
 export function changeAfter(revision: u64): Change {
   if (revision >= ring.last) return none<Change>();
   let low: u32 = 0;
-  for (let high = ring.count; high - low > 1; ) {
+  for (let high = ring.count; high - low > 1;) {
     const middle = (low + high) >> 1;
     if (segmentAt(middle).before <= revision) low = middle;
     else high = middle;

@@ -85,7 +85,7 @@ const MAX_LOOKS: u32 = 4096;
  */
 export function randomRecord(random: u32, revision: u64, time: u64): RecordHeader {
   const tagsPerAttempt = GRANULES_PER_LOOK * granule();
-  let tag = ((<u64>random << 4) % SCAN_END) & ~(tagsPerAttempt - 1);
+  let tag = (((<u64>random) << 4) % SCAN_END) & ~(tagsPerAttempt - 1);
   for (let attempts: u32 = 0; attempts < MAX_LOOKS; attempts++) {
     const listedCount = listRange(tag, tag + tagsPerAttempt, SCAN_BASE, 0, SCAN_SIZE / 4);
     const n = keepVisible(SCAN_BASE, listedCount, revision, time, false);

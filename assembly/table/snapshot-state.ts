@@ -7,6 +7,7 @@ import { recHash, RecordHeader } from './record';
 import { SLOT_ADDRESS_BITS } from './table';
 import { addressOf } from '../memory/memory';
 
+
 @unmanaged
 export class Snapshot {
   revision: u64; // pinned revision

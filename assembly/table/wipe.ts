@@ -10,6 +10,7 @@ import { pinBelow } from './pins';
 import { RecordHeader } from './record';
 import { WIPE_STATE } from '../layout';
 
+
 @unmanaged
 export class Wipes {
   mark: u64; // the revision of the last wipe; 0: there was none

@@ -24,7 +24,7 @@ function layoutOf(name: string): { size: number; offsets: Record<string, number>
     layout.offsets[field!] = offset;
     layout.size = offset + bytes;
   }
-  for (const [, field, offset] of body!.matchAll(/get (\w+)\(\).* load<\w+>\(changetype<usize>\(this\), (\d+)\)/g))
+  for (const [, field, offset] of body!.matchAll(/get (\w+)\(\)[^}]* load<\w+>\(changetype<usize>\(this\), (\d+)\)/g))
     layout.offsets[field!] = Number(offset);
   return layout;
 }

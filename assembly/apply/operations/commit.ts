@@ -157,7 +157,7 @@ function cannotFail(first: u32): bool {
 }
 
 function hasSteps(at: u32): bool {
-  return (<u32>asOperation(at).flags & (OpFlag.LIST | OpFlag.ATOMIC)) != 0;
+  return ((<u32>asOperation(at).flags) & (OpFlag.LIST | OpFlag.ATOMIC)) != 0;
 }
 
 /** Size in bytes of the steps about to be evaluated; 0 unless the next operation is a COMMIT with steps. */
@@ -245,7 +245,7 @@ function measureWindow(at: u32): i32 {
       state.residentGrowth -= <i64>residentOf(liveIn(slot));
     } else {
       state.residentGrowth += <i64>residentSize(keyLen, dataBytes - keyLen) - <i64>residentOf(recordIn(slot));
-      const keepsHead = (<u32>asOperation(p).flags & OpFlag.KEEP_TYPE) != 0;
+      const keepsHead = ((<u32>asOperation(p).flags) & OpFlag.KEEP_TYPE) != 0;
       growth += <i64>logicalSize(dataBytes) - <i64>(keepsHead ? sizeOf(recordIn(slot)) : freedBy(recordIn(slot)));
     }
     p += operationBytes(p);

@@ -9,8 +9,12 @@ import { Operation } from './step-format';
 export class CommitCheck {
   keyLength: u32;
 
-  get revision(): u64 { return load<u64>(changetype<usize>(this), 4); }
-  set revision(revision: u64) { store<u64>(changetype<usize>(this), revision, 4); }
+  get revision(): u64 {
+    return load<u64>(changetype<usize>(this), 4);
+  }
+  set revision(revision: u64) {
+    store<u64>(changetype<usize>(this), revision, 4);
+  }
 }
 
 // @ts-ignore: decorator
@@ -38,12 +42,20 @@ export function asRangeData(at: usize): RangeData {
 @unmanaged
 export class SessionOperation extends Operation {
   /** The number of the session; in a SESSION that registers one, its owner. */
-  get session(): u64 { return load<u64>(changetype<usize>(this), 12); }
-  get sequence(): u64 { return load<u64>(changetype<usize>(this), 20); }
+  get session(): u64 {
+    return load<u64>(changetype<usize>(this), 12);
+  }
+  get sequence(): u64 {
+    return load<u64>(changetype<usize>(this), 20);
+  }
   /** The lowest sequence that the client may still ask for. */
-  get lowest(): u64 { return load<u64>(changetype<usize>(this), 28); }
+  get lowest(): u64 {
+    return load<u64>(changetype<usize>(this), 28);
+  }
   /** The code of the operation after a SEQ. */
-  get nextCode(): u8 { return load<u8>(changetype<usize>(this), 36); }
+  get nextCode(): u8 {
+    return load<u8>(changetype<usize>(this), 36);
+  }
 }
 
 // @ts-ignore: decorator
@@ -71,8 +83,12 @@ export function asSequenceData(at: usize): SequenceData {
 export class SessionKey {
   prefix: u8;
 
-  get number(): u64 { return load<u64>(changetype<usize>(this), 1); }
-  set number(number: u64) { store<u64>(changetype<usize>(this), number, 1); }
+  get number(): u64 {
+    return load<u64>(changetype<usize>(this), 1);
+  }
+  set number(number: u64) {
+    store<u64>(changetype<usize>(this), number, 1);
+  }
 }
 
 // @ts-ignore: decorator

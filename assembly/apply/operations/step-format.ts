@@ -20,7 +20,9 @@ export class Operation {
   valueLength: u32; // in a COMMIT: the body size in bytes
 
   /** `conditions` and `effects` as one number, for operations that are not a STEP. */
-  get reserved(): u16 { return load<u16>(changetype<usize>(this), 2); }
+  get reserved(): u16 {
+    return load<u16>(changetype<usize>(this), 2);
+  }
 }
 
 // @ts-ignore: decorator
@@ -67,22 +69,22 @@ export const AT_END: u32 = 0xffffffff;
 const LARGEST_TIME: i64 = ((<i64>1) << 53) - 1;
 
 export function outcomeOf(at: u32): u32 {
-  return <u32>asOperation(at).flags >> 4;
+  return (<u32>asOperation(at).flags) >> 4;
 }
 export function valueCondition(at: u32): u32 {
-  return <u32>asOperation(at).conditions & 15;
+  return (<u32>asOperation(at).conditions) & 15;
 }
 export function deadlineCondition(at: u32): u32 {
-  return <u32>asOperation(at).conditions >> 4;
+  return (<u32>asOperation(at).conditions) >> 4;
 }
 export function valueEffect(at: u32): u32 {
-  return <u32>asOperation(at).effects & 15;
+  return (<u32>asOperation(at).effects) & 15;
 }
 export function deadlineEffect(at: u32): u32 {
-  return <u32>asOperation(at).effects >> 4;
+  return (<u32>asOperation(at).effects) >> 4;
 }
 export function hasMore(at: u32): bool {
-  return (<u32>asOperation(at).flags & OpFlag.MORE) != 0;
+  return ((<u32>asOperation(at).flags) & OpFlag.MORE) != 0;
 }
 
 /** The address of the value, which begins with the operand of the condition. */
@@ -106,8 +108,9 @@ export function valueEnd(at: u32): u32 {
 export function keepsValue(at: u32): bool {
   const effect = valueEffect(at);
   if (effect == Effect.KEEP) return true;
-  return effect == Effect.SPLICE && valueEnd(at) - dataOf(at) == SPLICE_BYTES &&
-    asSpliceData(dataOf(at)).offset != AT_END;
+  return (
+    effect == Effect.SPLICE && valueEnd(at) - dataOf(at) == SPLICE_BYTES && asSpliceData(dataOf(at)).offset != AT_END
+  );
 }
 
 /** The time operand (ms) of a STEP that has the TIME flag. */
@@ -120,7 +123,7 @@ export function timeOf(at: u32): i64 {
  */
 export function goodStep(at: u32): bool {
   if (!hasValidCodes(at) || !valueFits(at)) return false;
-  if ((<u32>asOperation(at).flags & OpFlag.TTL) == 0) return true;
+  if (((<u32>asOperation(at).flags) & OpFlag.TTL) == 0) return true;
   const time = timeOf(at);
   return time <= LARGEST_TIME && time >= -LARGEST_TIME;
 }
@@ -128,14 +131,14 @@ export function goodStep(at: u32): bool {
 /** Whether the step's condition, effect and outcome codes are known and compatible. */
 function hasValidCodes(at: u32): bool {
   if (valueEffect(at) == Effect.WIPE) return load<u32>(at) >> 8 == Effect.WIPE << 16 && asOperation(at).keyLength == 0;
-  const flags = <u32>asOperation(at).flags & 15;
+  const flags = (<u32>asOperation(at).flags) & 15;
   if ((flags & ~(OpFlag.MORE | OpFlag.TTL)) != 0 || outcomeOf(at) > Outcome.DATE) return false;
   if (valueCondition(at) > Condition.REVISION || deadlineCondition(at) > DeadlineCondition.SET_EARLIER) return false;
   if (valueEffect(at) > Effect.STAMP || deadlineEffect(at) > DeadlineEffect.FIRST_TTL) return false;
   const hasTime = deadlineEffect(at) >= DeadlineEffect.TTL;
   if (hasTime != ((flags & OpFlag.TTL) != 0)) return false;
-  if (deadlineCondition(at) >= DeadlineCondition.LATER &&
-    (!hasTime || deadlineEffect(at) == DeadlineEffect.FIRST_TTL)) return false;
+  if (deadlineCondition(at) >= DeadlineCondition.LATER && (!hasTime || deadlineEffect(at) == DeadlineEffect.FIRST_TTL))
+    return false;
   if (valueEffect(at) == Effect.DELETE && deadlineEffect(at) != DeadlineEffect.KEEP) return false;
   return outcomeOf(at) != Outcome.INTEGER || valueEffect(at) == Effect.ADD;
 }

@@ -10,6 +10,7 @@ import { F_PREFIXES, OWN } from '../../layout';
 import { addressOf, equal, none } from '../../memory/memory';
 import { stableHash } from '../../table/hash';
 
+
 @unmanaged
 export class Prefix {
   next: Prefix; // next in the bucket; must come first, so that a bucket can act as the list's dummy head
@@ -24,6 +25,7 @@ export class Prefix {
   notified: u64;
 }
 
+
 @unmanaged
 export class PrefixSet {
   lengths: u64; // bit n: some prefix has the length n, modulo 64
@@ -32,6 +34,7 @@ export class PrefixSet {
   mask: u32;
   count: u32; // number of distinct prefixes
 }
+
 
 @unmanaged @at(F_PREFIXES)
 export class Prefixes {

@@ -53,7 +53,7 @@ function nameOf(type: u32): u64 {
 
 /** The length of a text of up to 8 characters. */
 function lengthOf(text: u64): u32 {
-  return 8 - (<u32>clz(text) >> 3);
+  return 8 - ((<u32>clz(text)) >> 3);
 }
 
 // ---- the line protocol

@@ -26,6 +26,7 @@ import { F_POLLS, F_WATCHERS, OWN } from '../../layout';
 import { addressOf, equal, none } from '../../memory/memory';
 import { published } from '../../table/version';
 
+
 @unmanaged
 export class Watcher {
   /**
@@ -50,11 +51,17 @@ export class Watcher {
   isAuthorized: bool;
   hasValues: bool;
 
-  get set(): PrefixSet { return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES); }
+  get set(): PrefixSet {
+    return changetype<PrefixSet>(addressOf(this) + WATCHER_BYTES);
+  }
   /** The prefixes as an argument list. Index 0, where a command name would be, is unused. */
-  argAt(i: u32): Arg { return changetype<Arg>(addressOf(this) + ARGS_AT + (i << 3)); }
+  argAt(i: u32): Arg {
+    return changetype<Arg>(addressOf(this) + ARGS_AT + (i << 3));
+  }
   /** Prefix 2i belongs to the watcher's own set, and 2i + 1 to the front's shared set. */
-  prefix(i: u32): Prefix { return changetype<Prefix>(addressOf(this.argAt(this.count + 1)) + i * PREFIX_BYTES); }
+  prefix(i: u32): Prefix {
+    return changetype<Prefix>(addressOf(this.argAt(this.count + 1)) + i * PREFIX_BYTES);
+  }
 }
 const WATCHER_BYTES = (<u32>offsetof<Watcher>() + 7) & ~7;
 const ARGS_AT = WATCHER_BYTES + <u32>offsetof<PrefixSet>();
@@ -62,6 +69,7 @@ const PREFIX_BYTES = <u32>offsetof<Prefix>();
 
 /** Placeholder position for AFTER NOW, used until a read barrier determines the current revision. */
 export const NOW: u64 = u64.MAX_VALUE;
+
 
 @unmanaged @at(F_POLLS)
 export class Polls {

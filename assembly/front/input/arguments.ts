@@ -39,8 +39,8 @@ export function beginsWith(arg: Arg, letters: u32): bool {
 
 /** Whether an argument equals `name`, ignoring case. `name` is a little-endian u64 of up to 8 capital letters. */
 export function isOption(arg: Arg, name: u64): bool {
-  const rest = <u64>clz(name) & 56;
-  return arg.length == 8 - (<u32>rest >> 3) && (load<u64>(arg.start) & (0xdfdfdfdfdfdfdfdf >> rest)) == name;
+  const rest = (<u64>clz(name)) & 56;
+  return arg.length == 8 - ((<u32>rest) >> 3) && (load<u64>(arg.start) & (0xdfdfdfdfdfdfdfdf >> rest)) == name;
 }
 
 export function isIfeq(arg: Arg): bool {
@@ -49,7 +49,7 @@ export function isIfeq(arg: Arg): bool {
 
 /** The two letters of an argument in upper case; 0 when its length is not two. */
 export function twoLetters(arg: Arg): u32 {
-  return arg.length == 2 ? <u32>load<u16>(arg.start) & 0xdfdf : 0;
+  return arg.length == 2 ? (<u32>load<u16>(arg.start)) & 0xdfdf : 0;
 }
 
 // ---- numbers

@@ -16,8 +16,24 @@
  * any other line.
  */
 import {
-  Cause, conn, Connection, connHold, connTimedOut, connNextReady, connNotify, connRetire, connReuse, connSlot, Flag,
-  heldAppend, heldAt, heldBytes, heldConsume, heldDrop, heldEnd, openTxn,
+  Cause,
+  conn,
+  Connection,
+  connHold,
+  connTimedOut,
+  connNextReady,
+  connNotify,
+  connRetire,
+  connReuse,
+  connSlot,
+  Flag,
+  heldAppend,
+  heldAt,
+  heldBytes,
+  heldConsume,
+  heldDrop,
+  heldEnd,
+  openTxn,
 } from '../conn';
 import { endWait, expireWaits } from '../changes/waits';
 import { entryFull } from '../encode';
@@ -109,7 +125,7 @@ export function ingest(now: f64): void {
     if (c == conn(lastReadyLink - 1)) break;
   }
   const end: usize = OWN + F_STAGING + front.stagedBytes;
-  for (let at: usize = OWN + F_STAGING; at < end; ) {
+  for (let at: usize = OWN + F_STAGING; at < end;) {
     const bytes = asChunk(at).bytes;
     const from = at + 8;
     const c = conn(asChunk(at).slot);

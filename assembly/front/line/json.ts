@@ -165,7 +165,7 @@ function putEscape(at: usize, byte: u32): usize {
 
 /** Writes an escape of six bytes, which ends with the two digits of `byte`. */
 function putHexEscape(at: usize, start: u32, byte: u32): usize {
-  store<u64>(at, <u64>start | ((<u64>hexDigit(byte >> 4)) << 32) | ((<u64>hexDigit(byte & 15)) << 40));
+  store<u64>(at, (<u64>start) | ((<u64>hexDigit(byte >> 4)) << 32) | ((<u64>hexDigit(byte & 15)) << 40));
   return at + 6;
 }
 

@@ -19,7 +19,16 @@ import { RedisCommand } from '../redis/command';
 import { RespCmd } from '../resp/messages';
 import { COLON, putBulk, putHead, putNull, STAR } from '../resp/reply';
 import {
-  ABSENT, asTreeEntry, entryEnd, findEntry, keyEnd, openTree, referencedBytes, referencedPage, Tree, UNREADABLE,
+  ABSENT,
+  asTreeEntry,
+  entryEnd,
+  findEntry,
+  keyEnd,
+  openTree,
+  referencedBytes,
+  referencedPage,
+  Tree,
+  UNREADABLE,
 } from './tree';
 import { Err } from '../../apply/errors';
 import { isInteger } from '../../apply/operations/integer';

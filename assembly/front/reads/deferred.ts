@@ -192,8 +192,7 @@ function failDeferred(c: Connection, error: u32): void {
 }
 
 export function failAllDeferred(error: u32): void {
-  for (let slot: u32 = 0; front.deferredCount != 0 && slot < front.slots; slot++)
-    failDeferred(conn(slot), error);
+  for (let slot: u32 = 0; front.deferredCount != 0 && slot < front.slots; slot++) failDeferred(conn(slot), error);
 }
 
 /** Discards the deferred reads for a connection whose client has disconnected. */

@@ -16,7 +16,13 @@ import { Err } from '../../apply/errors';
 import { formatInteger } from '../../apply/operations/integer';
 import { putBytesAt } from '../../apply/outcomes';
 import {
-  asRequest, COLLECTION, COLLECTION_KEY, HANDED_OVER, MGET, requestBytes, requestKind,
+  asRequest,
+  COLLECTION,
+  COLLECTION_KEY,
+  HANDED_OVER,
+  MGET,
+  requestBytes,
+  requestKind,
 } from '../../apply/requests';
 import { F_SCRATCH, OWN } from '../../layout';
 import { pad4 } from '../../memory/memory';
@@ -94,9 +100,14 @@ function emitStringRead(c: Connection, request: usize): void {
     keysBytes += asPackedArg(key).size - prefixLength(asPackedArg(key).start, asPackedArg(key).length);
   const boundsAt = OWN + F_SCRATCH;
   const end = transform == RANGE ? putNumber(putNumber(boundsAt, rangeBound(c, 0)), rangeBound(c, 1)) : boundsAt;
-  const name: u64 = isMany ? ascii('MGET')
-    : transform == RANGE ? ascii('GETRANGE') : transform == LENGTH ? ascii('STRLEN') : ascii('GET');
-  const nameLength = 8 - (<u32>clz(name) >> 3);
+  const name: u64 = isMany
+    ? ascii('MGET')
+    : transform == RANGE
+      ? ascii('GETRANGE')
+      : transform == LENGTH
+        ? ascii('STRLEN')
+        : ascii('GET');
+  const nameLength = 8 - ((<u32>clz(name)) >> 3);
   const at = requestSpace(connSlot(c), args, 4 + pad4(nameLength) + keysBytes + <u32>(end - boundsAt));
   asPackedArg(at).length = nameLength;
   asPackedArg(at).shortText = name;

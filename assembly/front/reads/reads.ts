@@ -115,7 +115,7 @@ function addLookup(lookup: u32, key: usize): u32 {
 /** Answers the requests of a group. Returns the approximate number of keys looked up. */
 function answerGroup(from: usize, to: usize): u32 {
   let lookups: u32 = 0;
-  for (let request = from; request < to && !sliceFull(); ) {
+  for (let request = from; request < to && !sliceFull();) {
     const bytes = requests.requestBytes(request);
     lookups += lookupsOf(request);
     const c = conn(requests.requestSlot(request));

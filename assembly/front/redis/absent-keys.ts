@@ -17,6 +17,7 @@ import { stableHash } from '../../table/hash';
 import { CHANGE_HEAD_BASE, CHANGE_SET, changeAfter, nextChange, ring } from '../../table/ring';
 import { published } from '../../table/version';
 
+
 @unmanaged
 class AbsentKey {
   next: AbsentKey; // must come first, so that a bucket can act as the list's dummy head
@@ -25,6 +26,7 @@ class AbsentKey {
   /** The revision of the last write. */
   writtenAt: u64;
 }
+
 
 @unmanaged @at(F_ABSENT_KEYS)
 class AbsentKeys {

@@ -67,7 +67,7 @@ export function shortName(w: Arg): u64 {
 // @ts-ignore: decorator
 @inline
 function homeBucket(low: u64, high: u64): u32 {
-  return <u32>((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15 >> 54);
+  return <u32>(((low ^ (high * 0xff51afd7ed558ccd)) * 0x9e3779b97f4a7c15) >> 54);
 }
 
 /** Looks up a command by name, ignoring case. */
@@ -86,7 +86,7 @@ export function redisCommand(w: Arg): RedisCommand | null {
 /** Restores the underscores of `text`, which lower-casing turned into 0x7f in `word`. */
 function fixUnderscores(word: u64, text: usize): u64 {
   for (let bit: u64 = 0; bit < 64; bit += 8) {
-    if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == ascii('_')) word ^= <u64>0x20 << bit;
+    if (((word >> bit) & 0xff) == 0x7f && load<u8>(text + <usize>(bit >> 3)) == ascii('_')) word ^= (<u64>0x20) << bit;
   }
   return word;
 }

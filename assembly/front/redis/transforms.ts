@@ -32,8 +32,12 @@ class Transform {
   bytes: u32;
   elements: u32;
 
-  get data(): usize { return changetype<usize>(this) + TRANSFORM_HEAD; }
-  get end(): usize { return this.data + this.bytes; }
+  get data(): usize {
+    return changetype<usize>(this) + TRANSFORM_HEAD;
+  }
+  get end(): usize {
+    return this.data + this.bytes;
+  }
 }
 
 /** The transform of the current command. */
@@ -45,7 +49,9 @@ export class CurrentTransform {
   first: i64;
   last: i64;
 
-  get data(): usize { return OWN + offsetof<CurrentTransform>('first'); }
+  get data(): usize {
+    return OWN + offsetof<CurrentTransform>('first');
+  }
 }
 
 const current = changetype<CurrentTransform>(OWN);

@@ -30,8 +30,12 @@ class Check {
   keyLength: u32;
 
   // Accessors replace a u64 field, which the compiler would align to offset 8 instead of 4.
-  get revision(): u64 { return load<u64>(changetype<usize>(this), 4); }
-  set revision(revision: u64) { store<u64>(changetype<usize>(this), revision, 4); }
+  get revision(): u64 {
+    return load<u64>(changetype<usize>(this), 4);
+  }
+  set revision(revision: u64) {
+    store<u64>(changetype<usize>(this), revision, 4);
+  }
 }
 
 // @ts-ignore: decorator
