@@ -12,7 +12,7 @@ import {
   summaryOf,
   withoutBaseline,
 } from '../../tools/compare/results.js';
-import { measureAlternately } from '../../tools/compare/scenarios/scenario.js';
+import { measureAlternately, warmUp } from '../../tools/compare/scenarios/scenario.js';
 import { headline, markdown, replaceMarkedSection, terminalText } from '../../tools/compare/text.js';
 
 /** A run whose requests all took the same time. */
@@ -113,6 +113,15 @@ describe('a scenario', () => {
     expect(markdown(only)).toContain('## Clients\n\n| client | SET |\n|---|---|\n| <connect> | 70,100/s |\n');
     expect(htmlPage(only)).toContain('<td>70,100/s</td>');
     expect(htmlPage(only)).not.toContain('<connect>');
+  });
+
+  it('gives a slow caller as many warm-up calls as a fast one', async () => {
+    const counts = { fast: 0, slow: 0 };
+    await warmUp([
+      async () => counts.fast++,
+      () => new Promise((resolve) => setImmediate(resolve)).then(() => counts.slow++),
+    ]);
+    expect(counts).toEqual({ fast: 4_000, slow: 4_000 });
   });
 
   it('measures its candidates alternately after a warm-up, and takes medians', async () => {

@@ -3,7 +3,7 @@ import { connect } from '../../../src/client/client.js';
 import { DEFAULT_VALUE } from '../plan.js';
 import { loadPackage } from '../programs.js';
 import { figure, medianRateText, spreadText } from '../text.js';
-import { measureAlternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
 
 const inFlight = 100;
 const keys = 100_000;
@@ -42,6 +42,7 @@ export const client: Scenario = {
       { title: 'ioredis, enableAutoPipelining', setter: pipelining },
     ];
     try {
+      for (const { setter } of sides) await warmUp([() => setter.set('bench:0', value)]);
       const medians = await measureAlternately(sides, rounds, ({ setter }) => measureSets(setter, seconds));
       const rows = medians.map((one, i) => [
         sides[i]!.title,

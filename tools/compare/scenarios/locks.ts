@@ -7,7 +7,7 @@ import { connect, formatAddress } from '../../../src/client/client.js';
 import type { Fleet, ServiceName } from '../fleet.js';
 import { loadPackage } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { measureAlternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
 
 const ttlSeconds = 10;
 const maxClients = 8;
@@ -85,12 +85,17 @@ function etcdColumns({ Etcd3, EtcdLockFailedError }: Etcd3): readonly Column[] {
   ];
 }
 
+async function warmUpColumn(fleet: Fleet, { server, open }: Column): Promise<void> {
+  const contender = open((await fleet.get(server)).service.targets.map(formatAddress));
+  await warmUp([() => contender.lockAndUnlock('warm-up')]).finally(() => contender.close());
+}
+
 async function measureColumn(fleet: Fleet, column: Column, names: readonly string[], seconds: number) {
   const { service } = await fleet.get(column.server);
   const contenders = names.slice(0, maxClients).map(() => column.open(service.targets.map(formatAddress)));
   const calls = names.map((name, i) => () => contenders[i % maxClients]!.lockAndUnlock(name));
   try {
-    // Warm up first, so that connecting, sessions and JIT compilation are not measured.
+    // The clients are new, and connecting and opening sessions must not be measured.
     await repeat(calls, seconds / 3);
     return await repeat(calls, seconds);
   } finally {
@@ -105,6 +110,7 @@ export const locks: Scenario = {
   async measure(fleet, { rounds, seconds }) {
     const columns = [distributedColumn, ...etcdColumns(loadPackage<Etcd3>('test/bench/etcd', 'etcd3'))];
     const table = [['lock and unlock', ...columns.map(({ title }) => title), 'ratio']];
+    for (const column of columns) await warmUpColumn(fleet, column);
     for (const { title, names } of rows) {
       progress(`  ${title}`);
       const measured = columns.filter(({ isPolled }) => !isPolled || names.length <= maxClients);

@@ -6,7 +6,7 @@ import { serviceNames } from '../fleet.js';
 import { POSTGRES_USER } from '../postgres.js';
 import { loadPackage } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { measureAlternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
 
 const [callers, records, users, pageSize, recordsPerLoad] = [16, 100_000, 1_000, 20, 500];
 
@@ -93,12 +93,9 @@ export const tables: Scenario = {
       }
       const table = [['', ...sides.map(({ title }) => title), 'ratio']];
       for (const [title, call] of Object.entries(calls)) {
-        const measure = ({ store }: (typeof sides)[number]) =>
-          repeat(
-            Array(callers).fill(() => call(store)),
-            seconds,
-          );
-        const medians = await measureAlternately(sides, rounds, measure);
+        const callsOf = (store: Store) => Array(callers).fill(() => call(store));
+        for (const { store } of sides) await warmUp(callsOf(store));
+        const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
         const ratio = medians[0]!.rate / medians[1]!.rate;
         table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
       }

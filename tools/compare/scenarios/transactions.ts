@@ -8,7 +8,7 @@ import { type Fleet, programOf, type ServiceName, serviceNames } from '../fleet.
 import { programVersion } from '../programs.js';
 import type { Table } from '../results.js';
 import { figure, medianRateText, spreadText } from '../text.js';
-import { measureAlternately, repeat, type Scenario } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
 import { type Item, initialStock, type Shop, throughConnect, throughIoredis, throughPg } from './shops.js';
 
 const itemsIn = (count: number, hashOf: (n: number) => string): Item[] =>
@@ -49,6 +49,18 @@ const allSides = [
   side('redisDisk', 'WATCH and MULTI', throughIoredis),
 ];
 
+async function warmUpSide(fleet: Fleet, { server, open }: Side): Promise<void> {
+  const items = separateKeys.slice(0, 2);
+  const shop = open((await fleet.get(server)).service.targets[0]!, items.length);
+  let orders = 0;
+  try {
+    await shop.reset(items);
+    await warmUp(items.map((item, caller) => () => shop.order(caller, item, String(orders++))));
+  } finally {
+    await shop.close();
+  }
+}
+
 async function measureSide(fleet: Fleet, { title, server, open }: Side, { items, callers }: Layout, seconds: number) {
   const { targets, pids } = (await fleet.get(server)).service;
   const shop = open(targets[0]!, callers);
@@ -57,7 +69,7 @@ async function measureSide(fleet: Fleet, { title, server, open }: Side, { items,
   const calls = Array.from({ length: callers }, (_, caller) => () => shop.order(caller, anyItem(), String(orders++)));
   try {
     await shop.reset(items);
-    // Warm up first, so that connecting, opening sessions and preparing statements are not measured.
+    // The clients are new, and connecting, opening sessions and preparing statements must not be measured.
     await repeat(calls, seconds / 4);
     const serverCpu = () => cpuMicros(pids) ?? Number.NaN;
     const [serverBefore, clientBefore] = [serverCpu(), process.cpuUsage()];
@@ -78,6 +90,7 @@ export const transactions: Scenario = {
   programs: ['postgres', 'redis-server'],
   async measure(fleet, { rounds, seconds }) {
     const sides = allSides.filter(({ server }) => !programOf[server] || programVersion(programOf[server]));
+    for (const one of sides) await warmUpSide(fleet, one);
     const tables: Table[] = [];
     for (const [name, layout] of Object.entries(layouts)) {
       const medians = await measureAlternately(sides, rounds, (one) => measureSide(fleet, one, layout, seconds));
