@@ -43,15 +43,19 @@ const compiledModules: Plugin = {
 /** Without isolation the files of a worker share their modules, so that it loads them once. They cannot mock one. */
 const sharedModules = { isolate: false, server: { deps: { external: [/\/dist\/.*\.js$/] } } };
 
+export const commonOptions = {
+  // This ends a test that hangs. It does not judge speed, because a busy machine takes ten times as long.
+  testTimeout: 600_000,
+  hookTimeout: 300_000,
+  setupFiles: ['test/support/seed-fast-check.ts'],
+  tags: [{ name: 'slow', description: 'An expensive case, which the gate leaves to .ci/full.' }],
+};
+
 export default defineConfig(({ mode }) => ({
   test: {
-    // This ends a test that hangs. It does not judge speed, because a busy machine takes ten times as long.
-    testTimeout: 600_000,
-    hookTimeout: 300_000,
+    ...commonOptions,
     // Keeps compiled files for the next run. Their imports are resolved, so they depend on the mode.
     experimental: { fsModuleCache: true, fsModuleCachePath: `.cache/vitest/${mode}` },
-    setupFiles: ['test/support/seed-fast-check.ts'],
-    tags: [{ name: 'slow', description: 'An expensive case, which the gate leaves to .ci/full.' }],
     projects: [
       // Three workers keep two cores busy while one test waits for a socket.
       { name: 'lint', ...files('**/*.lint'), ...group(0, 3) },
