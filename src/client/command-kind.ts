@@ -28,8 +28,8 @@ const kinds = new Map<string, CommandKind>(
     const kind = commandsWithOwnKind[name];
     if (kind) return [name, kind];
     if (commandClass === CommandClass.write) return [name, 'write'];
-    // Listings have the same command class as STATUS, but count as reads because they read the data.
-    return [name, commandClass === CommandClass.read || needs === 'list' || needs === 'range' ? 'read' : 'constant'];
+    // KEYS has the same command class as STATUS, but counts as a read because it reads the data.
+    return [name, commandClass === CommandClass.read || needs === 'list' ? 'read' : 'constant'];
   }),
 );
 

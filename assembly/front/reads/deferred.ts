@@ -26,7 +26,8 @@ import { listingSlice, dropWalkOf } from '../listing/listing';
 import { emit, EVENT_CLOSE, outputBytes, sliceBegin, sliceFull } from '../output';
 import { handOver } from './large';
 import { answerRead, ANY_LENGTH, refuseRead } from './published';
-import { needsPin, Listing } from '../listing/walks';
+import { Listing } from '../listing/structures';
+import { needsPin } from '../listing/walks';
 
 /**
  * Results of `evalReads` and `resumeReads`. READS_LEFT: call again. ALL: every read is done. ASK: call again after the
