@@ -120,7 +120,8 @@ async function expectValues(client: Client, expected: Expected): Promise<void> {
 async function expectTable({ port }: NodePlace, { table }: Expected): Promise<void> {
   if (!table) return;
   const { name, unique, indexes, records, cursorAfterThree } = table;
-  const db = connect(`127.0.0.1:${port}`, { timeoutMs: hangMs });
+  const ca = process.env.DISTRIBUTED_TLS_CA;
+  const db = connect(`127.0.0.1:${port}`, { timeoutMs: hangMs, ...(ca && { tls: { ca: readFileSync(ca, 'utf8') } }) });
   onTestFinished(() => db.close());
   const people = db.table(defineTable(name, { schema: unchecked<Person>(), unique, indexes }));
   expect(await people.page('byRank', { limit: 3 })).toEqual({ items: records.slice(0, 3), next: cursorAfterThree });

@@ -5,12 +5,11 @@ import { hasCode } from '../core/errors.js';
 import { argumentError, checkOptions } from '../db/arguments.js';
 import { textCodec } from '../db/codecs.js';
 import { Keys, type ListOptions } from '../db/keys.js';
-import { type Transaction, type TransactionOptions, targetOf } from '../db/transaction.js';
-import { transact } from '../transactions/transact.js';
-import { Access, type Operation, untilDone } from './access.js';
+import { Access, type Operation } from './access.js';
 import type { AnyDefinition } from './definition.js';
-import { entryOf, type Index, type IndexEntry, objectIn, recordKey } from './layout.js';
+import { entryOf, type Fields, type Index, type IndexEntry, objectIn, recordKey } from './layout.js';
 import { describeIndex, duplicate, notBuilt, unindexable } from './problems.js';
+import { inTransaction } from './run.js';
 import { writeEntry } from './write.js';
 
 /** `timeoutMs` applies to each batch. */
@@ -19,21 +18,20 @@ export interface PassOptions extends CallOptions {
   readonly onProgress?: ((progress: { readonly records: number }) => void) | undefined;
 }
 
+export interface Found {
+  readonly id: string;
+  readonly fields: Fields;
+}
+
+type Inspect = (record: Found) => Promise<void>;
+
+export const maxReportedIds = 100;
+/** A slow schema must not hold up the process, and with it the renewal of its locks. */
+const maxBusyMs = 20;
 const [firstBatch, maxBatch, keysPerListing] = [15, 240, 1_000];
 /** An import starts each TTL when it writes that key, so a record and its entries can differ slightly. */
 const maxTtlSkewMs = 5_000;
 const isSameTtl = (a: number, b: number): boolean => a < 0 === b < 0 && Math.abs(a - b) <= maxTtlSkewMs;
-
-export function inTransaction<R>(
-  engine: Engine,
-  table: AnyDefinition,
-  operation: Operation<R>,
-  options: TransactionOptions,
-  author: 'application' | 'client' = 'client',
-): Promise<R> {
-  const body = (tx: Transaction) => untilDone(() => new Access(engine, targetOf(tx), table), operation);
-  return transact(engine, body, options, author);
-}
 
 /** One call of `sync` or `verify`. */
 export class Pass {
@@ -41,9 +39,10 @@ export class Pass {
   readonly table: AnyDefinition;
   readonly options: CallOptions;
   readonly #onProgress: PassOptions['onProgress'];
+  #recordsSoFar = 0;
 
-  constructor(engine: Engine, table: AnyDefinition, method: string, options: PassOptions, optionName: string) {
-    checkOptions(method, options, optionName, 'onProgress');
+  constructor(engine: Engine, table: AnyDefinition, method: string, options: PassOptions, ...names: string[]) {
+    checkOptions(method, options, ...names, 'onProgress');
     const { signal, timeoutMs, onProgress } = options;
     if (onProgress !== undefined && typeof onProgress !== 'function')
       throw argumentError('onProgress', 'a function', onProgress);
@@ -105,17 +104,43 @@ export class Pass {
     }
   }
 
-  /** Finds the entries that records lack, and writes them unless it only counts. A build throws at a bad record. */
-  async addEntries(indexes: readonly Index[], mode: 'build' | 'repair' | 'count', maxInvalid = 0) {
+  /**
+   * Finds the entries that records lack, and writes them unless it only counts. A build throws at a bad record.
+   * `inspect` gets each record once, outside the transaction.
+   */
+  async addEntries(indexes: readonly Index[], mode: 'build' | 'repair' | 'count', inspect: Inspect) {
     const total = { records: 0, missing: 0, invalid: [] as string[] };
     const work = (access: Access, ids: string[]) => addEntriesOf(access, ids, indexes, mode);
-    for await (const { records, missing, invalid } of this.batches(recordKey(this.table.name), indexes, work)) {
+    for await (const { records, missing, invalid, objects } of this.batches(
+      recordKey(this.table.name),
+      indexes,
+      work,
+    )) {
       total.records += records;
       total.missing += missing;
-      total.invalid.push(...[...invalid].slice(0, maxInvalid - total.invalid.length));
-      this.#onProgress?.({ records: total.records });
+      total.invalid.push(...[...invalid].slice(0, maxReportedIds - total.invalid.length));
+      await this.#inspectAll(objects, inspect);
+      this.#recordsSoFar += records;
+      this.#onProgress?.({ records: this.#recordsSoFar });
     }
     return total;
+  }
+
+  async #inspectAll(records: readonly Found[], inspect: Inspect): Promise<void> {
+    const { engine } = this;
+    const { signal } = this.options;
+    const calls: Promise<void>[] = [];
+    let pausedAtMs = engine.now();
+    for (const record of records) {
+      if (signal?.aborted) break;
+      calls.push(inspect(record));
+      calls.at(-1)!.catch(() => {});
+      if (engine.now() - pausedAtMs < maxBusyMs) continue;
+      await new Promise<void>((resolve) => engine.afterInput(resolve));
+      pausedAtMs = engine.now();
+    }
+    const untilAborted = () => ({ signal, timeoutMs: Number.POSITIVE_INFINITY });
+    await new Access(engine, engine, this.table, untilAborted).inTime(Promise.all(calls));
   }
 }
 
@@ -129,11 +154,13 @@ async function addEntriesOf(access: Access, ids: string[], indexes: readonly Ind
   const { table } = access;
   const records = await access.read(ids.map((id) => recordKey(table.name, id)));
   const invalid = new Set<string>();
+  const objects: Found[] = [];
   const wanted: { id: string; entry: IndexEntry; ttlMs: number }[] = [];
   for (const [at, stored] of records.entries()) {
     if (!stored) continue;
     const [id, record] = [ids[at]!, objectIn(stored.text)];
     if (record?.id !== id) invalid.add(id);
+    else objects.push({ id, fields: record });
     for (const index of indexes) {
       const entry = entryOf(table.name, index, id, record);
       if (entry) wanted.push({ id, entry, ttlMs: stored.ttlMs });
@@ -151,5 +178,5 @@ async function addEntriesOf(access: Access, ids: string[], indexes: readonly Ind
     } else if (owner !== id && mode === 'build') throw duplicate(table, entry.index, owner, id);
     else if (owner !== id) invalid.add(id);
   }
-  return { records: records.filter(Boolean).length, missing: written.size, invalid };
+  return { records: records.filter(Boolean).length, missing: written.size, invalid, objects };
 }

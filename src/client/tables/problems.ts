@@ -1,6 +1,6 @@
 /** The errors of tables. Each names the table, the field or index, and the remedy. */
 import { DistributedError, hasCode } from '../core/errors.js';
-import { type AnyDefinition, hasShape, type Issue, type Shape } from './definition.js';
+import { type AnyDefinition, hasShape, type Issue, isDeclared, type Shape } from './definition.js';
 import { type Fields, type Index, maxEntryLength, partOfField } from './layout.js';
 
 interface Causes {
@@ -37,6 +37,18 @@ export function invalid({ name }: AnyDefinition, issues: readonly Issue[], remed
   return new DistributedError('invalid', message, { cause: issues });
 }
 
+export function convertedAgain(table: AnyDefinition, fields: readonly Pick<Issue, 'path'>[]): DistributedError {
+  const issues = fields.map(({ path }) => ({ path, message: 'the schema changes its own output' }));
+  return invalid(table, issues, 'convert the value before the write, and not in the schema');
+}
+
+/** Every process maintains every index of the catalog, so removing one from a definition does not end its refusals. */
+function pruneAdvice(table: AnyDefinition, index: Shape & Pick<Index, 'name'>): string {
+  if (index.name === 'id' || isDeclared(table, index)) return '';
+  const call = `sync({ prune: [${JSON.stringify(index.name)}] })`;
+  return `. This program does not declare the index '${index.name}'; if no other needs it, drop it with ${call}`;
+}
+
 export function invalidCursor(indexTitle: string): DistributedError {
   const message = `after is not a cursor of ${indexTitle}; pass the value of next from the previous page`;
   return new DistributedError('invalid', message, { cause: [{ path: ['after'], message }] });
@@ -46,7 +58,8 @@ export function unindexable(table: AnyDefinition, index: Index, id: string, reco
   const field = index.fields.find((one) => partOfField(record, one) === undefined);
   const rule = field ? 'well-formed strings, numbers, booleans and null' : `about ${maxEntryLength} characters`;
   const message = `${describeIndex(index.name, index)} holds only ${rule}`;
-  return invalid(table, [{ path: [field ?? index.fields[0]!], message }], `correct the record ${JSON.stringify(id)}`);
+  const remedy = `correct the record ${JSON.stringify(id)}${pruneAdvice(table, index)}`;
+  return invalid(table, [{ path: [field ?? index.fields[0]!], message }], remedy);
 }
 
 /** `cause` names the index, and the record that has the values. `otherId` is that of a second stored record. */
@@ -56,7 +69,7 @@ export function duplicate(table: AnyDefinition, index: Omit<Index, 'token' | 're
   const text = otherId
     ? `the records ${JSON.stringify(id)} and ${JSON.stringify(otherId)} have ${same}; ` +
       'delete one, or change it through a definition without that index, and call sync() again'
-    : `another record has ${same}; use another value, or update that record`;
+    : `another record has ${same}; use another value, or update that record${pruneAdvice(table, index)}`;
   return new DistributedError('duplicate', `in the table ${table.name}, ${text}`, { cause: { index: name, id } });
 }
 
@@ -70,3 +83,7 @@ export function wrongType({ name }: AnyDefinition, key: string): DistributedErro
   const problem = `a write has bypassed the table ${name}, and ${JSON.stringify(key)} holds a collection`;
   return new DistributedError('wrong-type', `${problem}; rename that key, or remove it with db.delete`);
 }
+
+/** Whether the table has refused a call, which has then written nothing. */
+export const isRefusal = (error: unknown): boolean =>
+  hasCode(error, 'invalid', 'duplicate', 'no-index', 'bad-value', 'too-large', 'unsupported');

@@ -1,11 +1,12 @@
-/** `verify`: compares the ready indexes of a table with its records. */
+/** `verify`: compares the ready indexes and the schema of a table with its records. */
 import type { Engine } from '../core/engine.js';
 import { isSet } from '../db/keys.js';
 import type { Access } from './access.js';
-import { Pass, type PassOptions } from './batches.js';
+import { maxReportedIds, Pass, type PassOptions } from './batches.js';
 import type { AnyDefinition } from './definition.js';
 import { entryOf, entryPrefix, type Index, objectIn, recordKey } from './layout.js';
 import { notBuilt } from './problems.js';
+import { outputOf } from './schema/records.js';
 
 export interface VerifyOptions extends PassOptions {
   /** Adds the missing entries, and deletes the extra ones. */
@@ -20,9 +21,9 @@ export interface Verification {
   readonly extra: number;
   /** Up to 100 ids of records that an index cannot hold, or that duplicate another. `repair` leaves them. */
   readonly invalid: string[];
+  /** Up to 100 ids of records that the schema refuses. It is present only if there are any. */
+  readonly refused?: string[];
 }
-
-const maxInvalid = 100;
 
 export function verify(engine: Engine, table: AnyDefinition, options: VerifyOptions): Promise<Verification> {
   return compare(new Pass(engine, table, 'verify', options, 'repair'), isSet('repair', options.repair));
@@ -41,8 +42,11 @@ async function compare(pass: Pass, repairs: boolean): Promise<Verification> {
     const work = (access: Access, suffixes: string[]) => countExtra(access, index, suffixes, repairs);
     for await (const count of pass.batches(entryPrefix(table.name, index.token), [index], work)) extra += count;
   }
-  const { records, missing, invalid } = await pass.addEntries(indexes, repairs ? 'repair' : 'count', maxInvalid);
-  return { records, missing, extra, invalid };
+  const refused: string[] = [];
+  const { records, missing, invalid } = await pass.addEntries(indexes, repairs ? 'repair' : 'count', async (found) => {
+    if (refused.length < maxReportedIds && !(await outputOf(table, found.fields))) refused.push(found.id);
+  });
+  return { records, missing, extra, invalid, ...(refused.length > 0 && { refused: refused.slice(0, maxReportedIds) }) };
 }
 
 async function countExtra(access: Access, index: Index, suffixes: string[], deletes: boolean): Promise<number> {

@@ -1,8 +1,7 @@
 /** Tables on real nodes: through failovers, on release 0.9, with schema libraries, and in backups and exports. */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { symlinkSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
@@ -23,6 +22,7 @@ import {
 import { unpack } from '../../support/released.js';
 import { root } from '../../support/sources.js';
 import { rejectionOf, together } from '../transactions/support.js';
+import { ark, v, z } from './libraries.js';
 import { all, clean, dump, Old, type User, Users, userOf } from './support.js';
 
 function open(addresses: string): Db {
@@ -142,15 +142,10 @@ it('a backup and an export keep a table whole', async () => {
 });
 
 it('tables work with zod, Valibot and ArkType, on the test server, also after its reset', async () => {
-  execFileSync(process.execPath, ['scripts/packages.mjs', 'test/redis'], { cwd: root });
-  const { resolve } = createRequire(join(root, 'test/redis/'));
-  const [{ z }, v, { type }] = await Promise.all(
-    ['zod', 'valibot', 'arktype'].map((name) => import(pathToFileURL(resolve(name)).href)),
-  );
   const schemas: Schema<User>[] = [
     z.object({ id: z.string(), email: z.string().toLowerCase() }),
     v.objectAsync({ id: v.string(), email: v.pipe(v.string(), v.toLowerCase()) }),
-    type({ id: 'string', email: 'string.lower' }),
+    ark({ id: 'string', email: 'string.lower' }),
   ];
   const server = await startTestServer();
   onTestFinished(() => server.stop());

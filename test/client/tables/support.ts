@@ -8,6 +8,8 @@ export interface User {
   note?: unknown;
 }
 
+export type Row = { id: string; [field: string]: unknown };
+
 const schema = unchecked<User>();
 const unique = { email: ['email'] } as const;
 

@@ -1,0 +1,70 @@
+/**
+ * Gives old records the fields that the schema has gained.
+ *
+ * Invariant: each record is written like any update, on its present version. So it keeps its TTL and its entries, and
+ * no concurrent write is lost.
+ */
+import { DistributedError } from '../core/errors.js';
+import type { Access } from './access.js';
+import { type Found, maxReportedIds, type Pass } from './batches.js';
+import { type Index, objectIn, recordKey } from './layout.js';
+import { damaged, isRefusal } from './problems.js';
+import { run } from './run.js';
+import { completed, missingIn, warnOfMissing } from './schema/missing-fields.js';
+import { encode, outputOf } from './schema/records.js';
+import { change } from './write.js';
+
+export interface BackfillResult {
+  /** With `backfill`: the number of records that have gained a field. */
+  readonly backfilled?: number;
+  /** Up to 100 ids of records that `backfill` has left, because the schema or an index refuses them. */
+  readonly refused?: string[];
+}
+
+export async function backfill(pass: Pass): Promise<BackfillResult> {
+  const { engine, table } = pass;
+  const refused: string[] = [];
+  let backfilled = 0;
+  await pass.addEntries([], 'count', async (found) => {
+    try {
+      if (await complete(pass, found)) backfilled++;
+    } catch (error) {
+      if (error instanceof DistributedError && !isRefusal(error)) throw error;
+      const reason = error instanceof Error ? error.message : error;
+      const what = `sync cannot backfill the record ${JSON.stringify(found.id)} of the table ${table.name}`;
+      if (refused.length === 0) engine.warn(`${what}, and lists all such records in refused: ${reason}`);
+      if (refused.length < maxReportedIds) refused.push(found.id);
+    }
+  });
+  return refused.length > 0 ? { backfilled, refused } : { backfilled };
+}
+
+async function complete({ engine, table, options }: Pass, { id, fields }: Found): Promise<boolean> {
+  const prepared = await completed(engine, table, fields);
+  let record = prepared;
+  const next = async (old: string) => {
+    const stored = objectIn(old);
+    if (!stored) throw damaged(table, recordKey(table.name, id), false);
+    record = old === JSON.stringify(fields) ? prepared : await completed(engine, table, stored);
+    return record ?? encode(table, stored);
+  };
+  const operation = (access: Access) =>
+    change(access, { id, ttlMs: undefined, isBackfill: true, next: (old) => access.inTime(next(old)) });
+  return prepared !== undefined && (await run(engine, table, operation, options)).existed && record !== undefined;
+}
+
+/** An optional field can be missing in a million records, and a schema can be slow. */
+const maxSamplesPerField = 1_000;
+
+/** Returns a function that warns if a record enters new indexes without a field that a backfill would add. */
+export function missingFieldCheck({ engine, table }: Pass, indexes: readonly Index[]) {
+  const samples = new Map(indexes.flatMap(({ fields }) => fields.map((field) => [field, 0])));
+  return async ({ fields }: Found): Promise<void> => {
+    const absent = [...samples].filter(([field, count]) => count < maxSamplesPerField && !Object.hasOwn(fields, field));
+    if (absent.length === 0) return;
+    for (const [field, count] of absent) samples.set(field, count + 1);
+    const missing = missingIn(fields, await outputOf(table, fields)).filter(({ path }) => samples.has(`${path[0]}`));
+    warnOfMissing(engine, table, missing);
+    if (missing.length > 0) samples.clear();
+  };
+}

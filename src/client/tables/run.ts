@@ -1,0 +1,39 @@
+/** Runs an operation of a table on `db`. */
+import type { CallOptions } from '../core/core.js';
+import type { Engine } from '../core/engine.js';
+import type { WriteOptions } from '../db/collections.js';
+import { type Transaction, type TransactionOptions, targetOf } from '../db/transaction.js';
+import { transact } from '../transactions/transact.js';
+import { Access, again, type Operation, untilDone } from './access.js';
+import type { AnyDefinition } from './definition.js';
+import { tooLate } from './problems.js';
+
+export function inTransaction<R>(
+  engine: Engine,
+  table: AnyDefinition,
+  operation: Operation<R>,
+  options: TransactionOptions,
+  author: 'application' | 'client' = 'client',
+): Promise<R> {
+  const body = (tx: Transaction) => untilDone(() => new Access(engine, targetOf(tx), table), operation);
+  return transact(engine, body, options, author);
+}
+
+/** Tries an operation once without a transaction, unless it has a fence. All its requests share one deadline. */
+export async function run<R>(engine: Engine, table: AnyDefinition, operation: Operation<R>, options?: WriteOptions) {
+  const deadlineMs = engine.now() + (options?.timeoutMs ?? engine.timeoutMs);
+  const remaining = (): CallOptions => {
+    const timeoutMs = deadlineMs - engine.now();
+    if (timeoutMs <= 0) throw tooLate(table);
+    return { signal: options?.signal, timeoutMs };
+  };
+  const allowClose = engine.delayClose(() => {});
+  try {
+    const fence = options?.fence;
+    if (fence) return await inTransaction(engine, table, operation, { ...remaining(), fence }, 'application');
+    const result = await operation(new Access(engine, engine, table, remaining));
+    return result === again ? await inTransaction(engine, table, operation, remaining(), 'application') : result;
+  } finally {
+    allowClose();
+  }
+}

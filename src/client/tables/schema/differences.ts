@@ -1,0 +1,148 @@
+/** Compares a schema's input with its output, at any depth. */
+import { type Fields, isObject } from '../layout.js';
+
+export type Path = readonly (string | number)[];
+
+/** Undefined stands for a missing value. */
+export interface Difference {
+  readonly path: Path;
+  readonly from: unknown;
+  readonly to: unknown;
+}
+
+/** Also accepts the objects of another realm, as under Jest. */
+const isPlain = (value: unknown): value is Fields =>
+  isObject(value) && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
+
+const childOf = (parent: unknown, step: string | number): unknown =>
+  typeof parent === 'object' && parent !== null && Object.hasOwn(parent, step) ? (parent as Fields)[step] : undefined;
+
+export const valueAt = (root: unknown, path: Path): unknown => path.reduce(childOf, root);
+
+/** An assignment to `__proto__` would change the prototype instead. */
+function setChild(parent: Fields, step: string | number, value: unknown): void {
+  if (step !== '__proto__') parent[step] = value;
+  else Object.defineProperty(parent, step, { value, enumerable: true, writable: true, configurable: true });
+}
+
+/** Copies arrays and plain objects, and shares all else. */
+export function copyOf<T>(value: T, dropsUndefined = false, copies = new Map<unknown, unknown>()): T {
+  if (typeof value !== 'object' || !(Array.isArray(value) || isPlain(value))) return value;
+  if (copies.has(value)) return copies.get(value) as T;
+  const copy = (Array.isArray(value) ? [...value] : { ...value }) as Fields;
+  copies.set(value, copy);
+  for (const key of Object.keys(copy)) {
+    if (typeof copy[key] === 'object') setChild(copy, key, copyOf(copy[key], dropsUndefined, copies));
+    else if (dropsUndefined && copy[key] === undefined) delete copy[key];
+  }
+  return copy as T;
+}
+
+/** Returns a copy in which each path has the value `to`. */
+export function withValues(root: Fields, changes: readonly Pick<Difference, 'path' | 'to'>[]): Fields {
+  const copy = copyOf(root);
+  for (const { path, to } of changes) {
+    let parent = copy;
+    for (const step of path.slice(0, -1)) {
+      // An instance of a class still belongs to the caller.
+      const child = childOf(parent, step);
+      if (!Array.isArray(child) && !isPlain(child)) setChild(parent, step, isObject(child) ? copyOf({ ...child }) : {});
+      parent = parent[step] as Fields;
+    }
+    if (to === undefined) delete parent[path.at(-1)!];
+    else setChild(parent, path.at(-1)!, copyOf(to));
+  }
+  return copy;
+}
+
+/** JSON can nest more deeply than the stack allows this module to. */
+const maxDepth = 64;
+
+/** One side must be JSON. Arrays of different lengths differ as a whole. */
+export function differences(from: unknown, to: unknown, path: Path = [], found: Difference[] = []): Difference[] {
+  const compare = (step: string | number) => {
+    const before = childOf(from, step);
+    const after = childOf(to, step);
+    if (before !== after) differences(before, after, [...path, step], found);
+  };
+  if (path.length === maxDepth) {
+    if (jsonOf(from) !== jsonOf(to)) found.push({ path, from, to });
+  } else if (Array.isArray(from) && Array.isArray(to) && from.length === to.length) {
+    for (const at of from.keys()) compare(at);
+  } else if (isObject(from) && isObject(to)) {
+    for (const key of Object.keys(from)) compare(key);
+    for (const key of Object.keys(to)) if (!Object.hasOwn(from, key)) compare(key);
+  } else if (from !== to) found.push({ path, from, to });
+  return found;
+}
+
+function jsonOf(value: unknown): unknown {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return value;
+  }
+}
+
+export const isSameAt = (path: Path, one: unknown, other: unknown): boolean =>
+  differences(valueAt(one, path), valueAt(other, path)).length === 0;
+
+/** Equal for all elements of an array, because a schema treats them alike, and a patch can move them. */
+export const patternOf = (path: Path): string => path.map((step) => (typeof step === 'number' ? '*' : step)).join('.');
+
+/** The values in a record, by the patterns of their paths. */
+export class Contents {
+  readonly #values = new Map<string, Set<unknown>>();
+
+  constructor(record: Fields) {
+    for (const [pattern, value] of walk(record, []))
+      this.#values.set(pattern, (this.#values.get(pattern) ?? new Set()).add(value));
+  }
+
+  get hasUndefined(): boolean {
+    return [...this.#values.values()].some((values) => values.has(undefined));
+  }
+
+  hasPath(path: Path): boolean {
+    return this.#values.has(patternOf(path));
+  }
+
+  /** Whether the record has any part of this value at such a path. */
+  hasPartOf(value: unknown, path: Path): boolean {
+    return this.#matches(value, path).includes(true);
+  }
+
+  hasAllOf(value: unknown, path: Path): boolean {
+    return !this.#matches(value, path).includes(false);
+  }
+
+  #matches(root: unknown, path: Path): boolean[] {
+    return [...walk(root, path)]
+      .filter(([, value]) => value !== container)
+      .map(([pattern, value]) => this.#values.get(pattern)?.has(value) ?? false);
+  }
+}
+
+const container = Symbol('container');
+const emptyContainer = Symbol('empty container');
+
+function* walk(value: unknown, path: Path, parents: readonly unknown[] = []): Generator<[string, unknown]> {
+  if (path.length === maxDepth) return yield [patternOf(path), jsonOf(value)];
+  if (!(Array.isArray(value) || isObject(value)) || parents.includes(value)) return yield [patternOf(path), value];
+  const children = Array.isArray(value) ? [...value.entries()] : Object.entries(value);
+  yield [patternOf(path), children.length > 0 ? container : emptyContainer];
+  for (const [step, child] of children) yield* walk(child, [...path, step], [...parents, value]);
+}
+
+/** Names each array element that contains a path. */
+export const elementsAround = (path: Path): string[] =>
+  path.flatMap((step, at) => (typeof step === 'number' ? [path.slice(0, at + 1).join('.')] : []));
+
+/** The array elements that have got a value of another element, as by sorting. Their positions do not identify them. */
+export function reorderedElements(input: Fields, changes: readonly Difference[]): Set<string> {
+  const contents = new Contents(input);
+  const moved = changes.filter(
+    ({ path, from, to }) => from !== undefined && to !== undefined && contents.hasAllOf(to, path),
+  );
+  return new Set(moved.flatMap(({ path }) => elementsAround(path)));
+}

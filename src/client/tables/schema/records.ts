@@ -1,0 +1,59 @@
+/** Validates a record, and turns it into the text that is stored. */
+import { DistributedError } from '../../core/errors.js';
+import { lostTypeIn } from '../../db/lost-types.js';
+import type { AnyDefinition } from '../definition.js';
+import { type Fields, isId, isObject } from '../layout.js';
+import { invalid } from '../problems.js';
+import { copyOf } from './differences.js';
+
+const maxRecordBytes = 256 * 1024;
+
+/** A record as it is stored. `fields` is parsed from `text`, so its entries are those that any process computes. */
+export interface Encoded {
+  readonly id: string;
+  readonly text: string;
+  readonly fields: Fields;
+}
+
+/** With a synchronous schema, it is done with the input when it returns, so the caller may reuse that object. */
+export async function validated(table: AnyDefinition, input: unknown): Promise<Encoded> {
+  const result = table.schema['~standard'].validate(input);
+  const verdict = 'then' in result ? await result : result;
+  if (verdict.issues) throw invalid(table, verdict.issues);
+  if (!isObject(verdict.value)) throw invalid(table, [{ message: 'must be a plain object' }]);
+  return encode(table, verdict.value);
+}
+
+export function encode(table: AnyDefinition, record: Fields): Encoded {
+  const text = losslessJson(record);
+  if (text === undefined) {
+    const field = Object.keys(record).find((name) => losslessJson([record[name]]) === undefined);
+    const issue = { path: field === undefined ? [] : [field], message: 'JSON does not preserve its value' };
+    throw invalid(table, [issue], 'store only finite numbers, and a Date, BigInt, Buffer, Map or Set as text or array');
+  }
+  if (Buffer.byteLength(text) > maxRecordBytes) {
+    const size = (name: string) => JSON.stringify(record[name])?.length ?? 0;
+    const [field] = Object.keys(record).sort((a, b) => size(b) - size(a));
+    const message = `a record of the table ${table.name} may have 256 KiB; store its field ${field} in a key of its own`;
+    throw new DistributedError('too-large', message);
+  }
+  const fields = Object(JSON.parse(text)) as Fields;
+  if (isId(fields.id)) return { id: fields.id, text, fields };
+  throw invalid(table, [{ path: ['id'], message: 'must be well-formed text of 1 to 512 characters, without U+0000' }]);
+}
+
+function losslessJson(value: unknown): string | undefined {
+  try {
+    const text = JSON.stringify(value);
+    return lostTypeIn(value, text, true) ? undefined : text;
+  } catch {
+    return undefined;
+  }
+}
+
+/** What the schema makes of a copy of `input`, or undefined if it refuses that or throws. */
+export const outputOf = (table: AnyDefinition, input: Fields): Promise<Fields | undefined> =>
+  validated(table, copyOf(input)).then(
+    ({ fields }) => fields,
+    () => undefined,
+  );

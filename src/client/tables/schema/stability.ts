@@ -1,0 +1,53 @@
+/**
+ * Tells a conversion that must not be repeated, such as a hash, from a computed field and from a conversion that is
+ * safe to repeat. A schema is opaque, so this runs it on its own output. A failed run proves nothing.
+ */
+import type { AnyDefinition } from '../definition.js';
+import type { Fields } from '../layout.js';
+import { type Difference, isSameAt, valueAt, withValues } from './differences.js';
+import { outputOf } from './records.js';
+
+const refuse = (): never => {
+  throw new TypeError('a table has passed this value to find out whether its schema uses a field');
+};
+/** A schema that accepts this value does not use it. */
+const unusable = Object.assign(() => {}, { toString: refuse, toJSON: refuse });
+
+/** Returns those of `changes`, from `input` to `output`, that the schema would make again and again. */
+export async function unstableAmong(table: AnyDefinition, input: Fields, output: Fields, changes: Difference[]) {
+  if (changes.length === 0) return changes;
+  const reread = await outputOf(table, output);
+  const unsettled = changes.filter(({ path }) => !isSameAt(path, reread, output));
+  if (unsettled.length === 0) return unsettled;
+  const second = await outputOf(table, withValues(input, unsettled));
+  const third = await outputOf(table, input);
+  const suspects = unsettled.filter(
+    ({ path, to }) => !isSameAt(path, second, output) && !isGenerated(to, valueAt(second, path), valueAt(third, path)),
+  );
+  // The rest may be computed from a field that is not stored, as a salted hash is from a new password.
+  if (suspects.length === 0 || suspects.some(({ path }) => valueAt(reread, path) !== undefined)) return suspects;
+  const replacements = suspects.map(({ path }) => ({ path, to: unusable }));
+  const computed = await outputOf(table, withValues(input, replacements));
+  return suspects.filter(({ path }) => valueAt(computed, path) === undefined);
+}
+
+/**
+ * Whether three outputs come from a clock or are random UUIDs. The first and third had the same input, and the second
+ * had the first as its input. So the second lies between the others only if its input does not matter.
+ */
+function isGenerated(first: unknown, second: unknown, third: unknown): boolean {
+  if (second === undefined || first === third) return false;
+  if (second === third || [first, second, third].every(isUuid)) return true;
+  return timeOf(first) <= timeOf(second) && timeOf(second) <= timeOf(third);
+}
+
+const isUuid = (value: unknown): boolean =>
+  typeof value === 'string' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(value);
+
+/** NaN for what is no time. `Date.parse` alone accepts almost any text that ends in a number. */
+function timeOf(value: unknown): number {
+  if (typeof value === 'number') return value;
+  if (typeof value !== 'string') return Number.NaN;
+  if (/^\d+$/.test(value)) return Number(value);
+  return /^\d{4}-\d\d-\d\d|\d{4},? \d\d?:\d\d/.test(value) ? Date.parse(value) : Number.NaN;
+}

@@ -1,0 +1,91 @@
+/** Records that are older than a field of their schema. */
+import { expect, it } from 'vitest';
+import { type Db, defineTable } from '../../../src/client/client.js';
+import { tapped } from '../coordination/support.js';
+import { onOneNode } from '../messaging/support.js';
+import { rejectionOf, together } from '../transactions/support.js';
+import { all, clean, Plain, schemaOf, type User } from './support.js';
+
+const withSchema = (convert: (user: User) => User) =>
+  defineTable('app/users', { schema: schemaOf(convert), indexes: { byTeam: ['team'] } });
+const Newer = withSchema((user) => ({ team: 'none', ...user }));
+const fill = (db: Db, count: number) =>
+  together(count, (n) => db.table(Plain).insert({ id: `u${n}`, score: 1 }, n % 2 ? { ttlMs: 3_600_000 } : {}));
+
+it.each<[string, (db: Db) => Promise<unknown>]>([
+  ['an update', (db) => db.table(Newer).update('u0', ({ team }) => ({ team: `${team}!` }))],
+  ['a failing update', (db) => rejectionOf(db.table(Newer).update('u0', ({ team }) => ({ team: team!.trim() })))],
+  ['an index build', (db) => db.table(Newer).sync()],
+])('%s that meets an old record warns', (_, call) =>
+  onOneNode(async ({ db, warnings }) => {
+    await fill(db, 3);
+    await call(db);
+    expect(warnings).toEqual([expect.stringMatching(/lacks the field "team".*backfill: true/)]);
+  }));
+
+it('backfill adds fields beside writers, before the index is ready, and keeps TTLs', () =>
+  onOneNode(async ({ db, warnings, packets }, cluster) => {
+    await fill(db, 300);
+    const users = db.table(Newer);
+    const deadline = await db.command('PEXPIRETIME', 'app/users#r/u1');
+    const old = tapped(cluster).db.table(Plain);
+    let isDone = false;
+    let sum = 300;
+    const writing = together(10, async (writer) => {
+      for (let n = writer; !isDone; n += 7, sum++) await old.update(`u${n % 20}`, (u) => ({ score: u.score! + 1 }));
+    });
+    expect(await users.sync({ backfill: true })).toEqual({ built: ['byTeam'], dropped: [], backfilled: 300 });
+    isDone = true;
+    await writing;
+    const found = await all(users.list('byTeam', { where: { team: 'none' } }));
+    expect([found.reduce((total, { score }) => total + score!, 0), sum > 320]).toEqual([sum, true]);
+    expect([await users.verify(), warnings]).toEqual([clean(300), []]);
+    expect(await db.command('PEXPIRETIME', 'app/users#r/u1')).toBe(deadline);
+    expect((await users.sync({ backfill: true })).backfilled).toBe(0);
+    packets.length = 0;
+    expect(await users.sync()).toEqual({ built: [], dropped: [] });
+    expect(packets.join()).not.toContain('#r/');
+  }));
+
+it('backfill fills a new unique index and nested fields, and changes no stored value', () =>
+  onOneNode(async ({ db }) => {
+    await db.table(Plain).insert({ id: 'a', score: 100, team: 'unknown here', note: [{ a: 1 }] });
+    const schema = schemaOf<User>(({ id, score, note, email = `${id}@` }) => ({
+      id,
+      email,
+      score: score! * 100,
+      note: (note as object[]).map((item) => ({ b: 2, ...item })),
+    }));
+    const users = db.table(defineTable('app/users', { schema, unique: { email: ['email'] } }));
+    await users.sync({ backfill: true });
+    const expected = { id: 'a', email: 'a@', score: 100, team: 'unknown here', note: [{ a: 1, b: 2 }] };
+    expect(await users.getBy('email', { email: 'a@' })).toEqual(expected);
+  }));
+
+it('backfill computes no field from a value that was converted twice', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const users = db.table(withSchema(({ id, score }) => ({ id, score: score! * 100, note: score! * 200 })));
+    expect(await users.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['u0'] });
+  }));
+
+it('backfill and verify name up to 100 records that the schema refuses', () =>
+  onOneNode(async ({ db, warnings }) => {
+    await fill(db, 120);
+    await db.table(Plain).insert({ id: 'z', email: 'a' });
+    const users = db.table(withSchema((user) => ({ ...user, team: user.email!.trim() })));
+    const { backfilled, refused } = await users.sync({ backfill: true });
+    expect([backfilled, refused?.length, warnings]).toEqual([1, 100, [expect.stringContaining('record "u0"')]]);
+    expect(await users.verify()).toEqual({ ...clean(121), refused });
+    expect(await db.table(Plain).verify()).toStrictEqual(clean(121));
+  }));
+
+it('a signal ends a pass whose schema hangs', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 1);
+    const validate = () => new Promise<{ value: User }>(() => {});
+    const stop = new AbortController();
+    const users = db.table(defineTable('app/users', { schema: { '~standard': { validate } } }));
+    void cluster.sleep(1_000).then(() => stop.abort());
+    expect((await rejectionOf(users.verify({ signal: stop.signal }))).code).toBe('cancelled');
+  }));
