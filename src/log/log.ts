@@ -27,8 +27,8 @@
  *   records from index i on, and `EntryTable` knows the newest record of each index.
  * - *One write in flight.* So batches become durable in order, and only the last one can be torn.
  * - *Acknowledged means durable.* `onPersisted` follows the completion of an O_DSYNC write. It names the last entry of
- *   that write, with the term that the entry had in it. So it never vouches for an entry that has replaced this one
- *   since (dissertation §10.2.1).
+ *   that write, and is omitted if that entry has been replaced since (dissertation §10.2.1). Comparing terms would not
+ *   suffice: a later leader may bring the same entry back, and the next write then replaces it on the disk.
  * - *Term and vote first.* `saveVote` returns when both copies are durable, and only then does the host send messages
  *   (Raft figure 2). Terms and start counters never decrease, and a vote never changes within its term.
  * - *No gap.* Snapshot and log overlap or touch. The log is durable up to the snapshot's last entry before the snapshot

@@ -103,22 +103,22 @@ describe('the log', () => {
     expect(persisted).toEqual([2, 3, 4, 5]);
   });
 
-  it('reports a completed write with the term that its last entry had when it was written', async () => {
+  it.each([
+    ['replaced', [entry(2, 2)], [2, 2]],
+    ['replaced, and then appended again', [entry(2, 2), entry(2), entry(3)], [3, 1]],
+  ])('reports only the next write if the last entry of a write in flight is %s', async (_, later, last) => {
     const disk = simDisk();
     const log = await open(disk);
     const persisted: number[][] = [];
-    log.onPersisted = (index, term) => persisted.push([index, term]);
+    log.onPersisted = (index, term) => persisted.push([index, term, log.lastDurable]);
     disk.hold();
     log.append([entry(1), entry(2), entry(3)]);
     log.flush();
-    log.append([entry(2, 2)]);
+    for (const one of later) log.append([one]);
     log.flush();
     disk.letGo();
     await settle();
-    expect(persisted).toEqual([
-      [3, 1],
-      [2, 2],
-    ]);
+    expect(persisted).toEqual([[...last, log.lastIndex()]]);
   });
 
   it('lets entries be replaced while their write is waiting for a new segment', async () => {

@@ -129,7 +129,7 @@ export class WriteQueue {
       assert(this.pendingBytes >= 0, 'log: wrote more bytes than were appended');
       this.#isFirstWrite = false;
       this.#files.cache.evict(this.#host.options.cacheBytes, this.#firstPinnedIndex);
-      this.#host.persisted(lastEntry.index, lastEntry.term);
+      if (lastEntry.index <= this.lastDurable) this.#host.persisted(lastEntry.index, lastEntry.term);
       this.#wake(this.lastDurable);
     }
     if (!this.#inFlightLastEntry) this.#onIdle?.();
