@@ -261,8 +261,11 @@ export class Snapshots {
   proceed(now: number): void {
     this.#continueRebuild(now);
     if (!this.isBeingLoaded || this.#rebuild.isEvidencePending || this.#restore || this.#replica.applier.isBusy) return;
-    const { store, log } = this.#replica;
+    const { store, log, applier } = this.#replica;
     this.#restore = new Restore(store, log.openSnapshot()!);
+    // A diverged node may have finished some entries since it accepted the snapshot. It applies them again.
+    const isOlder = this.#restore.index < applier.stagedIndex;
+    assert(!isOlder || this.hasDiverged, 'snapshots: a snapshot is older than the state that it replaces');
     this.#scheduleLoadStep(this.#restore);
   }
 

@@ -14,6 +14,7 @@ function taking(hasSpace: boolean) {
   const log = {
     snapshot: { index: 100, size: 1_000 },
     logBytes: 10,
+    firstIndex: () => 1,
     lastIndex: () => 120,
     hasSpace,
     freeSpace: { entryBytes: hasSpace ? 1 : 0, logBytes: 10_000, pressed: false },
@@ -47,6 +48,7 @@ function started(lastIndex: number) {
     snapshot: { index: 1, size: 1_000_000 },
     logBytes: 2_000_000,
     freeSpace: { logBytes: 1e9, pressed: false },
+    firstIndex: () => 1,
     lastIndex: () => lastIndex,
     term: () => 1,
     reserve: () => {},
@@ -61,7 +63,8 @@ function started(lastIndex: number) {
     timers: { defer: (work: () => void) => deferred.push(work) },
   };
   const guard = (work: () => void) => work();
-  const host = { env, options: { snapshotLogBytes: 10_000 }, store, log, roster: { applied: [] }, guard };
+  const applier = { isBusy: false };
+  const host = { env, options: { snapshotLogBytes: 10_000 }, store, log, roster: { applied: [] }, guard, applier };
   const taking = new SnapshotTaking(fake(host), () => 0);
   /** The bytes that the snapshot writes after this many bytes of entries. */
   const step = (entryBytes: number): number => {
@@ -142,7 +145,8 @@ describe('On a disk with little free space', () => {
       disk: { free: () => disk.free },
     };
     const options = { dataDir: '/data', log: () => {} };
-    const host = { env, options, store, log, roster: { applied: [] }, applier: { onMemoryFreed: () => {} } };
+    const applier = { isBusy: false, onMemoryFreed: () => {} };
+    const host = { env, options, store, log, roster: { applied: [] }, applier };
     const taking = new SnapshotTaking(fake(host), () => 0);
     const tries = (seconds: number): number => {
       const before = begun;
