@@ -65,7 +65,10 @@ function cycleOfFaults({ faults: kinds, lastsMs, pauseMs, ms }: Scenario, seed: 
   return faults;
 }
 
-export function checkReached({ reaches }: Scenario, { counts, faults }: Pick<RunReport, 'counts' | 'faults'>): void {
-  const missed = reaches.filter((counter) => !(counts[counter] ?? faults[counter]));
+/** Throws unless the run has reached all counters of its scenario, and has injected at least one of its faults. */
+export function checkReached(scenario: Scenario, { counts, faults }: Pick<RunReport, 'counts' | 'faults'>): void {
+  const isReached = (counter: string): boolean => Boolean(counts[counter] ?? faults[counter]);
+  const missed = scenario.reaches.filter((counter) => !isReached(counter));
+  if (missed.length === 0 && !scenario.faults.some(isReached)) missed.push('any of its faults');
   if (missed.length > 0) throw new Violation('coverage', `the run has not reached: ${missed.join('; ')}`);
 }

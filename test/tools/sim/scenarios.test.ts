@@ -18,8 +18,8 @@ it.each(names)('the scenario %s passes every checker, and reaches its counters',
 });
 
 it.each(names)('the scenario %s fails if any one of its counters stays at zero', async (name) => {
-  const { reaches } = scenarios[name]!;
-  const reached = Object.fromEntries(reaches.map((counter) => [counter, 1]));
+  const { reaches, faults } = scenarios[name]!;
+  const reached = Object.fromEntries([...reaches, ...faults].map((counter) => [counter, 1]));
   const args = ['--scenario', name, '--seed', '1'];
   expect((await runMain(args, reached)).code).toBe(0);
   for (const counter of reaches) {
@@ -29,8 +29,17 @@ it.each(names)('the scenario %s fails if any one of its counters stays at zero',
   }
 });
 
+it('a scenario fails if it reaches its counters without any of its own faults', async () => {
+  const counts = { acknowledged: 1, elections: 1, 'stopped by itself': 1 };
+  const args = ['--scenario', 'registers', '--seed', '1'];
+  expect((await runMain(args, counts)).lines[0]).toMatch(/FAILED: coverage: .*: any of its faults$/);
+  expect((await runMain(args, { ...counts, 'kill of the leader': 1 })).code).toBe(0);
+});
+
 it('without arguments, the simulation runs every scenario and ten random seeds', async () => {
-  const counters = Object.values(scenarios).flatMap(({ reaches }) => reaches.map((counter) => [counter, 1]));
+  const counters = Object.values(scenarios).flatMap(({ reaches, faults }) =>
+    [...reaches, ...faults].map((counter) => [counter, 1]),
+  );
   const { code, lines } = await runMain(['--json'], Object.fromEntries(counters));
   expect(lines.map((line) => JSON.parse(line)).map(({ scenario, seed }) => scenario ?? seed)).toEqual([
     ...names,
