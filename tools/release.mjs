@@ -8,6 +8,7 @@
  * The workflow also passes what only it knows: `--image HOST/NAMESPACE/NAME` becomes the chart's default image, and
  * `--repository URL` goes into the package's manifest, where npm's trusted publishing requires it.
  *
+ * It refuses a version that has not passed `.ci/full` and `.ci/search`.
  * release/ exists afterwards only if the README's first programs have run against the tarball.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -19,6 +20,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { npmCommand } from '../scripts/packages.mjs';
+import { resultsPage } from './ci/report.mjs';
 
 const output = 'release';
 const read = (path) => readFileSync(path, 'utf8');
@@ -48,6 +50,14 @@ function checkedVersion(tag) {
   const wrong = others.filter(([, found]) => found !== version).map(([where, found]) => `${where} has ${found}`);
   if (wrong.length > 0) throw new Error(`package.json has ${version}, but ${wrong.join(', and ')}; make them equal`);
   return version;
+}
+
+/** Throws unless the results page says that the committed files of this version have passed the suite. */
+function checkVerdict(suite, version) {
+  const verdict = new RegExp(`<!-- ${suite} -->\\s+(.*)`).exec(read(resultsPage))?.[1].replaceAll('*', '') ?? '';
+  if (verdict.startsWith(`Version ${version} passed `)) return;
+  const state = verdict.startsWith(`Version ${version} failed `) ? 'has failed' : 'has no verdict from';
+  throw new Error(`${version} ${state} .ci/${suite}; let it pass on a clean tree, and commit ${resultsPage}`);
 }
 
 /** The newest section of the changelog. Its relative links would lead nowhere on the page of a release. */
@@ -123,6 +133,7 @@ async function tryTarball(tarball, cwd) {
 
 async function release({ tag, image, repository }, temporary) {
   const version = checkedVersion(tag);
+  for (const suite of ['full', 'search']) checkVerdict(suite, version);
   const [files, project] = ['files', 'project'].map((name) => join(temporary, name));
   for (const folder of [files, project]) mkdirSync(folder);
   rmSync(output, { recursive: true, force: true });

@@ -44,8 +44,11 @@ class Reader {
   }
 }
 
-export async function listBesideWrites({ keys, seconds, minPasses }: Record<'keys' | 'seconds' | 'minPasses', number>) {
-  const cluster = await Cluster.start({ size: 1 });
+export async function listBesideWrites(
+  { keys, seconds, minPasses }: Record<'keys' | 'seconds' | 'minPasses', number>,
+  program?: string,
+) {
+  const cluster = await Cluster.start({ size: 1, program });
   onTestFinished(() => cluster.stop());
   const [node] = cluster.nodes;
   const load = (seconds: number, preload: boolean) => {

@@ -1,14 +1,13 @@
 /**
- * After a restart of their node, all clients log in at the same moment, while others try passwords. The importing file
- * gets a cluster with TLS.
+ * After a restart of their node, all clients log in at the same moment, while others try passwords.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createSecureContext, type TLSSocket } from 'node:tls';
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll, afterEach, beforeAll } from 'vitest';
 import '../support/encrypted.js';
 import { sendAcl } from '../../src/cli/admin/user.js';
-import { Cluster, type NodePlace } from '../support/cluster.js';
+import { Cluster, type ClusterOptions, type NodePlace } from '../support/cluster.js';
 
 const users = Array.from({ length: 20 }, (_, i) => ({ name: `user${i}`, password: `password ${i}` }));
 const crowd = 1_000;
@@ -24,8 +23,8 @@ let cluster: Cluster;
 let node: NodePlace;
 const sockets: TLSSocket[] = [];
 
-beforeAll(async () => {
-  cluster = await Cluster.start();
+async function start(clusterOptions: ClusterOptions): Promise<void> {
+  cluster = await Cluster.start(clusterOptions);
   node = cluster.node(3);
   const at = [{ host: '127.0.0.1', port: cluster.node(1).port }];
   for (const [i, { name, password }] of users.entries()) {
@@ -33,18 +32,27 @@ beforeAll(async () => {
     await sendAcl(at, 'SETUSER', name, 'on', `>${password}`, ...own, `~${name}:*`, '+@all', '-@admin');
   }
   await sendAcl(at, 'SETUSER', 'other', 'on', '>other', '~*', '+@all');
-});
-afterAll(async () => {
-  for (const socket of sockets) socket.destroy();
-  await cluster?.stop();
-});
+}
+
+/** Gives the calling file a cluster with TLS and users. */
+export function useCluster(clusterOptions: ClusterOptions = {}): void {
+  beforeAll(() => start(clusterOptions));
+  afterEach(() => {
+    for (const socket of sockets.splice(0)) socket.destroy();
+  });
+  afterAll(() => cluster?.stop());
+}
 
 /** Opens a connection from each address, with at most `atOnce` handshakes in progress. */
-async function open(localAddresses: readonly string[], atOnce = localAddresses.length): Promise<TLSSocket[]> {
+async function open(
+  port: number,
+  localAddresses: readonly string[],
+  atOnce = localAddresses.length,
+): Promise<TLSSocket[]> {
   const opened: TLSSocket[] = [];
   for (let at = 0; at < localAddresses.length; at += atOnce) {
     const some = localAddresses.slice(at, at + atOnce).map((localAddress) => {
-      const to = { host: '127.0.0.1', port: node.port, localAddress, ...options };
+      const to = { host: '127.0.0.1', port, localAddress, ...options };
       return connect(to);
     });
     opened.push(...some);
@@ -68,30 +76,38 @@ function steal(socket: TLSSocket, name: string): void {
   send(socket, next(), () => void (socket.writable && socket.write(next())));
 }
 
-export const logins = [
-  ['of 20 users', (i: number) => users[i % users.length]!.password],
-  ['with tokens of their own', (i: number) => tokens[i]!],
-] as const;
+export const passwordOf = (i: number): string => users[i % users.length]!.password;
+export const tokenOf = (i: number): string => tokens[i]!;
+
+/** Returns the distinct replies. */
+async function logIn(clients: readonly TLSSocket[], secretOf: (i: number) => string): Promise<string[]> {
+  const replies = clients.map((socket, i) => {
+    const line = `AUTH ${users[i % users.length]!.name} "${secretOf(i)}"\n`;
+    return new Promise<string>((resolve) => send(socket, line, resolve));
+  });
+  return [...new Set(await Promise.all(replies))];
+}
+
+/** Stops the restarted node, whose password checks would disturb. Then all clients log in at another local server. */
+export async function reconnectElsewhere(port: number) {
+  await node.kill();
+  const began = performance.now();
+  const replies = await logIn(await open(port, Array(crowd).fill('127.0.0.1')), tokenOf);
+  return { replies, ms: performance.now() - began };
+}
 
 export async function reconnect(secretOf: (i: number) => string, handshakesAtOnce: number) {
-  for (const socket of sockets.splice(0)) socket.destroy();
   await node.kill();
   await node.start();
   await cluster.settled();
   // Half of them come from the address of the clients, the others try the passwords of the clients.
-  const near = await open(Array(thieves).fill('127.0.0.1'));
-  const far = await open(Array(thieves).fill('127.0.0.2'));
+  const near = await open(node.port, Array(thieves).fill('127.0.0.1'));
+  const far = await open(node.port, Array(thieves).fill('127.0.0.2'));
   const began = performance.now();
-  const clients = await open(Array(crowd).fill('127.0.0.1'), handshakesAtOnce);
+  const clients = await open(node.port, Array(crowd).fill('127.0.0.1'), handshakesAtOnce);
   for (let i = 0; i < thieves; i++) {
     steal(near[i]!, 'other');
     steal(far[i]!, users[i % users.length]!.name);
   }
-  const replies = await Promise.all(
-    clients.map((socket, i) => {
-      const line = `AUTH ${users[i % users.length]!.name} "${secretOf(i)}"\n`;
-      return new Promise<string>((resolve) => send(socket, line, resolve));
-    }),
-  );
-  return { replies: [...new Set(replies)], ms: performance.now() - began };
+  return { replies: await logIn(clients, secretOf), ms: performance.now() - began, node };
 }

@@ -1,9 +1,28 @@
-import { expect, it } from 'vitest';
-import { logins, reconnect } from '../cluster/login-storm.js';
-import { report } from './measure.js';
+/** What 1,000 simultaneous logins cost. Their duration depends on the processor, so the targets are relative. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { expect, it, onTestFinished } from 'vitest';
+import { passwordOf, reconnect, reconnectElsewhere, tokenOf, useCluster } from '../cluster/login-storm.js';
+import { program, report } from './measure.js';
 
-it.each(logins)('1,000 clients %s reconnect with TLS', async (what, secretOf) => {
-  const { replies, ms } = await reconnect(secretOf, 1_000);
+useCluster({ program, nodeArgs: ['--import', new URL('scrypt-probe.mjs', import.meta.url).href], ipc: true });
+
+it('1,000 clients of 20 users reconnect with TLS', async () => {
+  const { replies, node } = await reconnect(passwordOf, 1_000);
   expect(replies).toEqual(['OK\n']);
-  report(`1,000 clients ${what} reconnect, ms`, ms, 2_000);
+  node.run!.child.send('count');
+  const [checks] = await once(node.run!.child, 'message');
+  // Each user needs one check. The 100 connections that guess passwords may add fewer than half as many.
+  expect(checks).toBeGreaterThanOrEqual(20);
+  report('password checks until 1,000 clients of 20 users have reconnected', checks, 30);
+});
+
+it('1,000 clients with tokens of their own reconnect with TLS', async () => {
+  const bare = fork(new URL('bare-tls-server.mjs', import.meta.url), { execArgv: [] });
+  onTestFinished(() => void bare.kill());
+  const [port] = await once(bare, 'message');
+  const ofBare = await reconnectElsewhere(port);
+  const ofNode = await reconnect(tokenOf, 1_000);
+  expect([ofBare.replies, ofNode.replies]).toEqual([['OK\n'], ['OK\n']]);
+  report('1,000 clients with tokens reconnect, relative to a bare TLS server', ofNode.ms / ofBare.ms, 1.5);
 });

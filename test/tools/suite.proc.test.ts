@@ -78,7 +78,7 @@ function setUp() {
 it('a run that passes replaces its section of the page, and the next run begins afresh', async () => {
   const { run } = setUp();
   const stages = [
-    reporting('seeds', 'seeds', { seeds: 1_240, hours: 4.26, failures: [] }),
+    reporting('seeds', 'result', { seeds: 1_240, hours: 4.26, failures: [] }),
     bugs('mutants', { stale: true, other: true }),
     bugs('faults', { cut: true }),
   ];
@@ -94,8 +94,8 @@ it('a run that passes replaces its section of the page, and the next run begins 
 
 it.each([
   ['exits with an error', stage('a', 'exit 3'), 'a: exited with 3'],
-  ['writes no report', stage('a', 'true', 'seeds'), 'a: no result'],
-  ['reports a failed seed', reporting('a', 'seeds', { seeds: 1, hours: 1, failures: ['seed 7'] }), 'a: seed 7'],
+  ['writes no report', stage('a', 'true', 'result'), 'a: no result'],
+  ['reports a failed seed', reporting('a', 'result', { seeds: 1, hours: 1, failures: ['seed 7'] }), 'a: seed 7'],
   ['tries no bug', bugs('faults', {}), 'faults: no bug was tried'],
   ['misses a bug', bugs('mutants', { stale: false, other: true }), 'mutants: not caught: stale'],
   ['hangs', { ...stage('a', 'sleep 600'), timeout: '0.2s' }, 'a: exited with 124'],
@@ -169,15 +169,37 @@ it('a variable that shrinks tests does not reach the stages', async () => {
   expect(await setUp().run([stage('a', 'test -z "$CASES"')])).toMatchObject({ code: 0, ran: 'a' });
 });
 
-it('a missed timing target fails the run, and the page has its figure', async () => {
+it('a failed test fails the run, and the page has its name but not its assertion', async () => {
   const { write, run } = setUp();
-  const measure = JSON.stringify(join(root, 'test/timings/measure.ts'));
-  const body = "report('slow, ms', 7, 5); report('quick, ms', 1, 5);";
-  write('scratch/a.test.js', `import { report } from ${measure}; it('a', () => { ${body} });`);
+  write('scratch/a.test.js', "it('adds', () => expect(1 + 1).toBe(3));");
   const command = ['node', join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', '--root', 'scratch'];
-  const { code, page } = await run([{ name: 'timings', command, report: 'timings' }]);
-  expect(code).toBe(1);
-  expect(page.match(/^- .*/gm)).toEqual([
-    expect.stringMatching(/timings: a: .*slow, ms: expected 7 to be less than 5/),
+  const { code, page } = await run([{ name: 'tests', command, report: 'tests' }]);
+  expect([code, page.includes('1.2.3 **failed**')]).toEqual([1, true]);
+  expect(page.match(/^- .*/gm)).toEqual(['- Failed: `tests: scratch/a.test.js: adds (failed)`']);
+});
+
+it('a run that only misses a timing target passes, and the page has its figures', async () => {
+  const missed = [{ what: 'slow, ms', target: 5, first: 8, median: 7.12345, baseline: 6 }];
+  const { code, page } = await setUp().run([reporting('timings', 'result', { missed, failures: [] })]);
+  expect(code).toBe(0);
+  expect(page).toMatch(/1\.2\.3 passed on [\d-]+, and missed 1 of its timing targets\./);
+  expect(page).toContain('\n| slow, ms | 5 | 8 | 7.123 | 6 |\n');
+});
+
+it('a benchmark that is much slower than the baseline fails the run', { tags: ['slow'] }, async () => {
+  const { cwd, write, run } = setUp();
+  const source = `import { packageDirectory, report } from '${join(root, 'test/timings/measure.ts')}';
+    const { RELEASE } = await import(packageDirectory + '/dist/protocol/release.js');
+    it('slow (1)', () => { report('slow, ms', RELEASE === '0.9.0' ? 5 : 7, 5); report('quick, ms', 1, 5); });
+    it('broken', () => report('nothing, ms', NaN, 5));`;
+  write('scratch/a.test.js', source);
+  write('scratch/config.mjs', `export default { test: { globals: true, root: '${cwd}/scratch' } };`);
+  const script = `cd '${root}' && node tools/timings.mjs --config '${cwd}/scratch/config.mjs' "$@" 2>&1`;
+  const { code, page } = await run([stage('timings', script, 'result')]);
+  expect([code, page.includes('1.2.3 **failed**')]).toEqual([1, true]);
+  expect(page.match(/^(- |\| \w+, ms).*/gm)).toEqual([
+    '- Failed: `timings: broken: ended with an error`',
+    '- Failed: `timings: slow, ms: misses its target, and is 40 % worse than 0.9`',
+    '| slow, ms | 5 | 7 | 7 | 5 |',
   ]);
 });

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem, type } from 'node:os';
+import { missedTable } from '../timings-verdict.mjs';
 import { promises } from './promises.mjs';
 import { failuresOf, sum } from './runner.mjs';
 
@@ -77,9 +78,12 @@ export function formatRelease(run) {
       code(one.command),
     ),
   );
+  const missed = run.results.flatMap((result) => result.missed ?? []);
+  const misses = missed.length > 0 ? `, and missed ${missed.length} of its timing targets` : '';
   return [
-    `Version ${run.version} ${verdictOf(run)} on ${run.date}.`,
+    `Version ${run.version} ${verdictOf(run)} on ${run.date}${misses}.`,
     ...listFailures(run),
+    ...missedTable(missed),
     '',
     row('the run', ''),
     '|---|---|',

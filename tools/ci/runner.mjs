@@ -27,14 +27,6 @@ function readTests({ testResults, numPassedTests }) {
   return { tests: numPassedTests, files, failures };
 }
 
-/** Benchmarks do not count as tests. The message of a missed target has its figure. */
-function readTimings({ testResults }) {
-  const failures = testResults
-    .flatMap((file) => file.assertionResults)
-    .flatMap(({ title, failureMessages }) => failureMessages.map((message) => `${title}: ${message.split('\n')[0]}`));
-  return { failures: [...failures, ...testResults.flatMap(({ message }) => message || [])] };
-}
-
 function readBugs(verdicts) {
   const failures = verdicts.flatMap(({ name, isCaught }) => (isCaught ? [] : `not caught: ${name}`));
   const bugs = verdicts.map(({ name, isCaught }) => ({ name, isCaught }));
@@ -46,9 +38,8 @@ const vitestFlags = (file) => ['--reporter=default', '--reporter=json', `--outpu
 /** For each kind of report: the flags that ask for it, and what it adds to the result of the stage. */
 const reports = {
   tests: { flags: vitestFlags, read: readTests },
-  timings: { flags: vitestFlags, read: readTimings },
   bugs: { flags: (file) => ['--json', file], read: readBugs },
-  seeds: { flags: (file) => ['--json', file], read: ({ seeds, hours, failures }) => ({ seeds, hours, failures }) },
+  result: { flags: (file) => ['--json', file], read: (result) => result },
 };
 
 /** Aborts when the process is told to end. */
