@@ -6,6 +6,7 @@ import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { normalizePath, type Plugin } from 'vite';
 import { configDefaults, defineConfig } from 'vitest/config';
+import { compilerFlags, heapFlags } from './tools/v8-flags.mjs';
 
 const suffixes = 'lint,smoke,portable,mocked,proc,long,load';
 
@@ -40,8 +41,11 @@ const compiledModules: Plugin = {
   },
 };
 
-/** Without isolation the files of a worker share their modules, so that it loads them once. They cannot mock one. */
-const sharedModules = { isolate: false, server: { deps: { external: [/\/dist\/.*\.js$/] } } };
+/** Tests that compute in their own process. They get `compiledModules`, so they cannot mock a module. */
+const computing = { server: { deps: { external: [/\/dist\/.*\.js$/] } }, execArgv: [...compilerFlags, ...heapFlags] };
+
+/** Without isolation the files of a worker share their modules, so that it loads them once. */
+const sharedModules = { ...computing, isolate: false };
 
 export const commonOptions = {
   // This ends a test that hangs. It does not judge speed, because a busy machine takes ten times as long.
@@ -64,10 +68,11 @@ export default defineConfig(({ mode }) => ({
       { name: 'unit', ...files('**/*', `**/*.{${suffixes}}`), ...sharedModules, ...group(0, 3) },
       { name: 'mocked', ...files('**/*.mocked'), ...group(0, 3) },
       { name: 'proc', ...files('**/*.proc'), ...group(0, 3) },
-      { name: 'long', ...files('**/*.long'), ...group(1, 2) },
+      { name: 'long', ...files('**/*.long'), ...computing, ...group(1, 2) },
       { name: 'tls', ...files('cluster/*', '**/*.load', notRepeated), setupFiles, ...group(1, 2) },
-      { name: 'load', ...files('**/*.load'), ...group(2, 1) },
+      { name: 'load', ...files('**/*.load', 'backpressure/*'), ...group(2, 1) },
+      { name: 'backpressure', ...files('backpressure/*.load'), ...group(2, 1) },
       { name: 'tls-load', ...files('cluster/*.load', notRepeated), setupFiles, ...group(2, 1) },
-    ].map((test) => ({ extends: true, test, plugins: mode === 'built' && 'isolate' in test ? [compiledModules] : [] })),
+    ].map((test) => ({ extends: true, test, plugins: mode === 'built' && 'server' in test ? [compiledModules] : [] })),
   },
 }));

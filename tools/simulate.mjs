@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { heapFlags } from './v8-flags.mjs';
 
-/** Most objects of a simulation live for a short time. */
-const program = ['--min-semi-space-size=16', '--max-semi-space-size=64', 'tools/sim.mjs', '--json', '--no-shrink'];
+const program = [...heapFlags, 'tools/sim.mjs', '--json', '--no-shrink'];
 
 /** This timeout only catches a seed that hangs. */
 const seedTimeoutMs = 600_000;

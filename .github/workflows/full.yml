@@ -19,8 +19,8 @@ jobs:
         node: [20, 24]
         # The other stages need Kubernetes or an idle machine.
         stage:
-          [lint, types, tests, regressions, load-3, long-1, mutants, long-2, faults,
-           long-3, load-1, redis-diff, load-2, seeds]
+          [tests, load-1, load-2, load-3, lint, types, regressions, seeds, mutants, faults,
+           long-1, long-2, long-3, redis-diff, backpressure]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init

@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         node: [20, 24]
-        stage: [fresh-seeds, scenarios, seeds, tests, long-1, long-2, long-3, load-1, load-2, load-3, soak]
+        stage: [fresh-seeds, scenarios, seeds, properties, large, soak]
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init

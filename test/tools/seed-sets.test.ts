@@ -12,10 +12,12 @@ const range = (first: number, length: number) => Array.from({ length }, (_, i) =
 async function run(
   set: keyof typeof seedSets,
   change = (_seed: number, _isRepeat: boolean, _name: string): object => ({}),
+  maxRuns = Number.POSITIVE_INFINITY,
 ) {
   const ran: string[] = [];
   async function* simulate(seeds: readonly number[], { flags }: { flags: readonly string[] }) {
     for (const seed of seeds) {
+      if (ran.length >= maxRuns) return;
       const name = [seed, ...flags].join(' ');
       yield {
         seed,
@@ -69,6 +71,12 @@ it.each(['release', 'search'] as const)('the set %s fails if a repeated seed has
   expect(failures).toEqual(['seed 36 is not deterministic']);
 });
 
-it('the search needs ten simulated hours', async () => {
+it('a search that its time limit ends has run seeds beyond those of a release, and checks only determinism', async () => {
+  const change = (seed: number, isRepeat: boolean) => ({ counts: {}, traceHash: `${seed === 36 && isRepeat}` });
+  const { failures, seeds } = await run('search', change, 100);
+  expect([failures, seeds.includes(719), seeds.includes(1)]).toEqual([['seed 36 is not deterministic'], true, false]);
+});
+
+it('a complete search needs ten simulated hours', async () => {
   expect((await run('search', () => ({ simulatedMs: 30_000 }))).failures).toEqual(['6.0 simulated hours, expected 10']);
 });

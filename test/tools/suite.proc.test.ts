@@ -58,7 +58,7 @@ function setUp() {
     write('scratch/ran');
     const program = `import { runSuite } from '${moduleUrl('suite.mjs')}';
       import { formatRelease as full, formatSearch as search } from '${moduleUrl('report.mjs')}';
-      const stagesOf = (seed) => ${JSON.stringify(stages)}.map((stage) => [{ ...stage, env: { FRESH: seed } }]);
+      const stagesOf = (seed) => ${JSON.stringify(stages)}.map((stage) => ({ ...stage, env: { FRESH: seed } }));
       const suite = { name: '${name}', preparation: ${JSON.stringify(preparation)}, stagesOf, format: ${name} };
       process.exitCode = await runSuite(suite, ${JSON.stringify(args)});`;
     const env = { ...process.env, CASES: '1' };
@@ -114,7 +114,7 @@ it.each([
   const { cwd, read, write, start, run } = setUp();
   // The stage ends without an error, so only the signal makes the run unfinished.
   const waiting = 'trap "exit 0" TERM; touch scratch/waits; until [ -e scratch/go ]; do sleep 0.1; done';
-  const stages = [stage('a'), stage('b', waiting), stage('c')];
+  const stages = [stage('a'), stage('b', waiting), stage('c')].map((one) => ({ ...one, queues: ['processes'] }));
   const { child, ended } = start(stages);
   await until('the second stage runs', hangMs, () => existsSync(join(cwd, 'scratch/waits')));
   child.kill(signal);
@@ -123,6 +123,18 @@ it.each([
   expect(await ended).toMatchObject({ code: signal === 'SIGTERM' ? 1 : null, ran: 'a b', page: oldPage });
   expect(await run(stages)).toMatchObject({ code: 0, ran: 'b c' });
   expect(read(page)).toContain('1.2.3 passed on');
+});
+
+it('a queue does not wait for the other one, and a stage without a queue runs after both', async () => {
+  const { code, ran, page } = await setUp().run([
+    stage('alone'),
+    { ...stage('waits', 'until grep -q shared scratch/ran; do sleep 0.1; done'), queues: ['processes'] },
+    { ...stage('follows'), queues: ['processes'] },
+    { ...stage('computes', 'until grep -q waits scratch/ran; do sleep 0.1; done'), queues: ['computation'] },
+    { ...stage('shared'), queues: ['processes', 'computation'] },
+  ]);
+  expect([code, ran.split(' ').slice(2)]).toEqual([0, ['shared', 'follows', 'alone']]);
+  expect(page).toMatch(/^\| minutes of each stage \| alone \d+\.\d, waits \d/m);
 });
 
 it('a failed stage is repeated with the same seed, and the page keeps its failure', async () => {

@@ -20,6 +20,7 @@ function hashTree() {
 export class Progress {
   #path;
   #state;
+  #lastEndedAt = 0;
 
   constructor(path) {
     this.#path = path;
@@ -33,18 +34,19 @@ export class Progress {
     return this.#state.freshSeed;
   }
 
-  /** The results of each group of stages that has run, oldest first. */
+  /** The result of each stage that has run, oldest first. Its `elapsedMs` is the time since the one before it ended. */
   get attempts() {
     return this.#state.attempts;
   }
 
   latest(name) {
-    return this.attempts.flat().findLast((result) => result.name === name);
+    return this.attempts.findLast((result) => result.name === name);
   }
 
-  add(results) {
+  add(result) {
     if (hashTree() !== this.#state.tree) throw new Error('files have changed during the run; start it again');
-    this.attempts.push(results);
+    this.attempts.push({ ...result, elapsedMs: performance.now() - this.#lastEndedAt });
+    this.#lastEndedAt = performance.now();
     mkdirSync(dirname(this.#path), { recursive: true });
     writeFileSync(`${this.#path}.new`, JSON.stringify(this.#state));
     renameSync(`${this.#path}.new`, this.#path);

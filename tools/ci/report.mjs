@@ -14,6 +14,7 @@ const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 const count = (number) => number.toLocaleString('en-US');
 const code = (text) => `\`${text.split('\n')[0].replaceAll('`', "'")}\``;
 const row = (...cells) => `| ${cells.join(' | ')} |`;
+const durations = (results) => results.map(({ name, ms }) => `${name} ${(ms / 60_000).toFixed(1)}`).join(', ');
 
 /** `results` has the latest result of each stage. */
 export function describeRun(results, { attempts, freshSeed }) {
@@ -27,9 +28,9 @@ export function describeRun(results, { attempts, freshSeed }) {
     version: `${readJson('package.json').version}${isChanged ? ' with uncommitted changes' : ''}`,
     date: new Date().toISOString().slice(0, 10),
     machine: `${type()}, ${hardware}, Node.js ${process.versions.node}, ${redis ? `Redis ${redis}` : 'no Redis'}`,
-    minutes: Math.round(attempts.reduce((ms, group) => ms + Math.max(...group.map((one) => one.ms)), 0) / 60_000),
+    minutes: Math.round(sum(attempts, 'elapsedMs') / 60_000),
     failures,
-    earlierFailures: [...new Set(failuresOf(attempts.flat()))].filter((failure) => !failures.includes(failure)),
+    earlierFailures: [...new Set(failuresOf(attempts))].filter((failure) => !failures.includes(failure)),
   };
 }
 
@@ -92,7 +93,7 @@ export function formatRelease(run) {
     row('tests that passed', count(sum(run.results, 'tests'))),
     row('random simulation', simulated(run.results)),
     row('planted bugs caught', caught(bugs)),
-    row('stages', run.results.map(({ name }) => name).join(', ')),
+    row('minutes of each stage', durations(run.results)),
     '',
     row('promise', 'checkers and tests', 'planted bugs caught', 'try it'),
     '|---|---|--:|---|',
@@ -103,7 +104,7 @@ export function formatRelease(run) {
 export const formatSearch = (run) =>
   [
     `Version ${run.version} ${verdictOf(run)} on ${run.date}: ${simulated(run.results)}.`,
-    `Its fresh seeds began at ${run.freshSeed}.`,
+    `Its fresh seeds began at ${run.freshSeed}. It took ${run.minutes} minutes: ${durations(run.results)}.`,
     ...listFailures(run),
   ].join('\n');
 

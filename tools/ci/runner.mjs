@@ -2,7 +2,7 @@
  * Runs stages and prints their summary. Only tests count as passed, but every kind of failure counts as failed.
  *
  * A stage has a `name` and a `command`, and optionally `env`, `timeout` and `report`, which names the JSON file that
- * the command writes. In a list of stages, an inner list is a group that runs side by side.
+ * the command writes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -62,11 +62,12 @@ async function execute({ command, env, timeout = defaultTimeout }, flags, output
   return code ?? killedBy;
 }
 
-/** With `isQuiet`, the output is returned instead of printed. */
-async function runStage(stage, signal, isQuiet) {
+/** With `isQuiet`, the output is printed only at the end. */
+export async function runStage(stage, signal, isQuiet) {
   const started = performance.now();
   const directory = mkdtempSync(join(tmpdir(), 'distributed-ci-'));
-  const [file, log] = [join(directory, 'report.json'), join(directory, 'output')];
+  const file = join(directory, 'report.json');
+  const log = join(directory, 'output');
   const report = reports[stage.report];
   // A pipe would stay open as long as any process that a test has left behind.
   const descriptor = openSync(log, 'w');
@@ -81,16 +82,9 @@ async function runStage(stage, signal, isQuiet) {
   }
   if (signal.aborted) result.failures.push(`interrupted by ${signal.reason}`);
   closeSync(descriptor);
-  const output = isQuiet ? `\n=== ${stage.name}\n${readFileSync(log, 'utf8')}` : '';
+  if (isQuiet) process.stdout.write(`\n=== ${stage.name}\n${readFileSync(log, 'utf8')}`);
   rmSync(directory, { recursive: true });
-  return { result: { name: stage.name, ms: performance.now() - started, ...result }, output };
-}
-
-/** Runs a stage or a group, and returns the results. Only the first stage of a group prints while it runs. */
-export async function runGroup(group, signal) {
-  const ended = await Promise.all([group].flat().map((stage, i) => runStage(stage, signal, i > 0)));
-  for (const { output } of ended) process.stdout.write(output);
-  return ended.map(({ result }) => result);
+  return { name: stage.name, ms: performance.now() - started, ...result };
 }
 
 export const failuresOf = (results) =>
@@ -98,11 +92,11 @@ export const failuresOf = (results) =>
 
 export const sum = (results, field) => results.reduce((total, result) => total + (result[field] ?? 0), 0);
 
-/** Runs stages until one fails, and returns the results. */
+/** Runs stages until one fails, and returns the results. The stages of an inner list run side by side. */
 export async function runUntilFailure(stages, signal) {
   const results = [];
   for (const group of stages) {
-    results.push(...(await runGroup(group, signal)));
+    results.push(...(await Promise.all([group].flat().map((stage, i) => runStage(stage, signal, i > 0)))));
     if (failuresOf(results).length > 0) break;
   }
   return results;

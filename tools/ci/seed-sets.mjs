@@ -1,5 +1,5 @@
 /** The sets of simulation seeds that `.ci/full` and `.ci/search` run. This module needs the build. */
-import { aimedRuns, fullSeeds, repeatedSeeds, shortfalls } from '../../build/tools/sim/coverage.js';
+import { aimedRuns, fullSeeds, nondeterministic, repeatedSeeds, shortfalls } from '../../build/tools/sim/coverage.js';
 import { scenarios } from '../../build/tools/sim/scenarios.js';
 
 const releaseSeeds = 240;
@@ -33,32 +33,23 @@ async function runBatches(batches, simulate) {
   return { reports, failures };
 }
 
-/** Runs a batch of `runs` for each of their counters that `reports` lack. */
-async function runAimed(runs, reports, simulate) {
-  const lacking = shortfalls(reports, []);
-  const [counts, failures] = [{}, []];
-  const runOne = async ([counter, flags]) => {
-    if (!lacking.some((text) => text.startsWith(`${counter}:`))) return;
+/** Runs the first fixed seeds, some twice. While a coverage minimum is missed, `aimedRuns` and more seeds follow. */
+async function runRelease(simulate) {
+  const { reports, failures } = await runBatches(batchesOf(fullSeeds.slice(0, releaseSeeds)), simulate);
+  const repeats = await runBatches(batchesOf(repeatedSeeds.filter((seed) => seed <= releaseSeeds)), simulate);
+  const aimedCounts = {};
+  const lacking = (repeated = []) => shortfalls(reports, repeated, 0, aimedCounts);
+  for (const [counter, flags] of Object.entries(aimedRuns)) {
+    if (!lacking().some((text) => text.startsWith(`${counter}:`))) continue;
     const aimed = await runBatches([{ seeds: range(1, batchSeeds), flags }], simulate);
-    counts[counter] = aimed.reports.reduce((sum, report) => sum + (report.counts[counter] ?? 0), 0);
+    aimedCounts[counter] = aimed.reports.reduce(
+      (sum, { counts, faults }) => sum + (counts[counter] ?? faults[counter] ?? 0),
+      0,
+    );
     failures.push(...aimed.failures);
-  };
-  await Promise.all(Object.entries(runs).map(runOne));
-  return { counts, failures };
-}
-
-/**
- * Runs the first `count` fixed seeds, and some of them twice. While a coverage minimum is not reached, it goes on with
- * `aimedFlags` and then the other fixed seeds, so a short run has the same minimums as a long one.
- */
-async function runFixed(count, minHours, simulate, aimedFlags = {}) {
-  const { reports, failures } = await runBatches(batchesOf(fullSeeds.slice(0, count)), simulate);
-  const repeats = await runBatches(batchesOf(repeatedSeeds.filter((seed) => seed <= count)), simulate);
-  const aimed = await runAimed(aimedFlags, reports, simulate);
-  failures.push(...aimed.failures);
-  const lacking = (repeated) => shortfalls(reports, repeated, minHours, aimed.counts);
-  const rest = fullSeeds.slice(count);
-  while (rest.length > 0 && failures.length === 0 && lacking([]).length > 0) {
+  }
+  const rest = fullSeeds.slice(releaseSeeds);
+  while (rest.length > 0 && failures.length === 0 && lacking().length > 0) {
     const more = await runBatches(batchesOf(rest.splice(0, processes * batchSeeds)), simulate);
     reports.push(...more.reports);
     failures.push(...more.failures);
@@ -66,10 +57,19 @@ async function runFixed(count, minHours, simulate, aimedFlags = {}) {
   return { reports, failures: [...failures, ...repeats.failures, ...lacking(repeats.reports)] };
 }
 
+/** The time limit may end this early, so the seeds of a release come last, and the minimums need a complete run. */
+async function runSearch(simulate) {
+  const repeats = await runBatches(batchesOf(repeatedSeeds), simulate);
+  const seeds = [...new Set([...repeatedSeeds.toReversed(), ...fullSeeds.toReversed()])];
+  const { reports, failures } = await runBatches(batchesOf(seeds), simulate);
+  const check = reports.length === seeds.length ? shortfalls : nondeterministic;
+  return { reports, failures: [...failures, ...repeats.failures, ...check(reports, repeats.reports)] };
+}
+
 /** Each returns the `reports` of the seeds that have passed, and a text for each of the `failures`. */
 export const seedSets = {
-  release: (simulate) => runFixed(releaseSeeds, 0, simulate, aimedRuns),
-  search: (simulate) => runFixed(fullSeeds.length, undefined, simulate),
+  release: runRelease,
+  search: runSearch,
   fresh: (simulate, first) => runBatches(batchesOf(range(first, freshSeeds)), simulate),
   scenarios: (simulate, first) =>
     runBatches(

@@ -1,20 +1,24 @@
-/** `node tools/ci/seeds.mjs SET [FIRST_SEED] --json FILE`: the stages that run a set of seed-sets.mjs. */
+/** `node tools/ci/seeds.mjs SET [FIRST_SEED] [--minutes N] --json FILE`: the stages that run a set of seed-sets.mjs. */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { simulate } from '../simulate.mjs';
 import { seedSets } from './seed-sets.mjs';
 
-async function* simulateAndPrint(seeds, options) {
-  for await (const result of simulate(seeds, options)) {
-    console.log(
-      ['seed', result.seed, ...options.flags, result.checker ? `FAILED: ${result.message}` : 'passed'].join(' '),
-    );
+const options = { json: { type: 'string' }, minutes: { type: 'string', default: 'Infinity' } };
+const { values, positionals } = parseArgs({ options, allowPositionals: true });
+const hasTime = () => performance.now() < values.minutes * 60_000;
+
+/** The time limit lets a seed finish, so that it cannot hide one that hangs. */
+async function* simulateAndPrint(seeds, { flags }) {
+  for await (const result of simulate(hasTime() ? seeds : [], { flags })) {
+    console.log('seed', result.seed, ...flags, result.checker ? `FAILED: ${result.message}` : 'passed');
     yield result;
+    if (!hasTime()) return;
   }
 }
 
-const { values, positionals } = parseArgs({ options: { json: { type: 'string' } }, allowPositionals: true });
 const { reports, failures } = await seedSets[positionals[0]](simulateAndPrint, Number(positionals[1]));
+if (reports.length === 0) failures.push('no seed has passed');
 const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
 writeFileSync(values.json, JSON.stringify({ seeds: reports.length, hours, failures }));
 process.exitCode = failures.length === 0 ? 0 : 1;

@@ -6,7 +6,7 @@
  */
 import { Progress } from './progress.mjs';
 import { describeRun, writeSection } from './report.mjs';
-import { failuresOf, interruption, runGroup, runUntilFailure, summarize } from './runner.mjs';
+import { failuresOf, interruption, runStage, runUntilFailure, summarize } from './runner.mjs';
 
 /** These variables change the sizes, seeds or programs of tests, so a run with one would not be what the page says. */
 const testOptions = [
@@ -24,34 +24,41 @@ Stages: ${stages.join(' ')}
 
 Exit codes: 0 all passed, 1 a stage has failed or not ended, 2 wrong usage.`;
 
-async function runStages(groups, progress, signal) {
-  for (const group of groups) {
-    const remaining = group.filter(({ name }) => progress.latest(name)?.failures.length !== 0);
-    if (remaining.length === 0) continue;
-    const results = signal.aborted ? [] : await runGroup(remaining, signal);
-    if (signal.aborted) throw new Error(`interrupted by ${signal.reason}; the same command resumes`);
-    progress.add(results);
-  }
+/** Two queues run side by side, and each takes the next stage that has it in `queues`. The others then run alone. */
+async function runStages(stages, progress, signal) {
+  const remaining = new Set(stages.filter(({ name }) => progress.latest(name)?.failures.length !== 0));
+  const drain = async (queue) => {
+    for (const stage of remaining) {
+      if (queue && !stage.queues?.includes(queue)) continue;
+      remaining.delete(stage);
+      const isQuiet = queue === 'computation' && stages.length > 1;
+      const result = signal.aborted || (await runStage({ timeout: '150m', ...stage }, signal, isQuiet));
+      if (signal.aborted) throw new Error(`interrupted by ${signal.reason}; the same command resumes`);
+      progress.add(result);
+    }
+  };
+  for (const { reason } of await Promise.allSettled(['processes', 'computation'].map(drain))) if (reason) throw reason;
+  await drain();
 }
 
 /** `stagesOf` takes a fresh seed, and `format` writes the page's section on a finished run. Returns the exit code. */
 export async function runSuite({ name, preparation, stagesOf, format }, args) {
   const progress = new Progress(`.ci/results/${name}.json`);
   const all = stagesOf(progress.freshSeed);
-  const names = all.flat().map((stage) => stage.name);
+  const names = all.map((stage) => stage.name);
   if (args.some((arg) => !names.includes(arg))) {
     console.log(usage(name, names));
     return args.includes('--help') ? 0 : 2;
   }
-  const groups = all.map((group) => group.filter((stage) => args.length === 0 || args.includes(stage.name)));
-  const latest = () => groups.flat().flatMap((stage) => progress.latest(stage.name) ?? []);
+  const stages = all.filter((stage) => args.length === 0 || args.includes(stage.name));
+  const latest = () => stages.flatMap((stage) => progress.latest(stage.name) ?? []);
   for (const variable of Object.keys(process.env))
     if (testOptions.some((pattern) => pattern.test(variable))) delete process.env[variable];
   const signal = interruption();
   const prepared = await runUntilFailure(preparation, signal);
   if (failuresOf(prepared).length > 0) return summarize(prepared);
   try {
-    await runStages(groups, progress, signal);
+    await runStages(stages, progress, signal);
     if (args.length > 0) return summarize(latest());
     writeSection(name, format(describeRun(latest(), progress)));
   } catch (error) {

@@ -188,6 +188,12 @@ export const aimedRuns: Readonly<Record<string, readonly string[]>> = {
   'trash number crossed 2^32': ['--scenario', 'queues', '--age', '32'],
 };
 
+/** Describes the seeds that have different traces in `reports` and in `repeats`. */
+export const nondeterministic = (reports: readonly SeedReport[], repeats: readonly SeedReport[]): string[] =>
+  repeats
+    .filter(({ seed, traceHash }) => reports.some((report) => report.seed === seed && report.traceHash !== traceHash))
+    .map(({ seed }) => `seed ${seed} is not deterministic`);
+
 /**
  * Describes what a complete run lacks. `reports` has `fullSeeds`, and `repeats` has `repeatedSeeds`. `aimedCounts` has
  * what `aimedRuns` add to their counters.
@@ -199,16 +205,13 @@ export function shortfalls(
   aimedCounts: Readonly<Record<string, number>> = {},
 ): string[] {
   const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
-  const traces = new Map(reports.map(({ seed, traceHash }) => [seed, traceHash]));
   return [
     ...lowRates(reports),
     ...totalsOf(reports)
       .map((row) => ({ ...row, total: row.total + (aimedCounts[row.counter] ?? 0) }))
       .filter(({ minimum, total }) => minimum === 'rare' && total < minRareCount)
       .map(({ counter, total }) => `${counter}: ${total} in all, expected at least ${minRareCount}`),
-    ...repeats
-      .filter(({ seed, traceHash }) => traces.get(seed) !== traceHash)
-      .map(({ seed }) => `seed ${seed} is not deterministic`),
+    ...nondeterministic(reports, repeats),
     ...(hours < minHours ? [`${hours.toFixed(1)} simulated hours, expected ${minHours}`] : []),
   ];
 }
