@@ -136,7 +136,7 @@ export class Reader {
     this.#prefix = Buffer.from(databaseMark + String.fromCharCode(database), 'latin1');
     const { kernel, desk: slot } = handle;
     this.#kernel = attachKernel(kernel, slot);
-    this.#read = this.#kernel.exports.read!;
+    this.#read = this.#kernel.exports.read;
     this.#slot = slot;
     this.#timeoutMs = timeoutMs;
     this.#keysOffset = this.#kernel.constant('READER_KEYS');
@@ -215,7 +215,7 @@ export class Reader {
       throw new TypeError(`the limit is a whole number above 0, not ${limit}`);
     if (from?.length + to?.length > 4 * MAX_KEY_BYTES) throw new RangeError('a key has at most 65,536 bytes');
     this.#putEnd(to, this.#writeKey(from, this.#keysOffset));
-    this.#run(Math.min(limit, maxEntries), this.#kernel.exports.readRange!);
+    this.#run(Math.min(limit, maxEntries), this.#kernel.exports.readRange);
     if (this.#detectsDatabases()) return this.range(from, to, options);
     let at = this.#valuesOffset;
     const take = (): Buffer => {
@@ -267,7 +267,7 @@ export class Reader {
   }
 
   get #awaitsLeader(): boolean {
-    return this.#kernel.exports.awaitsFirstEntry!() === 1;
+    return this.#kernel.exports.awaitsFirstEntry() === 1;
   }
 
   #checkRunning(): void {
@@ -283,7 +283,7 @@ export class Reader {
   #detectsDatabases(): boolean {
     if (!this.#assumesNoDatabases) return false;
     this.#assumesNoDatabases = false;
-    this.#run(this.#bytes.write(SETTINGS_KEY, this.#keysOffset), this.#kernel.exports.readSystem!);
+    this.#run(this.#bytes.write(SETTINGS_KEY, this.#keysOffset), this.#kernel.exports.readSystem);
     const at = this.#keysOffset + SETTINGS_KEY.length + 4;
     const settings = this.#bytes.toString('utf8', at, at + this.#words.getUint32(at - 4, true));
     this.#hasDatabases = (JSON.parse(settings || '{}') as { databases?: DatabaseMode }).databases === 'on';

@@ -75,7 +75,7 @@ export class PinnedReader {
       entries: kernel.constant('READER_ENTRIES'),
       more: kernel.constant('READER_MORE'),
     };
-    kernel.exports.readAtPin!(slot, state.revision, state.timeMs, state.mark);
+    kernel.exports.readAtPin(slot, state.revision, state.timeMs, state.mark);
   }
 
   read(key: string): PinnedRecord | undefined {
@@ -96,7 +96,7 @@ export class PinnedReader {
     const { keys, results } = this.#offsets;
     this.#writeKey(key, keys);
     this.#view.setUint32(keys, key.length | flags, true);
-    this.#readWithRetries(this.#exports.read!, 1);
+    this.#readWithRetries(this.#exports.read, 1);
     return this.#view.getUint32(results, true) === noValue ? undefined : this.#readText(results);
   }
 
@@ -110,7 +110,7 @@ export class PinnedReader {
         to.slice(0, MAX_STORED_KEY_BYTES + 1),
         this.#writeKey(nextKey.slice(0, MAX_STORED_KEY_BYTES + 1), keys),
       );
-      this.#readWithRetries(this.#exports.readRange!, Math.min(limit - found.length, 1_024));
+      this.#readWithRetries(this.#exports.readRange, Math.min(limit - found.length, 1_024));
       let at = results;
       for (let left = this.#view.getUint32(entries, true); left > 0; left--) {
         const key = this.#readText(at);
@@ -133,7 +133,7 @@ export class PinnedReader {
     return this.#bytes.latin1Slice(at + 4, at + 4 + this.#view.getUint32(at, true));
   }
 
-  #readWithRetries(read: KernelExports[string], count: number): void {
+  #readWithRetries(read: KernelExports['read' | 'readRange'], count: number): void {
     for (let tries = 1; read(this.#slot, count) !== successCode; tries++) {
       if (tries === maxTries) throw new Error('the state that the script reads is gone');
       Atomics.wait(this.#sleepCell, 0, 0, 1);

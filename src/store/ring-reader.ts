@@ -19,7 +19,7 @@ export class RingReader {
   /** Starts reading after the currently published revision. */
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
-    this.#revision = kernel.exports.publishedRevision!();
+    this.#revision = kernel.exports.publishedRevision();
   }
 
   /**
@@ -29,14 +29,14 @@ export class RingReader {
   read(typeMask: number, visit: (type: number, storedKey: string, revision: number) => void): number | 'overrun' {
     const { exports, u8, u32 } = this.#kernel;
     const lastReadRevision = this.#revision;
-    this.#revision = exports.publishedRevision!();
+    this.#revision = exports.publishedRevision();
     if (lastReadRevision === this.#revision) return 0;
-    if (lastReadRevision < exports.ringFloor!()) return 'overrun';
+    if (lastReadRevision < exports.ringFloor()) return 'overrun';
     const bytes = latin1View(u8);
     for (
-      let at = exports.publishedChange!(0, lastReadRevision) >>> 0;
+      let at = exports.publishedChange(0, lastReadRevision) >>> 0;
       at !== 0;
-      at = exports.publishedChange!(at, 0) >>> 0
+      at = exports.publishedChange(at, 0) >>> 0
     ) {
       const typeAndLength = u32[at / 4 + 2]!;
       const [code, length] = [typeAndLength >>> TYPE_SHIFT, typeAndLength & ((1 << TYPE_SHIFT) - 1)];
@@ -48,6 +48,6 @@ export class RingReader {
       if (hasExpiry) visit(ChangeType.expire, key, revision);
       if (typeMask & (1 << type)) visit(type, key, revision);
     }
-    return exports.omittedDatabases!(lastReadRevision);
+    return exports.omittedDatabases(lastReadRevision);
   }
 }

@@ -48,7 +48,7 @@ export class WasmKeys {
   /** See `Store.read`. `kind`: 0 for a user's record of any type, or else one of `Kind`. */
   read(key: string, kind: number, timeMs: number, pinnedRevision = 0): LiveRecord | undefined {
     if (key.length > MAX_STORED_KEY_BYTES) return undefined;
-    const length = this.kernel.exports.findValue!(this.putKey(key), kind, timeMs, pinnedRevision, 0);
+    const length = this.kernel.exports.findValue(this.putKey(key), kind, timeMs, pinnedRevision, 0);
     if (length < 0) return undefined;
     const { argsAt, f64 } = this;
     const value = this.text(this.u32[argsAt / 4]!, length);
@@ -58,7 +58,7 @@ export class WasmKeys {
 
   /** See `Pin.viewOfPage`. */
   view(key: string, kind: number, pinnedRevision: number): Uint8Array | undefined {
-    const length = this.kernel.exports.findValue!(this.putKey(key), kind, 0, pinnedRevision, 0);
+    const length = this.kernel.exports.findValue(this.putKey(key), kind, 0, pinnedRevision, 0);
     const at = this.u32[this.argsAt / 4]!;
     return length < 0 ? undefined : this.kernel.u8.subarray(at, at + length);
   }
@@ -72,7 +72,7 @@ export class WasmKeys {
     let skippedCount = 0;
     for (let start = from, minBatchSize = MIN_EXAMINED; keys.length < limit; minBatchSize *= 2, isAfter = true) {
       const batchSize = Math.min(Math.max(limit - keys.length, minBatchSize), MAX_EXAMINED);
-      const foundCount = this.kernel.exports.findKeys!(this.putKey(start), isAfter ? 1 : 0, batchSize, timeMs);
+      const foundCount = this.kernel.exports.findKeys(this.putKey(start), isAfter ? 1 : 0, batchSize, timeMs);
       for (let i = 1; i <= foundCount && keys.length < limit; i++) {
         const key = this.text(u32[argsWordIndex + 2 * i]!, u32[argsWordIndex + 2 * i + 1]!);
         if (to !== '' && key >= to) return keys;
@@ -92,7 +92,7 @@ export class WasmKeys {
   /** See `Store.sampleKeys`. */
   sampleKeys(ranges: readonly KeyRange[], count: number, timeMs: number, random: () => number): SampledKey[] {
     const { u32, f64, argsAt, kernel } = this;
-    const positionOf = (key: string): number => kernel.exports.keyPosition!(this.putKey(key));
+    const positionOf = (key: string): number => kernel.exports.keyPosition(this.putKey(key));
     const spans = ranges.map(([from, to]) => ({
       from,
       to,
@@ -107,7 +107,7 @@ export class WasmKeys {
     /** Samples up to `length` adjacent keys at `position`. Returns how many lie before the end of the range. */
     const addSampleGroup = (from: string, to: string, position: number, length: number): number => {
       let keysBeforeEnd = 0;
-      const foundCount = kernel.exports.sampleKeys!(position, length, timeMs);
+      const foundCount = kernel.exports.sampleKeys(position, length, timeMs);
       for (let at = argsAt; at < argsAt + 16 * foundCount; at += 16, keysBeforeEnd++) {
         const key = this.text(u32[at / 4]!, u32[at / 4 + 1]!);
         if (to !== '' && key >= to) break;
@@ -137,7 +137,7 @@ export class WasmKeys {
   takeHits(visit: OnLookup): void {
     const { bytes, u32, kernel } = this;
     const end = kernel.constant('HITS_BASE') + kernel.constant('HITS_SIZE');
-    for (let at = kernel.exports.takeHits!(); at < end; at += 4 + pad4(u32[at / 4]! >> 1))
+    for (let at = kernel.exports.takeHits(); at < end; at += 4 + pad4(u32[at / 4]! >> 1))
       visit(bytes, at + 4, at + 4 + (u32[at / 4]! >> 1), (u32[at / 4]! & 1) === 1);
   }
 
@@ -149,13 +149,13 @@ export class WasmKeys {
   /** See `Store.stringLength`. */
   stringLength(key: string, timeMs: number): number | undefined {
     if (key.length > MAX_STORED_KEY_BYTES) return undefined;
-    const length = this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0, 1);
+    const length = this.kernel.exports.findValue(this.putKey(key), 0, timeMs, 0, 1);
     return length >= 0 && this.u32[this.argsAt / 4 + 1] === ValueType.string ? length : undefined;
   }
 
   /** See `Store.revisionOf`. */
   revisionOf(key: string, timeMs: number): number {
-    if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue!(this.putKey(key), 0, timeMs, 0, 1) < 0)
+    if (key.length > MAX_STORED_KEY_BYTES || this.kernel.exports.findValue(this.putKey(key), 0, timeMs, 0, 1) < 0)
       return 0;
     return this.f64[this.argsAt / 8 + 1]!;
   }

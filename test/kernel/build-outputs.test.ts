@@ -13,6 +13,22 @@ describe('the kernel', () => {
     for (const path of texts) expect(/^\s*\(data\b/m.test(read(path)), path).toBe(false);
   });
 
+  it('exports exactly the functions of KernelExports, with their parameters and results', () => {
+    const wat = read('build/release.wat');
+    const headers = new Map([...wat.matchAll(/^ \(func (\S+)(.*)/gm)].map(([, label, types]) => [label, types!]));
+    const typesIn = (text = '') =>
+      text.match(/\b[if](32|64)\b/g)?.map((type) => (type === 'i64' ? 'bigint' : 'number'));
+    const compiled = [...wat.matchAll(/^ \(export "(\w+)" \(func (\S+)\)\)/gm)].map(([, name, label]) => {
+      const [parameters, result] = headers.get(label)!.split('(result');
+      return `${name}(${typesIn(parameters) ?? ''}): ${typesIn(result) ?? 'void'}`;
+    });
+    const declared = [...read('src/kernel/exports.ts').matchAll(/^ {2}(\w+)\(([^)]*)\): (\w+);/gm)].map(
+      ([, name, parameters, result]) => `${name}(${parameters!.match(/(?<=\w: )\w+/g) ?? ''}): ${result}`,
+    );
+    expect(compiled).toContain('init(number): void');
+    expect(declared.sort()).toEqual(compiled.sort());
+  });
+
   it('hard-codes no command, message or operation number, since the build generates them from the tables', () => {
     const text = filesUnder('build/numbers', '.ts').map(read).join('');
     const namespaces: string[] = text.match(/(?<=namespace )\w+/g) ?? [];

@@ -62,8 +62,8 @@ test("the loader's memory limits match those that the kernel was compiled with",
 
 test('a failed kernel assertion throws a KernelError that names it', () => {
   const kernel = loadKernel({ seed });
-  expect(() => kernel.exports.stageSpace!(0)).toThrow(KernelError);
-  expect(() => kernel.exports.stageSpace!(0)).toThrow(
+  expect(() => kernel.exports.stageSpace(0)).toThrow(KernelError);
+  expect(() => kernel.exports.stageSpace(0)).toThrow(
     'kernel check 9 failed: a record was staged where there is no space for it',
   );
 });

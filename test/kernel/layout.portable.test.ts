@@ -96,7 +96,7 @@ test.each([
   ['MAX_SESSIONS', format.MAX_SESSIONS],
 ])('%s matches the constant in src/base', (name, expected) => {
   // `constant` would cut a u64 to 32 bits.
-  expect(Number((kernel.exports[name] as unknown as { value: number | bigint }).value)).toBe(expected);
+  expect(Number(Reflect.get(kernel.exports, name).value)).toBe(expected);
 });
 
 describe('the address map', () => {

@@ -30,7 +30,7 @@ class TestFront {
   }
 
   call(name: string, ...args: number[]): number {
-    return this.kernel.exports[name]!(...args);
+    return Reflect.get(this.kernel.exports, name)(...args);
   }
 
   put(bytes: Uint8Array, offset = 0): number {

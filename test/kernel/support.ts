@@ -188,13 +188,12 @@ export class TestKernel {
   }
 
   call(name: string, ...args: number[]): number {
-    return this.kernel.exports[name]!(...args);
+    return Reflect.get(this.kernel.exports, name)(...args);
   }
 
   /** For functions that take or return 64 bits. */
   call64(name: string, ...args: (number | bigint)[]): bigint {
-    const f = this.kernel.exports[name] as unknown as (...args: (number | bigint)[]) => bigint;
-    return f(...args);
+    return Reflect.get(this.kernel.exports, name)(...args);
   }
 
   word(constant: string, offset: string): number {
