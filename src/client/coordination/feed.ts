@@ -14,7 +14,7 @@
 import { onAbort } from '../core/abort.js';
 import type { Channel, Core } from '../core/core.js';
 import { hasCode } from '../core/errors.js';
-import type { Answer } from '../core/reply.js';
+import { type ChangePage, type ChangeRow, changePageOf } from '../core/reply-decoders.js';
 
 /** A subscription's buffer counts as full at this size. One reply or transaction may take it beyond that. */
 const maxBufferBytes = 1 << 20;
@@ -33,13 +33,6 @@ export interface Change {
   readonly key: string;
   readonly value: Buffer | undefined;
   readonly revision: number;
-}
-
-type Row = readonly [type: Buffer, key: Buffer, value: Buffer | null, revision: number];
-interface Reply {
-  readonly revision: number;
-  readonly changes: readonly Row[];
-  readonly skip?: number;
 }
 
 export interface SubscriptionOptions {
@@ -231,11 +224,11 @@ class Feed {
   }
 
   /** Fetches whole revisions only. A trailing partial revision is dropped and fetched again in the next poll. */
-  async #fetchChanges(after: number, prefixes: readonly string[], waitMs: number): Promise<Reply> {
+  async #fetchChanges(after: number, prefixes: readonly string[], waitMs: number): Promise<ChangePage> {
     const { signal } = this.#pollController;
     const command = ['CHANGES', ...(this.#omitsValues ? ['NOVALUES'] : []), 'AFTER', `${after}`];
-    const poll = async (...options: readonly string[]): Promise<Reply> =>
-      replyOf(await this.#channel.poll([...command, ...options, ...prefixes], { signal }));
+    const poll = async (...options: readonly string[]): Promise<ChangePage> =>
+      changePageOf(await this.#channel.poll([...command, ...options, ...prefixes], { signal }));
     // WAIT is always given, so that a prefix cannot be taken for an option.
     let reply = await poll('WAIT', `${waitMs}`);
     let rows = reply.changes;
@@ -247,8 +240,6 @@ class Feed {
     return { revision, changes: skip === undefined ? rows : rows.filter((row) => row[3] <= revision) };
   }
 }
-
-const replyOf = (answer: Answer): Reply => answer as unknown as Reply;
 
 const lowestCursor = (group: readonly Subscription[]): number =>
   group.reduce((lowest, { cursor }) => Math.min(lowest, cursor), Number.POSITIVE_INFINITY);
@@ -272,7 +263,7 @@ class SubscriptionIndex {
     return [...this.#byPrefix.keys()];
   }
 
-  deliver(row: Row): void {
+  deliver(row: ChangeRow): void {
     const type = row[0].toString() as Change['type'] | 'touch';
     if (type === 'touch') return;
     const key = row[1].toString();

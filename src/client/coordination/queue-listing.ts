@@ -5,9 +5,9 @@
  * by showing a key that has just gone. A descending one can miss a key, and only chooses what to watch.
  */
 import type { CallOptions, Core } from '../core/core.js';
+import { rangePageOf } from '../core/reply-decoders.js';
 import { prefixEnd } from '../db/keys.js';
 import type { Word } from '../line-codec.js';
-import type { Page } from './follow.js';
 import { sortedPrefix, stampOf } from './keys.js';
 import type { Ticket } from './ticket.js';
 
@@ -106,7 +106,7 @@ export class QueueReader {
     for (let lastRevision = 0; ; ) {
       const count = `${Math.min(limit - values.size, maxPageKeys)}`;
       const args = ['RANGE', from, to, 'LIMIT', count, 'REVISIONS', ...(flag ? [flag] : [])];
-      const page = (await this.#core.read(args, options)) as unknown as Page;
+      const page = rangePageOf(await this.#core.read(args, options));
       revision = page.revision < lastRevision ? -1 : (revision ?? page.revision);
       lastRevision = page.revision;
       for (const [key, value] of page.entries) values.set(key.toString(), value!);

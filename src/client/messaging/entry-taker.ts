@@ -4,6 +4,7 @@ import type { Wait } from '../coordination/wait.js';
 import type { RequestOptions } from '../core/core.js';
 import { DistributedError, hasCode, replyOf } from '../core/errors.js';
 import type { Answer } from '../core/reply.js';
+import { claimOf, streamRowsOf } from '../core/reply-decoders.js';
 import { maxTtlMs } from '../db/arguments.js';
 import type { Consumer } from './consumer.js';
 import type { DueEntry, RepeatOptions } from './repeats.js';
@@ -70,7 +71,7 @@ export class EntryTaker {
     const { key, group, name } = this.#consumer;
     const args = ['XAUTOCLAIM', key, group, name, `${this.#options.claimAfterMs}`, from, 'COUNT', '1'];
     return this.#fetch(args, (answer) => {
-      const [cursor, [row], [deletedId]] = answer as unknown as [Buffer, Row[], Buffer[]];
+      const [cursor, [row], [deletedId]] = claimOf(answer);
       onCursor(String(cursor));
       return row ?? (deletedId && [deletedId, null]);
     });
@@ -110,7 +111,7 @@ export class EntryTaker {
   async #readById(id: string, options: RequestOptions): Promise<Row> {
     const { core, key } = this.#consumer;
     try {
-      const [row] = (await core.read(['XRANGE', key, id, id], options)) as unknown as Row[];
+      const [row] = streamRowsOf(await core.read(['XRANGE', key, id, id], options));
       return row ?? [id, null];
     } catch (error) {
       this.#acceptOversized(error);
