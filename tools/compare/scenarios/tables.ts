@@ -26,6 +26,7 @@ interface Store {
   insert(booking: Booking): Promise<unknown>;
   /** The user's latest bookings. */
   page(userId: string): Promise<readonly unknown[]>;
+  getBy(code: string): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -44,6 +45,7 @@ async function openDistributed(address: Address): Promise<Store> {
     insert: (booking) => bookings.insert(booking),
     page: async (userId) =>
       (await bookings.page('byUser', { where: { userId }, reverse: true, limit: pageSize })).items,
+    getBy: (code) => bookings.getBy('code', { code }),
     close: () => db.close(),
   };
 }
@@ -62,19 +64,28 @@ async function openPostgres({ host, port }: Address): Promise<Store> {
   const load = 'INSERT INTO bookings SELECT * FROM json_populate_recordset(null::bookings, $1)';
   const insert = { name: 'insert', text: 'INSERT INTO bookings VALUES ($1, $2, $3, $4, $5)' };
   const page = { name: 'page', text: `SELECT * FROM bookings WHERE "userId" = $1 ORDER BY day DESC LIMIT ${pageSize}` };
+  const getBy = { name: 'getBy', text: 'SELECT * FROM bookings WHERE code = $1' };
   return {
     load: (batch) => pool.query(load, [JSON.stringify(batch)]),
     insert: (booking) => pool.query(insert, Object.values(booking)),
     page: async (userId) => (await pool.query(page, [userId])).rows,
+    getBy: async (code) => (await pool.query(getBy, [code])).rows[0],
     close: () => pool.end(),
   };
 }
 
-const calls: Readonly<Record<string, (store: Store) => Promise<unknown>>> = {
-  async [`a page of ${pageSize} records`](store) {
-    const { length } = await store.page(anyUser());
-    if (length !== pageSize) throw new Error(`a page has ${length} records`);
+async function readPage(store: Store): Promise<void> {
+  const { length } = await store.page(anyUser());
+  if (length !== pageSize) throw new Error(`a page has ${length} records`);
+}
+
+const calls: Readonly<Record<string, (store: Store, loaded: readonly Booking[]) => Promise<unknown>>> = {
+  [`a page of ${pageSize} records`]: readPage,
+  async 'a record by a unique value'(store, loaded) {
+    const { code } = loaded[Math.floor(Math.random() * records)]!;
+    if (!(await store.getBy(code))) throw new Error(`no record has the code ${code}`);
   },
+  'four pages to one insert': (store) => (Math.random() < 0.8 ? readPage(store) : store.insert(newBooking())),
   'an insert': (store) => store.insert(newBooking()),
 };
 
@@ -84,16 +95,16 @@ export const tables: Scenario = {
   programs: ['postgres'],
   async measure(fleet, { rounds, seconds }) {
     const sides: { title: string; store: Store }[] = [];
+    const loaded = Array.from({ length: records }, newBooking);
     try {
       for (const [server, open] of [['three', openDistributed] as const, ['postgres', openPostgres] as const]) {
         const store = await open((await fleet.get(server)).service.targets[0]!);
         sides.push({ title: serviceNames[server], store });
-        for (let n = 0; n < records; n += recordsPerLoad)
-          await store.load(Array.from({ length: recordsPerLoad }, newBooking));
+        for (let n = 0; n < records; n += recordsPerLoad) await store.load(loaded.slice(n, n + recordsPerLoad));
       }
       const table = [['', ...sides.map(({ title }) => title), 'ratio']];
       for (const [title, call] of Object.entries(calls)) {
-        const callsOf = (store: Store) => Array(callers).fill(() => call(store));
+        const callsOf = (store: Store) => Array(callers).fill(() => call(store, loaded));
         for (const { store } of sides) await warmUp(callsOf(store));
         const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
         const ratio = medians[0]!.rate / medians[1]!.rate;
