@@ -12,7 +12,7 @@
  *           TYPE                    the same
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
  *           ENTRY                   the same
- *           KEYS                    u32 bytes that follow, see front/listing/walks.ts
+ *           KEYS                    u32 bytes that follow, see front/listing/structures.ts
  *           CHANGES                 u32 bytes that follow, see front/changes/watcher.ts
  *           COLLECTION              u32 bytes that follow, u32 the command's row, then key and fields as for MGET
  * ```
