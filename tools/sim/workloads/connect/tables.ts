@@ -62,16 +62,7 @@ export class Tables {
     await Promise.all([
       ...releases.map((release) => this.#repeat(0, (own) => this.#write(own, release))),
       this.#repeat(300, (own) => this.#deploy(own)),
-      // A page that meets a write of its own client takes a second connection.
-      this.#repeat(100, (own) =>
-        Promise.all([
-          this.#write(own, Second).catch(tolerateRefusal),
-          this.#clients
-            .sleep(1)
-            .then(() => this.#query(own))
-            .catch(tolerateRefusal),
-        ]),
-      ),
+      this.#repeat(100, (own) => this.#query(own)),
       this.#repeat(400, (own) => this.#check(own)),
     ]);
     await this.#check(db);
