@@ -7,12 +7,19 @@ import { prefixEnd, type Target } from './keys.js';
 /** Keys per page. The node also limits a page to 1 MiB, so its keys always fit in one DEL. */
 const batchKeys = 1_000;
 
-async function* batchesOf(target: Target, prefix: string, options?: CallOptions): AsyncGenerator<Buffer[]> {
+type KeyTest = (key: Buffer) => boolean;
+
+async function* batchesOf(
+  target: Target,
+  prefix: string,
+  options?: CallOptions,
+  isSpared?: KeyTest,
+): AsyncGenerator<Buffer[]> {
   const end = prefixEnd(Buffer.from(prefix));
   for (let from: Buffer | null = Buffer.from(prefix); from !== null; ) {
     const page = await target.read(['RANGE', from, end, 'LIMIT', `${batchKeys}`], options);
     const { keys, next } = page as { keys: Buffer[]; next: Buffer | null };
-    const batch = keys.filter((key) => !isLockKey(key.toString('latin1')));
+    const batch = keys.filter((key) => !isLockKey(key.toString('latin1')) && !isSpared?.(key));
     if (batch.length > 0) yield batch;
     from = next;
   }
@@ -25,10 +32,15 @@ export async function countPrefix(target: Target, prefix: string): Promise<numbe
 }
 
 /** Deletes in batches and returns the count. An error after the first batch is indefinite, as some keys are gone. */
-export async function deletePrefix(target: Target, prefix: string, options?: CallOptions): Promise<number> {
+export async function deletePrefix(
+  target: Target,
+  prefix: string,
+  options?: CallOptions,
+  isSpared?: KeyTest,
+): Promise<number> {
   let deleted = 0;
   try {
-    for await (const batch of batchesOf(target, prefix, options))
+    for await (const batch of batchesOf(target, prefix, options, isSpared))
       deleted += (await target.write(['DEL', ...batch], options)) as number;
     return deleted;
   } catch (error) {

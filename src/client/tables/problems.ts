@@ -73,8 +73,14 @@ export function duplicate(table: AnyDefinition, index: Omit<Index, 'token' | 're
   return new DistributedError('duplicate', `in the table ${table.name}, ${text}`, { cause: { index: name, id } });
 }
 
+/** Quotes a name for a command that people will copy. */
+export const shellWord = (text: string): string =>
+  /^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
 export function damaged({ name }: AnyDefinition, key: string, isEntry: boolean): DistributedError {
-  const problem = isEntry ? 'matches no record; call verify({ repair: true })' : 'is no record; put or delete it';
+  const problem = isEntry
+    ? `matches no record; call verify({ repair: true }), or run: distributed table verify ${shellWord(name)} --repair`
+    : 'is no record; put or delete it, as with "distributed table put" or "distributed table delete"';
   const message = `a write has bypassed the table ${name}, and ${JSON.stringify(key)} ${problem}`;
   return new DistributedError('bad-value', message);
 }
