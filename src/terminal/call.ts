@@ -77,7 +77,7 @@ const quoted = (word: string): string => (/^[\w./:,\\@+-]+$/.test(word) ? word :
 
 /** Matches the program name where it starts a command: before a flag, a subcommand or a help column. */
 const command =
-  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|import|list|lock|recover|set|status|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
+  /(?<![\w./-])distributed(?= --[a-z]| (?:backup|bench|cache|cert|cli|cluster|compare|del|du|export|get|help|import|list|lock|recover|set|status|table|ui|up|user|watch)\b| COMMAND| \[options\]| {3})/g;
 
 const clusterCommand =
   /\bdistributed (?:cache add|cluster (?:add|databases enable|memory-limit|remove|status|transfer))\b(?! --at )/g;

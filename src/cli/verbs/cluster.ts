@@ -6,7 +6,7 @@ import { DistributedError, hasCode, replyOf } from '../../client/core/errors.js'
 import { realPlatform } from '../../client/core/real-platform.js';
 import { loginFor } from '../../client/login.js';
 import { tlsFor } from '../../client/tls.js';
-import { CliError, logInFirst, noNodeMessage } from '../../terminal/report.js';
+import { CliError, logInFirst, noNodeMessage, printNotice } from '../../terminal/report.js';
 import type { VerbFlags } from './flags.js';
 
 /** Runs `work` with a client, and closes it. If no address can be reached at the start, that is an error at once. */
@@ -27,7 +27,7 @@ export async function withCluster<R>(
   // Call `login` now, so that a malformed DISTRIBUTED_TOKEN throws here and not during node discovery.
   login(addresses[0]!);
   const core: Engine = new Engine({
-    platform: realPlatform(open),
+    platform: { ...realPlatform(open), warn: printNotice },
     addresses,
     login,
     database: flags.db,

@@ -14,6 +14,7 @@ type Finish = (code: number) => void;
 const errorCode = 3;
 /** The error exit code of `lock`, as in `timeout` and `env`. Lower codes belong to the child command. */
 const lockErrorCode = 125;
+const rawHelp = 'write the keys of a table as they are, which can break its indexes';
 const dayMs = msByUnit.d;
 
 /** A duration parser that requires a unit. A bare number would be ms, but Redis and `flock` users mean seconds. */
@@ -62,6 +63,7 @@ function addSet(command: Command, finish: Finish): void {
     .argument('[value]', 'put -- before a value that begins with -')
     .addOption(option('--ttl <time>', 'let the key expire after this time', durationWithUnit(1, 3_650 * dayMs)))
     .option('--if-absent', 'set the key only if it does not exist')
+    .option('--raw', rawHelp)
     .option('--json', 'print {"key":…,"set":true}')
     .addHelpText('after', help(examples, exitCodes('1 the key exists (--if-absent); ')))
     .action(async (key: string, value: string | undefined, flags: SetFlags) =>
@@ -89,6 +91,7 @@ function addDel(command: Command, finish: Finish): void {
       prefixToDelete,
     )
     .option('--yes', 'with --prefix, do not ask for confirmation')
+    .option('--raw', rawHelp)
     .option('--json', 'print {"deleted":…}')
     .addHelpText('after', help(examples, exitCodes('1 one of the keys did not exist, or you declined; ')))
     .action(async (keys: string[], flags: DelFlags) => finish(await (await import('./keys.js')).runDel(keys, flags)));

@@ -9,11 +9,13 @@ export interface VerbFlags extends AtFlags {
 export interface SetFlags extends VerbFlags {
   readonly ttl?: number;
   readonly ifAbsent?: true;
+  readonly raw?: true;
 }
 
 export interface DelFlags extends VerbFlags {
   readonly prefix?: string;
   readonly yes?: true;
+  readonly raw?: true;
 }
 
 export interface ListFlags extends VerbFlags {

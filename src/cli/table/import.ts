@@ -1,0 +1,154 @@
+/** Runs `distributed table import` and `put`. */
+import { text as readAll } from 'node:stream/consumers';
+import { pathToFileURL } from 'node:url';
+import type { Engine } from '../../client/core/engine.js';
+import { textCodec } from '../../client/db/codecs.js';
+import { Keys } from '../../client/db/keys.js';
+import { readyIndex } from '../../client/tables/access.js';
+import { DbTable } from '../../client/tables/db-table.js';
+import { type Fields, type Index, objectIn, recordKey } from '../../client/tables/layout.js';
+import { Load } from '../../client/tables/load.js';
+import { existsReason, type RecordWrite } from '../../client/tables/load-plan.js';
+import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
+import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
+import { validated } from '../../client/tables/schema/records.js';
+import { CliError, printable, printNotice } from '../../terminal/report.js';
+import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
+import { BadObject } from '../../transfer/json-objects.js';
+import { Backlog, newScratch } from '../../transfer/scratch.js';
+import { interruptible, pluralize, withProgress } from '../../transfer/streams.js';
+import { print } from '../verbs/output.js';
+import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } from './columns.js';
+import { badLine, type CsvTarget } from './csv.js';
+import { jsonLine } from './export.js';
+import type { TableFlags } from './flags.js';
+import { jsonRow, rowsOf } from './rows.js';
+
+const sampleRecords = 100;
+const maxNotices = 20;
+
+export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {
+  const source = json ?? (process.stdin.isTTY ? '' : await readAll(process.stdin));
+  const fields = objectIn(source);
+  if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
+  const definition = await definitionFor(engine, flags, name);
+  const validate = async () => validated(definition, jsonRow(fields, source, 1).fields);
+  const record = await validate().catch(({ message }: Error) => printNotice(printable(message)));
+  if (!record) return 1;
+  const load = await beginLoad(engine, { ...flags, replace: true }, definition);
+  await load.write([{ id: record.id, text: record.text }]);
+  await load.finish();
+  if (load.counts.refused === 0) await print(jsonLine(record.fields));
+  return load.counts.refused > 0 ? 1 : 0;
+}
+
+/** Validates all of the input first, and only once, so that a bad line changes nothing. */
+export async function importRecords(engine: Engine, flags: TableFlags, name: string, path: string): Promise<number> {
+  const definition = await definitionFor(engine, flags, name);
+  const rows = rowsOf(path, flags.encoding, await csvTargetOf(engine, flags, definition));
+  const writes = new Backlog<RecordWrite>();
+  const notices = new Set<string>();
+  const notice = (text: string) => notices.size < maxNotices && notices.add(text);
+  const validateAll = async (): Promise<void> => {
+    for await (const piece of rows)
+      for (const { line, fields } of piece) {
+        const record = await validated(definition, { ...fields }).catch(({ message }: Error) => {
+          throw badLine(path, line, printable(message));
+        });
+        if (fields.id === undefined) notice('the schema generates the ids, so a second import may add the rows again');
+        for (const field of Object.keys(fields))
+          if (!Object.hasOwn(record.fields, field)) notice(`the schema drops the field ${JSON.stringify(field)}`);
+        writes.add({ id: record.id, text: record.text });
+      }
+  };
+  await withProgress(() => `validating: ${pluralize(writes.length, 'record')}`, validateAll);
+  for (const text of notices) printNotice(printable(text));
+  const load = await beginLoad(engine, flags, definition);
+  const summary = () => describeLoad(name, load, flags.dryRun).trimEnd();
+  const leftovers = () => `(${summary()} before that; the table is whole, and the import can be repeated)`;
+  const writeAll = async (): Promise<void> => {
+    for (const piece of writes.pieces()) await load.write(piece);
+    await load.finish();
+  };
+  await interruptible(
+    () => withProgress(() => `${summary()} of ${pluralize(writes.length, 'record')}`, writeAll),
+    () => `interrupted ${leftovers()}`,
+  ).catch(({ message }: Error) => Promise.reject(new CliError(`${message} ${leftovers()}`)));
+  const { added, replaced, kept, refused } = load.counts;
+  await print(flags.json ? jsonLine({ added, replaced, kept, refused }) : `${summary()}\n`);
+  return refused > 0 ? 1 : 0;
+}
+
+/** A type comes from `--types`, the heading or the schema. Text is the default, unless the stored records disagree. */
+async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDefinition): Promise<CsvTarget> {
+  const sample: Fields[] = [];
+  for await (const { value } of new Keys(engine, recordKey(definition.name), textCodec).list('', {
+    limit: sampleRecords,
+  }))
+    sample.push(objectIn(value) ?? {});
+  const stored = columnsOf([sample], true);
+  const declared = declaredColumns(definition);
+  const given = flags.types?.split(',').map((text) => columnIn(text.trim()) ?? badType(text)) ?? [];
+  const indexed = [...definition.shapes.values()].flatMap(({ fields }) => fields);
+  const known = [...indexed, ...[...declared, ...stored, ...given].map(({ name }) => name)];
+  const fieldOf = (name: string) =>
+    known.includes(name) ? name : known.find((field) => field.toLowerCase() === name.toLowerCase());
+  const columnsFor = (headings: readonly string[]): Column[] => {
+    const bareNameOf = (heading: string) =>
+      headings.includes(fieldOf(heading) ?? heading) ? heading : fieldOf(heading)!;
+    const names = headings.map((heading) => columnIn(heading)?.name ?? bareNameOf(heading));
+    const repeated = names.find((name, at) => names.indexOf(name) < at);
+    if (repeated !== undefined) throw new BadObject(`two columns are named ${jsonLine(repeated).trim()}; rename one`);
+    if (!flags.definition && !names.includes('id'))
+      throw new BadObject('the header has no column id; add or rename one');
+    for (const column of given) if (!names.includes(column.name)) badType(typedHeadingOf(column));
+    const typed = [...given, ...headings.flatMap((heading) => columnIn(heading) ?? []), ...declared];
+    const columnOf = (name: string) => typed.find((column) => column.name === name);
+    const doubtful = stored.filter(
+      ({ name, type }) => names.includes(name) && !columnOf(name) && !/text|escaped/.test(type),
+    );
+    const types = printable(`${[...given, ...doubtful].map((column) => typedHeadingOf(column))}`);
+    if (doubtful.length > 0)
+      throw new BadObject(`some columns are not text in the table; pass --types ${shellWord(types)}`);
+    return names.map((name) => columnOf(name) ?? { name, type: 'text', isNullable: false });
+  };
+  return { fieldOf, columnsFor };
+}
+
+function badType(text: string): never {
+  throw new CliError(`--types has '${text}'; it takes a column of the file, and :text, :number, :boolean or :json`, 2);
+}
+
+/** Only a definition creates a table, so that a misspelt name cannot create one without indexes. */
+export async function definitionFor(engine: Engine, { definition }: TableFlags, name: string): Promise<OpenDefinition> {
+  if (definition === undefined) return definitionOf(name, await storedIndexes(engine, name));
+  const module = await import(pathToFileURL(definition).href).catch((error: NodeJS.ErrnoException) => {
+    const reason = `${error?.message ?? error}`.replace(/ imported from .*/s, '');
+    throw new CliError(`cannot load ${definition} (${reason}); pass a JavaScript module that exports the table`, 2);
+  });
+  // CommonJS has its exports in `default`.
+  const exports: Partial<OpenDefinition>[] = Object.values({ ...module.default, ...module });
+  const found = exports.find((one) => one?.name === name && one.shapes);
+  if (!found) throw new CliError(`${definition} exports no result of defineTable with the name ${name}`, 2);
+  return found as OpenDefinition;
+}
+
+async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefinition): Promise<Load> {
+  const { name, shapes } = definition;
+  const isNew = flags.definition !== undefined && !(await storedCatalog(engine, name));
+  if (isNew && !flags.dryRun) await new DbTable(engine, definition).sync();
+  const declared = [...shapes].map(([name, shape]): Index => ({ ...shape, name, token: name, ready: true }));
+  const indexes = isNew ? declared : await storedIndexes(engine, name);
+  const unbuilt = declared.find((index) => index.unique && !readyIndex({ indexes }, index));
+  if (unbuilt) throw notBuilt(definition, describeIndex(unbuilt.name, unbuilt));
+  const ifNotReplaced = flags.ifAbsent ? 'keep' : 'refuse';
+  return new Load(engine, name, {
+    ifExists: flags.replace ? 'replace' : ifNotReplaced,
+    dryRunWith: flags.dryRun && indexes,
+    newScratch,
+    onOutcome({ write, reason }) {
+      const remedy = reason === existsReason ? '; pass --replace or --if-absent' : '';
+      if (reason) printNotice(describeRefusal(name, write.id, reason + remedy));
+    },
+  });
+}
