@@ -69,6 +69,51 @@ it('backfill computes no field from a value that was converted twice', () =>
     expect(await users.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['u0'] });
   }));
 
+it('backfill does not take a value that the schema wraps again for a missing field', () =>
+  onOneNode(async ({ db }) => {
+    const users = db.table(withSchema(({ id, note }) => ({ id, note: { value: note } })));
+    const stored = await users.insert({ id: 'a', note: { text: 'a' } });
+    expect(await users.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a'] });
+    expect(await users.get('a')).toEqual(stored);
+  }));
+
+it('backfill adds no field to the wrong element of an array that the schema sorts', () =>
+  onOneNode(async ({ db }) => {
+    await db.table(Plain).insert({ id: 'a', note: [{ score: 2 }, { score: 1 }] });
+    const sorted = (items: User[]) =>
+      items.map(({ score = 0 }) => ({ score, label: `${score}` })).sort((a, b) => a.score - b.score);
+    const users = db.table(withSchema(({ id, note }) => ({ id, note: sorted(note as User[]) })));
+    expect(await users.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a'] });
+    expect((await users.update('a', {}))?.note).toMatchObject([{ label: '1' }, { label: '2' }]);
+  }));
+
+/** A table whose schema waits for `work`. */
+function afterWork(db: Db, work: (user: User) => Promise<unknown>) {
+  const validate = (user: unknown) => work(user as User).then(() => ({ value: { team: 'none', ...(user as User) } }));
+  return db.table(defineTable('app/users', { schema: { '~standard': { validate } } }));
+}
+
+it('backfill does not count records that are deleted or completed meanwhile', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 2);
+    const plain = db.table(Plain);
+    const users = afterWork(
+      db,
+      async ({ id, team }) => team ?? (id === 'u0' ? plain.delete(id) : plain.put({ id, team: 'a' })),
+    );
+    expect((await users.sync({ backfill: true })).backfilled).toBe(0);
+    expect(await all(plain.list('id'))).toEqual([{ id: 'u1', team: 'a' }]);
+  }));
+
+it('backfill rejects if a write times out, and does not blame the record', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 1);
+    const users = afterWork(db, ({ id, note }) =>
+      note ? cluster.sleep(10_000) : db.table(Plain).put({ id, note: 1 }),
+    );
+    expect((await rejectionOf(users.sync({ backfill: true, timeoutMs: 1_000 }))).code).toBe('timeout');
+  }));
+
 it('backfill and verify name up to 100 records that the schema refuses', () =>
   onOneNode(async ({ db, warnings }) => {
     await fill(db, 120);

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { type Db, defineTable } from '../../../src/client/client.js';
+import { unstableAmong } from '../../../src/client/tables/schema/stability.js';
 import { tapped } from '../coordination/support.js';
 import { onOneNode } from '../messaging/support.js';
 import { rejectionOf } from '../transactions/support.js';
@@ -25,6 +26,10 @@ describe('a stored value is not converted again', () => {
     ['a salted hash with a default', 'a', ({ x = '' }) => ({ x: salted(x) })],
     ['a conversion that fails the third time', 1, ({ x }) => ({ x: Number(x) > 100 ? fail() : Number(x) * 100 })],
     ['a duration that becomes a deadline', 60, ({ x }) => ({ x: time++ + Number(x) })],
+    ['a hash of keys', { a: 1 }, ({ x }) => ({ x: { [`hash of ${Object.keys(x!)}`]: 1 } })],
+    ['an envelope', { a: 1 }, ({ x }) => ({ x: { value: x } })],
+    ['a hash beside a timestamp', 'a', ({ x }) => ({ x: `${1e12 + time++} ${`${x}`.split(' ').at(-1)}!` })],
+    ['a deadline that becomes a duration', 2e12, ({ x }) => ({ x: Number(x) - time++ })],
     ['a schema that changes its input', { n: 1 }, ({ x }) => ({ x: Object.assign(x!, { n: Object(x).n + 1 }) })],
   ])('by %s', (_, x, convert) =>
     onOneNode(async ({ db }, cluster) => {
@@ -80,7 +85,8 @@ it.each([1, 2, 3, 4])('computed fields follow an update, with a clock that ticks
     const rows = tableOf(db, ({ name }) => {
       const ms = 1_000 * Math.floor(runs++ / runsPerTick);
       const dates = { iso: new Date(ms).toISOString(), http: new Date(ms).toUTCString(), text: `${ms}` };
-      return { slug: `${name}`.toLowerCase(), ms, dates, etag: randomUUID() };
+      const keys = { iso: `${name}#${dates.iso}`, url: `/${1e12}.png?v=${1e12 + ms}`, newestFirst: -1e12 - ms };
+      return { slug: `${name}`.toLowerCase(), ms, dates, keys, etag: randomUUID() };
     });
     await rows.insert({ id: 'a', name: 'A' });
     for (const name of 'BCDEFGH') {
@@ -89,6 +95,56 @@ it.each([1, 2, 3, 4])('computed fields follow an update, with a clock that ticks
       expect(await rows.update('a', edit)).toMatchObject({ slug: name.toLowerCase(), ms });
     }
     expect(warnings).toEqual([]);
+  }));
+
+const [uuid1, uuid2, uuid3] = [randomUUID(), randomUUID(), randomUUID()];
+
+it.each<[string, boolean, unknown[]]>([
+  ['UUIDs', true, [uuid1, uuid2, uuid3]],
+  ['a clock of an unknown format that ticks once', true, ['a', 'b', 'b']],
+  ['local times', true, ['1/2/2030, 9:59:58 AM', '1/2/2030, 9:59:59 AM', '1/2/2030, 10:00:00 AM']],
+  ['UUIDs that are derived from their input', false, [uuid1, uuid2, uuid1]],
+  ['a UUID that grows', false, [uuid1, uuid1 + uuid2, uuid3]],
+  ['texts that happen to be in order', false, ['a 1', 'b 2', 'c 3']],
+  ['small numbers that happen to fall', false, [3, 2, 1]],
+  ['a number that falls only on its own output', false, [2, 1, 3]],
+  ['missing values', false, [1, undefined, undefined]],
+])('three outputs, %s, count as computed: %s', async (_, isComputed, [first, second, third]) => {
+  const outputs = ['reread', second, third, 'from an unusable input'];
+  const table = defineTable('t', { schema: schemaOf<Row>(({ id }) => ({ id, x: outputs.shift() })) });
+  const changes = [{ path: ['x'], from: 0, to: first }];
+  const unstable = await unstableAmong(table, { id: 'a', x: 0 }, { id: 'a', x: first }, changes);
+  expect(unstable).toEqual(isComputed ? [] : changes);
+});
+
+it('a salted hash is refused also if the schema refuses its own output in another field', () =>
+  onOneNode(async ({ db }) => {
+    const rows = tableOf(db, ({ x, tags }) => ({ x: salted(x), tags: (tags as string).split(',') }));
+    await rows.insert({ id: 'a', x: 'a', tags: 'a' });
+    expect((await rejectionOf(rows.update('a', { tags: 'b' }))).message).toContain('x: the schema changes');
+  }));
+
+it('a field may be computed from one that the insert has added', () =>
+  onOneNode(async ({ db, warnings }) => {
+    const rows = tableOf(db, ({ createdAt }) => ({ createdAt: createdAt ?? 1, updatedAt: createdAt ? 2 : null }));
+    await rows.insert({ id: 'a' });
+    expect([await rows.update('a', {}), warnings]).toEqual([{ id: 'a', createdAt: 1, updatedAt: 2 }, []]);
+  }));
+
+it('a nested default is added beside a field that the schema does not know', () =>
+  onOneNode(async ({ db }) => {
+    await tableOf(db, () => ({})).insert({ id: 'a', x: { unknown: 1 } });
+    expect((await tableOf(db, () => ({ x: { added: 2 } })).update('a', {}))?.x).toEqual({ unknown: 1, added: 2 });
+  }));
+
+it('a conversion beside a known hash costs an insert one more run', () =>
+  onOneNode(async ({ db }) => {
+    let runs = 0;
+    const rows = tableOf(db, ({ password, age }) => ({ password: ++runs && salted(password), age: Number(age) }));
+    await rows.insert({ id: 'a', password: 'a', age: '1' });
+    runs = 0;
+    await rows.insert({ id: 'b', password: 'b', age: '2' });
+    expect(runs).toBe(2);
   }));
 
 it.each(['required', 'optional'])('a hash follows a password that is %s, and is not stored', (rule) =>
@@ -152,6 +208,13 @@ describe('a patch', () => {
       expect(warnings).toEqual([]);
       expect((await rows.update('a', patch))?.status).toBe('active');
       expect(warnings).toEqual([expect.stringMatching(/"status" by its default.*ignoreUndefined/)]);
+    }));
+
+  it('clears a field while it corrects a record that the schema refuses', () =>
+    onOneNode(async ({ db }) => {
+      await tableOf(db, () => ({})).insert({ id: 'a', note: 'old', newer: 1 });
+      const rows = tableOf(db, ({ name = fail(), note }) => ({ name, note: note || undefined, newer: undefined }));
+      expect(await rows.update('a', { name: 'b', note: '' })).toEqual({ id: 'a', name: 'b', newer: 1 });
     }));
 
   it('removes a field although the schema refuses undefined', () =>

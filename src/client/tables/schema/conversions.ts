@@ -87,9 +87,13 @@ export class Conversions {
     const first = await outputOf(table, probe);
     if (!first) return false;
     const altered = differences(output, first).filter(({ from, to }) => from !== undefined && to !== undefined);
-    if (altered.length === 0) return true;
+    if (altered.every((change) => this.#known.get(table)?.has(kindOf(change)))) return true;
+    // A field may be computed from one that the first write has added, as `updatedAt` is once there is a `createdAt`.
+    const added = differences(input, probe).filter(
+      ({ path, from }) => from === undefined && isSameAt(path, probe, first),
+    );
     // If a clock has the same value before and after a run, it has that value in the run too.
-    const original = await outputOf(table, { id: output.id, ...input });
+    const original = await outputOf(table, withValues({ id: output.id, ...input }, added));
     const second = await outputOf(table, probe);
     for (const change of altered) {
       const { path } = change;

@@ -15,7 +15,7 @@ import {
   withValues,
 } from './differences.js';
 import { type Encoded, encode, outputOf, validated } from './records.js';
-import { unstableAmong } from './stability.js';
+import { reshapedAmong, unstableAmong } from './stability.js';
 
 /** `output` is what the schema makes of `stored`, unless it refuses that. */
 export const missingIn = (stored: Fields, output: Fields | undefined): Difference[] =>
@@ -35,7 +35,10 @@ export async function completed(core: Core, table: AnyDefinition, stored: Fields
   const { id, fields: output } = await validated(table, copyOf(stored));
   const missing = missingIn(stored, output);
   if (missing.length === 0) return undefined;
-  const altered = differences(stored, output).filter(({ from, to }) => from !== undefined && to !== undefined);
+  const changes = differences(stored, output);
+  const reshaped = await reshapedAmong(table, output, changes);
+  if (reshaped.length > 0) throw convertedAgain(table, reshaped);
+  const altered = changes.filter(({ from, to }) => from !== undefined && to !== undefined);
   const reordered = reorderedElements(stored, altered);
   const misplaced = missing.find(({ path }) => elementsAround(path).some((element) => reordered.has(element)));
   if (misplaced)

@@ -22,7 +22,7 @@ import {
 } from './differences.js';
 import { missingIn, warnOfMissing } from './missing-fields.js';
 import { type Encoded, encode, outputOf, validated } from './records.js';
-import { unstableAmong } from './stability.js';
+import { reshapedAmong, unstableAmong } from './stability.js';
 
 /** One try of an update, on one version of its record. */
 export class Update {
@@ -79,7 +79,11 @@ export class Update {
     const changes = differences(input, record.fields);
     if (changes.length === 0) return record;
     const contents = new Contents(this.#stored);
-    const altered = changes.filter(({ path, from, to }) => to !== undefined && contents.hasPartOf(from, path));
+    const ofStored = changes.filter(({ path, from }) => contents.hasPartOf(from, path));
+    const added = changes.filter(({ from }) => from === undefined);
+    const reshaped = await reshapedAmong(table, record.fields, [...ofStored, ...added]);
+    if (reshaped.length > 0) throw convertedAgain(table, reshaped);
+    const altered = ofStored.filter(({ to }) => to !== undefined);
     if (altered.length > 0) await this.#refuseConversions(input, record.fields, altered);
     Conversions.of(this.#core).learn(table, input, record);
     const kept = await this.#stripped(input, changes, contents);
@@ -104,7 +108,7 @@ export class Update {
   async #stripped(input: Fields, changes: readonly Difference[], contents: Contents) {
     const dropped = changes.filter(({ path, to }) => to === undefined && contents.hasPath(path));
     if (dropped.length === 0) return [];
-    const known = new Contents((await this.#unpatched()) ?? {});
+    const known = new Contents((await this.#unpatched()) ?? (await this.#withStored(input, dropped)) ?? {});
     const reordered = reorderedElements(input, changes);
     return dropped.flatMap(({ path, from }) => {
       if (known.hasPath(path)) return [];
@@ -115,6 +119,12 @@ export class Update {
       const message = 'the schema reorders this array, and would lose a stored field';
       throw invalid(this.#table, [{ path, message }], 'add that field to the schema, or use put');
     });
+  }
+
+  /** The output with the stored values at these paths. It serves where the schema accepts only the patched record. */
+  #withStored(input: Fields, changes: readonly Difference[]): Promise<Fields | undefined> {
+    const restored = changes.map(({ path }) => ({ path, to: valueAt(this.#stored, path) }));
+    return outputOf(this.#table, withValues(input, restored));
   }
 
   #warnOfSurprises(patch: readonly [string, unknown][], output: Fields): void {

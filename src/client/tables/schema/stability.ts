@@ -4,7 +4,7 @@
  */
 import type { AnyDefinition } from '../definition.js';
 import type { Fields } from '../layout.js';
-import { type Difference, isSameAt, valueAt, withValues } from './differences.js';
+import { type Difference, differences, isSameAt, valueAt, withValues } from './differences.js';
 import { outputOf } from './records.js';
 
 const refuse = (): never => {
@@ -32,13 +32,45 @@ export async function unstableAmong(table: AnyDefinition, input: Fields, output:
 }
 
 /**
+ * Returns the top-level fields in which each run moves values to other keys, as by hashing the keys or wrapping the
+ * value. In a single run, that looks like an unknown field beside a default.
+ */
+export async function reshapedAmong(table: AnyDefinition, output: Fields, changes: readonly Difference[]) {
+  const fields = fieldsWithMoves(changes);
+  if (fields.length === 0) return [];
+  const again = new Set(fieldsWithMoves(differences(output, (await outputOf(table, output)) ?? output)));
+  return fields.filter((field) => again.has(field)).map((field) => ({ path: [field] }));
+}
+
+function fieldsWithMoves(changes: readonly Difference[]): (string | number)[] {
+  const lacking = (side: 'from' | 'to') =>
+    new Set(changes.filter((change) => change[side] === undefined).map(({ path }) => path[0]!));
+  const grown = lacking('from');
+  return [...lacking('to')].filter((field) => grown.has(field));
+}
+
+/**
  * Whether three outputs come from a clock or are random UUIDs. The first and third had the same input, and the second
  * had the first as its input. So the second lies between the others only if its input does not matter.
  */
 function isGenerated(first: unknown, second: unknown, third: unknown): boolean {
   if (second === undefined || first === third) return false;
   if (second === third || [first, second, third].every(isUuid)) return true;
-  return timeOf(first) <= timeOf(second) && timeOf(second) <= timeOf(third);
+  const [a, b, c] = withoutCommonText([first, second, third]).map(timeOf) as [number, number, number];
+  return (a <= b && b <= c) || (Math.abs(a) >= minCountdown && a >= b && b >= c);
+}
+
+/** A key that sorts the newest first counts down. It is at least as large as a Unix time in seconds. */
+const minCountdown = 1e9;
+const timestamps = /(\d{4}-\d\d-\d\dT[\d:.]+Z|\d{10,})/;
+
+/** Reduces texts that differ only in one timestamp, such as `open#2030-01-01T00:00:00Z`, to that timestamp. */
+function withoutCommonText(values: readonly unknown[]): readonly unknown[] {
+  if (!values.every((value) => typeof value === 'string')) return values;
+  const texts = values.map((value) => value.split(timestamps));
+  const at = texts[0]!.findIndex((part, n) => texts.some((parts) => parts[n] !== part));
+  const remainders = new Set(texts.map((parts) => JSON.stringify(parts.filter((_, n) => n !== at))));
+  return remainders.size === 1 ? texts.map((parts) => parts[at]) : values;
 }
 
 const isUuid = (value: unknown): boolean =>
