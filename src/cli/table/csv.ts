@@ -43,14 +43,19 @@ async function* cellsOf(path: string, chunks: AsyncIterable<Buffer> | Buffer[], 
     ...options,
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,
-    cast: (value, { quoting }) => (value === '' && !quoting ? null : value),
-    on_record(cells) {
-      if (cells.some(hasText)) rows.push({ line, cells });
-      line += 1 + lineBreaksIn(cells.join());
-      rowBytes = 0;
-      return null;
-    },
-  }).on('error', () => {});
+    raw: true,
+  });
+  // A stream discards its buffered rows at an error, whose line they decide. The parser's own hooks double its time.
+  parser.on('error', () => {}).push = (parsed: { record: string[]; raw: string } | null) => {
+    if (!parsed) return false;
+    const { record, raw } = parsed;
+    const quotes = raw.includes('""') ? raw.replace(/"[^"]*"/g, '"').split(`${options.delimiter}`) : [];
+    const cells = record.map((cell, at) => (cell !== '' || quotes[at]?.includes('"') ? cell : null));
+    if (cells.some(hasText)) rows.push({ line, cells });
+    line += 1 + lineBreaksIn(record.join());
+    rowBytes = 0;
+    return true;
+  };
   const parse = async (chunk?: Buffer): Promise<Cells[]> => {
     rowBytes += chunk?.length ?? 0;
     if (rowBytes > maxRowBytes)
