@@ -189,3 +189,52 @@ it('shows the database in the prompt, and completes its keys', async () => {
   await terminal.complete('GET sev');
   await terminal.shows('[7]> GET seventh [STALE]');
 });
+
+describe("a write to a table's key", () => {
+  const question = 'Bypass the table? [y/N]';
+  beforeAll(async () => void (await other.askAll(['SET t#catalog {"format":1,"indexes":[]}'])));
+
+  it.each([
+    ['y\r', 'OK', '"new"'],
+    ['n\r', 'bypass the table', '"old"'],
+    ['\r', 'bypass the table', '"old"'],
+    ['\x03', 'bypass the table', '"old"'],
+    ['PING\r', 'PONG', '"old"'],
+  ])('asks first, and handles the answer %j', async (answer, reply, value) => {
+    await other.askAll(['SET t#r/1 old']);
+    const { terminal, ask } = await open(200);
+    terminal.type('MSET plain 1 t#r/1 new\r');
+    await terminal.shows(`table put t JSON)\n${question}`);
+    terminal.type(answer);
+    await terminal.shows(`${reply}\n>`);
+    expect(await ask('GET t#r/1')).toEqual([value]);
+  });
+
+  it('rolls a pasted transaction back if it is declined', async () => {
+    const { terminal } = await open(200);
+    terminal.type('BEGIN\rSET half 1\rDEL "t#r/a b"\rCOMMIT\r');
+    await terminal.shows(`table delete t 'a b')\n${question}`);
+    terminal.type('n\r');
+    await terminal.shows('this command failed: DEL "t#r/a b"\n>');
+    expect(await other.askAll(['GET half'])).toEqual(['(nil)']);
+  });
+
+  it('is reported as not sent after Ctrl-D', async () => {
+    const { terminal } = await open(200);
+    terminal.type('ATOMIC DEL t#catalog\r');
+    await terminal.shows(question);
+    terminal.type('\x04');
+    expect(await terminal.exited).toBe(1);
+    expect(terminal.screen).toContain('this command was not sent: ATOMIC');
+  });
+
+  it('is not confused with a read, a value or an ordinary key, and passes in a pipe', async () => {
+    const { ask } = await open(200);
+    for (const line of ['COPY t#catalog copy', 'ATOMIC IFEXISTS t#catalog SET a t#r/1', 'MSET t#x 1 none#r/1 1'])
+      expect((await ask(line)).join()).not.toMatch(/ERR|table/);
+    expect(await runProgram(['cli', address], { input: 'SET t#r/2 1\n' })).toMatchObject({
+      stdout: 'OK\n',
+      stderr: '',
+    });
+  });
+});

@@ -1,6 +1,7 @@
 /** Names the keys of a denied command. The node's reply omits them, and cannot change because programs rely on it. */
-import { commandNamed, keysOf } from '../../commands/table/lookup.js';
+import { commandNamed } from '../../commands/table/lookup.js';
 import { atomicClauses, commands, messages } from '../../protocol/commands.js';
+import { keysIn } from '../../protocol/redis-keys.js';
 import { parseJson } from '../display/json.js';
 import { quoted } from '../display/words.js';
 import { closingQuote } from './typed.js';
@@ -17,17 +18,21 @@ export function deniedKeys(keys: readonly string[], reply: string | undefined): 
   return `this user lacks a permission for ${keysPhrase} ${names.slice(0, maxNamedKeys).map(quoted).join(', ')}${moreKeysNote}`;
 }
 
-export function keysOfLine(line: string): readonly string[] {
+export function keysOfLine(line: string, which: 'all' | 'written' = 'all'): readonly string[] {
   const [name = '', ...args] = argsOf(line);
-  const position = commands.find((command) => command.name === name.toUpperCase())?.keys;
-  if (position === undefined) return commandNamed(name) ? keysOf([name, ...args]) : [];
+  const { keys: position, needs } = commands.find((command) => command.name === name.toUpperCase()) ?? {};
+  if (position === undefined) {
+    const specs = commandNamed(name)?.keys.filter(({ flags }) => which === 'all' || !flags.startsWith('RO'));
+    return keysIn(specs ?? [], [name, ...args]);
+  }
+  if (which === 'written' && (needs === 'read' || needs === 'list' || needs === 'commit')) return [];
   if (position === 'first') return args.slice(0, 1);
   if (position === 'second') return args.slice(1, 2);
   if (position === 'pairs') return args.filter((_, at) => at % 2 === 0);
   if (position !== 'clauses') return position === 'all' ? args : [];
   const keys: string[] = [];
   for (let at = 0; at + 1 < args.length; ) {
-    keys.push(args[at + 1]!);
+    if (which === 'all' || !/^IF/i.test(args[at]!)) keys.push(args[at + 1]!);
     at += clauses.find(([clause]) => clause === args[at]!.toUpperCase())?.length ?? args.length;
   }
   return keys;

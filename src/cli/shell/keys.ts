@@ -2,7 +2,7 @@
  * Finds keys for Tab. Each look-up has a connection of its own: on the user's connection, a listing would become part
  * of an open transaction and could make its COMMIT fail, or wait behind a blocking command.
  */
-import { parseAddress } from '../../client/address.js';
+import { type Address, parseAddress } from '../../client/address.js';
 import { Connection } from '../../client/connection.js';
 import { encodeLine } from '../../client/line-codec.js';
 import { decodeString } from '../../client/strings.js';
@@ -24,12 +24,7 @@ export async function completeKey(
 ): Promise<Completions> {
   const prefix = word.startsWith('"') ? decodeString(Buffer.from(`${word}"`)) : Buffer.from(word.replace(/^'/, ''));
   if (!prefix) return { choices: [], common: word };
-  const connection = await Connection.open(parseAddress(address), timeoutMs);
-  const ask = async (line: Buffer) => (await connection.exchange(line, timeoutMs))[0]!;
-  try {
-    if (login !== undefined) await ask(Buffer.from(`${login}\n`));
-    const selectReply = database === 0 ? 'OK' : await ask(encodeLine(['SELECT', `${database}`]));
-    if (selectReply !== 'OK') throw new Error(selectReply);
+  return withOwnConnection(parseAddress(address), login, database, async (ask) => {
     const reply = await ask(encodeLine(['KEYS', prefix, 'LIMIT', `${maxKeys + 1}`]));
     if (!reply.startsWith('[')) throw new Error(reply);
     const keys = JSON.parse(reply) as string[];
@@ -46,6 +41,23 @@ export async function completeKey(
       hasMore,
       common: !extendsPrefix ? word : needsQuotes ? quoted(sharedPrefix).slice(0, -1) : sharedPrefix,
     };
+  });
+}
+
+/** Runs `work` on a new connection that has the user's login and database. */
+export async function withOwnConnection<R>(
+  address: Address,
+  login: string | undefined,
+  database: number,
+  work: (ask: (line: Buffer) => Promise<string>) => Promise<R>,
+): Promise<R> {
+  const connection = await Connection.open(address, timeoutMs);
+  const ask = async (line: Buffer) => (await connection.exchange(line, timeoutMs))[0]!;
+  try {
+    if (login !== undefined) await ask(Buffer.from(`${login}\n`));
+    const selectReply = database === 0 ? 'OK' : await ask(encodeLine(['SELECT', `${database}`]));
+    if (selectReply !== 'OK') throw new Error(selectReply);
+    return await work(ask);
   } finally {
     connection.close();
   }

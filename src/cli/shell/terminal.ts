@@ -5,6 +5,7 @@
  *   It names a failed transaction, and without colours also an open one.
  * - Ctrl-D leaves when all commands have their replies. Whatever is dropped on the way out is reported.
  * - Ctrl-C drops the line, stops waiting for a reply, or ends a subscription or MONITOR (streams.ts).
+ * - A write to a table's key needs consent (bypass.ts). A line that came before the question never answers it.
  * - Ctrl-Z suspends the whole job, including npx and its shell. The shell's `fg` continues it.
  *
  * If a value is still open at the end of a line, the command continues in the next line (typed.ts), and the prompt
@@ -20,6 +21,7 @@ import { minViewWidth, type View, wrap } from '../display/layout.js';
 import { type Style, terminalPaint } from '../display/style.js';
 import { quoted, quoteIfAmbiguous } from '../display/words.js';
 import { adviceFor, rollbackAdvice } from './advice.js';
+import { declinedReply, findBypass } from './bypass.js';
 import { ClusterClient, type ClusterClientHandlers, type ClusterClientOptions } from './cluster-client.js';
 import { type Completions, complete, hint } from './completion.js';
 import { type EditorHandlers, LineEditor } from './editor.js';
@@ -81,6 +83,8 @@ export class Terminal {
   #editor: LineEditor | undefined;
   /** The command that waits for its reply. */
   #command: string | undefined;
+  /** Set while that command is not sent yet, because it may bypass a table. */
+  #held: { readonly line: Buffer; isAsking: boolean } | undefined;
   #blockedNoteTimer: NodeJS.Timeout | undefined;
   /** Aborts the running subscription or MONITOR, if there is one. */
   #stream: AbortController | undefined;
@@ -117,7 +121,8 @@ export class Terminal {
       end: () => this.#onEnd(),
       hangUp: () => this.close(),
       complete: (text) => this.#complete(text),
-      hints: (line) => [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
+      hints: (line) =>
+        this.#held ? ['', []] : [this.#converter.open === undefined ? hint(line) : '', this.#state.margin],
     });
     process.on('SIGCONT', this.#onContinue);
     this.#prompt();
@@ -130,7 +135,7 @@ export class Terminal {
 
   /** Leaves at once: closes the connection and restores the terminal. */
   close(): void {
-    this.#close(this.#queue.length > 0 || this.#unansweredWrite !== undefined ? 1 : 0);
+    this.#close(this.#queue.length > 0 || this.#held || this.#unansweredWrite !== undefined ? 1 : 0);
   }
 
   #close(exitCode: number): void {
@@ -149,7 +154,7 @@ export class Terminal {
 
   /** The command that waits for its reply, if it may take effect although the CLI leaves. */
   get #unansweredWrite(): Buffer | undefined {
-    if (this.#command === undefined || this.#stream) return undefined;
+    if (this.#command === undefined || this.#stream || this.#held) return undefined;
     const line = Buffer.from(this.#command);
     const kind = intendedKindOf(resolveAlias(line)?.line ?? line);
     return kind === 'commit' || (kind === 'write' && !this.#client.lacksCommit) ? line : undefined;
@@ -161,6 +166,7 @@ export class Terminal {
     if (write) yield `this command got no reply, and may still take effect: ${excerptOf(write)}`;
     else if (this.#client.lacksCommit)
       yield 'the transaction had no COMMIT, so it was rolled back; nothing of it was written';
+    if (this.#held) yield `this command was not sent: ${excerptOf(this.#held.line)}`;
     if (this.#queue.length > 0) yield this.#unsentNote;
     if (this.#converter.open) yield `the last command was not sent, because its ${this.#converter.open} is not closed`;
   }
@@ -185,6 +191,7 @@ export class Terminal {
 
   /** Shows the prompt for the current state, unless a reply is pending. */
   #prompt(): void {
+    if (this.#held?.isAsking && !this.#isClosing) this.#editor?.prompt('Bypass the table? [y/N] ');
     if (this.#command !== undefined || this.#isClosing) return;
     const database = this.#client.database === 0 ? '' : `[${this.#client.database}]`;
     const { inTransaction, hasFailedTransaction } = this.#client;
@@ -207,6 +214,7 @@ export class Terminal {
   }
 
   #onLine(line: string, hasControls: boolean): void {
+    if (this.#held?.isAsking && this.#takeAnswer(line)) return;
     this.#hasControls ||= hasControls;
     const { history } = this.#editor!;
     const isFirstLine = this.#converter.open === undefined;
@@ -243,11 +251,43 @@ export class Terminal {
       const stream = streamCommandIn(bytes);
       if (hasControls) this.#client.refuse(pastedControls, bytes);
       else if (stream) void this.#runStream(stream);
-      else this.#client.send(bytes);
+      else void this.#sendOrAsk(command, bytes);
     }
     if (!this.#isLeaving) this.#prompt();
     else if (this.#command === undefined) this.close();
     else this.#endWait();
+  }
+
+  async #sendOrAsk(command: string, line: Buffer): Promise<void> {
+    const lookup = findBypass(command, this.#client);
+    if (!lookup) return this.#client.send(line);
+    const held = { line, isAsking: false };
+    this.#held = held;
+    const bypass = await lookup;
+    if (this.#held !== held || this.#isClosing) return;
+    if (bypass) this.note(bypass.warning);
+    if (!bypass?.needsConsent || this.#isLeaving) return this.#release(!bypass?.needsConsent);
+    clearTimeout(this.#blockedNoteTimer);
+    held.isAsking = true;
+    this.#prompt();
+  }
+
+  /** Returns false if the line is no answer, as in a slow paste. It then declines, and counts as the next input. */
+  #takeAnswer(line: string): boolean {
+    const answer = line.trim().toLowerCase();
+    const isAnswer = this.#converter.open === undefined && /^(y|yes|n|no|)$/.test(answer);
+    if (isAnswer && answer !== '') this.#editor!.history.shift();
+    this.#release(isAnswer && answer.startsWith('y'));
+    return isAnswer;
+  }
+
+  /** A declined command gets an error reply, so that its transaction cannot commit without it. */
+  #release(sends: boolean): void {
+    const { line } = this.#held!;
+    this.#held = undefined;
+    if (sends) this.#client.send(line);
+    else this.#client.refuse(declinedReply, line);
+    if (this.#isLeaving) this.#endWait();
   }
 
   async #runStream(command: StreamCommand): Promise<void> {
@@ -340,6 +380,7 @@ export class Terminal {
       this.#printNote('a transaction is open: ROLLBACK drops it; Ctrl-D leaves and stops the nodes');
     else if (isIdle && this.#options.wholeCluster) this.close();
     else if (this.#command === undefined) this.#prompt();
+    else if (this.#held) this.#release(false);
     else if (this.#stream) this.#stream.abort();
     else if (!this.#client.unblock()) this.#client.interrupt();
   }
@@ -367,7 +408,7 @@ export class Terminal {
 
   /** Handles Ctrl-D. It ends a wait that has no end of its own, but lets all other commands finish. */
   #onEnd(): void {
-    if (this.#isLeaving || this.#command === undefined) {
+    if (this.#isLeaving || this.#command === undefined || this.#held?.isAsking) {
       this.close();
       return;
     }
