@@ -187,6 +187,48 @@ export interface Change {
   readonly revision: number;
 }
 
+// ── Tables ───────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+/** The table that a key belongs to. It is not certain that the table exists if the user may not read its catalog. */
+export interface Owner {
+  readonly table: string;
+  /** Set if the key is that of a record. */
+  readonly id?: string;
+  readonly isCertain: boolean;
+}
+
+export type Scalar = string | number | boolean | null;
+
+/** The arguments of a table's `page`. */
+export interface RecordQuery {
+  readonly index: string;
+  readonly where: Readonly<Record<string, Scalar>>;
+  readonly range: Readonly<Record<string, object>>;
+  readonly reverse: boolean;
+  readonly after?: string;
+}
+
+/** The first 200 characters of a field: a string as it is, and any other value as JSON. */
+export interface Cell {
+  readonly text: string;
+  readonly isJson: boolean;
+}
+
+/** Without `id` it adds a record, and without `text` it deletes one. */
+export interface RecordEdit {
+  readonly id?: string;
+  readonly text?: string;
+  readonly revision: number;
+}
+
+/** The result of a table's `verify`. */
+export interface TableCheck {
+  readonly records: number;
+  readonly missing: number;
+  readonly extra: number;
+  readonly invalid: readonly string[];
+}
+
 // ── Locks ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 export interface LockAttempt {
@@ -369,8 +411,11 @@ export interface Requests {
   folders: { request: { prefix: Bytes }; reply: { folders: readonly Bytes[]; isCut: boolean } };
   /** Memory usage under a prefix. Each poll scans more keys. A new `scan` id starts counting afresh. */
   usage: { request: { prefix: Bytes; scan: string }; reply: Usage & { isComplete: boolean } };
-  /** Deletes one batch of keys, except those of locks. `from` is the `next` of the batch before. */
-  deletePrefix: { request: { prefix: Bytes; from?: Bytes }; reply: { deleted: number; next: Bytes | null } };
+  /** Deletes one batch of keys, except those of locks and tables. `from` is the `next` of the batch before. */
+  deletePrefix: {
+    request: { prefix: Bytes; from?: Bytes };
+    reply: { deleted: number; next: Bytes | null; owners: readonly Owner[] };
+  };
   /** The page polls both requests, which need `@admin`. `running` lists the reservation's holder first. */
   activity: { request: Done; reply: Activity };
   running: { request: Done; reply: { requests: readonly LongRequest[] } };
@@ -383,9 +428,42 @@ export interface Requests {
   /** The source of a script or of a function's library; null if the cluster does not have it. */
   source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
   /** Reads one key. `value` is null if the key does not exist. */
-  value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null } };
+  value: { request: { key: Bytes; cursor?: string }; reply: { value: Value | null; owner?: Owner } };
   /** Fails with `conflict` if the key has changed since `revision`. Revision 0 creates a key that must be absent. */
   write: { request: { key: Bytes; revision: number; edit: Edit }; reply: Done };
+  /** Searches for tables, for as long as the page polls with the same random `job`. */
+  tables: {
+    request: { prefix: string; job: string };
+    reply: { names: readonly string[]; isComplete: boolean; isCut: boolean };
+  };
+  table: {
+    request: { table: string };
+    reply: {
+      count: number;
+      indexes: readonly { name: string; fields: readonly string[]; unique: boolean }[];
+      unbuilt: readonly string[];
+    };
+  };
+  /** Up to 50 records. A missing field is null. `isCut` means that there are more fields than columns. */
+  records: {
+    request: { table: string } & RecordQuery;
+    reply: {
+      columns: readonly string[];
+      rows: readonly { id: string; cells: readonly (Cell | null)[] }[];
+      next?: string;
+      isCut: boolean;
+    };
+  };
+  /** Keeps the TTL, and checks the revision like `write`. If the reply names a `duplicate`, nothing was written. */
+  writeRecord: {
+    request: { table: string } & RecordEdit;
+    reply: { id: string; duplicate?: { id: string; fields: readonly string[] } };
+  };
+  /** Polled like `tables`. */
+  verifyTable: {
+    request: { table: string; repair: boolean; job: string };
+    reply: TableCheck & { isComplete: boolean };
+  };
   /** Selects the prefix for a tab's `changes` events, or none if null. Must be repeated after each `hello`. */
   watch: { request: { tab: string; prefix: Bytes | null }; reply: Done };
   /**
@@ -405,11 +483,13 @@ export interface Requests {
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };
   /** One line as typed in the CLI, on the tab's own connection. `reply` is the node's line, which may be an `ERR`. */
   console: {
-    request: { tab: string; line: string; database?: number };
+    request: { tab: string; line: string; database?: number; consent?: boolean };
     reply: {
       reply: string;
       tables?: readonly ReplyTable[];
       advice?: string;
+      /** The line would bypass a table, as `reply` explains. Repeat the request with the user's `consent`. */
+      needsConsent?: true;
       inTransaction: boolean;
       database?: number;
     };

@@ -16,12 +16,19 @@ import type { Bytes, Edit, KeyType } from './api.js';
 import { readFieldTtls } from './keys.js';
 import { type Args, type ChangePage, type Link, toBuffer } from './link.js';
 import { hasReplyCode, messageOf, sentence, UiError, unknownOutcomeError } from './problem.js';
+import { ownerOf } from './table-keys.js';
 
 const replyTimeoutMs = 15_000;
 
 const conflict = (): UiError => new UiError('conflict', 'The key has changed since it was read. Nothing was written.');
 
 export async function applyEdit(link: Link, key: Bytes, revision: number, edit: Edit): Promise<void> {
+  const owner = await ownerOf(link, key);
+  if (owner?.isCertain)
+    throw new UiError(
+      'refused',
+      `This key belongs to the table ${owner.table}. Change its records in the Tables view.`,
+    );
   const type = await link.read<KeyType | 'none'>('TYPE', key);
   const isString = type === 'string' || type === 'none';
   const commands = isString ? [effectOf(key, edit)] : await commandsOf(link, type, key, edit);

@@ -1,7 +1,7 @@
 /** Checks the JSON of a request. Each function returns a field, or throws a UiError that says what it should be. */
 
 import { databaseForm, isDatabase } from '../protocol/databases.js';
-import type { Bytes, Edit, Search } from './api.js';
+import type { Bytes, Edit, RecordEdit, RecordQuery, Search } from './api.js';
 import { UiError } from './problem.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -43,6 +43,21 @@ export function oneOf<const T>(from: Fields, name: string, choices: readonly T[]
 export const search = (from: Fields): Search => ({
   pattern: optionalBytes(from, 'pattern'),
   type: from.type === undefined ? undefined : oneOf(from, 'type', ['string', 'hash', 'list', 'set', 'zset', 'stream']),
+});
+
+/** The table itself checks the conditions. */
+export const recordQuery = (from: Fields): RecordQuery => ({
+  index: bytes(from, 'index'),
+  where: fields(from.where, 'where') as RecordQuery['where'],
+  range: fields(from.range, 'range') as RecordQuery['range'],
+  reverse: oneOf(from, 'reverse', [true, false]),
+  after: optionalBytes(from, 'after'),
+});
+
+export const recordEdit = (from: Fields): RecordEdit => ({
+  id: optionalBytes(from, 'id'),
+  text: optionalBytes(from, 'text'),
+  revision: integer(from, 'revision', 0),
 });
 
 export function line(from: Fields): string {

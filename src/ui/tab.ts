@@ -1,6 +1,7 @@
 /** One open page: its stream of events, its feed of changes and its console. All end with the stream. */
 import { randomUUID } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
+import type { Address } from '../client/address.js';
 import type { Bytes, ReplyTable, Requests, ServerEvent } from './api.js';
 import { Feed } from './feed.js';
 import type { Link } from './link.js';
@@ -14,11 +15,15 @@ const maxCommandMs = 30_000;
 /** The CLI's `ClusterClient`. It fails over between nodes, and never runs the rest of a lost transaction. */
 export interface LineClient {
   send(line: Buffer): void;
+  /** Gives a line this reply instead of sending it. An open transaction then cannot commit. */
+  refuse(reply: string, line: Buffer): void;
   /** Fails all pending commands with an error reply. */
   interrupt(): void;
   close(): void;
   readonly lacksCommit: boolean;
   readonly database: number;
+  readonly nodes: readonly Address[];
+  readonly authLine: Buffer | undefined;
 }
 
 /** What the console shares with the CLI on a terminal. */
@@ -29,6 +34,12 @@ export interface Shell {
   /** Formats a reply as tables, or returns undefined if tables cannot show all of it. */
   replyTables(line: string, reply: string): readonly ReplyTable[] | undefined;
   adviceFor(line: string, reply: string): string | undefined;
+  /** Finds out whether a line writes a table's key. */
+  findBypass(
+    line: string,
+    client: LineClient,
+  ): Promise<{ warning: string; needsConsent: boolean } | undefined> | undefined;
+  readonly declinedReply: string;
 }
 
 export class Tab {
@@ -55,7 +66,7 @@ export class Tab {
     await this.#feed?.started;
   }
 
-  async run(typedLine: string, database: number): Promise<Requests['console']['reply']> {
+  async run(typedLine: string, database: number, consent?: boolean): Promise<Requests['console']['reply']> {
     if (this.#onReply) throw new UiError('refused', 'The console is still waiting for the reply to the last command.');
     const line = this.#shell.convert(typedLine);
     if (line === undefined)
@@ -70,17 +81,30 @@ export class Tab {
       },
     });
     const client = this.#console;
+    // The console is also busy during the lookup.
+    this.#onReply = () => {};
+    const bypass = consent === undefined ? await this.#shell.findBypass(line, client) : undefined;
+    this.#onReply = undefined;
+    if (this.#stream.closed) throw new UiError('unreachable', 'The page lost its connection, so nothing was sent.');
+    if (bypass?.needsConsent)
+      return {
+        reply: bypass.warning,
+        needsConsent: true,
+        inTransaction: client.lacksCommit,
+        database: client.database,
+      };
     const timer = setTimeout(() => client.interrupt(), maxCommandMs);
     const reply = await new Promise<string>((resolve) => {
       this.#onReply = resolve;
-      client.send(Buffer.from(line));
+      if (consent === false) client.refuse(this.#shell.declinedReply, Buffer.from(line));
+      else client.send(Buffer.from(line));
     });
     this.#onReply = undefined;
     clearTimeout(timer);
     return {
       reply,
       tables: this.#shell.replyTables(line, reply),
-      advice: this.#shell.adviceFor(line, reply),
+      advice: this.#shell.adviceFor(line, reply) ?? bypass?.warning,
       inTransaction: this.#console?.lacksCommit ?? false,
       database: client.database || undefined,
     };

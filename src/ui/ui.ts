@@ -1,5 +1,5 @@
 /**
- * The server of the web page (page/), which shows a cluster, its keys, locks, queues, clients and activity.
+ * The server of the web page (page/), which shows a cluster, its keys, tables, locks, queues, clients and activity.
  *
  * Concept: the server is an ordinary client, with the TLS and the login of its process, so it can do nothing that its
  * user cannot. One monitor polls the nodes for all tabs. api.ts has the requests and events, http.ts the access checks.
@@ -25,6 +25,8 @@ import * as check from './requests.js';
 import { readSource } from './scripts.js';
 import { Streams } from './streams.js';
 import { type Shell, Tab } from './tab.js';
+import { ownerOf } from './table-keys.js';
+import { Tables } from './tables.js';
 
 const maxTabs = 32;
 const demoEventMs = 250;
@@ -71,6 +73,7 @@ class Api implements Routes {
   readonly #locks = new Locks();
   readonly #queues = new Queues();
   readonly #streams = new Streams();
+  readonly #tables = new Tables();
   readonly #usageTrackers = new UsageTrackers();
   readonly #activity: ActivityReader;
   readonly #clients: ClientReader;
@@ -98,7 +101,8 @@ class Api implements Routes {
     },
     value: async (request) => {
       const [key, cursor] = [check.bytes(request, 'key'), check.optionalBytes(request, 'cursor')];
-      return { value: await readValue(this.#link(request), key, cursor) };
+      const link = this.#link(request);
+      return { value: await readValue(link, key, cursor), owner: await ownerOf(link, key) };
     },
     write: async (request) => {
       const [key, revision] = [check.bytes(request, 'key'), check.integer(request, 'revision', 0)];
@@ -112,10 +116,25 @@ class Api implements Routes {
       );
       return {};
     },
+    tables: (request) =>
+      this.#tables.list(this.#link(request), check.bytes(request, 'prefix'), check.bytes(request, 'job')),
+    table: (request) => this.#tables.describe(this.#link(request), check.bytes(request, 'table')),
+    records: (request) =>
+      this.#tables.page(this.#link(request), check.bytes(request, 'table'), check.recordQuery(request)),
+    writeRecord: (request) =>
+      this.#tables.write(this.#link(request), check.bytes(request, 'table'), check.recordEdit(request)),
+    verifyTable: (request) => {
+      const table = check.bytes(request, 'table');
+      const repair = check.oneOf(request, 'repair', [true, false]);
+      return this.#tables.verify(this.#link(request), table, repair, check.bytes(request, 'job'));
+    },
     locks: (request) => this.#locks.list(this.#link(request), check.bytes(request, 'prefix')),
     streams: (request) => this.#streams.list(this.#link(request), check.bytes(request, 'prefix')),
     queues: (request) => this.#queues.list(this.#link(request), check.bytes(request, 'prefix')),
-    console: (request) => this.#tabOf(request).run(check.line(request), check.database(request)),
+    console: (request) => {
+      const consent = request.consent === undefined ? undefined : check.oneOf(request, 'consent', [true, false]);
+      return this.#tabOf(request).run(check.line(request), check.database(request), consent);
+    },
     node: async (request) => {
       const action = check.oneOf(request, 'action', ['kill', 'freeze', 'continue', 'restart']);
       this.#localNodes().control(check.integer(request, 'id', 1), action);
@@ -151,6 +170,7 @@ class Api implements Routes {
     this.#demo.close();
     this.#activity.close();
     this.#clients.close();
+    this.#tables.close();
     this.#monitor.close();
   }
 

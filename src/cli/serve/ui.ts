@@ -7,6 +7,7 @@ import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
 import { type LocalNodes, startUi } from '../../ui/ui.js';
 import { adviceFor } from '../shell/advice.js';
+import { declinedReply, findBypass } from '../shell/bypass.js';
 import { ClusterClient, type ClusterClientOptions } from '../shell/cluster-client.js';
 import { replyTables } from '../shell/reply.js';
 import { InputConverter } from '../shell/typed.js';
@@ -31,6 +32,8 @@ export async function servePage(client: ClusterClientOptions, port: number, node
       convert: (typed) => new InputConverter().add(typed),
       replyTables,
       adviceFor,
+      findBypass,
+      declinedReply,
     },
   });
   announce(`web page at ${server.url}${client.database ? `?db=${client.database}` : ''}`);

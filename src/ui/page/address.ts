@@ -3,12 +3,14 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Bytes } from '../api.js';
 import { fromInput, toInput } from './format.js';
 
-export const views = ['Cluster', 'Keys', 'Locks', 'Queues', 'Clients', 'Activity', 'Console'] as const;
+export const views = ['Cluster', 'Keys', 'Tables', 'Locks', 'Queues', 'Clients', 'Activity', 'Console'] as const;
 export type View = (typeof views)[number];
 
 export interface Place {
   /** The prefix as it is typed. */
   readonly typed: string;
+  readonly table?: string;
+  /** The open key, or the id of a table's open record. */
   readonly key?: Bytes;
 }
 
@@ -19,8 +21,9 @@ export interface ViewProps {
   readonly go: (place: Place, historyMethod?: 'pushState' | 'replaceState') => void;
 }
 
-export function hashOf(view: View, { typed, key }: Place): string {
+export function hashOf(view: View, { typed, table, key }: Place): string {
   const query = new URLSearchParams(typed === '' ? {} : { prefix: typed });
+  if (table !== undefined) query.set('table', table);
   if (key !== undefined) query.set('key', toInput(key));
   return `#${view.toLowerCase()}${query.size > 0 ? '?' : ''}${query}`.replace(/%3A|%2F/g, decodeURIComponent);
 }
@@ -29,8 +32,8 @@ export function hashOf(view: View, { typed, key }: Place): string {
 function withAddress(places: Partial<Record<View, Place>>) {
   const [name, rest] = location.hash.slice(1).split(/\?(.*)/);
   const view = views.find((one) => one.toLowerCase() === name) ?? 'Cluster';
-  const { prefix = '', key } = Object.fromEntries(new URLSearchParams(rest));
-  return { view, places: { ...places, [view]: { typed: prefix, key: key && fromInput(key) } } };
+  const { prefix = '', table, key } = Object.fromEntries(new URLSearchParams(rest));
+  return { view, places: { ...places, [view]: { typed: prefix, table, key: key && fromInput(key) } } };
 }
 
 export function useAddress(): [View, (view: View) => ViewProps] {

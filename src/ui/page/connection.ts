@@ -36,7 +36,7 @@ export async function request<Name extends keyof Requests>(
     response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify({ database, ...body }) });
     reply = await response.json();
   } catch {
-    const outcome = ['write', 'deletePrefix', 'console'].includes(name)
+    const outcome = ['write', 'writeRecord', 'deletePrefix', 'console'].includes(name)
       ? ' A write may have taken effect all the same.'
       : '';
     throw new Failure({ code: 'unreachable', error: `The server of this page did not answer.${outcome}` });
@@ -52,6 +52,9 @@ type Query =
   | 'keys'
   | 'folders'
   | 'value'
+  | 'tables'
+  | 'table'
+  | 'records'
   | 'locks'
   | 'queues'
   | 'streams'

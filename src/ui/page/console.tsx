@@ -14,6 +14,7 @@ interface Exchange {
   readonly tables?: readonly ReplyTable[];
   readonly advice?: string;
   readonly isError?: boolean;
+  readonly needsConsent?: boolean;
 }
 
 interface Props {
@@ -38,6 +39,8 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
   const selected = useRef(database);
   // Lines that are typed ahead run in their order.
   const queue = useRef(Promise.resolve());
+  // Set while a command waits for the answer to its question.
+  const decide = useRef<(consent: boolean) => void>(null);
   const add = (entry: Omit<Exchange, 'id'>): number => {
     const id = nextId.current++;
     setEntries((old) => [...old.slice(1 - maxEntries), { ...entry, id }]);
@@ -48,10 +51,10 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
     add({ inTransaction, reply: 'The connection was lost, so the transaction has ended.', isError: true });
     onTransaction(false);
   }, [tab]);
-  const ask = async (line: string): Promise<Partial<Exchange>> => {
+  const ask = async (line: string, consent?: boolean): Promise<Partial<Exchange>> => {
     if (tab === undefined) return { reply: 'The page is not connected, so nothing was sent.', isError: true };
     try {
-      const answer = await request('console', { tab, line, database: selected.current });
+      const answer = await request('console', { tab, line, consent, database: selected.current });
       selected.current = answer.database ?? 0;
       onTransaction(answer.inTransaction);
       return { ...answer, isError: /^(ERR|UNKNOWN) /.test(answer.reply) };
@@ -63,11 +66,26 @@ function useConsole({ tab, inTransaction, onTransaction }: Props) {
     const command = secretCommandPattern.exec(line)?.[0];
     const id = add({ line: command ? `${command} ••••••` : line, inTransaction });
     queue.current = queue.current.then(async () => {
+      const show = (outcome: Partial<Exchange>) =>
+        setEntries((old) => old.map((entry) => (entry.id === id ? { ...entry, ...outcome } : entry)));
       const outcome = await ask(line);
-      setEntries((old) => old.map((entry) => (entry.id === id ? { ...entry, ...outcome } : entry)));
+      show(outcome);
+      if (!outcome.needsConsent) return;
+      const consent = await new Promise<boolean>((resolve) => {
+        decide.current = resolve;
+      });
+      show({ reply: undefined, needsConsent: false, advice: outcome.reply });
+      show(await ask(line, consent));
     });
   };
-  return { entries, send, selected: selected.current, clear: () => setEntries([]) };
+  /** Returns whether the line has answered a question. Any other line declines, and is the next command. */
+  const takeAnswer = (line: string): boolean => {
+    if (!decide.current) return false;
+    decide.current(/^y(es)?$/i.test(line));
+    decide.current = null;
+    return /^(y|yes|n|no)$/i.test(line);
+  };
+  return { entries, send, takeAnswer, selected: selected.current, clear: () => setEntries([]) };
 }
 
 /** Command history for the arrow keys. Moving past the newest line restores the unfinished input. */
@@ -91,7 +109,7 @@ function useHistory() {
 
 export function ConsoleView(props: Props) {
   const { isShown, inTransaction } = props;
-  const { entries, send, selected, clear } = useConsole(props);
+  const { entries, send, takeAnswer, selected, clear } = useConsole(props);
   const { remember, recall } = useHistory();
   const input = useRef<HTMLInputElement>(null);
   const log = useRef<HTMLDivElement>(null);
@@ -104,7 +122,7 @@ export function ConsoleView(props: Props) {
   useLayoutEffect(() => new ResizeObserver(showNewest).observe(log.current!), []);
   const run = (line: string): void => {
     input.current?.focus();
-    if (line.trim() === '') return;
+    if (takeAnswer(line.trim()) || line.trim() === '') return;
     remember(line);
     if (line.trim().toLowerCase() === 'clear') clear();
     else send(line);
@@ -133,6 +151,15 @@ export function ConsoleView(props: Props) {
           <Exchange key={entry.id} entry={entry} />
         ))}
       </div>
+      {entries.some(({ needsConsent }) => needsConsent) && (
+        <div class="transaction" role="alert">
+          <strong>Bypass the table? [y/N]</strong>
+          <div class="buttons">
+            {button('y', 'Yes')}
+            {button('n', 'No')}
+          </div>
+        </div>
+      )}
       {inTransaction && (
         <div class="transaction" role="status">
           <span>

@@ -30,7 +30,7 @@ export const columns: Readonly<Record<KeyType, readonly [string, string?]>> = {
 type Fields = Readonly<Partial<Record<'name' | 'text' | 'quoted' | 'seconds', string>>>;
 
 /** A form that focuses its first field or button, and also submits on Ctrl-Enter. */
-function Form({ onSubmit, children }: { onSubmit: (fields: Fields) => void; children: ComponentChildren }) {
+export function Form({ onSubmit, children }: { onSubmit: (fields: Fields) => void; children: ComponentChildren }) {
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea, button')?.focus(), []);
   return (

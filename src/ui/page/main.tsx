@@ -1,5 +1,5 @@
 /**
- * The page of `distributed ui`: seven views over one event stream and the requests of `../api.ts`.
+ * The page of `distributed ui`: eight views over one event stream and the requests of `../api.ts`.
  *
  * - Keys and values reach the document only as text nodes, with invisible characters as escapes (`parts.tsx`).
  * - The Content-Security-Policy allows only the page's own files: no inline script or style, and no font.
@@ -13,6 +13,7 @@ import './views.css';
 import './console.css';
 import './queues.css';
 import './clients.css';
+import './tables.css';
 import { DATABASE_COUNT } from '../../protocol/databases.js';
 import { ActivityView, ReservationNotice } from './activity.js';
 import { hashOf, useAddress, views } from './address.js';
@@ -26,6 +27,7 @@ import { KeysView } from './keys.js';
 import { LocksView } from './locks.js';
 import { Notice, Text } from './parts.js';
 import { QueuesView, useHasQueues } from './queues.js';
+import { TablesView } from './tables.js';
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href;
 
@@ -105,6 +107,9 @@ function App() {
             {...propsOf('Keys')}
             isCached={(prefix) => isCached(live, prefix)}
           />
+        </div>
+        <div class="view" hidden={view !== 'Tables'}>
+          <TablesView {...propsOf('Tables')} />
         </div>
         <div class="view" hidden={view !== 'Locks'}>
           <LocksView {...propsOf('Locks')} />

@@ -1,7 +1,8 @@
 /** Components of all views. Keys and values reach the document only through `Text`, `Shortened` and `Block`. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Bytes } from '../api.js';
+import type { Bytes, Owner } from '../api.js';
+import { hashOf } from './address.js';
 import { count, duration, escapes, indented, invisibleInBlock, invisibleInLine, toInput } from './format.js';
 
 interface Parent {
@@ -82,6 +83,18 @@ export function Notice({ children, isWarning }: Parent & { readonly isWarning?: 
     </p>
   );
 }
+
+/** A link to a table, or to one of its records. */
+export function TableLink({ table, id }: Pick<Owner, 'table' | 'id'>) {
+  return (
+    <a href={hashOf('Tables', { typed: '', table, key: id })}>
+      <Text bytes={id ?? table} />
+    </a>
+  );
+}
+
+export const uncheckedWarning = ({ table }: Owner): string =>
+  `Your user may not read ${table}#catalog. If ${table} is a table, changes made here bypass its indexes.`;
 
 /** Shows that a query has neither a reply nor a failure yet. */
 export function Loading({ reply, failure }: { readonly reply?: unknown; readonly failure?: unknown }) {

@@ -2,10 +2,10 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Size } from '../../client/usage.js';
-import type { Bytes } from '../api.js';
+import type { Bytes, Owner, Requests } from '../api.js';
 import { request, useAction, useQuery } from './connection.js';
 import { counted, size } from './format.js';
-import { Bar, Notice, Shortened, Text } from './parts.js';
+import { Bar, Notice, Shortened, TableLink, Text, uncheckedWarning } from './parts.js';
 
 /** Polls the memory usage of a prefix. Changing `epoch` restarts the scan. */
 export function useUsage(prefix: Bytes, isActive: boolean, epoch = 0) {
@@ -21,7 +21,15 @@ export function totalOf({ reply, failure }: Sums): string {
 }
 
 /** A side pane. It takes the focus on opening if it has `onClose`. */
-function Pane({ title, onClose, children }: { title: string; onClose?: () => void; children: ComponentChildren }) {
+export function Pane({
+  title,
+  onClose,
+  children,
+}: {
+  title: string;
+  onClose?: () => void;
+  children: ComponentChildren;
+}) {
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => onClose && heading.current?.focus(), []);
   return (
@@ -123,14 +131,16 @@ interface DeleteProps {
 export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProps) {
   const [deleted, setDeleted] = useState<number>();
   const { reply, failure } = useUsage(prefix, isShown && deleted === undefined);
+  const [owners, setOwners] = useState<readonly Owner[]>([]);
   const action = useAction();
   const stop = useMemo(() => new AbortController(), []);
   useEffect(() => () => stop.abort(), []);
   const deleteAll = async (): Promise<void> => {
     setDeleted((old) => old ?? 0);
     for (let from: Bytes | null = prefix; from !== null && !stop.signal.aborted; ) {
-      const batch: { deleted: number; next: Bytes | null } = await request('deletePrefix', { prefix, from });
+      const batch: Requests['deletePrefix']['reply'] = await request('deletePrefix', { prefix, from });
       setDeleted((old) => old! + batch.deleted);
+      setOwners((old) => [...new Map([...old, ...batch.owners].map((owner) => [owner.table, owner])).values()]);
       from = batch.next;
     }
   };
@@ -143,9 +153,18 @@ export function DeletePrefix({ prefix, isShown, onDeleted, onClose }: DeleteProp
       </p>
       <p role="status">
         {deleted === undefined
-          ? 'This deletes all keys with this prefix, except those of locks. It cannot be undone.'
+          ? 'This deletes all keys with this prefix, except those of locks and tables. It cannot be undone.'
           : `Deleted ${counted(deleted, 'key')}${action.isBusy ? ' so far…' : '.'}`}
       </p>
+      {owners.map((owner) =>
+        owner.isCertain ? (
+          <Notice isWarning>
+            The table <TableLink {...owner} /> was kept. To delete it, use <code>distributed table drop</code>.
+          </Notice>
+        ) : (
+          <Notice isWarning>{uncheckedWarning(owner)}</Notice>
+        ),
+      )}
       <Notice>{(action.failure ?? failure)?.message}</Notice>
       <div class="buttons">
         {isAsking && (

@@ -5,7 +5,7 @@ import { cachedValue } from './cached.js';
 import { type ChangeListeners, type Changes, useQuery } from './connection.js';
 import { columns, type Draft, Editor } from './editor.js';
 import { counted, size } from './format.js';
-import { Block, Empty, Figure, Loading, Notice, Pager, Text, Ttl } from './parts.js';
+import { Block, Empty, Figure, Loading, Notice, Pager, TableLink, Text, Ttl, uncheckedWarning } from './parts.js';
 
 const units = { hash: 'field', list: 'element', set: 'member', zset: 'member' } as const;
 
@@ -32,7 +32,8 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
   const title = useRef<HTMLHeadingElement>(null);
   const options = { isActive: isShown, intervalMs: isWatched ? undefined : 2000 };
   const { reply, time, failure, refresh } = useQuery('value', { key: name, cursor: cursors.at(-1) }, options);
-  const value = reply?.value;
+  const { value, owner } = reply ?? {};
+  const canEdit = !draft && !owner?.isCertain;
   const cached = useMemo(
     () =>
       value?.text ? cachedValue({ text: value.text, isCut: !!value.isCut, ttlMs: value.ttlMs }, isInCache) : undefined,
@@ -66,6 +67,12 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
         </button>
       </header>
       <Notice>{failure?.message}</Notice>
+      <Notice isWarning>{owner?.isCertain === false && uncheckedWarning(owner)}</Notice>
+      {owner?.isCertain && (
+        <Notice isWarning>
+          This key belongs to a table, so it is read-only here. Open <TableLink {...owner} /> in Tables.
+        </Notice>
+      )}
       <Loading reply={reply} failure={failure} />
       {value && (
         <dl>
@@ -79,14 +86,14 @@ export function KeyPane({ name, listeners, isShown, isWatched, isInCache, onWrit
       {draft && (
         <Editor {...{ name, draft, value }} onConflict={refresh} onDone={finish} onCancel={() => setDraft(undefined)} />
       )}
-      {value && !draft && <Actions value={value} begin={begin} />}
+      {value && canEdit && <Actions value={value} begin={begin} />}
       {value === null && !draft && <Empty title="This key does not exist">It was deleted, or its TTL ended.</Empty>}
       {value?.text !== undefined && draft?.kind !== 'text' && (
         <div class="value">
           <Block bytes={`${(cached ?? value).text}${value.isCut ? '…' : ''}`} />
         </div>
       )}
-      {value?.elements && <Elements value={value} time={time} begin={draft ? undefined : begin} />}
+      {value?.elements && <Elements value={value} time={time} begin={canEdit ? begin : undefined} />}
       {!draft && <Pager cursors={cursors} next={value?.next} onChange={setCursors} />}
     </section>
   );

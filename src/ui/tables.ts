@@ -1,0 +1,158 @@
+/** The requests of the Tables view. They use the client library, so every write maintains the catalog's indexes. */
+import { Connection } from '../client/connection.js';
+import { Engine } from '../client/core/engine.js';
+import { DistributedError, replyOf } from '../client/core/errors.js';
+import { realPlatform } from '../client/core/real-platform.js';
+import type { Target } from '../client/db/keys.js';
+import type { Access } from '../client/tables/access.js';
+import { DbTable } from '../client/tables/db-table.js';
+import { type Fields, isObject, recordKey } from '../client/tables/layout.js';
+import { definitionOf, storedIndexes, tableNames } from '../client/tables/open.js';
+import { isTableError } from '../client/tables/problems.js';
+import { inTransaction } from '../client/tables/run.js';
+import { encode } from '../client/tables/schema/records.js';
+import { change } from '../client/tables/write.js';
+import type { Cell, RecordEdit, RecordQuery, Requests, TableCheck } from './api.js';
+import type { Link } from './link.js';
+import { PolledJobs } from './polled-jobs.js';
+import { errorOf, messageOf, UiError, unknownOutcomeError } from './problem.js';
+
+const maxNames = 500;
+const pageRecords = 50;
+const maxColumns = 100;
+const maxCellLength = 200;
+
+type Reply<Name extends keyof Requests> = Promise<Requests[Name]['reply']>;
+
+export class Tables {
+  /** By database. */
+  readonly #engines = new Map<number, Engine>();
+  readonly #searches = new PolledJobs<{ names: readonly string[]; isCut: boolean }>();
+  readonly #checks = new PolledJobs<TableCheck>();
+
+  list(link: Link, prefix: string, job: string): Reply<'tables'> {
+    return this.#searches.poll(job, { names: [], isCut: false }, (report, signal) =>
+      this.#use(link, async (engine) => {
+        const target: Target = { read: (args) => engine.read(args, { signal }), write: (args) => engine.write(args) };
+        const names: string[] = [];
+        for await (const name of tableNames(target, prefix)) {
+          const isCut = names.push(name) === maxNames;
+          report({ names: names.sort(), isCut });
+          if (isCut) return;
+        }
+      }),
+    );
+  }
+
+  describe(link: Link, name: string): Reply<'table'> {
+    return this.#use(link, async (engine) => {
+      const stored = await storedIndexes(engine, name);
+      return {
+        count: await link.read<number>('COUNT', recordKey(name)),
+        indexes: [...definitionOf(name, stored).shapes].map(([name, shape]) => ({ name, ...shape })),
+        unbuilt: stored.filter(({ ready }) => !ready).map((index) => index.name),
+      };
+    });
+  }
+
+  page(link: Link, name: string, { index, ...options }: RecordQuery): Reply<'records'> {
+    return this.#use(link, async (engine) => {
+      const table = await open(engine, name);
+      const { items, next } = await table.page(index, { ...options, limit: pageRecords });
+      const fields = new Set(items.flatMap((item) => Object.keys(item)));
+      fields.delete('id');
+      const columns = [...fields].slice(0, maxColumns);
+      const rows = items.map((item) => ({ id: `${item.id}`, cells: columns.map((field) => cellOf(item, field)) }));
+      return { columns, rows, next, isCut: fields.size > maxColumns };
+    });
+  }
+
+  write(link: Link, name: string, edit: RecordEdit): Reply<'writeRecord'> {
+    return this.#use(link, async (engine) => {
+      const table = definitionOf(name, await storedIndexes(engine, name));
+      const next = edit.text === undefined ? undefined : encode(table, parseRecord(edit.text));
+      const id = edit.id ?? next?.id;
+      if (id === undefined) throw new UiError('invalid', "The request should have 'id' or 'text'.");
+      if (next && next.id !== id)
+        throw new UiError('invalid', 'The id of a record cannot change. Add a new record, and delete this one.');
+      const isInsert = edit.id === undefined;
+      const operation = async (access: Access) => {
+        // Without this check, the write would recreate a table that has just been dropped.
+        await storedIndexes(access.target, name);
+        const [old] = await access.read([recordKey(name, id)]);
+        if (!isInsert && (old?.revision ?? 0) !== edit.revision)
+          throw new UiError('conflict', 'The record has changed since it was read. Nothing was written.');
+        return change(access, { id, isInsert, next, ttlMs: undefined });
+      };
+      try {
+        await inTransaction(engine, table, operation, {});
+        return { id };
+      } catch (error) {
+        if (!isTableError(error, 'duplicate')) throw error;
+        return { id, duplicate: { id: error.cause.id, fields: table.shapes.get(error.cause.index)?.fields ?? ['id'] } };
+      }
+    });
+  }
+
+  verify(link: Link, name: string, repair: boolean, job: string): Reply<'verifyTable'> {
+    const clean = { records: 0, missing: 0, extra: 0, invalid: [] };
+    return this.#checks.poll(job, clean, (report, signal) =>
+      this.#use(link, async (engine) => {
+        const table = await open(engine, name);
+        report(await table.verify({ repair, signal, onProgress: ({ records }) => report({ ...clean, records }) }));
+      }),
+    );
+  }
+
+  close(): void {
+    for (const engine of this.#engines.values())
+      engine.end(new DistributedError('closed', 'the server of the page has stopped'));
+  }
+
+  async #use<R>({ address }: Link, work: (engine: Engine) => Promise<R>): Promise<R> {
+    const { database = 0 } = address;
+    let engine = this.#engines.get(database);
+    // A client ends for good if, for example, another cluster takes over its addresses.
+    if (!engine || engine.signal.aborted) {
+      engine = new Engine({ platform: realPlatform(Connection.open), addresses: [address], database });
+      this.#engines.set(database, engine);
+    }
+    try {
+      return await work(engine);
+    } catch (error) {
+      if (error instanceof DistributedError && !error.definite) throw unknownOutcomeError(error.message);
+      const reply = replyOf(error);
+      throw reply ? errorOf(reply) : error;
+    }
+  }
+}
+
+const open = async (engine: Engine, name: string) =>
+  new DbTable(engine, definitionOf(name, await storedIndexes(engine, name)));
+
+function cellOf(record: Fields, field: string): Cell | null {
+  if (!Object.hasOwn(record, field)) return null;
+  const value = record[field];
+  const isJson = typeof value !== 'string';
+  const text = isJson ? JSON.stringify(value) : value;
+  if (text.length <= maxCellLength) return { text, isJson };
+  return { text: `${text.slice(0, maxCellLength).replace(/[\ud800-\udbff]$/, '')}…`, isJson };
+}
+
+function parseRecord(text: string): Fields {
+  let record: unknown;
+  try {
+    record = JSON.parse(text);
+  } catch (error) {
+    throw new UiError('invalid', `The record is not valid JSON (${messageOf(error)}). Correct it, and save again.`);
+  }
+  if (!isObject(record)) throw new UiError('invalid', 'A record must be a JSON object, such as {"id": "1"}.');
+  const digitsOf = (number: string) => number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
+  for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.]+(?:e[+-]?\d+)?/gi))
+    if (token[0] !== '"' && digitsOf(token) !== digitsOf(`${Number(token)}`))
+      throw new UiError(
+        'invalid',
+        `The number ${token} would be rounded. Put it in double quotes to store it as text.`,
+      );
+  return record;
+}
