@@ -16,6 +16,7 @@ import type { Timer } from '../../env/env.js';
 import type { Client } from '../../executor/client.js';
 import { isMasterName, NEW_REPLICA, SWITCH_MASTER } from '../../protocol/sentinel.js';
 import { members } from '../clients/status.js';
+import { reachesLeader } from '../isolation.js';
 import type { CommandHost, Handler, Request, Subcommands } from './handler.js';
 import { keySlot, SLOTS } from './slots.js';
 
@@ -70,10 +71,8 @@ function waitForLeader(node: CommandHost): Promise<void> {
 
 async function pollForLeader(node: CommandHost): Promise<void> {
   const { env, options } = node;
-  const { consensus, links } = node.replica;
   const deadline = node.replica.now() + maxElections * options.electionMs[1];
-  const isLeaderReachable = () => consensus.leader === node.replica.id || links.isUp(consensus.leader);
-  while (!isLeaderReachable() && node.replica.now() < deadline)
+  while (!reachesLeader(node.replica) && node.replica.now() < deadline)
     await new Promise((resolve) => void env.timers.after(pollMs, () => resolve(undefined)));
 }
 
@@ -203,14 +202,23 @@ function sentinels(allMembers: readonly MemberInfo[]): Reply {
   return allMembers.filter(({ isSelf }) => !isSelf).map((member) => sentinelFields(member, member.id, 'sentinel'));
 }
 
+/** Sentinel's error for a master that it cannot name. Clients then ask the next sentinel. */
+const unknownMaster = new Failure('IDONTKNOW this node cannot reach a leader; ask another node');
+
+/** Like `withMembers`, but an isolated node answers at once. */
+function lookup(buildReply: Parameters<typeof withMembers>[0], noLeaderReply?: Reply): Handler {
+  const waitAndReply = withMembers(buildReply, noLeaderReply);
+  return (request) => (request.node.isolation.isIsolated ? (noLeaderReply ?? unknownMaster) : waitAndReply(request));
+}
+
 export const sentinelCommands: Subcommands = {
-  'get-master-addr-by-name': withMembers(masterAddress),
-  master: withMembers((allMembers, { args }) => master(allMembers, args[2]!)),
+  'get-master-addr-by-name': lookup(masterAddress),
+  master: lookup((allMembers, { args }) => master(allMembers, args[2]!)),
   // Without a leader, reply with an empty list: redis-py then tries the next sentinel, unlike after an error.
-  masters: withMembers((allMembers, { node }) => [master(allMembers, node.options.masterName)], []),
-  replicas: withMembers(replicas),
-  slaves: withMembers(replicas),
-  sentinels: withMembers(sentinels),
+  masters: lookup((allMembers, { node }) => [master(allMembers, node.options.masterName)], []),
+  replicas: lookup(replicas),
+  slaves: lookup(replicas),
+  sentinels: lookup(sentinels),
   ping: () => ok,
 };
 

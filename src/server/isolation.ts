@@ -1,0 +1,76 @@
+/**
+ * A node that has had no leader for longer than a failover takes is isolated: the other members may be serving without
+ * it. Redis clients look for another node only when their connection closes, and subscribers would notice nothing.
+ *
+ * Invariants:
+ * - The node closes its RESP connections once for each outage. A client that comes back has no better node.
+ * - Each command is either answered or not run, so a client that resends the unanswered ones repeats no write.
+ */
+
+import type { NodeOptions } from '../config/options.js';
+import type { ReplicaApi } from '../replica/api.js';
+import type { Connections } from './clients/connections.js';
+
+interface Dependencies {
+  readonly connections: Connections;
+  readonly options: NodeOptions;
+  readonly replica: ReplicaApi;
+}
+
+const minLeaderlessMs = 5_000;
+/** Split votes can make a failover take several election timeouts. */
+const minLeaderlessElections = 6;
+
+export const reachesLeader = ({ consensus, id, links }: ReplicaApi): boolean =>
+  consensus.leader === id || links.isUp(consensus.leader);
+
+export class Isolation {
+  readonly #node: Dependencies;
+  #leaderlessSince: number | undefined;
+  #isIsolated = false;
+
+  constructor(node: Dependencies) {
+    this.#node = node;
+  }
+
+  get isIsolated(): boolean {
+    return this.#isIsolated;
+  }
+
+  /** To be called when the leader changes. */
+  observeLeader(): void {
+    const { replica } = this.#node;
+    if (reachesLeader(replica)) {
+      this.#leaderlessSince = undefined;
+      this.#isIsolated = false;
+    } else this.#leaderlessSince ??= replica.now();
+  }
+
+  /** To be called every second. */
+  tick(now: number): void {
+    this.observeLeader();
+    const { electionMs, keepConnections, read } = this.#node.options;
+    const leaderlessMs = now - (this.#leaderlessSince ?? now);
+    if (this.#isIsolated || leaderlessMs < Math.max(minLeaderlessMs, minLeaderlessElections * electionMs[1])) return;
+    this.#isIsolated = true;
+    if (!keepConnections && read !== 'stale') this.#closeConnections();
+  }
+
+  /** In-process connections, which include those of the REST API, cannot move to another node. */
+  #closeConnections(): void {
+    const { connections, options } = this.#node;
+    let count = 0;
+    for (const [client, { isEmbedded, takesInput }] of connections.byClient) {
+      if (client.protocol !== 'resp' || isEmbedded || !takesInput) continue;
+      connections.closeWhenAnswered(client);
+      count++;
+    }
+    if (count === 0) return;
+    const action = `disconnects Redis clients (${count}), so that they try another node`;
+    options.log('warn', `this node has no leader and ${action}; --keep-connections prevents this`, {
+      event: 'client.disconnected-without-leader',
+      count,
+      unavailable: true,
+    });
+  }
+}
