@@ -10,7 +10,8 @@ COPY src src
 RUN node scripts/prepare.mjs --page && node scripts/prepare.mjs --runtime && node scripts/build.mjs bundle \
   && npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
   && npm pkg set 'dependencies.age-encryption=*' 'dependencies.@aws-sdk/credential-provider-node=*' \
-  && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
+  && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
+  && chmod -R a+rX dist build node_modules
 
 # Debian's image has `flock`, with which a node locks its data folder against other containers.
 FROM node:24-slim
@@ -20,7 +21,9 @@ COPY scripts/distributed.mjs scripts/node-version.mjs scripts/
 COPY --from=build /src/node_modules node_modules
 COPY --from=build /src/dist dist
 COPY --from=build /src/build/release.wasm build/
-RUN ln -s /opt/distributed/scripts/distributed.mjs /usr/local/bin/distributed \
+# COPY keeps the modes of the clone, which may exclude other users.
+RUN chmod -R a+rX LICENSE package.json scripts && chmod 755 scripts/distributed.mjs \
+  && ln -s /opt/distributed/scripts/distributed.mjs /usr/local/bin/distributed \
   && mkdir -p /var/lib/distributed && chown node:node /var/lib/distributed
 
 # The user `node`, by number, so that Kubernetes can tell that it is not root.

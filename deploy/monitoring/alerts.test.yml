@@ -13,6 +13,16 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: distributed, instance: n1 }
             exp_annotations: { summary: 'Prometheus cannot scrape n1.' }
+  - interval: 75s
+    input_series:
+      - { series: 'distributed_starts_total{job="distributed", instance="n1"}', values: '1+1x10' }
+      - { series: 'distributed_starts_total{job="distributed-healthy", instance="n1"}', values: '7 8 9x8' }
+    alert_rule_test:
+      - alertname: DistributedNodeRestarting
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, instance: n1 }
+            exp_annotations: { summary: 'n1 keeps restarting.' }
   # All nodes are down, or have left service discovery.
   - interval: 1m
     input_series:

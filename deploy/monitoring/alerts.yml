@@ -10,6 +10,14 @@ groups:
           severity: warning
         annotations:
           summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
+      # A node that is back within two minutes raises no other alert. An upgrade and its rollback are two starts.
+      - alert: DistributedNodeRestarting
+        expr: changes(distributed_starts_total[30m]) > 2
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} keeps restarting.'
       # A target that leaves service discovery has no `up` any more. So this rule remembers each job for a day, and
       # after that it needs at least one job.
       - alert: DistributedClusterDown

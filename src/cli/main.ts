@@ -17,5 +17,8 @@
  */
 import '../../scripts/node-version.mjs';
 
+// Without a listener, this signal opens the debugger, which has no login.
+process.on('SIGUSR1', () => {});
+
 // With `import()`, node-version.mjs can first report a version of Node.js that is too old to load the program.
 void import('../env/package-files.js').then(({ entryPoint }) => import(entryPoint('cli/start').href));

@@ -4,34 +4,52 @@
  * Node.js makes a pipe or socket non-blocking when `process.stdout` or `process.stderr` is first used, which it also
  * does by itself, when any connection closes. The mode belongs to the open file, and so to all processes that have
  * inherited it. A program such as `cat` then fails with EAGAIN as soon as the reader falls behind.
+ *
+ * Node.js also ignores that a write to a file was cut short, as by a full disk, and blocks on a terminal.
  */
 import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { Writable } from 'node:stream';
+import { isatty } from 'node:tty';
 
 const retryMs = 10;
 
 /**
- * Replaces the standard outputs that are pipes or sockets. To be called before either is used. `mayBlock` allows
+ * Replaces the standard outputs that are pipes, sockets or files. To be called before either is used. `mayBlock` allows
  * blocking writes to an output that cannot be reopened; it suits commands that print little.
  */
 export function isolateOutputs(mayBlock: boolean): void {
   for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
     const stats = fstatSync(fd);
+    // A log must go on when its disk has space again, so only results end at the first failure.
+    if (stats.isFile() && name === 'stdout') Object.defineProperty(process, name, { value: blockingStream(fd) });
     if (!stats.isFIFO() && !stats.isSocket()) continue;
     const stream = reopenPipe(fd) ?? (mayBlock ? blockingStream(fd) : undefined);
     if (stream) Object.defineProperty(process, name, { value: stream });
   }
 }
 
-/** Reopens a pipe on Linux to get an independent blocking mode. Fails for sockets and other users' pipes. */
-function reopenPipe(fd: number): Writable | undefined {
+/** Lets the process go on while its terminal takes no output, as after Ctrl-S. */
+export function unblockTerminal(): void {
+  for (const [name, fd] of Object.entries({ stdout: 1, stderr: 2 })) {
+    // Only `/dev/tty` opens outside Linux, or for another user than the terminal's owner.
+    const reopenedFd = isatty(fd) ? (openNonBlocking(`/proc/self/fd/${fd}`) ?? openNonBlocking('/dev/tty')) : undefined;
+    if (reopenedFd !== undefined) Object.defineProperty(process, name, { value: blockingStream(reopenedFd) });
+  }
+}
+
+function openNonBlocking(path: string): number | undefined {
   try {
-    const reopenedFd = openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK);
-    return new Socket({ fd: reopenedFd, readable: false });
+    return openSync(path, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
     return undefined;
   }
+}
+
+/** Reopens a pipe on Linux to get an independent blocking mode. Fails for sockets and other users' pipes. */
+function reopenPipe(fd: number): Writable | undefined {
+  const reopenedFd = openNonBlocking(`/proc/self/fd/${fd}`);
+  return reopenedFd === undefined ? undefined : new Socket({ fd: reopenedFd, readable: false });
 }
 
 /** Creates a stream that writes synchronously. Retries on EAGAIN, as another program may make `fd` non-blocking. */

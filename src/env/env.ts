@@ -337,3 +337,6 @@ export interface Env {
   /** Returns process statistics, for reporting only. Undefined for a simulated node. */
   readonly usage?: () => ProcessUsage;
 }
+
+/** The processor cannot run the kernel. */
+export class ProcessorError extends Error {}

@@ -17,7 +17,7 @@ import {
   shutdownGraceMs,
   WrongPortError,
 } from '../config/options.js';
-import type { Env } from '../env/env.js';
+import { type Env, ProcessorError } from '../env/env.js';
 import { type Log, openLog } from '../log/log.js';
 import { type BootstrapRecord, type Crc32c, LogError, type LogOptions } from '../log/types.js';
 import { formatAddress, isAddress, isLoopback, parseAddress } from '../protocol/address.js';
@@ -73,7 +73,7 @@ export async function openDataDir(
   } catch (error) {
     if (error instanceof NodeError) throw error;
     if (isLocked(error)) throw new DirectoryInUseError(error.message);
-    if (error instanceof LogError) throw new NodeError(error.message);
+    if (error instanceof LogError || error instanceof ProcessorError) throw new NodeError(error.message);
     throw new NodeError(`cannot open the data directory ${dataDir}: ${(error as Error).message}`);
   }
 }

@@ -108,11 +108,18 @@ export function logLine(level: LogLevel, text: string): string {
 /** Whether `logLine` made this line from a warning. */
 export const isWarning = (line: string): boolean => /^\S+ warn {2}/.test(line);
 
+/** A log that nobody reads must not fill the node's memory. */
+const maxUnreadLogBytes = 8 * 1024 ** 2;
+
 /** Returns a function that logs to standard error, and drops lines below the level `minLevel`. */
 export function logToStderr(minLevel: LogLevel): NodeLog {
   const rank = logLevels.indexOf(minLevel);
-  return (level, text, event) => {
+  let droppedLines = 0;
+  return (level, ownText, event) => {
     if (logLevels.indexOf(level) < rank) return;
+    if (process.stderr.writableLength > maxUnreadLogBytes) return void droppedLines++;
+    const text = droppedLines > 0 ? `${ownText} (after ${droppedLines} lines that nobody read were dropped)` : ownText;
+    droppedLines = 0;
     process.stderr.write(`${jsonLine(level, text, event) ?? logLine(level, text)}\n`);
   };
 }

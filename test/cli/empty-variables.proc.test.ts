@@ -5,7 +5,7 @@ import { freePort, Program, removeDirectory, runProgram, temporaryDirectory, unt
 const documented = readFileSync('docs/reference/configuration.md', 'utf8').match(/DISTRIBUTED_[A-Z_]+/g)!;
 const allEmpty = Object.fromEntries(documented.map((name) => [name, '']));
 
-it('a node and a client take every empty variable as unset, and warn only of TLS and the login', async () => {
+it('a node and a client take every empty variable as unset, and warn of those that matter', async () => {
   const cwd = temporaryDirectory();
   const port = await freePort();
   const node = new Program(['--port', `${port}`], { cwd, env: allEmpty });
@@ -17,6 +17,9 @@ it('a node and a client take every empty variable as unset, and warn only of TLS
   await until('it is ready', 20_000, () => node.exit !== undefined || node.stdout.includes('ready'));
   expect(node.exit, node.stderr).toBeUndefined();
   await until('it warns', 20_000, () => / warn .*DISTRIBUTED_TLS_CERT.* are empty, so TLS is off; /.test(node.stderr));
+  await until('it warns of the others', 20_000, () => node.stderr.includes('DISTRIBUTED_MAX_DATA_VERSION is empty'));
+  expect(node.stderr).toMatch(/_ID is empty.*_DATA_DIR is empty, so .*node-1;.*_PEERS is empty, so .*cluster of one/s);
+  expect(node.stderr).not.toContain('DISTRIBUTED_PORT');
 
   const set = await runProgram(['set', '--at', `127.0.0.1:${port}`, '--ttl', '7d', '--', 'k', '-p9Xk'], {
     env: allEmpty,

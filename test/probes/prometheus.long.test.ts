@@ -10,6 +10,7 @@ import { certificateOf, filesOf, issuer } from '../support/certificates.js';
 import {
   Cluster,
   freePort,
+  Program,
   removeDirectory,
   runProgram,
   temporaryDirectory,
@@ -75,6 +76,14 @@ it('Prometheus scrapes three nodes, and every query of the dashboard returns dat
     cluster.node(1).address,
   ]);
   expect(saved.code, saved.stderr).toBe(0);
+  const follower = new Program([
+    'backup',
+    'follow',
+    join(cluster.directory, 'archive'),
+    '--at',
+    cluster.node(1).address,
+  ]);
+  onTestFinished(() => follower.finish(0).then(() => {}));
 
   const { panels } = JSON.parse(read('deploy/monitoring/dashboard.json')) as {
     panels: { targets: { expr: string }[] }[];

@@ -95,6 +95,7 @@ function freeBytes({ env, options }: Replica): number | undefined {
 
 export const metricTable: readonly MetricRow[] = [
   metric('node_id', 'The id of this node.', ({ id }) => id),
+  metric('starts_total', 'Starts of this node with its data directory.', ({ log }) => log.vote.starts),
   metric('ready', '1 if /readyz answers 200. Only with --http-port.', ({ options, readiness }) =>
     options.httpPort === undefined ? undefined : Number(readiness.notReadyReason === undefined),
   ),
