@@ -102,7 +102,8 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     if (!flags.definition && !names.includes('id'))
       throw new BadObject('the header has no column id; add or rename one');
     for (const column of given) if (!names.includes(column.name)) badType(typedHeadingOf(column));
-    const typed = [...given, ...headings.flatMap((heading) => columnIn(heading) ?? []), ...declared];
+    const certain = declared.filter(({ isGuess }) => !isGuess);
+    const typed = [...given, ...headings.flatMap((heading) => columnIn(heading) ?? []), ...certain];
     const columnOf = (name: string) => typed.find((column) => column.name === name);
     const doubtful = stored.filter(
       ({ name, type }) => names.includes(name) && !columnOf(name) && !/text|escaped/.test(type),
@@ -110,6 +111,10 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     const types = printable(`${[...given, ...doubtful].map((column) => typedHeadingOf(column))}`);
     if (doubtful.length > 0)
       throw new BadObject(`some columns are not text in the table; pass --types ${shellWord(types)}`);
+    const guesses = declared.filter(({ name }) => names.includes(name) && !columnOf(name));
+    for (const { name } of guesses)
+      printNotice(printable(`reading the column ${name} as text; for JSON, pass --types ${shellWord(`${name}:json`)}`));
+    typed.push(...guesses);
     return names.map((name) => columnOf(name) ?? { name, type: 'text', isNullable: false });
   };
   return { fieldOf, columnsFor };

@@ -32,6 +32,16 @@ it('the commands create, show, change, repair and drop a table', async () => {
   expect([(await run('table drop app/users --yes')).code, await dump(db)]).toEqual([0, []]);
 });
 
+it('a field for any value does not become text in silence', { tags: 'slow' }, async () => {
+  const { users, run } = await withUsers(0);
+  const load = 'table import app/users - --definition tables.mjs --replace';
+  const csv = 'id,email,note,shape\n1,a,[1],{}';
+  expect(await run(load, csv)).toMatchObject({ code: 0, stderr: has('--types note:json') });
+  expect(await run(`${load} --types note:json`, csv)).toMatchObject({ code: 0, stderr: '' });
+  expect(await run(load, csv)).toMatchObject({ code: 3, stderr: has('--types note:json') });
+  expect(await users.get('1')).toEqual({ id: '1', email: 'a', note: [1], shape: {} });
+});
+
 it('set and del keep the indexes, and leave other keys with # alone', async () => {
   const { db, users, run } = await withUsers(12);
   expect(await run('set app/users#r/u0 {"id":"u0","email":"new"} --ttl 1h')).toMatchObject({ code: 0 });
@@ -60,6 +70,17 @@ it('undoing a deletion after a new registration leaves a whole table', async () 
   expect([await users.verify(), await db.get('app/page#r/1')]).toEqual([clean(5), 'text']);
   expect(await users.getBy('email', { email: '0@example.com' })).toEqual(userOf(0));
   expect((await run('import -', 'id,email\n')).stderr).toContain('table import');
+});
+
+it('undoing a raw deletion of one record removes its stale entries, and keeps its TTL', { tags: 'slow' }, async () => {
+  const { db, users, run } = await withUsers(2);
+  await users.put(userOf(0), { ttlMs: 3_600_000 });
+  const { stdout: file } = await run('export app/');
+  await users.put({ ...userOf(0), email: 'changed' });
+  await db.command('DEL', 'app/users#r/u0', 'app/users#r/u1');
+  expect(await run('import - --if-absent', file.replace(/.*#r\/u1.*\n/, ''))).toMatchObject({ code: 0 });
+  expect(await users.verify()).toEqual(clean(1));
+  expect(await db.command('TTL', 'app/users#r/u0')).toBeGreaterThan(3_000);
 });
 
 it('cache add warns of a table, and so do its writers', async () => {

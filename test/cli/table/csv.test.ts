@@ -86,7 +86,14 @@ it.each([
   '007',
   '1e5',
   '1234567890123456',
+  ...['007 ', '(5)', '5-', '50%', '$5', '1/2', '2024-01-02', '12:30', '1:30 pm', 'March 1', 'true'],
 ])('escapes %s, except in plain CSV', (id) => {
   const [column] = columnsOf([[{ id }]]);
   expect([cellOf(column!, { id }), cellOf(column!, { id }, true)]).toEqual([`'${id}`, id]);
 });
+
+it.each(['7', 'u1', 'e5', 'May', '1@example.com', '2024-01-02T03:04:05.000Z'])('does not escape %s', (id) =>
+  expect(cellOf(columnsOf([[{ id }]])[0]!, { id })).toBe(id));
+
+it('reads the booleans of a spreadsheet in a column of JSON', async () =>
+  expect(await read('id,a:json,b:json\n1,TRUE,FALSE')).toEqual([{ id: '1', a: true, b: false }]));

@@ -12,7 +12,7 @@ import { root } from '../../support/sources.js';
 const definition = `import { defineTable } from '${pathToFileURL(join(root, 'dist/client/client.js'))}';
   const validate = ({ junk, ...user }) =>
     user.email ? { value: { ...user, email: user.email.toLowerCase() } } : { issues: [{ message: 'no email' }] };
-  const jsonSchema = { input: () => ({ properties: { score: { type: 'integer' } } }) };
+  const jsonSchema = { input: () => ({ properties: { score: { type: 'integer' }, note: {}, shape: { oneOf: [{ type: 'object' }] } } }) };
   export const Users = defineTable('app/users', {
     schema: { '~standard': { validate, jsonSchema } },
     unique: { email: ['email'] },
