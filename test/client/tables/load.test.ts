@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { defineTable, unchecked } from '../../../src/client/client.js';
-import { dropTable } from '../../../src/client/tables/lifecycle.js';
+import { adoptCatalog, dropIfEmpty, dropTable } from '../../../src/client/tables/lifecycle.js';
 import { Load } from '../../../src/client/tables/load.js';
-import { tableNames } from '../../../src/client/tables/open.js';
+import { storedIndexes, tableNames } from '../../../src/client/tables/open.js';
 import { tapped } from '../coordination/support.js';
 import { onOneNode } from '../messaging/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
@@ -100,4 +100,29 @@ it('a load beside 20 writers and a new index leaves a whole table, and a drop le
     await writing;
     expect([await db.table(Users).verify(), updates > 40]).toEqual([clean(200), true]);
     expect([await dropTable(engine, 'app/users'), await dump(db)]).toEqual([{ deleted: 200, dropped: true }, []]);
+  }));
+
+it('a drop spares a table with a new record, and otherwise removes stray entries', () =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).insert(userOf(0));
+    expect([await dropIfEmpty(engine, 'app/users'), await db.table(Users).verify()]).toEqual([false, clean(1)]);
+    await db.delete('app/users#r/u0');
+    expect([await dropIfEmpty(engine, 'app/users'), await dump(db)]).toEqual([true, []]);
+  }));
+
+it.each(['r', 'i'])('a catalog is adopted over what is left after a deletion of #%s/', (kind) =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).insert(userOf(0));
+    const indexes = await storedIndexes(engine, 'app/users');
+    for (const rest of ['catalog', kind]) await db.deletePrefix(`app/users#${rest}`);
+    await adoptCatalog(engine, 'app/users', indexes);
+    expect(await db.table(Users).verify()).toEqual(clean(kind === 'r' ? 0 : 1));
+  }));
+
+it('a record that duplicates another is deleted without the claim of that one', () =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).insert(userOf(0));
+    await db.set('app/users#r/copy', JSON.stringify({ ...userOf(0), id: 'copy' }));
+    await new Load(engine, 'app/users', { ifExists: 'replace' }).write([{ id: 'copy' }]);
+    expect(await db.table(Users).verify()).toEqual(clean(1));
   }));
