@@ -13,8 +13,9 @@
  *                      `id!n`                          credit for n further bytes of input
  *                      `id.`                           the node has closed the connection
  *
- * Invariants: a connection sends no input beyond its credit, which starts at `windowBytes`. So the node never stops
- * reading a shared socket, and no connection waits for another. The socket closes with its last connection.
+ * Invariants: a connection sends no input beyond its credit, which starts at `windowBytes`. So once connection 1 has
+ * logged in, the node never stops reading a shared socket, and no connection waits for another. The socket closes with
+ * its last connection.
  */
 
 export const MULTIPLEX_LINE = 'MULTIPLEX\n';

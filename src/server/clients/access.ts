@@ -30,6 +30,10 @@ export class Access {
       connection,
       permissions === 'none' || (!client && faultOfConnection(this.#node, connection) !== undefined),
     );
+    if (client && permissions !== 'none') {
+      connection.onLogin?.();
+      connection.onLogin = undefined;
+    }
     if (!client || permissions === connection.permissions) return;
     const { isProved } = client.identity;
     const mustDisconnect = isProved ? permissions === 'none' : faultOfConnection(this.#node, connection) !== undefined;
@@ -55,8 +59,22 @@ export class Access {
       connection.loginDeadline = undefined;
       return;
     }
-    connection.loginDeadline ??= this.#node.env.timers.after(loginTimeoutMs, () => {
+    if (!connection.loginDeadline) this.#setLoginDeadline(connection, loginTimeoutMs);
+  }
+
+  /** Gives a connection only the time for its login that the one it replaces had left. */
+  inheritLoginDeadline(connection: Connection, replaced: Connection): void {
+    if (connection.loginDeadline && replaced.loginDeadline)
+      this.#setLoginDeadline(connection, Math.max(0, replaced.loginDeadlineMs - this.#node.replica.now()));
+  }
+
+  #setLoginDeadline(connection: Connection, timeoutMs: number): void {
+    connection.loginDeadline?.cancel();
+    connection.loginDeadlineMs = this.#node.replica.now() + timeoutMs;
+    connection.loginDeadline = this.#node.env.timers.after(timeoutMs, () => {
       if (!connection.isEnded) this.#node.connections.closing.end(connection);
+      // The throttle releases the connection's memory in the next loop iteration.
+      this.#node.replica.wake();
     });
   }
 }

@@ -51,6 +51,9 @@ export class Connection {
   lingerTimer: Timer | undefined;
   /** The timer that closes the connection if a required login does not happen in time. */
   loginDeadline: Timer | undefined;
+  loginDeadlineMs = 0;
+  /** Called once, when the client has logged in or turns out to need no login. */
+  onLogin: (() => void) | undefined;
   /** The connection arrived when the connection limit was already reached. */
   readonly isOverLimit: boolean;
   /** The client is in the process that embeds this node. */

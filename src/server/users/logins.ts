@@ -30,6 +30,8 @@ interface Dependencies {
 
 /** The time that a client has to log in, if a login is required. */
 export const loginTimeoutMs = 10_000;
+/** The maximum input from a client before its required login. */
+export const maxPreLoginBytes = 65_536;
 const firstPauseMs = 250;
 const longestPauseMs = 8_000;
 /** The failure count of a user and address resets after this long without a wrong password. */

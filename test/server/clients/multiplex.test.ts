@@ -173,10 +173,10 @@ describe('a shared socket', () => {
   });
 
   it('lends credit only for input that waits, at the pace of the socket, within a bound, and counts it', async () => {
-    const { share, leased, expectNothingLeft } = await start();
-    const client = await share();
+    const { open, leased, expectNothingLeft } = await start();
+    const client = open();
     const input = 'x'.repeat(windowBytes);
-    expect(await client.send(frame(1, input))).toEqual([`1!${windowBytes}`]);
+    expect(await client.send(`MULTIPLEX\n${frame(1, input)}`)).toEqual(['OK', `1!${windowBytes}`]);
     await client.send(frame(2, input, ' 500000'), 1_000);
     expect(leased().backlogs).toBeGreaterThan(0);
     expect(leased().backlogs).toBeLessThan(1.1 * windowBytes);
@@ -213,6 +213,49 @@ describe('a shared socket', () => {
     expect((await client.send('', 2_000)).join('').match(/v/g)).toHaveLength(200 * 15_000);
     expect(leased().replies).toBe(0);
     client.socket.destroy();
+    await expectNothingLeft();
+  });
+});
+
+describe('a shared socket without a login', () => {
+  const token = '7'.repeat(64);
+  const login = `AUTH root ${token}\n`;
+  const frames = (count: number, input: string) =>
+    Array.from({ length: count }, (_, at) => frame(at + 1, input)).join('');
+  async function startWithUser() {
+    const started = await start();
+    const admin = started.open();
+    await admin.send(`ACL SETUSER root on >${token} ~* &* +@all\n${login}ACL SETUSER default off\n`, 3_000);
+    admin.socket.destroy();
+    return started;
+  }
+
+  it('is one connection, and serves the others after its login', async () => {
+    const { node, share } = await startWithUser();
+    const client = await share();
+    await client.send(frames(50, 'GET k\n') + frame(50, ''));
+    expect(node.running!.connections).toBe(1);
+    const replies = await client.send(frame(1, login), 3_000);
+    expect(replies.filter((line) => line.includes('ERR denied'))).toHaveLength(48);
+    expect(node.running!.connections).toBe(49);
+  });
+
+  it('has 10 s from its start, which a further connection does not extend', async () => {
+    const { cluster, open, expectNothingLeft } = await startWithUser();
+    const client = open();
+    await cluster.sleep(8_000);
+    expect(await client.send('MULTIPLEX\n', 2_500)).toEqual(['OK', '1.']);
+    await client.send(frame(2, 'P') + frame(1, ''));
+    expect(client.isClosed).toBe(true);
+    await expectNothingLeft();
+  });
+
+  it('is not read beyond 64 KiB, and borrows nothing', async () => {
+    const { cluster, share, leased, expectNothingLeft } = await startWithUser();
+    const client = await share();
+    await client.send(frame(1, 'x'.repeat(20_000), ' 9000000') + frames(20, 'x'.repeat(40_000)));
+    expect([client.socket.queued > 0, leased().backlogs]).toEqual([true, 0]);
+    await cluster.sleep(20_000);
     await expectNothingLeft();
   });
 });

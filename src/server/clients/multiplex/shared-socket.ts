@@ -4,20 +4,27 @@
  * Invariants:
  * - A shared socket is no connection itself, but it closes with its last one. So the connection limit and the login
  *   timeout bound it too.
- * - All that it buffers is in the clients' memory: lent credit and held input in the pool `backlogs`, and output in
- *   `replies`.
+ * - Until its first connection has logged in, the node serves no other, lends nothing, and stops reading after
+ *   `maxPreLoginBytes`. The socket closes with that connection. So it costs no more than an ordinary one.
+ * - All else that it buffers is in the clients' memory: lent credit and held input in the pool `backlogs`, and output
+ *   in `replies`.
  */
 
 import type { Socket, Timers } from '../../../env/env.js';
-import { FrameParser, maxVirtualConnections } from '../../../protocol/multiplex.js';
+import { FrameKind, FrameParser, maxVirtualConnections } from '../../../protocol/multiplex.js';
+import { maxPreLoginBytes } from '../../users/logins.js';
 import type { ClientMemory } from '../memory/client-memory.js';
 import { type Holder, Lease } from '../memory/pool.js';
 import { type Carrier, quotaBytes, VirtualSocket } from './virtual-socket.js';
 
 /** The most credit beyond their windows for all connections. */
 const maxLentBytes = 2 * 1024 ** 2;
-/** A socket borrows no more than it delivers in this time. That bounds how long large requests delay short ones. */
-const lendingMs = 50;
+/**
+ * A socket borrows no more than it delivers in this time and two round trips. That fills a distant link, and bounds how
+ * long large requests delay short ones.
+ */
+const minLendingMs = 50;
+const maxRoundTripMs = 1_000;
 /** After writing this many bytes, the node yields to other clients. */
 const bytesPerSlice = 1024 ** 2;
 /** A client that keeps opening connections without reading their refusals loses its socket. */
@@ -32,8 +39,8 @@ export interface SharedSocketHost {
   now(): number;
   /** Stops the node after an unexpected error. */
   fail(error: Error): void;
-  /** Serves a new virtual connection, or destroys it. */
-  accept(socket: Socket): void;
+  /** Serves a new virtual connection, or destroys it. The first has `onLogin`, also called if it needs no login. */
+  accept(socket: Socket, onLogin?: () => void): void;
 }
 
 export class SharedSocket implements Carrier, Holder {
@@ -50,13 +57,19 @@ export class SharedSocket implements Carrier, Holder {
     head: (id, length, moreBytes) => this.#onHead(id, length, moreBytes),
     input: (bytes, missingBytes) => this.#receiver?.receive(bytes, missingBytes),
   });
+  /** The connections that the node serves once the first one has logged in. */
+  readonly #awaitingLogin = new Set<VirtualSocket>();
+  #hasLoggedIn = false;
+  #preLoginBytes = 0;
+  /** Set by the first input, which a client sends one round trip after the node's OK. */
+  #lendingMs: number | undefined;
   #lastId = 0;
   /** The connection of the current frame, unless it is closed. */
   #receiver: VirtualSocket | undefined;
   /** The frames for the connections that the node has destroyed. */
   #closedFrames = '';
   #writtenBytes = 0;
-  /** The input so far, with a weight that decays over `lendingMs`, as of `#inputAtMs`. */
+  /** The input so far, with a weight that decays over `#lendingMs`, as of `#inputAtMs`. */
   #recentInputBytes = 0;
   #inputAtMs = 0;
   #isFlushScheduled = false;
@@ -80,8 +93,26 @@ export class SharedSocket implements Carrier, Holder {
       close: () => this.#close(),
     });
     this.#write('OK\n');
-    this.#open();
-    this.#receive(input);
+    this.#inputAtMs = this.#host.now();
+    const first = this.#add();
+    this.#host.accept(first, () => this.#onLogin(first));
+    if (input.length > 0) this.#receive(input);
+  }
+
+  #onLogin(first: VirtualSocket): void {
+    if (this.#isClosed) return;
+    this.#hasLoggedIn = true;
+    first.admit();
+    if (this.#preLoginBytes > maxPreLoginBytes) this.socket.resume();
+    if (this.#awaitingLogin.size > 0) this.#scheduleFlush();
+  }
+
+  /** The waiting connections share the refusal of the first one, so that their callers learn its cause too. */
+  #closeWithoutLogin(first: VirtualSocket): void {
+    const refusal = /^ERR [^\n]{0,250}/.exec(first.outputBeforeLogin)?.[0];
+    if (refusal && this.#awaitingLogin.size > 0)
+      this.#write([...this.#awaitingLogin].map(({ id }) => `${id}${FrameKind.reply}${refusal}\n`).join(''));
+    this.#close();
   }
 
   /** Like a real socket, this one still sends and closes after the node has halted, so the last replies arrive. */
@@ -97,9 +128,16 @@ export class SharedSocket implements Carrier, Holder {
   #receive(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const nowMs = this.#host.now();
-    this.#recentInputBytes = this.#recentInputBytes * Math.exp((this.#inputAtMs - nowMs) / lendingMs) + bytes.length;
+    this.#lendingMs ??= minLendingMs + 2 * Math.min(nowMs - this.#inputAtMs, maxRoundTripMs);
+    this.#recentInputBytes =
+      this.#recentInputBytes * Math.exp((this.#inputAtMs - nowMs) / this.#lendingMs) + bytes.length;
     this.#inputAtMs = nowMs;
+    if (!this.#hasLoggedIn) {
+      this.#preLoginBytes += bytes.length;
+      if (this.#preLoginBytes > maxPreLoginBytes) this.socket.pause();
+    }
     const isValid = this.#parser.push(bytes);
+    if (this.#isClosed) return;
     if (!isValid) this.#write(invalidFrameReply);
     if (!isValid || this.#connections.size === 0) this.#close();
   }
@@ -108,7 +146,8 @@ export class SharedSocket implements Carrier, Holder {
     if (this.#isClosed || id === 0 || id > this.#lastId + 1) return false;
     if (id > this.#lastId) {
       if (this.#connections.size === maxVirtualConnections) return false;
-      this.#open();
+      if (this.#hasLoggedIn) this.#serve(this.#add());
+      else this.#awaitingLogin.add(this.#add());
     }
     const connection = this.#connections.get(id);
     this.#receiver = connection;
@@ -116,20 +155,28 @@ export class SharedSocket implements Carrier, Holder {
     if (!connection) return true;
     connection.waitingBytes = moreBytes;
     if (length === 0) this.#remove(connection);
-    return length <= connection.creditBytes;
+    return connection.hasCreditFor(length);
   }
 
-  #open(): void {
+  #add(): VirtualSocket {
     const connection = new VirtualSocket(this, ++this.#lastId);
     this.#connections.set(connection.id, connection);
+    return connection;
+  }
+
+  #serve(connection: VirtualSocket): void {
+    this.#awaitingLogin.delete(connection);
     this.#host.accept(connection);
+    connection.admit();
   }
 
   #remove(connection: VirtualSocket): void {
     this.#connections.delete(connection.id);
     this.#scheduled.delete(connection);
     this.#withHeldInput.delete(connection);
+    this.#awaitingLogin.delete(connection);
     this.#host.timers.defer(connection.close());
+    if (connection.id === 1 && !this.#hasLoggedIn && !this.#isClosed) this.#closeWithoutLogin(connection);
   }
 
   abort(connection: VirtualSocket, frames: string): void {
@@ -149,6 +196,7 @@ export class SharedSocket implements Carrier, Holder {
 
   /** Half of the pool stays for clients that write a whole pipeline before they read (backlog.ts). */
   get spareCreditBytes(): number {
+    if (!this.#hasLoggedIn) return 0;
     const { bytes, pool } = this.#lentCredit;
     const maxBytes = Math.min(maxLentBytes, Math.floor(this.#recentInputBytes));
     return Math.max(0, Math.min(maxBytes - bytes, Math.floor(pool.limitBytes / 2) - pool.bytes));
@@ -184,6 +232,7 @@ export class SharedSocket implements Carrier, Holder {
 
   #flush(): void {
     if (this.#withHeldInput.size > 0) this.#deliverHeldInput();
+    if (this.#hasLoggedIn) for (const connection of this.#awaitingLogin) this.#serve(connection);
     const endBytes = this.#writtenBytes + bytesPerSlice;
     while (this.#canWrite && this.#writtenBytes < endBytes) this.#writeFrames();
     if (this.#isClosed) return;

@@ -7,8 +7,8 @@
  * Long input is delivered in full blocks, as a real socket would read it, and the client always has credit for one. By
  * such a block the throttle recognizes a long request before the store takes any of it.
  *
- * Invariant: the client's credit and the input that is held here are at most `windowBytes`, plus what the shared socket
- * has lent.
+ * Invariant: the client's credit and the input that is held here are at most a window and a block, plus what the shared
+ * socket has lent.
  */
 
 import { Fifo } from '../../../base/fifo.js';
@@ -39,16 +39,23 @@ export interface Carrier {
 export class VirtualSocket implements Socket {
   readonly id: number;
   /** The input that the client may still send. */
-  creditBytes = windowBytes;
+  #creditBytes = windowBytes;
   /** The input that the client had no credit for when it sent its last frame. */
   waitingBytes = 0;
+  /** The first output, unless it has followed the socket's login. */
+  outputBeforeLogin = '';
   readonly #carrier: Carrier;
+  #isAdmitted = false;
+  /** The input that has arrived before the node serves this connection, as Latin-1 text. */
+  #earlyInput = '';
   #handlers: SocketHandlers | undefined;
   #state: 'open' | 'ending' | 'ended' | 'closed' = 'open';
   #isPaused = false;
   #heldInput: Backlog | undefined;
-  /** Whether the current frame will add to the last block of `#heldInput`. */
-  #awaitsRest = false;
+  /** Whether the node has taken a block of `#heldInput`, so the throttle has seen the request. */
+  #hasDeliveredBlock = false;
+  /** The rest of the current frame. */
+  #missingBytes = 0;
   /** The output as Latin-1 text: pieces of at most `quotaBytes`, and then `#lastOutput`. */
   readonly #output = new Fifo<string>();
   #lastOutput = '';
@@ -85,12 +92,30 @@ export class VirtualSocket implements Socket {
     this.#handlers = handlers;
   }
 
+  hasCreditFor(bytes: number): boolean {
+    return bytes <= this.#creditBytes;
+  }
+
+  /** Called once the socket has logged in, and the node serves this connection. */
+  admit(): void {
+    if (this.#state === 'closed') return;
+    this.#isAdmitted = true;
+    const input = Buffer.from(this.#earlyInput, 'latin1');
+    this.#earlyInput = '';
+    if (input.length > 0) this.#deliverOrHold(input);
+  }
+
   /** Takes borrowed input for which the client had credit. Its frame has `missingBytes` more. */
   receive(bytes: Uint8Array, missingBytes: number): void {
     if (this.#state === 'closed') return;
-    this.#setCredit(this.creditBytes - bytes.length);
-    this.#awaitsRest = missingBytes > 0;
-    const beginsBlock = this.#awaitsRest && bytes.length + missingBytes >= blockBytes;
+    this.#setCredit(this.#creditBytes - bytes.length);
+    this.#missingBytes = missingBytes;
+    if (this.#handlers) this.#deliverOrHold(bytes);
+    else this.#earlyInput += Buffer.from(bytes).toString('latin1');
+  }
+
+  #deliverOrHold(bytes: Uint8Array): void {
+    const beginsBlock = this.#missingBytes > 0 && bytes.length + this.#missingBytes >= blockBytes;
     if (this.#isPaused || this.#heldInput || beginsBlock) {
       this.#heldInput ??= new Backlog(this.#carrier.memory);
       this.#heldInput.push(bytes);
@@ -100,7 +125,8 @@ export class VirtualSocket implements Socket {
   }
 
   get #hasBlock(): boolean {
-    return !this.#isPaused && (this.#heldInput?.bytes ?? 0) > (this.#awaitsRest ? blockBytes : 0);
+    const held = this.#heldInput;
+    return !this.#isPaused && held !== undefined && held.bytes > (this.#missingBytes > 0 ? blockBytes : 0);
   }
 
   pause(): void {
@@ -117,25 +143,27 @@ export class VirtualSocket implements Socket {
     else if (this.#needsCredit) this.#carrier.schedule(this);
   }
 
+  /** Credit is also renewed within a long frame, or the link would be idle for a round trip after each. */
   get #needsCredit(): boolean {
-    const isReading = this.#state === 'open' && !this.#isPaused && !this.#heldInput;
-    return isReading && (this.creditBytes < blockBytes || this.creditBytes < this.waitingBytes);
+    if (this.#state !== 'open' || this.#isPaused) return false;
+    if (this.#heldInput && (!this.#hasDeliveredBlock || this.#hasBlock)) return false;
+    return this.#creditBytes < Math.max(blockBytes, this.#missingBytes + this.waitingBytes);
   }
 
   #setCredit(bytes: number): void {
-    const lentBytes = Math.max(bytes, windowBytes) - Math.max(this.creditBytes, windowBytes);
+    const lentBytes = Math.max(bytes, windowBytes) - Math.max(this.#creditBytes, windowBytes);
     if (lentBytes !== 0) this.#carrier.lend(lentBytes);
-    this.creditBytes = bytes;
+    this.#creditBytes = bytes;
   }
 
-  /** Credit cannot be taken back, so only input that already waits gets more than the window. */
+  /** The client may keep its credit for ever, so only input that already waits gets more than the window. */
   #takeCreditFrame(): string {
     if (!this.#needsCredit) return '';
-    const maxBytes = Math.max(this.creditBytes, windowBytes) + this.#carrier.spareCreditBytes;
-    const addedBytes = Math.min(Math.max(this.waitingBytes, windowBytes), maxBytes) - this.creditBytes;
-    if (addedBytes === 0) return '';
-    this.#setCredit(this.creditBytes + addedBytes);
-    return `${this.id}${FrameKind.credit}${addedBytes}\n`;
+    const maxBytes = Math.max(this.#creditBytes, windowBytes) + this.#carrier.spareCreditBytes;
+    const bytes = Math.min(Math.max(this.#missingBytes + this.waitingBytes, windowBytes), maxBytes);
+    const addedBytes = bytes - this.#creditBytes;
+    this.#setCredit(bytes);
+    return addedBytes === 0 ? '' : `${this.id}${FrameKind.credit}${addedBytes}\n`;
   }
 
   write(bytes: Uint8Array): void {
@@ -154,6 +182,7 @@ export class VirtualSocket implements Socket {
 
   #addOutput(text: string): void {
     if (this.#state !== 'open') return;
+    if (!this.#isAdmitted) this.outputBeforeLogin ||= text;
     if (this.#lastOutput.length + text.length <= quotaBytes) this.#lastOutput += text;
     else {
       this.#output.push(this.#lastOutput);
@@ -189,6 +218,7 @@ export class VirtualSocket implements Socket {
     if (!this.#hasBlock) return;
     const heldInput = this.#heldInput!;
     const block = heldInput.shift();
+    this.#hasDeliveredBlock = heldInput.bytes > 0;
     if (heldInput.bytes === 0) this.#heldInput = undefined;
     this.#handlers!.data(block);
     this.#readOn();
