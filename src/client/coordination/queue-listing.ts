@@ -57,6 +57,15 @@ export class QueueReader {
   }
 
   async hasFreePermit(options: CallOptions): Promise<boolean> {
+    if (await this.#listsFreePermit(options)) return true;
+    if (!this.#core.readsStale) return false;
+    // No key has this name. The write brings the node up to date, or makes the client leave one that is cut off.
+    const barrier = this.#core.write(['DEL', this.#prefix], options);
+    const [isFree] = await Promise.all([this.#listsFreePermit(options), barrier]);
+    return isFree;
+  }
+
+  async #listsFreePermit(options: CallOptions): Promise<boolean> {
     const { values } = await this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits }, options);
     return values.size < this.#permits;
   }

@@ -21,15 +21,26 @@ export function recordWork(core: Core, queue: string): () => void {
   };
 }
 
-/** The caller cancels the timer when its wait ends. */
-export function warnOfSelfWait(core: Core, queue: string, permits: number, title: string): Timer {
-  const sinceMs = core.now();
-  return core.after(warnAfterMs, () => {
-    const running = [...(workByClient.get(core)?.get(queue) ?? [])];
-    if (running.filter(({ startedMs }) => startedMs - sinceMs < warnAfterMs / 2).length < permits) return;
+/**
+ * To be called when a lock is asked for: only work that is running then can have made the call. The caller cancels the
+ * timer when its wait ends.
+ */
+export function warnOfSelfWait(core: Core, queue: string, permits: number, title: string): Timer | undefined {
+  const running = workByClient.get(core)?.get(queue);
+  if (!running) return undefined;
+  const calledMs = core.now();
+  const check = (): void => {
+    const [oldest] = running;
+    if (!oldest || oldest.startedMs > calledMs) return;
+    if ([...running].filter(({ startedMs }) => core.now() - startedMs > warnAfterMs / 2).length < permits) {
+      timer = core.after(warnAfterMs, check);
+      return;
+    }
     const text =
       `a call has waited ${warnAfterMs / 1_000} s for ${title}, which the same client holds. Locks are not ` +
       'reentrant, so if the work under it awaits this call, neither ends: pass the held lock on instead';
     core.warn(text, `self-wait ${queue}`);
-  });
+  };
+  let timer = core.after(warnAfterMs, check);
+  return { cancel: () => timer.cancel() };
 }

@@ -100,6 +100,21 @@ describe('a wait for a lock that the same client holds', () => {
       expect(warnings).toEqual([expect.stringMatching(/the lock "report".*not reentrant/)]);
     }, oneNode));
 
+  it('causes none if both calls were made before either held the lock', () =>
+    inCluster(async (cluster) => {
+      const { db, warnings } = tapped(cluster);
+      await together(2, () => db.withLock('report', () => cluster.sleep(12_000)));
+      expect(warnings).toEqual([]);
+    }, oneNode));
+
+  it('causes one if the nested call waits behind an unrelated one', () =>
+    inCluster(async (cluster) => {
+      const { db, warnings } = tapped(cluster);
+      track(db.withLock('report', () => db.withLock('report', { timeoutMs: 15_000 }, () => {})));
+      await db.withLock('report', () => {});
+      expect(warnings).toHaveLength(1);
+    }, oneNode));
+
   it('causes none in a queue that advances, or behind another client', () =>
     inCluster(async (cluster) => {
       const [{ db, warnings }, other] = [tapped(cluster), tapped(cluster)];
@@ -129,3 +144,18 @@ describe('after the machine has slept', () => {
     expect([platform.now(), platform.leaseNow!() >= 1_030]).toEqual([1_000, true]);
   });
 });
+
+it('tryLock gets a free lock that a cut-off node with stale reads shows as taken', () =>
+  inCluster(
+    async (cluster) => {
+      const leader = await cluster.leader();
+      const follower = cluster.nodes.find((node) => node !== leader)!;
+      const { db } = tapped(cluster, {}, [follower]);
+      const lock = await tapped(cluster, {}, [leader]).db.lock('report');
+      expect(await db.tryLock('report')).toBeUndefined();
+      cluster.partition(follower);
+      await lock.release();
+      expect((await db.tryLock('report', { timeoutMs: 2_000 }))?.held).toBe(true);
+    },
+    { options: { read: 'stale' } },
+  ));
