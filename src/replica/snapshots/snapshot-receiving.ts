@@ -31,8 +31,13 @@ export interface SnapshotReceivingDependencies
   readonly consensus: Pick<Consensus, 'raft' | 'sendToPeer'>;
 }
 
-/** The most bytes that the follower requests beyond those it has written to disk. */
-const windowBytes = 4 * chunkBytes;
+/**
+ * Beyond what it has written to disk, the follower requests as many chunks as have arrived in the last `windowMs`,
+ * within these bounds. That fills a distant link, and builds no long queue on a slow one.
+ */
+const minWindowChunks = 4;
+const maxWindowChunks = 32;
+const windowMs = 500;
 /** The initial and the maximum pause before the follower repeats a chunk request. */
 const firstPauseMs = 500;
 const longestPauseMs = 4_000;
@@ -61,6 +66,8 @@ class IncomingSnapshot {
   receivedBytes = 0;
   writtenBytes = 0;
   readonly queue: Uint8Array[] = [];
+  /** When the latest `maxWindowChunks` chunks arrived. */
+  readonly arrivalTimes: number[] = [];
   writing = false;
   lastMessageAt: number;
   askAgainAt: number;
@@ -174,9 +181,12 @@ export class SnapshotReceiving {
     const incoming = this.#incoming;
     if (incoming?.from !== from || incoming.key !== key || incoming.info.index !== index) return;
     if (!incoming.receiver || this.installing) return;
+    const now = this.#replica.now();
+    // The next chunk may be behind duplicates, and asking again would only add more.
+    if (offset < incoming.receivedBytes) incoming.askAgainAt = now + incoming.pauseMs;
     // Ignore an out-of-order chunk: it is a duplicate, or an earlier chunk was lost.
     if (offset !== incoming.receivedBytes || offset + bytes.length > incoming.info.size) return;
-    const now = this.#replica.now();
+    if (incoming.arrivalTimes.push(now) > maxWindowChunks) incoming.arrivalTimes.shift();
     incoming.receivedBytes += bytes.length;
     incoming.lastMessageAt = now;
     incoming.pauseMs = firstPauseMs;
@@ -212,6 +222,8 @@ export class SnapshotReceiving {
 
   #requestChunks(incoming: IncomingSnapshot): void {
     const { from, info, key } = incoming;
+    const since = this.#replica.now() - windowMs;
+    const windowBytes = chunkBytes * Math.max(minWindowChunks, incoming.arrivalTimes.filter((at) => at > since).length);
     const end = Math.min(info.size, incoming.writtenBytes + windowBytes);
     for (; incoming.requestedBytes < end; incoming.requestedBytes += chunkBytes)
       this.#replica.consensus.sendToPeer(from, {
