@@ -41,6 +41,7 @@ type IoredisSettings = Login & {
   db?: number;
   failoverDetector: boolean;
   sentinelCommandTimeout: number;
+  sentinelReconnectStrategy: (attempt?: number) => number;
   retryStrategy?: (attempt?: number) => number;
   sentinelRetryStrategy?: (attempt?: number) => number;
   maxRetriesPerRequest?: null;
@@ -66,6 +67,8 @@ type NodeRedisSettings = {
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 /** Reconnects quickly for as long as a failover takes, then slowly, because BullMQ reports each failed attempt. */
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
+/** By default, ioredis hears nothing from a restarted sentinel for a minute. Version 5 prints each failed attempt. */
+const resubscribeMs = (attempt = 0): number => (attempt <= 60 ? 1_000 : 10_000);
 
 /**
  * A retry strategy that rejects unanswered commands. ioredis 5 never settles a command that has lost its connection and
@@ -95,6 +98,7 @@ export function ioredisOptions(addresses?: Addresses, options: IoredisClientOpti
     ...(database ? { db: database } : {}),
     failoverDetector: true,
     sentinelCommandTimeout: 1_000,
+    sentinelReconnectStrategy: resubscribeMs,
     ...(queue && { retryStrategy: reconnectMs, sentinelRetryStrategy: reconnectMs, maxRetriesPerRequest: null }),
     ...(!queue && { autoResendUnfulfilledCommands: false, retryStrategy: rejectUnanswered }),
     ...(tls && { tls, sentinelTLS: tls, enableTLSForSentinelMode: true }),
