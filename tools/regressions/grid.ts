@@ -18,7 +18,7 @@ import {
   sometimesWrites,
   transfer,
 } from './transactions.js';
-import { listWorkers, streamWorkers } from './workers.js';
+import { interruptedWorkers, listWorkers, streamWorkers } from './workers.js';
 
 type Settings = Partial<Omit<Cell, 'name' | 'application' | 'load'>>;
 
@@ -145,6 +145,8 @@ const workers: readonly Cell[] = [
   cell('workers/8-clients/60ms', 64, streamWorkers(64, separateKeys, 60), eightClients),
   cell('workers/long-jobs/3000ms', 20, streamWorkers(20, separateKeys, 3_000)),
   cell('workers/failover/60ms', 20, streamWorkers(20, separateKeys, 60), failover),
+  cell('workers/failing/1000ms', 100, interruptedWorkers(20, separateKeys, 1_000, 'failure')),
+  cell('workers/restarts/1000ms', 20, interruptedWorkers(20, separateKeys, 1_000, 'restart')),
   cell('workers/list/0ms', 20, listWorkers(20, separateKeys, 0)),
   cell('workers/list-8-clients/60ms', 64, listWorkers(64, separateKeys, 60), eightClients),
 ];

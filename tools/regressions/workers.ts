@@ -54,6 +54,38 @@ export const streamWorkers =
     return startWorkers(context, queue, workers, keyOf);
   };
 
+/** Each job is left unfinished twice: by failing, so that only its last delivery succeeds, or by an orderly restart. */
+export const interruptedWorkers =
+  (workers: number, keyOf: KeyOf, workMs: number, cause: 'failure' | 'restart'): Application =>
+  (context) => {
+    const { db, sleep, shutdown } = context;
+    const runs = new Map<string, number>();
+    const options = {
+      group: 'workers',
+      claimAfterMs: 2 * workMs,
+      ...(cause === 'failure' && { deadLetter: { key: 'dead', maxDeliveries: 3 } }),
+    };
+    const runUntilRestart = async (worker: number, finished: (job: Job) => void) => {
+      const restart = new AbortController();
+      const signal = AbortSignal.any([shutdown, restart.signal]);
+      for await (const { id, fields } of db(worker).consume('jobs', { ...options, signal })) {
+        runs.set(id, (runs.get(id) ?? 0) + 1);
+        if (runs.get(id)! < 3 && cause === 'restart') return restart.abort();
+        if (runs.get(id)! < 3) continue;
+        await sleep(workMs);
+        if ((await db(worker).xack('jobs', options.group, [id])) > 0) await db(worker).increment(fields.key!);
+        finished({ id: fields.id!, key: fields.key! });
+      }
+    };
+    const queue: Queue = {
+      add: (caller, job) => db(caller).xadd('jobs', { ...job }),
+      async work(worker, finished) {
+        while (!shutdown.aborted) await runUntilRestart(worker, finished);
+      },
+    };
+    return startWorkers(context, queue, workers, keyOf);
+  };
+
 export const listWorkers =
   (workers: number, keyOf: KeyOf, workMs: number): Application =>
   (context) => {

@@ -4,6 +4,7 @@ import type { Answer } from '../core/reply.js';
 import { type Consumer, inBackground } from './consumer.js';
 
 const renewalsPerClaim = 3;
+const hangWarningMinutes = 10;
 
 export interface Delivered {
   readonly id: string;
@@ -20,6 +21,8 @@ export interface ClaimEnd {
 export interface ClaimOptions {
   readonly claimAfterMs: number;
   readonly renewForMs: number;
+  /** Whether nothing limits the handler's time. */
+  readonly warnsOfHang: boolean;
   /** Called if the claim ends while the handler runs, perhaps more than once. */
   onEnd(end: ClaimEnd): void;
 }
@@ -32,6 +35,7 @@ export class Claim {
   readonly #renewUntilMs: number;
   /** Undefined after `release`. */
   #timer: Timer | undefined;
+  #hangWarningAtMs: number;
   #wasMissing = false;
 
   constructor(consumer: Consumer, { id, deliveries }: Delivered, options: ClaimOptions) {
@@ -40,6 +44,7 @@ export class Claim {
     this.#consumer = consumer;
     this.#options = options;
     this.#renewUntilMs = consumer.core.now() + options.renewForMs;
+    this.#hangWarningAtMs = consumer.core.now() + 60_000 * hangWarningMinutes;
     this.#schedule();
   }
 
@@ -56,7 +61,15 @@ export class Claim {
         : consumer.after(claimAfterMs, () => this.#onExpiry());
   }
 
+  #warnOfHang(): void {
+    if (!this.#options.warnsOfHang || this.#consumer.core.now() < this.#hangWarningAtMs) return;
+    this.#hangWarningAtMs = Number.POSITIVE_INFINITY;
+    const remedy = 'set jobTimeoutMs to end a job that hangs, or to Infinity if jobs may take this long';
+    this.#consumer.warn('hang', `job ${this.id} has been running for ${hangWarningMinutes} minutes; ${remedy}`);
+  }
+
   #onRenewalDue(): void {
+    this.#warnOfHang();
     this.#schedule();
     this.#renew().catch(({ message }: Error) => {
       if (this.#timer) this.#consumer.warn('renewal', `the claim on ${this.id} was not renewed: ${message}`);
@@ -95,5 +108,7 @@ export class Claim {
 
   #end(kind: ClaimEnd['kind'], message: string, mayBeAcknowledged = false): void {
     if (this.#timer) this.#options.onEnd({ kind, message, mayBeAcknowledged });
+    // Further renewals would keep the entry from everyone, once its new worker has failed.
+    if (kind === 'repeated') this.release();
   }
 }

@@ -54,6 +54,8 @@ export class EntryTaker {
   /** Takes an entry that a scan has found, unless it has been delivered, renewed or acknowledged since. */
   async takeDue({ id, deliveries, seenMs }: DueEntry): Promise<TakenEntry | undefined> {
     const [consumer, { claimAfterMs, takeOptions }] = [this.#consumer, this.#options];
+    const wouldRun = deliveries < (this.#options.maxDeliveries ?? Number.POSITIVE_INFINITY);
+    if (wouldRun && consumer.repeats.running.has(id)) return undefined;
     const minIdleMs = Math.max(claimAfterMs, Math.floor(consumer.core.now() - seenMs + claimAfterMs / 2));
     const [current] = (await consumer.pending(this.#wait.options, id, id, '1')) ?? [];
     if (current?.deliveries !== deliveries || current.idleMs < minIdleMs) return undefined;

@@ -3,7 +3,7 @@
  * It checks that:
  *
  * - each job ends with exactly one effect or exactly one dead letter, also if it was put back;
- * - no two quick last deliveries run in one process at once, if the only faults are steps of clocks;
+ * - a process runs quick last deliveries together only after as many have ended, if the only faults are clock steps;
  * - nor does a running job start again then.
  */
 import type { Db } from '../../../../src/client/db/db.js';
@@ -16,8 +16,6 @@ const [stream, deadLetters, effects] = ['work-stream', 'work-dead', 'work-effect
 const claimAfterMs = 1_500;
 const maxDeliveries = 2;
 const options = { group: 'workers', concurrency: 4, claimAfterMs, deadLetter: { key: deadLetters, maxDeliveries } };
-/** Failing jobs are put back again and again, and their last deliveries are serial. This bounds that backlog. */
-const roundsWithFailures = 10;
 const failure = new Error('a job that always fails');
 
 export class Jobs {
@@ -47,7 +45,7 @@ export class Jobs {
     const added: string[] = [];
     const add = (job: string) => db.xadd(stream, { job }).then(() => added.push(job), tolerate);
     for (let n = 0; !this.#context.over; n++) {
-      const kinds = ['quick', 'slow', ...(n < roundsWithFailures ? ['failing', 'failing too'] : [])];
+      const kinds = ['quick', 'slow', 'failing', 'failing too'];
       await Promise.all(kinds.map((kind) => add(`${kind} ${n}`)));
       await this.#clients.sleep(this.#clients.random.between(3_000, 6_000));
       if (n % 2 === 1)
@@ -71,7 +69,7 @@ export class Jobs {
 
   #runProcess(settled: Promise<void>): Promise<void> {
     return this.#clients.withDb(async (db) => {
-      const lastDeliveries = new Set<Job<string>>();
+      const lastDeliveries = { running: new Set<Job<string>>(), ended: 0 };
       const onError = (error: unknown) => {
         if (error !== failure && (error as { code?: string }).code !== 'lock-lost') tolerate(error);
       };
@@ -82,15 +80,15 @@ export class Jobs {
     });
   }
 
-  async #handle(job: Job<string>, lastDeliveries: Set<Job<string>>): Promise<void> {
+  async #handle(job: Job<string>, lastDeliveries: { running: Set<Job<string>>; ended: number }): Promise<void> {
     const [name, { fail }] = [job.fields.job!, this.#context.stage];
     if (this.#runningIds.has(job.id) && this.#hasOnlyClockSteps)
       fail(new Violation('workers', `the job ${name} was started again while it ran`));
     if (job.deliveries === maxDeliveries && name.startsWith('failing')) {
       this.counts['last deliveries']++;
-      if (lastDeliveries.size > 0 && this.#hasOnlyClockSteps)
-        fail(new Violation('workers', `the job ${name} had its last delivery beside another one`));
-      lastDeliveries.add(job);
+      if (lastDeliveries.running.size > lastDeliveries.ended && this.#hasOnlyClockSteps)
+        fail(new Violation('workers', `the job ${name} had its last delivery beside too many others`));
+      lastDeliveries.running.add(job);
     }
     this.#runningIds.add(job.id);
     try {
@@ -101,7 +99,8 @@ export class Jobs {
       await job.commit((tx) => tx.rpush(effects, [name]));
     } finally {
       this.#runningIds.delete(job.id);
-      lastDeliveries.delete(job);
+      lastDeliveries.running.delete(job);
+      if (job.deliveries === maxDeliveries) lastDeliveries.ended++;
     }
   }
 }
