@@ -74,9 +74,10 @@ async function readGroup(link: Link, key: Bytes, info: GroupInfo): Promise<Strea
   return { key, name, waiting, pending, oldestWaitingMs: ageOf(waitingId), oldestPendingMs: ageOf(pendingId) };
 }
 
-/** A worker appends `sourceKey` and `sourceGroup`, if any, and then `sourceId`, as text or as JSON. */
+/** A worker appends `sourceKey` and `sourceGroup`, if any, `sourceId`, and perhaps `sourceError`, as text or JSON. */
 async function readDeadLetters(link: Link, key: Bytes): Promise<DeadLetters | undefined> {
   const [newest] = await link.read<[string, Bytes[]][]>('XREVRANGE', key, '+', '-', 'COUNT', '1').catch(asEmpty);
+  if (newest?.[1].at(-2) === 'sourceError') newest[1].length -= 2;
   const [sourceId = '', idName, group, groupName, sourceKey, keyName] = newest?.[1].slice(-6).reverse() ?? [];
   if (idName !== 'sourceId' || !/^"?\d+-\d+"?$/.test(sourceId)) return undefined;
   const text = (value: Bytes) => (sourceId.startsWith('"') ? value.slice(1, -1) : value);

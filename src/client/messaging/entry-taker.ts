@@ -7,7 +7,8 @@ import type { Answer } from '../core/reply.js';
 import { claimOf, streamRowsOf } from '../core/reply-decoders.js';
 import { maxTtlMs } from '../db/arguments.js';
 import type { Consumer } from './consumer.js';
-import type { DueEntry, RepeatOptions } from './repeats.js';
+import { takeFailed } from './failures.js';
+import { type DueEntry, type RepeatOptions, retryOwner } from './repeats.js';
 import { takeId } from './scripts.js';
 
 /** A stream entry as in a reply. `fields` is null if the entry was deleted while it was pending. */
@@ -52,17 +53,21 @@ export class EntryTaker {
   }
 
   /** Takes an entry that a scan has found, unless it has been delivered, renewed or acknowledged since. */
-  async takeDue({ id, deliveries, seenMs }: DueEntry): Promise<TakenEntry | undefined> {
+  async takeDue({ id, owner, deliveries, seenMs }: DueEntry): Promise<TakenEntry | undefined> {
     const [consumer, { claimAfterMs, takeOptions }] = [this.#consumer, this.#options];
     const wouldRun = deliveries < (this.#options.maxDeliveries ?? Number.POSITIVE_INFINITY);
     if (wouldRun && consumer.repeats.running.has(id)) return undefined;
     const minIdleMs = Math.max(claimAfterMs, Math.floor(consumer.core.now() - seenMs + claimAfterMs / 2));
     const [current] = (await consumer.pending(this.#wait.options, id, id, '1')) ?? [];
-    if (current?.deliveries !== deliveries || current.idleMs < minIdleMs) return undefined;
+    const hasBackedOff = this.#options.backoff && owner === retryOwner && current?.owner === retryOwner;
+    if (current?.deliveries !== deliveries || (!hasBackedOff && current.idleMs < minIdleMs)) return undefined;
     const [, fields] = await this.#readById(id, this.#wait.options);
     if (fields === null) return this.examine(id, 1);
     this.#wait.signal.throwIfAborted();
-    const isTaken = await consumer.claim([consumer.name, minIdleMs, id, 'RETRYCOUNT', deliveries + 1], takeOptions);
+    const { core, key, group, name } = consumer;
+    const isTaken = await (hasBackedOff
+      ? core.write(['EVAL', takeFailed, '1', key, group, id, name, `${deliveries}`], takeOptions)
+      : consumer.claim([name, minIdleMs, id, 'RETRYCOUNT', deliveries + 1], takeOptions));
     // If another worker is faster, this takes a later entry, which the rules for repeats have not allowed.
     if (isTaken === undefined) return this.takeIdle(id, () => {});
     return isTaken ? { id, fields, deliveries: deliveries + 1 } : undefined;

@@ -36,6 +36,8 @@ export class JobRun<T> {
   readonly job: Job<T>;
   /** Set if the user may not acknowledge in a commit, so that no job can ever finish. */
   denial: DistributedError | undefined;
+  /** Set if the handler or its commit has failed. */
+  thrown: { readonly error: unknown } | undefined;
   readonly #source: JobSource;
   readonly #controller = new AbortController();
   #lastCommit: Promise<unknown> | undefined;

@@ -47,6 +47,7 @@ local function isCopy(fields, original)
 end
 
 local function restore(fields)
+  popField(fields, 'sourceError')
   local encodedId = popField(fields, 'sourceId') or ''
   local id = string.match(encodedId, '^"?(%d+%-%d+)"?$')
   if not id then return false end

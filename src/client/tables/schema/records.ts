@@ -2,11 +2,9 @@
 import { DistributedError } from '../../core/errors.js';
 import { lostTypeIn } from '../../db/lost-types.js';
 import type { AnyDefinition } from '../definition.js';
-import { type Fields, isId, isObject } from '../layout.js';
+import { type Fields, isId, isObject, maxRecordBytes } from '../layout.js';
 import { invalid } from '../problems.js';
 import { copyOf } from './differences.js';
-
-const maxRecordBytes = 256 * 1024;
 
 /** A record as it is stored. `fields` is parsed from `text`, so its entries are those that any process computes. */
 export interface Encoded {

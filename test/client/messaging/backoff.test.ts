@@ -1,0 +1,78 @@
+/** What `work` does with a job whose handler has thrown: `backoff`, `PermanentError` and `keepError`. */
+import { expect, it, vi } from 'vitest';
+import { PermanentError } from '../../../src/client/client.js';
+import { tapped } from '../coordination/support.js';
+import { rejectionOf } from '../transactions/support.js';
+import { add, asUser, onOneNode, pendingCount } from './support.js';
+
+const fail = () => Promise.reject(new Error('no route', { cause: 'x'.repeat(2_000) }));
+const deadLetter = { key: 'dead', maxDeliveries: 5, keepError: true };
+
+it('the wait doubles up to its limit, and the last error goes into a letter that can be put back', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await db.json.xadd('s', { n: 1 });
+    const starts: number[] = [];
+    const options = { group: 'g', concurrency: 2, deadLetter, backoff: { delayMs: 1_000, maxDelayMs: 4_000 } };
+    const worker = db.json.work('s', options, () => starts.push(cluster.now) && fail());
+    await cluster.until(() => starts.length === 5, 15_000);
+    await worker.close();
+    for (const [at, ms] of [1_000, 2_000, 4_000, 4_000].entries())
+      expect(starts[at + 1]! - starts[at]!).toSatisfy((wait: number) => wait >= ms && wait < 1.25 * ms + 100);
+    const [letter] = await db.json.xrange('dead');
+    expect(letter!.fields.sourceError).toBe('Error: no route\ncaused by: '.padEnd(1_000, 'x'));
+    expect(await db.json.retryDeadLetters('s', { from: 'dead' })).toBe(1);
+    expect((await db.json.xrange('s')).map(({ fields }) => fields)).toEqual([{ n: 1 }]);
+  }));
+
+it('another process keeps a wait that is longer than claimAfterMs', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 1);
+    const options = { group: 'g', claimAfterMs: 1_000, backoff: { delayMs: 10_000 } };
+    const worker = db.work('s', options, () => cluster.sleep(200).then(fail));
+    await cluster.sleep(100);
+    await worker.close();
+    const handle = vi.fn();
+    tapped(cluster).db.work('s', options, handle);
+    await cluster.sleep(9_900);
+    expect(handle).not.toHaveBeenCalled();
+    await cluster.until(() => handle.mock.calls.length === 1, 3_500);
+  }));
+
+it('workers that race for retries of 1 ms run each delivery once', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 20);
+    const runs: string[] = [];
+    const options = { group: 'g', concurrency: 3, claimAfterMs: 100, backoff: { delayMs: 1 }, deadLetter };
+    for (const _ of [1, 2, 3])
+      tapped(cluster).db.work('s', options, ({ id, deliveries }) => runs.push(`${id} ${deliveries}`) && fail());
+    while ((await db.xlen('dead')) < 20) await cluster.sleep(100);
+    expect([runs.length, new Set(runs).size]).toEqual([100, 100]);
+  }));
+
+it.each([deadLetter, undefined])('a PermanentError gives a job up at once, with deadLetter %j', (option) =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 1);
+    db.work('s', { group: 'g', deadLetter: option }, () => Promise.reject(new PermanentError('no such order')));
+    await cluster.sleep(500);
+    const errors = (await db.xrange('dead')).map(({ fields }) => fields.sourceError);
+    expect([await pendingCount(db), errors]).toEqual([0, option ? ['PermanentError: no such order'] : []]);
+  }));
+
+it('a late failure leaves a job that has been delivered again', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const [id] = await add(db, 1);
+    db.work('s', { group: 'g', deadLetter }, async () => {
+      await db.command('XCLAIM', 's', 'g', 'other', 0, id!);
+      throw new PermanentError('late');
+    });
+    await cluster.sleep(500);
+    expect([await pendingCount(db), await db.xlen('dead')]).toEqual([1, 0]);
+  }));
+
+it('a wrong backoff, or a missing permission for it, is reported at the start', () =>
+  onOneNode(async ({ db: admin }, cluster) => {
+    const { db } = await asUser(cluster, admin, '-xclaim');
+    expect(() => db.work('s', { group: 'g', backoff: { delayMs: 2, maxDelayMs: 1 } }, fail)).toThrow('maxDelayMs');
+    const { closed } = db.work('s', { group: 'g', backoff: { delayMs: 1 } }, fail);
+    expect((await rejectionOf(closed)).message).toContain('backoff needs');
+  }));
