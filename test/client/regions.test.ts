@@ -53,3 +53,19 @@ it.each(['is no nearer', 'is cut off', 'shares a network with the others'])('sta
     }
     expect(wires.length - wireCount).toBeLessThanOrEqual(distantNodes.length === 0 ? 0 : 6);
   }));
+
+it('reads what its transactions have committed on the distant node meanwhile, also with stale reads', () =>
+  inCluster(
+    async (cluster) => {
+      const { db, nodeId } = await displacedClient(cluster);
+      for (const { host } of cluster.nodes.slice(1))
+        cluster.world.network.between(host, cluster.node(1).host, { ...calm, delayMs: [60, 60] });
+      cluster.restart(cluster.node(1));
+      await db.transaction(async (tx) => {
+        while ((await nodeId()) !== 1) await tx.get(`at ${cluster.now}`);
+        await tx.set('k', 'new');
+      });
+      expect(await db.get('k')).toBe('new');
+    },
+    { options: { read: 'stale' } },
+  ));
