@@ -91,6 +91,8 @@ export interface Socket {
   /** Pauses and resumes the delivery of data (TCP back-pressure). */
   pause(): void;
   resume(): void;
+  /** Tells the other end that its input waits in a queue that moves. Only a virtual connection can. */
+  reportProgress?(): void;
   /** Sends the queued bytes, then FIN. */
   end(): void;
   /** Closes the connection at once. Queued bytes are lost. */

@@ -10,7 +10,7 @@
  *                      `id 0`, a newline               the client has closed the connection
  *     to the client    `id reply`                      a reply, or its last part
  *                      `id+part`                       an earlier part of a reply
- *                      `id!n`                          credit for n further bytes of input
+ *                      `id!n`                          credit for n further bytes of input; n may be negative
  *                      `id.`                           the node has closed the connection
  *
  * Invariants: a connection sends no input beyond its credit, which starts at `windowBytes`. So once connection 1 has

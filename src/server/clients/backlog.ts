@@ -20,21 +20,24 @@ export class Backlog {
   hasFin = false;
   /** Seconds in which the client read nothing. Counted in `checkStall` calls, so a pause of the node does not count. */
   stallSeconds = 0;
+  readonly blockBytes: number;
   readonly #lease: Lease;
   readonly #replyPool: Pool;
   #blocks: Buffer[] = [];
   /** The number of bytes used in the last block. */
-  #lastBlockBytes = blockBytes;
+  #lastBlockBytes: number;
   #lastUnsentBytes = 0;
   #lastInFlightBytes: number | undefined;
 
-  constructor({ pools }: ClientMemory) {
+  constructor({ pools }: ClientMemory, bytesPerBlock = blockBytes) {
+    this.blockBytes = bytesPerBlock;
+    this.#lastBlockBytes = bytesPerBlock;
     this.#lease = new Lease(pools.backlogs);
     this.#replyPool = pools.replies;
   }
 
   get bytes(): number {
-    return this.#blocks.length * blockBytes;
+    return this.#blocks.length * this.blockBytes;
   }
 
   /** Whether the node has to stop reading. */
@@ -55,12 +58,12 @@ export class Backlog {
   /** Appends a copy of a chunk to the backlog. */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
-      if (this.#lastBlockBytes === blockBytes) {
-        this.#blocks.push(Buffer.allocUnsafeSlow(blockBytes));
+      if (this.#lastBlockBytes === this.blockBytes) {
+        this.#blocks.push(Buffer.allocUnsafeSlow(this.blockBytes));
         this.#lease.resize(this.bytes);
         this.#lastBlockBytes = 0;
       }
-      const piece = chunk.subarray(at, at + blockBytes - this.#lastBlockBytes);
+      const piece = chunk.subarray(at, at + this.blockBytes - this.#lastBlockBytes);
       this.#blocks.at(-1)!.set(piece, this.#lastBlockBytes);
       this.#lastBlockBytes += piece.length;
       at += piece.length;

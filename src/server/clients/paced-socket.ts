@@ -116,6 +116,10 @@ export class PacedSocket implements Socket {
     this.#socket.pause();
   }
 
+  reportProgress(): void {
+    this.#socket.reportProgress?.();
+  }
+
   resume(): void {
     this.#socket.resume();
   }

@@ -39,6 +39,8 @@ const minBytesPerMs = 2_000;
 const maxIdleMs = 500;
 /** The maximum lag added per loop iteration, so that a pause of the node is not blamed on a client. */
 const tickMs = 20;
+/** The least time between reports of progress. A client probes a node after a second of silence. */
+const reportMs = 250;
 /** The name of a command in either protocol, after any SEQ prefix. A wrong guess changes only the order of senders. */
 const commandNamePattern = /^(?:\*\d+\r\n\$\d+\r\n|SEQ \d+ (?:FROM \d+ )?(?:ORDERED )?)?([a-z_]+)[ \r]/i;
 const headBytes = 80;
@@ -73,6 +75,7 @@ export class Throttle {
   /** Whether senders are crowded. It stays set until they fit the budget, or waiting senders would flood in at once. */
   #isCrowded = false;
   #checkedAt = 0;
+  #reportedAt = 0;
   #timer: Timer | undefined;
 
   /** `onThrottleChanged` is called when the result of `isThrottled` changes for a connection. */
@@ -118,6 +121,7 @@ export class Throttle {
       idleMs: 0,
       inputBytes: 0,
     };
+    if (sender.bytes > 0 && !sender.waits) this.#reportProgress(now);
     const isNewWhileFull = this.#isBudgetUsedUp && sender.bytes === 0;
     this.#senders.set(connection, sender);
     sender.bytes += bytes;
@@ -125,6 +129,16 @@ export class Throttle {
     sender.lagMs = Math.max(sender.lagMs - bytes / minBytesPerMs, 0);
     this.#iterationBytes += bytes;
     if (isNewWhileFull || this.#iterationBytes >= iterationBytes) this.#setWaiting(connection, sender, true);
+  }
+
+  /**
+   * Without this, waiting clients take the node for frozen, and send their transactions again. A node that reads no
+   * sender reports nothing, so its clients still leave.
+   */
+  #reportProgress(now: number): void {
+    if (now - this.#reportedAt < reportMs) return;
+    this.#reportedAt = now;
+    for (const [{ socket }, { waits }] of this.#senders) if (waits) socket.reportProgress?.();
   }
 
   /** Records whether a chunk starts a plain command. Short chunks count, as some clients send the value separately. */

@@ -188,6 +188,18 @@ describe('a shared socket', () => {
     await expectNothingLeft();
   });
 
+  it('takes credit back from connections beyond its memory, but accepts their first window', async () => {
+    const { share, expectNothingLeft } = await start();
+    for (let round = 0; round < 2; round++) {
+      const client = await share();
+      const lines = await client.send(Array.from({ length: 100 }, (_, at) => frame(at + 1, 'PING\n')).join(''));
+      expect(lines.filter((line) => line.endsWith('!-61440'))).toHaveLength(15);
+      expect(await client.send(frame(100, `SET k ${'v'.repeat(windowBytes - 12)}\n`))).toContain('100 OK');
+      client.socket.destroy();
+      await expectNothingLeft();
+    }
+  });
+
   it('frees the output that a client has not read when it disconnects', async () => {
     const { cluster, node, share, leased, expectNothingLeft } = await start();
     await cluster.ask(node, `SET k ${'v'.repeat(15_000)}`);

@@ -10,7 +10,8 @@ const newPool = () =>
     () => {},
     () => {},
   );
-const newConnection = () => fake<Connection>({ inputBytes: 0, uncountedBytes: 0 });
+const newConnection = () =>
+  fake<Connection>({ inputBytes: 0, uncountedBytes: 0, socket: fake<Connection['socket']>({}) });
 const value = 'v'.repeat(65_536);
 
 it.each([

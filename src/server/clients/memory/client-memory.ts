@@ -29,6 +29,8 @@ type PoolName = keyof ReturnType<typeof clientPoolBytes>;
 
 export class ClientMemory {
   readonly pools: Readonly<Record<PoolName, Pool>>;
+  /** The virtual connections that have a full window (../multiplex/virtual-socket.ts). */
+  fullWindowCount = 0;
   readonly #replica: ReplicaApi;
   #timer: Timer | undefined;
 

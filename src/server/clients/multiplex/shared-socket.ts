@@ -195,11 +195,14 @@ export class SharedSocket implements Carrier, Holder {
   }
 
   /** Half of the pool stays for clients that write a whole pipeline before they read (backlog.ts). */
-  get spareCreditBytes(): number {
+  spareCreditBytes(unpacedBytes: number): number {
     if (!this.#hasLoggedIn) return 0;
     const { bytes, pool } = this.#lentCredit;
     const maxBytes = Math.min(maxLentBytes, Math.floor(this.#recentInputBytes));
-    return Math.max(0, Math.min(maxBytes - bytes, Math.floor(pool.limitBytes / 2) - pool.bytes));
+    return Math.max(
+      0,
+      Math.min(Math.max(maxBytes - bytes, unpacedBytes), Math.floor(pool.limitBytes / 2) - pool.bytes),
+    );
   }
 
   lend(bytes: number): void {

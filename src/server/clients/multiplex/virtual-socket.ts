@@ -7,6 +7,9 @@
  * Long input is delivered in full blocks, as a real socket would read it, and the client always has credit for one. By
  * such a block the throttle recognizes a long request before the store takes any of it.
  *
+ * A throttled connection holds its window in two blocks of the pool `backlogs`. Once full windows could fill a third of
+ * the pool, further connections get a narrow one, whose two blocks are less than one read of a real socket.
+ *
  * Invariant: the client's credit and the input that is held here are at most a window and a block, plus what the shared
  * socket has lent.
  */
@@ -21,12 +24,17 @@ const maxUnqueuedBytes = 16 * 1024;
 /** Connections with long output send this much in turn, so long replies delay a short one only by that. */
 export const quotaBytes = 64 * 1024;
 
+const fullWindow = { bytes: windowBytes, blockBytes };
+const narrowWindow = { bytes: windowBytes / 4, blockBytes: blockBytes / 4 };
+/** The credit after a pause. Others wait for this connection's turn to end, so it should need few round trips. */
+const turnBytes = 256 * 1024;
+
 /** What a virtual connection needs from its shared socket. */
 export interface Carrier {
   readonly socket: Socket;
   readonly memory: ClientMemory;
-  /** The credit beyond their windows that the connections may still get. */
-  readonly spareCreditBytes: number;
+  /** The credit beyond their windows that the connections may still get. Only memory limits `unpacedBytes`. */
+  spareCreditBytes(unpacedBytes: number): number;
   lend(bytes: number): void;
   /** Asks for a call of `takeFrames` and `afterSending`. */
   schedule(connection: VirtualSocket): void;
@@ -45,12 +53,16 @@ export class VirtualSocket implements Socket {
   /** The first output, unless it has followed the socket's login. */
   outputBeforeLogin = '';
   readonly #carrier: Carrier;
+  #window = fullWindow;
   #isAdmitted = false;
+  /** The change of credit that the client has not been told yet. */
+  #unsentCreditBytes = 0;
   /** The input that has arrived before the node serves this connection, as Latin-1 text. */
   #earlyInput = '';
   #handlers: SocketHandlers | undefined;
   #state: 'open' | 'ending' | 'ended' | 'closed' = 'open';
   #isPaused = false;
+  #hasPausedSinceCredit = false;
   #heldInput: Backlog | undefined;
   /** Whether the node has taken a block of `#heldInput`, so the throttle has seen the request. */
   #hasDeliveredBlock = false;
@@ -61,6 +73,8 @@ export class VirtualSocket implements Socket {
   #lastOutput = '';
   #outputBytes = 0;
   #owesDrain = false;
+  /** Whether to send a credit frame even if it adds nothing. */
+  #owesProgress = false;
 
   constructor(carrier: Carrier, id: number) {
     this.#carrier = carrier;
@@ -92,14 +106,22 @@ export class VirtualSocket implements Socket {
     this.#handlers = handlers;
   }
 
+  /** Credit that a narrow window has taken back may have been used already. */
   hasCreditFor(bytes: number): boolean {
-    return bytes <= this.#creditBytes;
+    return bytes <= this.#creditBytes + windowBytes - this.#window.bytes;
   }
 
-  /** Called once the socket has logged in, and the node serves this connection. */
+  /** Chooses the window, once the socket has logged in. The client learns of it before its first reply. */
   admit(): void {
     if (this.#state === 'closed') return;
+    const { memory } = this.#carrier;
     this.#isAdmitted = true;
+    if ((memory.fullWindowCount + 1) * 2 * blockBytes <= memory.pools.backlogs.limitBytes / 3) memory.fullWindowCount++;
+    else {
+      this.#window = narrowWindow;
+      this.#unsentCreditBytes = narrowWindow.bytes - windowBytes;
+      this.#creditBytes += this.#unsentCreditBytes;
+    }
     const input = Buffer.from(this.#earlyInput, 'latin1');
     this.#earlyInput = '';
     if (input.length > 0) this.#deliverOrHold(input);
@@ -115,9 +137,9 @@ export class VirtualSocket implements Socket {
   }
 
   #deliverOrHold(bytes: Uint8Array): void {
-    const beginsBlock = this.#missingBytes > 0 && bytes.length + this.#missingBytes >= blockBytes;
+    const beginsBlock = this.#missingBytes > 0 && bytes.length + this.#missingBytes >= this.#window.blockBytes;
     if (this.#isPaused || this.#heldInput || beginsBlock) {
-      this.#heldInput ??= new Backlog(this.#carrier.memory);
+      this.#heldInput ??= new Backlog(this.#carrier.memory, this.#window.blockBytes);
       this.#heldInput.push(bytes);
       while (this.#hasBlock) this.deliverHeldInput();
     } else this.#handlers!.data(bytes);
@@ -126,16 +148,23 @@ export class VirtualSocket implements Socket {
 
   get #hasBlock(): boolean {
     const held = this.#heldInput;
-    return !this.#isPaused && held !== undefined && held.bytes > (this.#missingBytes > 0 ? blockBytes : 0);
+    return !this.#isPaused && held !== undefined && held.bytes > (this.#missingBytes > 0 ? held.blockBytes : 0);
   }
 
   pause(): void {
     this.#isPaused = true;
+    this.#hasPausedSinceCredit = true;
   }
 
   resume(): void {
     this.#isPaused = false;
     this.#readOn();
+  }
+
+  reportProgress(): void {
+    if (this.#state !== 'open') return;
+    this.#owesProgress = true;
+    this.#carrier.schedule(this);
   }
 
   #readOn(): void {
@@ -147,23 +176,33 @@ export class VirtualSocket implements Socket {
   get #needsCredit(): boolean {
     if (this.#state !== 'open' || this.#isPaused) return false;
     if (this.#heldInput && (!this.#hasDeliveredBlock || this.#hasBlock)) return false;
-    return this.#creditBytes < Math.max(blockBytes, this.#missingBytes + this.waitingBytes);
+    return this.#creditBytes < Math.max(this.#window.blockBytes, this.#missingBytes + this.waitingBytes);
   }
 
   #setCredit(bytes: number): void {
-    const lentBytes = Math.max(bytes, windowBytes) - Math.max(this.#creditBytes, windowBytes);
+    const lentBytes = Math.max(bytes, this.#window.bytes) - Math.max(this.#creditBytes, this.#window.bytes);
     if (lentBytes !== 0) this.#carrier.lend(lentBytes);
     this.#creditBytes = bytes;
   }
 
   /** The client may keep its credit for ever, so only input that already waits gets more than the window. */
-  #takeCreditFrame(): string {
-    if (!this.#needsCredit) return '';
-    const maxBytes = Math.max(this.#creditBytes, windowBytes) + this.#carrier.spareCreditBytes;
-    const bytes = Math.min(Math.max(this.#missingBytes + this.waitingBytes, windowBytes), maxBytes);
-    const addedBytes = bytes - this.#creditBytes;
+  #renewCredit(): void {
+    const ownBytes = Math.max(this.#creditBytes, this.#window.bytes);
+    const unpacedBytes = (this.#hasPausedSinceCredit ? turnBytes : windowBytes) - ownBytes;
+    const maxBytes = ownBytes + this.#carrier.spareCreditBytes(unpacedBytes);
+    this.#hasPausedSinceCredit = false;
+    const bytes = Math.min(Math.max(this.#missingBytes + this.waitingBytes, this.#window.bytes), maxBytes);
+    this.#unsentCreditBytes += bytes - this.#creditBytes;
     this.#setCredit(bytes);
-    return addedBytes === 0 ? '' : `${this.id}${FrameKind.credit}${addedBytes}\n`;
+  }
+
+  #takeCreditFrame(): string {
+    if (this.#needsCredit) this.#renewCredit();
+    const bytes = this.#unsentCreditBytes;
+    if (bytes === 0 && !this.#owesProgress) return '';
+    this.#unsentCreditBytes = 0;
+    this.#owesProgress = false;
+    return `${this.id}${FrameKind.credit}${bytes}\n`;
   }
 
   write(bytes: Uint8Array): void {
@@ -239,6 +278,7 @@ export class VirtualSocket implements Socket {
   close(): () => void {
     this.#state = 'closed';
     this.#setCredit(0);
+    if (this.#isAdmitted && this.#window === fullWindow) this.#carrier.memory.fullWindowCount--;
     this.#heldInput?.clear();
     this.#heldInput = undefined;
     this.#output.clear();
