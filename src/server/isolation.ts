@@ -8,8 +8,11 @@
  */
 
 import type { NodeOptions } from '../config/options.js';
+import type { Client } from '../executor/client.js';
+import { SWITCH_MASTER } from '../protocol/sentinel.js';
 import type { ReplicaApi } from '../replica/api.js';
 import type { Connections } from './clients/connections.js';
+import { hostOf } from './users/journal.js';
 
 interface Dependencies {
   readonly connections: Connections;
@@ -24,10 +27,29 @@ const minLeaderlessElections = 6;
 export const reachesLeader = ({ consensus, id, links }: ReplicaApi): boolean =>
   consensus.leader === id || links.isUp(consensus.leader);
 
+const isIoredis = ({ libraryName }: Client): boolean => libraryName.startsWith('ioredis');
+const originOf = (client: Client): string =>
+  `${hostOf(client.remote)} ${isIoredis(client) ? 'ioredis' : client.libraryName}`;
+
+/**
+ * ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one.
+ * Closing would only harm it: a worker of BullMQ 5 can stop for good while no sentinel names a master. An older ioredis
+ * does not name its library, but BullMQ names the worker's connection.
+ */
+function clientsThatFollowLeader(clients: readonly Client[]): Client[] {
+  const origins = new Set(
+    clients.filter(({ subscriptions }) => subscriptions.channel.has(SWITCH_MASTER)).map(originOf),
+  );
+  return clients.filter(
+    (client) => (isIoredis(client) || client.name.startsWith('bull:')) && origins.has(originOf(client)),
+  );
+}
+
 export class Isolation {
   readonly #node: Dependencies;
   #leaderlessSince: number | undefined;
   #isIsolated = false;
+  #wasLastLeader = false;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -43,6 +65,7 @@ export class Isolation {
     if (reachesLeader(replica)) {
       this.#leaderlessSince = undefined;
       this.#isIsolated = false;
+      this.#wasLastLeader = replica.consensus.leader === replica.id;
     } else this.#leaderlessSince ??= replica.now();
   }
 
@@ -59,9 +82,10 @@ export class Isolation {
   /** In-process connections, which include those of the REST API, cannot move to another node. */
   #closeConnections(): void {
     const { connections, options } = this.#node;
+    const spared = new Set(this.#wasLastLeader ? clientsThatFollowLeader([...connections.byClient.keys()]) : []);
     let count = 0;
     for (const [client, { isEmbedded, takesInput }] of connections.byClient) {
-      if (client.protocol !== 'resp' || isEmbedded || !takesInput) continue;
+      if (client.protocol !== 'resp' || isEmbedded || !takesInput || spared.has(client)) continue;
       connections.closeWhenAnswered(client);
       count++;
     }

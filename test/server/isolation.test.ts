@@ -62,6 +62,26 @@ it('answers the lookups of Sentinel and the handshake of a returning client at o
   expect(cluster.now - began).toBeLessThan(200);
 });
 
+const ioredis = 'CLIENT SETINFO LIB-NAME ioredis';
+const goRedis = 'CLIENT SETINFO LIB-NAME go-redis';
+
+it.each([
+  ['leader', ioredis, ioredis, '+switch-master', false],
+  ['leader', 'CLIENT SETNAME bull:cQ==', 'PING', '+switch-master', false],
+  ['leader', 'PING', 'PING', '+switch-master', true],
+  ['leader', ioredis, ioredis, 'news', true],
+  ['leader', ioredis, goRedis, '+switch-master', true],
+  ['leader', goRedis, goRedis, '+switch-master', true],
+  ['follower', ioredis, ioredis, '+switch-master', true],
+] as const)('spares only clients that follow the leader: %s, %s beside %s on %s', async (role, own, other, channel, isClosed) => {
+  const { cluster, [role]: node } = await started();
+  const client = await listen(cluster, node, own);
+  await listen(cluster, node, other, `SUBSCRIBE ${channel}`);
+  cluster.partition(node);
+  await cluster.sleep(8_000);
+  expect(client.closed).toBe(isClosed);
+});
+
 it.each<Partial<NodeOptions>>([
   { keepConnections: true },
   { read: 'stale' },
