@@ -69,3 +69,15 @@ it('reads what its transactions have committed on the distant node meanwhile, al
     },
     { options: { read: 'stale' } },
   ));
+
+it('stops a comparison when it is closed', () =>
+  inCluster(async (cluster) => {
+    const { db, wires } = await displacedClient(cluster);
+    cluster.restart(cluster.node(1));
+    await cluster.sleep(6_000);
+    await db.get('k');
+    await db.close();
+    const wireCount = wires.length;
+    await cluster.sleep(3_000);
+    expect(wires).toHaveLength(wireCount);
+  }));
