@@ -151,7 +151,8 @@ describe('rounds', () => {
     expect(await client.ask(incr('never'))).toMatch(/^ERR CLUSTERDOWN .*nothing was done$/);
     cluster.heal();
     await cluster.leader(60_000);
-    expect(await client.ask(incr('never'))).toBe('(integer) 1');
+    // The node has closed the connection while it had no leader.
+    expect(await pipeline(cluster, cluster.node(1), [incr('never')])).toEqual(['(integer) 1']);
   });
 
   it('the leader keeps serving after its own batch times out while waiting for a round', async () => {
