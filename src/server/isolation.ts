@@ -28,21 +28,21 @@ export const reachesLeader = ({ consensus, id, links }: ReplicaApi): boolean =>
   consensus.leader === id || links.isUp(consensus.leader);
 
 const isIoredis = ({ libraryName }: Client): boolean => libraryName.startsWith('ioredis');
-const originOf = (client: Client): string =>
-  `${hostOf(client.remote)} ${isIoredis(client) ? 'ioredis' : client.libraryName}`;
+const originOf = (client: Client): string => `${hostOf(client.remote)} ${isIoredis(client)}`;
 
 /**
- * ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one.
- * Closing would only harm it: a worker of BullMQ 5 can stop for good while no sentinel names a master. An older ioredis
- * does not name its library, but BullMQ names the worker's connection.
+ * A worker of BullMQ 5 stops for good if its blocking connection is closed while no sentinel names a master. BullMQ
+ * names that connection by its prefix, its queue in Base64, and optionally its worker.
  */
+const isBullWorker = ({ name, libraryName }: Client): boolean =>
+  /^(ioredis|$)/.test(libraryName) && /:([A-Za-z\d+/=]{4})+(:w:|$)/.test(name);
+
+/** ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one. */
 function clientsThatFollowLeader(clients: readonly Client[]): Client[] {
   const origins = new Set(
     clients.filter(({ subscriptions }) => subscriptions.channel.has(SWITCH_MASTER)).map(originOf),
   );
-  return clients.filter(
-    (client) => (isIoredis(client) || client.name.startsWith('bull:')) && origins.has(originOf(client)),
-  );
+  return clients.filter((client) => isIoredis(client) && origins.has(originOf(client)));
 }
 
 export class Isolation {
@@ -85,7 +85,8 @@ export class Isolation {
     const spared = new Set(this.#wasLastLeader ? clientsThatFollowLeader([...connections.byClient.keys()]) : []);
     let count = 0;
     for (const [client, { isEmbedded, takesInput }] of connections.byClient) {
-      if (client.protocol !== 'resp' || isEmbedded || !takesInput || spared.has(client)) continue;
+      if (client.protocol !== 'resp' || isEmbedded || !takesInput || spared.has(client) || isBullWorker(client))
+        continue;
       connections.closeWhenAnswered(client);
       count++;
     }

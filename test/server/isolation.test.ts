@@ -68,12 +68,14 @@ const goRedis = 'CLIENT SETINFO LIB-NAME go-redis';
 it.each([
   ['leader', ioredis, ioredis, '+switch-master', false],
   ['leader', 'CLIENT SETNAME bull:cQ==', 'PING', '+switch-master', false],
+  ['follower', 'CLIENT SETNAME {app}:cQ==:w:one', 'PING', 'news', false],
+  ['leader', 'CLIENT SETNAME app:1', 'PING', 'news', true],
   ['leader', 'PING', 'PING', '+switch-master', true],
   ['leader', ioredis, ioredis, 'news', true],
   ['leader', ioredis, goRedis, '+switch-master', true],
   ['leader', goRedis, goRedis, '+switch-master', true],
   ['follower', ioredis, ioredis, '+switch-master', true],
-] as const)('spares only clients that follow the leader: %s, %s beside %s on %s', async (role, own, other, channel, isClosed) => {
+] as const)('spares only BullMQ workers, and clients that follow the leader: %s, %s beside %s on %s', async (role, own, other, channel, isClosed) => {
   const { cluster, [role]: node } = await started();
   const client = await listen(cluster, node, own);
   await listen(cluster, node, other, `SUBSCRIBE ${channel}`);

@@ -11,8 +11,8 @@ import { Dice } from '../store/dice.js';
 /** Longer than the request timeout. */
 const late = 6_000;
 
-async function start(seed: string): Promise<{ cluster: SimCluster; leader: SimNode; follower: SimNode }> {
-  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm']);
+async function start(seed: string, options = {}): Promise<{ cluster: SimCluster; leader: SimNode; follower: SimNode }> {
+  const cluster = new SimCluster(seed, ['wasm', 'wasm', 'wasm'], options);
   cluster.startAll();
   await cluster.leader();
   while ((await cluster.ask(cluster.node(1), 'PEXPIRE nothing 1')) !== '(integer) 0') await cluster.sleep(50);
@@ -47,8 +47,8 @@ describe('without a majority', () => {
   it.each([
     'leader',
     'follower',
-  ] as const)('a %s reports accurately whether a command may have run, and closes no connection', async (role) => {
-    const { cluster, leader, follower } = await start(`outcomes ${role}`);
+  ] as const)('a %s reports accurately whether a command may have run, and --keep-connections closes none', async (role) => {
+    const { cluster, leader, follower } = await start(`outcomes ${role}`, { keepConnections: true });
     const node = role === 'leader' ? leader : follower;
     expect(await cluster.ask(node, 'SET source 1')).toBe('OK');
     const others = cluster.nodes.filter((other) => other !== node);
