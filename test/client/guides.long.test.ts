@@ -221,6 +221,24 @@ it('job queue: three runs at once put each dead letter back once', async () => {
   expect(await db.xlen('mail/old/dead')).toBe(0);
 });
 
+it('job queue: a reminder is cancelled, and three processes share one recurring job', async () => {
+  const db = connect(cluster.node(1).address, {
+    token: logins.get('job-queue')!.DISTRIBUTED_TOKEN,
+    timeoutMs: 120_000,
+  });
+  onTestFinished(() => db.close());
+  const [connecting] = blockOf('job-queue', 2).split('const deadLetter');
+  await prints(
+    start('job-queue', (code) => connecting + code.replace(/await db.unschedule.*\)/, 'console.log($&)'), 4),
+    'true',
+  );
+  const edit = (code: string) => connecting + code.replace('3_600_000', '200').replace('delete: true', '');
+  for (const _ of [1, 2, 3]) start('job-queue', edit, 5);
+  await until('ten digests', 120_000, async () => (await db.xlen('mail/digests')) >= 10);
+  const times = (await db.xrange('mail/digests')).map(({ id }) => Number.parseInt(id, 10));
+  expect(times.at(-1)! - times[0]!).toBeGreaterThan(190 * (times.length - 1));
+});
+
 it('job queue: the relay adds one BullMQ job for an entry that it gets twice', async () => {
   const relay = blockOf('job-queue', 1)
     .replace("'relay' }", "'relay', claimAfterMs: 200 }")

@@ -1,5 +1,5 @@
 /** `advanceTime`, and a test server under fake timers. */
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { ask, clientOf, started } from './support.js';
@@ -86,4 +86,26 @@ it("works under the runner's fake timers", async () => {
 
 it.each([-1, Number.NaN, 1e16, '5', undefined])('refuses to advance by %s', async (ms) => {
   await expect((await started()).advanceTime(ms as number)).rejects.toThrow('advanceTime takes milliseconds from 0');
+});
+
+it.each([
+  { backoff: { delayMs: hourMs } },
+  {},
+])('advanceTime starts a scheduled job and its retries: %j', async (own) => {
+  const [server, other] = [await started(), await started()];
+  const db = connect(server.address);
+  onTestFinished(() => db.close());
+  const [failures, hours] = [new EventEmitter(), [] as number[]];
+  const options = { group: 'g', claimAfterMs: hourMs, ...own, onError: () => failures.emit('failed') };
+  db.work('jobs', options, async () => {
+    hours.push(hoursAhead(await ask(server, 'TIME')));
+    throw new Error('not yet');
+  });
+  await db.schedule('jobs', { n: '1' }, { name: 'a', delayMs: hourMs });
+  for (const round of [0, 1, 2, 3]) {
+    if (round === 2) await other.advanceTime(2 * hourMs);
+    if (round === 2) for (let trips = 0; trips < 20; trips++) await db.set('trips', `${trips}`);
+    await Promise.all([once(failures, 'failed'), server.advanceTime(2 * hourMs)]);
+  }
+  expect(hours).toEqual([2, 4, 6, 8]);
 });

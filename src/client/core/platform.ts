@@ -1,4 +1,5 @@
 /** The client's clock, timers and network, provided by Node.js (real-platform.ts) or by the simulator. */
+import type { TestServerChange } from '../../protocol/test-channel.js';
 import type { Address } from '../address.js';
 
 export interface Timer {
@@ -45,7 +46,7 @@ export interface Platform {
   random(): number;
   warn?(text: string): void;
   /** Implements `Core.onTestServerChange`. Returns a function that stops listening. */
-  onTestServerChange?(listener: () => void): () => void;
+  onTestServerChange?(listener: (change: TestServerChange) => void): () => void;
   /**
    * Opens a connection. Rejects with an Error that begins with the address; its `cause` is the socket error, if any.
    */

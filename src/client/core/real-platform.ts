@@ -3,7 +3,7 @@ import { channel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { leaseClock } from '../../base/lease-clock.js';
-import { TEST_SERVER_CHANGE } from '../../protocol/test-channel.js';
+import { TEST_SERVER_CHANGE, type TestServerChange } from '../../protocol/test-channel.js';
 import { longestTimerMs } from '../connection.js';
 import type { Platform } from './platform.js';
 
@@ -24,7 +24,8 @@ export const realPlatform = (open: Platform['open']): Platform => ({
   afterInput: (callback) => void setImmediate(callback),
   random: Math.random,
   warn,
-  onTestServerChange(listener) {
+  onTestServerChange(onChange) {
+    const listener = (change: unknown) => onChange(change as TestServerChange);
     const changes = channel(TEST_SERVER_CHANGE);
     changes.subscribe(listener);
     return () => void changes.unsubscribe(listener);

@@ -18,10 +18,10 @@ interface Side {
 
 const together = (count: number, work: () => Promise<unknown>) => Promise.all(Array.from({ length: count }, work));
 
-const work: Side = {
-  title: 'work',
+const working = (title: string, add: (db: Db, name: string) => Promise<unknown>): Side => ({
+  title,
   async prepare(db, count) {
-    await together(count, () => db.json.xadd('jobs', { data }, { timeoutMs: 60_000 }));
+    await Promise.all(Array.from({ length: count }, (_, n) => add(db, `${n}`)));
     let started = 0;
     return () => {
       const options = { group: 'workers', concurrency: loops, delete: true };
@@ -29,7 +29,7 @@ const work: Side = {
       return worker.closed;
     };
   },
-};
+});
 
 const consume: Side = {
   title: 'consume and xack',
@@ -58,13 +58,15 @@ const popping = (title: string, pop: (db: Db) => Promise<unknown>): Side => ({
   },
 });
 
-const bullmq: Side = {
-  title: 'BullMQ',
+const bullmqWith = (title: string, delay: number): Side => ({
+  title,
   async prepare(_, count, { host, port }) {
     const { Queue, Worker } = loadPackage<BullMq>('test/redis', 'bullmq');
     const connection = { host, port };
     const queue = new Queue('jobs', { connection });
-    await queue.addBulk(Array.from({ length: count }, () => ({ name: 'job', data, opts: { removeOnComplete: true } })));
+    await queue.addBulk(
+      Array.from({ length: count }, () => ({ name: 'job', data, opts: { removeOnComplete: true, delay } })),
+    );
     await queue.close();
     const worker = new Worker('jobs', async () => 0, { connection, concurrency: loops, autorun: false });
     await worker.waitUntilReady();
@@ -76,14 +78,19 @@ const bullmq: Side = {
         worker.run().catch(reject);
       });
   },
-};
+});
 
+const bullmq = bullmqWith('BullMQ', 0);
 const sides = [
-  work,
+  working('work', (db) => db.json.xadd('jobs', { data }, { timeoutMs: 60_000 })),
+  working('work, scheduled jobs', (db, name) =>
+    db.json.schedule('jobs', { data }, { name, delayMs: 1, timeoutMs: 60_000 }),
+  ),
   consume,
   popping('blpop', (db) => db.json.blpop('jobs')),
   popping('blmove', (db) => db.json.blmove('jobs', 'taken', 'left', 'right')),
   bullmq,
+  bullmqWith('BullMQ, delayed jobs', 1),
 ];
 
 async function measureSide(address: Address, side: Side, count: number) {
