@@ -1,0 +1,118 @@
+/** Scheduled jobs on real nodes: at a real size, on a full store, and beside workers of 0.10. */
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import * as current from '../../../src/client/client.js';
+import {
+  Cluster,
+  type ClusterOptions,
+  hangMs,
+  Program,
+  removeDirectory,
+  temporaryDirectory,
+  until,
+} from '../../support/cluster.js';
+import { unpack } from '../../support/released.js';
+import { root } from '../../support/sources.js';
+import { rejectionOf, together } from '../transactions/support.js';
+
+const directory = temporaryDirectory();
+afterAll(() => removeDirectory(directory));
+
+async function start(options: ClusterOptions) {
+  const cluster = await Cluster.start(options);
+  onTestFinished(() => cluster.stop());
+  const addresses = cluster.nodes.map(({ address }) => address).join();
+  const open = ({ connect } = current) => {
+    const db = connect(addresses, { timeoutMs: hangMs });
+    onTestFinished(() => db.close());
+    return db;
+  };
+  return { cluster, addresses, open, db: open() };
+}
+
+function startWorker(addresses: string): Program {
+  const program = join(temporaryDirectory(), 'worker.mjs');
+  writeFileSync(
+    program,
+    `import { connect } from '${pathToFileURL(join(root, 'dist/client/client.js'))}';
+    connect('${addresses}').work('jobs', { group: 'g', concurrency: 64, claimAfterMs: 5_000 }, () => {});`,
+  );
+  const worker = new Program([], { program });
+  onTestFinished(() => worker.signal('SIGKILL'));
+  onTestFinished(() => removeDirectory(join(program, '..')));
+  return worker;
+}
+
+it('100,000 jobs enter their stream once and not early, through leader kills and crashes, beside a lock', async () => {
+  const { cluster, addresses, db, open } = await start({ size: 3 });
+  const count = 100_000;
+  const lock = await open().lock('bystander');
+  const workers = [startWorker(addresses), startWorker(addresses)];
+  const planAll = async (at: Date) => {
+    for (let from = 0; from < count; from += 1_000)
+      await db.transaction((tx) =>
+        together(1_000, (n) => tx.schedule('jobs', { n: `${from + n}` }, { name: `${from + n}`, at })),
+      );
+  };
+  // The first round tells how far ahead a time must be for all jobs to fall due together.
+  const startMs = Date.now();
+  await planAll(new Date(startMs + 86_400_000));
+  const dueMs = Date.now() + 2 * (Date.now() - startMs);
+  await planAll(new Date(dueMs));
+  for (const length of [1, 30_000, 60_000]) {
+    await until(`${length} entries`, 3 * hangMs, async () => (await db.xlen('jobs')) >= length);
+    const leader = await cluster.leader();
+    workers.shift()!.signal('SIGKILL');
+    await leader.kill();
+    workers.push(startWorker(addresses));
+    await leader.start();
+  }
+  await until('all jobs are done', 3 * hangMs, async () => {
+    const [group] = await db.command<Record<string, number>[]>('XINFO', 'GROUPS', 'jobs');
+    return group!['entries-read']! >= count && group!.pending === 0;
+  });
+  const entries = await db.xrange('jobs', { limit: 1 });
+  while (entries.length < count)
+    entries.push(...(await db.xrange('jobs', { after: entries.at(-1)!.id, limit: 10_000 })));
+  expect([await db.xlen('jobs'), new Set(entries.map(({ fields }) => fields.n)).size]).toEqual([count, count]);
+  expect(Number.parseInt(entries[0]!.id, 10)).toBeGreaterThanOrEqual(dueMs);
+  expect([await db.command('EXISTS', 'jobs(due)', 'jobs(scheduled)'), lock.signal.aborted]).toEqual([0, false]);
+}, 900_000);
+
+it.each([
+  ['large', { text: 'x'.repeat(20_000) }],
+  ['many', Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`${n}`, '']))],
+])('a store that is full of scheduled jobs with %s fields drains', async (_, fields) => {
+  const { db } = await start({ size: 1, args: ['--memory-limit', '8MB'] });
+  let [planned, handled] = [0, 0];
+  const fill = async () => {
+    for (;;) await db.schedule('jobs', fields, { name: `${planned++}`, delayMs: 0 });
+  };
+  for (const { code } of await together(20, () => rejectionOf(fill()))) expect(code).toBe('out-of-memory');
+  db.work('jobs', { group: 'g', concurrency: 20, delete: true }, () => handled++);
+  await until('all jobs are done', hangMs, () => handled === planned - 20);
+});
+
+it('workers of 0.10 and new ones share scheduled and failing jobs, on nodes of 0.10', async () => {
+  const old = join(directory, '0.10');
+  unpack('0.10', 'program', old);
+  symlinkSync(join(root, 'node_modules'), join(old, 'node_modules'));
+  const { db, open } = await start({ size: 3, program: join(old, 'dist/cli/main.js') });
+  const released = open(await import(pathToFileURL(join(old, 'dist/client/client.js')).href));
+  const options = { group: 'g', concurrency: 8, claimAfterMs: 1_000, delete: true, onError: () => {} };
+  const handler = (release: string) => (job: current.Job<string>) => {
+    if (job.deliveries <= Number(job.fields.n) % 3) throw new Error('not yet');
+    return job.commit((tx) => Promise.all([tx.rpush('done', [job.fields.n!]), tx.rpush(release, [job.id])]));
+  };
+  released.work('jobs', options, handler('old'));
+  open().work('jobs', { ...options, backoff: { delayMs: 700 } }, handler('new'));
+  await together(600, (n) => {
+    const plan = (on: Pick<current.Db, 'schedule'>) => on.schedule('jobs', { n: `${n}` }, { name: `${n}`, delayMs: n });
+    return n % 2 ? plan(db) : db.transaction(plan);
+  });
+  await until('all jobs are done', hangMs, async () => (await db.llen('done')) >= 600 && (await db.xlen('jobs')) === 0);
+  const done = await db.lrange('done');
+  expect([done.length, new Set(done).size, await db.command('EXISTS', 'old', 'new')]).toEqual([600, 600, 2]);
+});
