@@ -280,8 +280,10 @@ export interface StreamGroup {
   readonly name: Bytes;
   /** The entries that were never delivered. Null if deletions among them have made their number unknown. */
   readonly waiting: number | null;
-  /** The entries that were delivered, but not acknowledged. */
+  /** The entries that were delivered, but not acknowledged, except for `retries`. */
   readonly pending: number;
+  /** The entries that wait for another delivery, and that no worker holds. */
+  readonly retries: number;
   readonly oldestWaitingMs: number | null;
   readonly oldestPendingMs: number | null;
 }
@@ -293,6 +295,29 @@ export interface DeadLetters {
   readonly newestMs: number | null;
   /** Where the newest letter comes from. Those of `consume` do not tell. */
   readonly source: { readonly key: Bytes; readonly group: Bytes } | null;
+  /** The error of the newest letter, if its worker has kept it. */
+  readonly error: Bytes | null;
+}
+
+/** The jobs that `schedule` has planned for the stream `key`, which need not exist. */
+export interface Schedule {
+  readonly key: Bytes;
+  readonly count: number;
+  readonly nextTime: number | null;
+  /** Set if only one of the two keys exists, so that the jobs cannot run. */
+  readonly missingKey: Bytes | null;
+}
+
+/** Its texts are truncated to 500 characters. */
+export interface ScheduledJob {
+  readonly name: Bytes;
+  /** Null if the due time is missing, or is no date. */
+  readonly time: number | null;
+  /** Empty if they are missing, damaged or too large. */
+  readonly fields: readonly (readonly [field: Bytes, value: Bytes])[];
+  readonly bytes: number;
+  /** Whether fields were left out because of their number or size. */
+  readonly isCut: boolean;
 }
 
 export interface FailedJob {
@@ -425,6 +450,8 @@ export interface Requests {
   user: { request: Done; reply: { user: Bytes } };
   /** A queue's 10 most recently failed jobs. */
   failedJobs: { request: { base: Bytes }; reply: { jobs: readonly FailedJob[] } };
+  /** A stream's next 10 scheduled jobs. */
+  scheduledJobs: { request: { key: Bytes }; reply: { jobs: readonly ScheduledJob[] } };
   /** The source of a script or of a function's library; null if the cluster does not have it. */
   source: { request: Pick<Subject, 'kind' | 'name'>; reply: { source: Bytes | null } };
   /** Reads one key. `value` is null if the key does not exist. */
@@ -474,10 +501,16 @@ export interface Requests {
     request: { prefix: Bytes };
     reply: { locks: readonly Lock[]; isComplete: boolean; searched: number | null; isCut: boolean };
   };
-  /** Lists the consumer groups of streams, and dead letters. Each poll searches more keys, as for `locks`. */
+  /** Lists consumer groups, scheduled jobs and dead letters. Each poll searches more keys, as for `locks`. */
   streams: {
     request: { prefix: Bytes };
-    reply: { groups: readonly StreamGroup[]; deadLetters: readonly DeadLetters[]; isComplete: boolean; isCut: boolean };
+    reply: {
+      groups: readonly StreamGroup[];
+      deadLetters: readonly DeadLetters[];
+      schedules: readonly Schedule[];
+      isComplete: boolean;
+      isCut: boolean;
+    };
   };
   /** Lists BullMQ queues. Each poll searches more keys, as for `locks`. */
   queues: { request: { prefix: Bytes }; reply: { queues: readonly Queue[]; isComplete: boolean; isCut: boolean } };

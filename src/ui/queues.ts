@@ -60,8 +60,8 @@ async function readQueue(link: Link, base: Bytes): Promise<Queue | undefined> {
   return { base, isPaused: paused !== null, jobs, oldestMs: ages.length === 0 ? null : Math.max(...ages) };
 }
 
-const shortened = (text: Bytes): Bytes =>
-  text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength).replace(/[\ud800-\udbff]$/, '')}…`;
+export const shortened = (text: Bytes, maxLength = maxTextLength): Bytes =>
+  text.length <= maxLength ? text : `${text.slice(0, maxLength).replace(/[\ud800-\udbff]$/, '')}…`;
 
 /** Reads a queue's most recently failed jobs. A job's score is the time of its failure. */
 export async function readFailedJobs(link: Link, base: Bytes): Promise<FailedJob[]> {

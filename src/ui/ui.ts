@@ -22,6 +22,7 @@ import { deleteBatch, UsageTrackers } from './prefixes.js';
 import { UiError } from './problem.js';
 import { Queues, readFailedJobs } from './queues.js';
 import * as check from './requests.js';
+import { readScheduledJobs } from './schedules.js';
 import { readSource } from './scripts.js';
 import { Streams } from './streams.js';
 import { type Shell, Tab } from './tab.js';
@@ -95,6 +96,9 @@ class Api implements Routes {
     clients: (request) => this.#clients.read(check.bytes(request, 'filter')),
     user: async () => ({ user: await this.#monitor.link().read<Bytes>('ACL', 'WHOAMI') }),
     failedJobs: async (request) => ({ jobs: await readFailedJobs(this.#link(request), check.bytes(request, 'base')) }),
+    scheduledJobs: async (request) => ({
+      jobs: await readScheduledJobs(this.#link(request), check.bytes(request, 'key')),
+    }),
     source: async (request) => {
       const kind = check.oneOf(request, 'kind', ['script', 'function']);
       return { source: await readSource(this.#monitor.link(), kind, check.bytes(request, 'name')) };

@@ -59,6 +59,7 @@ type Query =
   | 'queues'
   | 'streams'
   | 'failedJobs'
+  | 'scheduledJobs'
   | 'usage'
   | 'activity'
   | 'running'

@@ -1,10 +1,10 @@
-/** The Queues view: BullMQ's jobs by state, the backlog of each consumer group, and dead letters. It only reads. */
+/** The Queues view: BullMQ's jobs by state, each group's backlog, scheduled jobs and dead letters. It only reads. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { DeadLetters, JobState, Queue, Requests, StreamGroup } from '../api.js';
+import type { DeadLetters, JobState, Queue, Requests, Schedule, StreamGroup } from '../api.js';
 import { hashOf, type View, type ViewProps } from './address.js';
 import { useQuery } from './connection.js';
-import { count, duration, fromInput, toInput } from './format.js';
+import { count, duration, fromInput, size, toInput } from './format.js';
 import { Disclosure, Empty, Loading, Notice, PrefixInput, Text } from './parts.js';
 
 const columns: readonly (readonly [label: string, ...JobState[]])[] = [
@@ -24,10 +24,11 @@ const groupColumns: readonly (readonly [label: string, (group: StreamGroup) => V
   ['Waiting', ({ waiting }) => (waiting === null ? 'some' : count(waiting))],
   ['Oldest pending', ({ oldestPendingMs }) => age(oldestPendingMs)],
   ['Pending', ({ pending }) => count(pending)],
+  ['Waiting to retry', ({ retries }) => count(retries)],
 ];
 
 const hasStreams = (reply: Requests['streams']['reply'] | undefined): boolean =>
-  Boolean(reply?.groups.length || reply?.deadLetters.length);
+  Boolean(reply?.groups.length || reply?.schedules.length || reply?.deadLetters.length);
 
 /** Whether to show the Queues tab: if a queue exists, or if the search is denied, so the user can type a prefix. */
 export function useHasQueues(view: View): boolean {
@@ -62,7 +63,8 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
       {failure?.code === 'denied' && <Empty title="No permission">Type a prefix that your user may list.</Empty>}
       {replies.every((one) => one?.isComplete) && !reply?.queues.length && !hasStreams(streams.reply) && (
         <Empty title="No queue was found">
-          This view shows streams with consumer groups, and BullMQ queues, whose keys begin like bull:mail:
+          This view shows streams with consumer groups or scheduled jobs, and BullMQ queues, whose keys begin like
+          bull:mail:
         </Empty>
       )}
       <Table labels={['Queue', 'Oldest waiting', ...columns.map(([label]) => label)]} rows={reply?.queues.map(row)} />
@@ -84,6 +86,19 @@ export function QueuesView({ place: { typed }, go }: ViewProps) {
         labels={['Stream and group', ...groupColumns.map(([label]) => label)]}
         rows={streams.reply?.groups.map(groupRow)}
       />
+      <Table labels={['Scheduled jobs', 'Count', 'Next due']} rows={streams.reply?.schedules.map(scheduleRow)} />
+      {streams.reply?.schedules.map(({ key }) => (
+        <Disclosure
+          key={key}
+          summary={
+            <>
+              Next scheduled jobs of <Text bytes={key} />
+            </>
+          }
+        >
+          <ScheduledJobs stream={key} />
+        </Disclosure>
+      ))}
       <Table
         labels={['Dead letters', 'Count', 'Newest', 'Newest from']}
         rows={streams.reply?.deadLetters.map(deadLettersRow)}
@@ -134,13 +149,84 @@ function groupRow(group: StreamGroup) {
   );
 }
 
-function deadLettersRow({ key, count: length, newestMs, source }: DeadLetters) {
+function Due({ time }: { readonly time: number | null }) {
+  if (time === null) return <span class="muted">–</span>;
+  const leftMs = time - Date.now();
+  return (
+    <time dateTime={new Date(time).toISOString()}>
+      {leftMs > 0 ? `in ${duration(leftMs)}` : `${duration(-leftMs)} overdue`}{' '}
+      <span class="muted small">
+        {new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'long' })}
+      </span>
+    </time>
+  );
+}
+
+function scheduleRow({ key, count: length, nextTime, missingKey }: Schedule) {
+  return (
+    <tr key={key}>
+      <td>
+        <a href={hashOf('Keys', { typed: toInput(`${key}(`) })}>
+          <Text bytes={key} />
+        </a>
+        {missingKey !== null && (
+          <p class="bad">
+            These jobs cannot run, because <Text bytes={missingKey} /> is missing.
+          </p>
+        )}
+      </td>
+      <td data-label="Count">{count(length)}</td>
+      <td data-label="Next due" class="due">
+        <Due time={nextTime} />
+      </td>
+    </tr>
+  );
+}
+
+function ScheduledJobs({ stream }: { readonly stream: Schedule['key'] }) {
+  const { reply, failure } = useQuery('scheduledJobs', { key: stream }, { isActive: true, intervalMs: 2000 });
+  return (
+    <>
+      <Notice>{failure?.message}</Notice>
+      <Loading reply={reply} failure={failure} />
+      <ol>
+        {reply?.jobs.map(({ name, time, fields, bytes, isCut }, i) => (
+          <li key={i}>
+            <b>
+              <Text bytes={name} />
+            </b>{' '}
+            <Due time={time} />
+            <p class="job-fields">
+              {fields.map(([field, value], j) => (
+                <span key={j}>
+                  <span class="muted">
+                    <Text bytes={field} />:
+                  </span>{' '}
+                  <Text bytes={value} />
+                </span>
+              ))}
+              {isCut && <span class="muted">… {size(bytes)} in all</span>}
+              {!isCut && fields.length === 0 && <span class="muted">Its fields are missing or unreadable.</span>}
+            </p>
+          </li>
+        ))}
+      </ol>
+    </>
+  );
+}
+
+function deadLettersRow({ key, count: length, newestMs, source, error }: DeadLetters) {
   return (
     <tr key={key}>
       <td>
         <a href={hashOf('Keys', { typed: toInput(key), key })}>
           <Text bytes={key} />
         </a>
+        {error !== null && (
+          <p class="bad">
+            <Text bytes={error} />
+          </p>
+        )}
       </td>
       <td data-label="Count" class="bad">
         {count(length)}
