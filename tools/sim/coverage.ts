@@ -113,7 +113,16 @@ export const workloads: readonly Workload[] = [
   ofWorkload('deployments', { 'jobs done': 8, 'dead letters': 1.5, 'graceful stops checked': 4, 'repeats timed': 0.5 }),
   // Repeats are timed only until a clock fails.
   ofWorkload('deployments', {}, { name: 'deployments with steady clocks', condition: hasSteadyClocks }),
-  ofWorkload('jobs', { 'jobs of work': 1, 'last deliveries': 1, 'renewed jobs': 0.5, 'dead letters put back': 'rare' }),
+  ofWorkload('jobs', {
+    'jobs of work': 1,
+    'last deliveries': 1,
+    'renewed jobs': 0.5,
+    'dead letters put back': 'rare',
+    'scheduled jobs': 1,
+    'cancelled jobs': 0.5,
+    'errors kept': 0.5,
+    'backoffs timed': 'rare',
+  }),
   ofWorkload('tables', { 'records written': 5, 'table snapshots checked': 2, 'indexes built': 'rare' }),
   ofWorkload('journal', { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 }),
   {

@@ -5,12 +5,15 @@
  * - each job ends with exactly one effect or exactly one dead letter, also if it was put back;
  * - a process runs quick last deliveries together only after as many have ended, if the only faults are clock steps;
  * - nor does a running job start again then.
+ *
+ * Scheduled jobs and backoff run beside them, on a stream of their own (jobs-later.ts).
  */
 import type { Db } from '../../../../src/client/db/db.js';
 import type { Job } from '../../../../src/client/messaging/job.js';
 import { Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, requireDistinct, tolerate } from './db-clients.js';
+import { LaterJobs } from './jobs-later.js';
 
 const [stream, deadLetters, effects] = ['work-stream', 'work-dead', 'work-effects'];
 const claimAfterMs = 1_500;
@@ -19,8 +22,8 @@ const options = { group: 'workers', concurrency: 4, claimAfterMs, deadLetter: { 
 const failure = new Error('a job that always fails');
 
 export class Jobs {
-  readonly counts = { 'jobs of work': 0, 'last deliveries': 0, 'renewed jobs': 0, 'dead letters put back': 0 };
-  readonly keys = [stream, deadLetters, effects];
+  readonly #counts = { 'jobs of work': 0, 'last deliveries': 0, 'renewed jobs': 0, 'dead letters put back': 0 };
+  readonly #later: LaterJobs;
   readonly #context: WorkloadContext;
   readonly #clients: DbClients;
   readonly #runningIds = new Set<string>();
@@ -31,12 +34,21 @@ export class Jobs {
     this.#context = context;
     this.#clients = new DbClients(context, 'jobs');
     this.#hasOnlyClockSteps = hasOnlyClockSteps;
+    this.#later = new LaterJobs(context, hasOnlyClockSteps);
+  }
+
+  get counts(): Record<string, number> {
+    return { ...this.#counts, ...this.#later.counts };
+  }
+
+  get keys(): string[] {
+    return [stream, deadLetters, effects, ...this.#later.keys];
   }
 
   start(): void {
     this.#context.active++;
     const settled = this.#clients.withDb((db) => this.#produce(db)).then((added) => this.#check(added));
-    const all = Promise.all([settled, this.#runProcess(settled), this.#runProcess(settled)]);
+    const all = Promise.all([settled, this.#runProcess(settled), this.#runProcess(settled), this.#later.run()]);
     all.then(() => this.#context.active--, this.#context.stage.fail);
   }
 
@@ -49,7 +61,7 @@ export class Jobs {
       await Promise.all(kinds.map((kind) => add(`${kind} ${n}`)));
       await this.#clients.sleep(this.#clients.random.between(3_000, 6_000));
       if (n % 2 === 1)
-        this.counts['dead letters put back'] +=
+        this.#counts['dead letters put back'] +=
           (await db.retryDeadLetters(stream, { from: deadLetters }).catch(tolerate)) ?? 0;
     }
     return added;
@@ -60,7 +72,7 @@ export class Jobs {
       const [done, letters] = await db.transaction((tx) => Promise.all([tx.lrange(effects), tx.xrange(deadLetters)]));
       const finished = [...done, ...letters.map(({ fields }) => fields.job!)];
       requireDistinct('workers', 'an effect or dead letter of the job', finished);
-      this.counts['jobs of work'] = done.length;
+      this.#counts['jobs of work'] = done.length;
       const missing = added.find((job) => !finished.includes(job));
       return missing && `the job ${missing} has neither an effect nor a dead letter`;
     };
@@ -85,7 +97,7 @@ export class Jobs {
     if (this.#runningIds.has(job.id) && this.#hasOnlyClockSteps)
       fail(new Violation('workers', `the job ${name} was started again while it ran`));
     if (job.deliveries === maxDeliveries && name.startsWith('failing')) {
-      this.counts['last deliveries']++;
+      this.#counts['last deliveries']++;
       if (lastDeliveries.running.size > lastDeliveries.ended && this.#hasOnlyClockSteps)
         fail(new Violation('workers', `the job ${name} had its last delivery beside too many others`));
       lastDeliveries.running.add(job);
@@ -94,7 +106,7 @@ export class Jobs {
     try {
       const isSlow = name.startsWith('slow') && !this.#context.over;
       await this.#clients.sleep(isSlow ? 2.5 * claimAfterMs : 100);
-      if (isSlow) this.counts['renewed jobs']++;
+      if (isSlow) this.#counts['renewed jobs']++;
       if (name.startsWith('failing')) throw failure;
       await job.commit((tx) => tx.rpush(effects, [name]));
     } finally {
