@@ -175,7 +175,7 @@ function scheduleRow({ key, count: length, nextTime, missingKey }: Schedule) {
           </p>
         )}
       </td>
-      <td data-label="Count">{count(length)}</td>
+      <td data-label="Scheduled jobs">{count(length)}</td>
       <td data-label="Next due" class="due">
         <Due time={nextTime} />
       </td>
