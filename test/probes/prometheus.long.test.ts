@@ -90,6 +90,7 @@ it('Prometheus scrapes three nodes, and every query of the dashboard returns dat
   };
   const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
   expect(queries.length).toBeGreaterThan(20);
+  expect(queries).toContainEqual(expect.stringMatching(/^time\(\) - .*distributed_archived_timestamp_seconds/));
   for (const expr of queries) {
     const query = expr.replaceAll('$job', 'distributed').replaceAll('$__rate_interval', '1m');
     await until(query, 60_000, async () => (await valuesOf(query)).some(Number.isFinite));
