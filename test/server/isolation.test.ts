@@ -1,7 +1,7 @@
 /** A node that has lost its peers, but not its clients. */
 import { expect, it } from 'vitest';
 import type { NodeOptions } from '../../src/config/options.js';
-import { SimCluster } from '../../src/sim/cluster.js';
+import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
 import { listen } from '../support/listener.js';
 
 async function started(options: Partial<NodeOptions> = {}) {
@@ -82,6 +82,27 @@ it.each([
   cluster.partition(node);
   await cluster.sleep(8_000);
   expect(client.closed).toBe(isClosed);
+});
+
+it('gives clients time to find the leader before it announces one, but only after isolation', async () => {
+  const { cluster, leader: node } = await started();
+  const detector = await listen(cluster, node, ioredis, 'SUBSCRIBE +switch-master');
+  const delayOfAnnouncement = async (former: SimNode): Promise<number> => {
+    const heard = detector.texts().length;
+    const client = cluster.client(node, 'resp');
+    const namesAnother = (reply = 'ERR'): boolean => !reply.startsWith('ERR') && !reply.includes(former.host.name);
+    while (!namesAnother(await client.ask('SENTINEL GET-MASTER-ADDR-BY-NAME any'))) await cluster.sleep(20);
+    const namedAt = cluster.now;
+    await cluster.until(() => detector.texts().length > heard);
+    return cluster.now - namedAt;
+  };
+  cluster.partition(node);
+  await cluster.sleep(30_000);
+  cluster.heal();
+  expect(await delayOfAnnouncement(node)).toBeGreaterThan(2_000);
+  const successor = await cluster.leader();
+  cluster.kill(successor);
+  expect(await delayOfAnnouncement(successor)).toBeLessThan(600);
 });
 
 it.each<Partial<NodeOptions>>([

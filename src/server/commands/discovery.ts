@@ -227,6 +227,11 @@ export const sentinelCommands: Subcommands = {
  * leader meanwhile, and ioredis 5 gives up permanently if the announcement interrupts that.
  */
 const announceAfterMs = 500;
+/**
+ * The same after isolation, when no lookup waits at this node. By then, ioredis pauses for a second between lookups,
+ * and may wait for another second for a sentinel that does not respond.
+ */
+const announceAfterIsolationMs = announceAfterMs + 2_000;
 
 /** Publishes Sentinel's events of a failover to the subscribers of this node when it learns of another leader. */
 export class LeaderAnnouncer {
@@ -234,6 +239,7 @@ export class LeaderAnnouncer {
   /** The last leader that this node has known. */
   #leader: MemberInfo | undefined;
   #timer: Timer | undefined;
+  #wasIsolated = false;
 
   constructor(node: CommandHost) {
     this.#node = node;
@@ -245,13 +251,14 @@ export class LeaderAnnouncer {
   tick(): void {
     const node = this.#node;
     const [oldLeader, leader] = [this.#leader, memberInfos(node)?.[0]];
+    this.#wasIsolated ||= node.isolation.isIsolated;
     if (!leader) return;
+    const delayMs = this.#wasIsolated ? announceAfterIsolationMs : announceAfterMs;
+    this.#wasIsolated = node.isolation.isIsolated;
     this.#leader = leader;
     if (!oldLeader || (oldLeader.host === leader.host && oldLeader.port === leader.port)) return;
     this.#timer?.cancel();
-    this.#timer = node.env.timers.after(announceAfterMs, () =>
-      node.replica.guard(() => this.#announce(oldLeader, leader)),
-    );
+    this.#timer = node.env.timers.after(delayMs, () => node.replica.guard(() => this.#announce(oldLeader, leader)));
   }
 
   #announce(oldLeader: MemberInfo, leader: MemberInfo): void {
