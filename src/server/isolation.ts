@@ -37,7 +37,11 @@ const originOf = (client: Client): string => `${hostOf(client.remote)} ${isIored
 const isBullWorker = ({ name, libraryName }: Client): boolean =>
   /^(ioredis|$)/.test(libraryName) && /:([A-Za-z\d+/=]{4})+(:w:|$)/.test(name);
 
-/** ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one. */
+/**
+ * ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one.
+ * Closing would harm version 5, which can have an unhandled rejection if it reconnects while sentinels restart. Only
+ * the host links a detector to its client, so the other ioredis clients of that host are spared too.
+ */
 function clientsThatFollowLeader(clients: readonly Client[]): Client[] {
   const origins = new Set(
     clients.filter(({ subscriptions }) => subscriptions.channel.has(SWITCH_MASTER)).map(originOf),
