@@ -87,7 +87,7 @@ describe('jobs that fail without a crash', () => {
       runLoops(db, 1, options, () => sentAtRun.push(packets.length));
       await cluster.sleep(60_000);
       const between = packets.slice(sentAtRun[18], sentAtRun[19]).join('');
-      expect(between.match(/XPENDING|XRANGE|XCLAIM/g)).toEqual(['XPENDING', 'XRANGE', 'XCLAIM']);
+      expect(between.match(/XPENDING|XRANGE|XCLAIM|EVAL/g)).toEqual(['XPENDING', 'XRANGE', 'EVAL']);
       expect([sentAtRun.length, await db.xlen('dead')]).toEqual([20, 10]);
     }));
 

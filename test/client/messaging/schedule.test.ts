@@ -181,3 +181,19 @@ it.each([
     await cluster.sleep(6_000);
     expect(names).toEqual(['0', 'a']);
   }));
+
+it("a worker follows a jump of the leader's clock at the next change, and one of its own node within 5 s", () =>
+  inCluster(async (cluster) => {
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const { db } = tapped(cluster, {}, [follower]);
+    const names = handled(db);
+    await plan(db, 'b', 5_000_000);
+    await cluster.sleep(500);
+    leader.host.jump(3_000_000);
+    await plan(db, 'a');
+    await cluster.until(() => names.join() === 'a', 1_200);
+    await cluster.sleep(500);
+    for (const node of [leader, follower]) node.host.jump(6_000_000);
+    await cluster.until(() => names.join() === 'a,b', 5_000);
+  }));

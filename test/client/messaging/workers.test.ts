@@ -12,7 +12,8 @@ const deadLetters = async (db: Db) =>
 describe('healthy loops never share an entry', () => {
   it.each([
     ['XREADGROUP', 0, '+@all'],
-    ['XCLAIM', 20, '+@all'],
+    ['EVAL', 20, '+@all'],
+    ['XCLAIM', 20, '-eval'],
     ['XAUTOCLAIM', 20, '-xclaim'],
   ])('when the replies to %s are lost', (command, idleCount, rules) =>
     inCluster(async (cluster) => {
