@@ -21,7 +21,7 @@ const operators = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const;
 /** Longer than any cursor that a page returns, and shorter than the longest key. */
 const maxCursorLength = 16_384;
 
-const under = (prefix: string): Bounds => [Buffer.from(prefix), prefixEnd(Buffer.from(prefix))];
+export const under = (prefix: string): Bounds => [Buffer.from(prefix), prefixEnd(Buffer.from(prefix))];
 
 const within = ([from, to]: Bounds, [otherFrom, otherTo]: Bounds): Bounds => [
   from.compare(otherFrom) > 0 ? from : otherFrom,
@@ -74,6 +74,14 @@ function spanOf(name: string, equal: string, operator: (typeof operators)[number
   const spans = { gt: [past, end], gte: [at, end], lt: [first, at], lte: [first, past] } as const;
   return operator === 'prefix' ? under(equal + part) : spans[operator];
 }
+
+/** Turns bounds within an index into whole keys. */
+export function keysOf(root: string, [from, to]: Bounds): Bounds {
+  const prefix = Buffer.from(root);
+  return [Buffer.concat([prefix, from]), to.length > 0 ? Buffer.concat([prefix, to]) : prefixEnd(prefix)];
+}
+
+export const contains = ([from, to]: Bounds, key: Buffer): boolean => from.compare(key) <= 0 && key.compare(to) < 0;
 
 export const cursorOf = (keyWithoutPrefix: Buffer): string => keyWithoutPrefix.toString('base64url');
 

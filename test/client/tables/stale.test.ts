@@ -13,6 +13,20 @@ describe.each([
   it.each<[string, (db: Db) => Promise<unknown>, User | undefined]>([
     ['a delete', (db) => db.table(Users).delete('u1'), undefined],
     ['an update', (db) => db.table(Users).update('u1', { score: 9 }), { ...userOf(1), score: 9 }],
+    [
+      'a deleteMany',
+      (db) =>
+        db
+          .table(Users)
+          .deleteMany('byTeam', { where: { team: 't1' } })
+          .then(Boolean),
+      undefined,
+    ],
+    [
+      'an upsert',
+      async (db) => (await db.table(Users).upsert('email', userOf(1), { score: 9 })).record,
+      { ...userOf(1), score: 9 },
+    ],
     ['a delete in a transaction', (db) => db.transaction((tx) => tx.table(Users).delete('u1')), undefined],
   ])('does not lose %s', (_, write, expected) =>
     inCluster(
