@@ -123,7 +123,12 @@ export const workloads: readonly Workload[] = [
     'errors kept': 0.5,
     'backoffs timed': 'rare',
   }),
-  ofWorkload('tables', { 'records written': 5, 'table snapshots checked': 2, 'indexes built': 'rare' }),
+  ofWorkload('tables', {
+    'records written': 5,
+    'table snapshots checked': 2,
+    'live pages checked': 3,
+    'indexes built': 'rare',
+  }),
   ofWorkload('journal', { 'journal commits': 15, 'journal reruns': 5, 'writes not awaited': 20 }),
   {
     name: 'tiny thresholds',

@@ -134,27 +134,27 @@ it('a bad cursor or a lost permission ends the loop', () =>
     expect((await rejectionOf(pages.next())).code).toBe('denied');
   }));
 
-it('with stale reads, a page does not go back when its client moves to a node that lags', () =>
+it('with stale reads, a page waits until its node has caught up with that of the changes', () =>
   inCluster(
     async (cluster) => {
       const leader = await cluster.leader();
       const lagging = cluster.nodes.find((node) => node !== leader)!;
-      const [{ db, host }, writer] = [
-        tapped(cluster, {}, [leader, lagging]),
-        cluster.db({ nodes: [leader] }).table(Users),
-      ];
-      const others = cluster.nodes.filter((node) => node !== lagging).map((node) => node.host);
-      const pages = db.table(Users).live('id');
+      let target = lagging;
+      const { db } = tapped(cluster, {}, [lagging], ({ port }) => ({ host: target.host.name, port }));
+      await Promise.all([db.get('a'), db.transaction((tx) => tx.get('a'))]);
+      target = leader;
+      const { items } = collect(db.table(Users).live('id'));
+      await cluster.until(() => items.length === 1, 1_000);
       cluster.partition(lagging);
-      await writer.put({ id: 'a' });
-      await pages.next();
-      await writer.put({ id: 'b' });
-      await cluster.sleep(100);
-      cluster.world.network.partition([host], others);
-      const next = pages.next();
-      await cluster.sleep(20_000);
+      await cluster.sleep(1_000);
+      await cluster
+        .db({ nodes: [leader] })
+        .table(Users)
+        .put({ id: 'a' });
+      await cluster.sleep(500);
       cluster.heal();
-      expect(idsOf((await next).value)).toEqual(['a', 'b']);
+      await cluster.sleep(5_000);
+      expect(items.map(idsOf)).toEqual([[], ['a']]);
     },
     { options: { read: 'stale' } },
   ));

@@ -1,5 +1,5 @@
 /** Pages in every combination of 0.10, which lacks FOLLOW, and this release as client, node and leader. */
-import { symlinkSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
@@ -7,8 +7,9 @@ import * as current from '../../../src/client/client.js';
 import { Cluster, hangMs, removeDirectory, runProgram, temporaryDirectory, until } from '../../support/cluster.js';
 import { unpack } from '../../support/released.js';
 import { root } from '../../support/sources.js';
+import { collect } from '../coordination/support.js';
 import { together } from '../transactions/support.js';
-import { clean, type User, userOf } from './support.js';
+import { clean, idsOf, type User, Users, userOf } from './support.js';
 
 const directory = temporaryDirectory();
 const old = join(directory, '0.10');
@@ -82,4 +83,34 @@ it.each([
   };
   await Promise.all([readers, writers, failOver()]);
   expect(await tables[0]!.verify()).toEqual(clean(30));
+});
+
+it("on nodes of 0.10, a user with only the table's prefix has all calls, through an import and a failover", async () => {
+  const cluster = await Cluster.start({ size: 3, program: join(old, 'dist/cli/main.js') });
+  onTestFinished(() => cluster.stop());
+  const leader = await cluster.leader();
+  const password = 'an example password';
+  const added = await runProgram(['user', 'add', 'app', '--keys', 'app/users#', '--at', leader.address], {
+    input: `${password}\n`,
+  });
+  expect(added).toMatchObject({ code: 0 });
+  const db = current.connect(leader.address, { user: 'app', password, timeoutMs: hangMs });
+  onTestFinished(() => db.close());
+  await expect(db.get('other')).rejects.toMatchObject({ code: 'denied' });
+  const [users, where] = [db.table(Users), { team: 't0' }];
+  const { items: pages } = collect(users.live('byTeam', { where, reverse: true, limit: 2 }));
+  const shows = (ids: string) => until(ids, hangMs, () => pages.length > 0 && `${idsOf(pages.at(-1)!)}` === ids);
+  const results = await together(100, (n) => users.upsert('email', { ...userOf(0), id: `a${n}` }, { note: n }));
+  expect(results.filter(({ inserted }) => inserted)).toHaveLength(1);
+  await shows(results[0]!.record.id);
+
+  const file = join(directory, 'users.jsonl');
+  writeFileSync(file, Array.from({ length: 3_000 }, (_, n) => JSON.stringify(userOf(n + 1))).join('\n'));
+  expect(await runProgram(['table', 'import', 'app/users', file, '--at', leader.address])).toMatchObject({ code: 0 });
+  await shows('u3000,u2997');
+  await leader.kill();
+  expect([await users.count('byTeam', { where }), await users.getMany(['u3'])]).toEqual([1_001, [userOf(3)]]);
+  expect(await users.deleteMany('byTeam', { where, range: { score: { gt: 6 } } })).toBe(998);
+  await shows('u6,u3');
+  expect(await db.transaction((tx) => tx.table(Users).count('id'))).toBe(2_003);
 });
