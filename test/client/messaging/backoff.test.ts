@@ -76,3 +76,59 @@ it('a wrong backoff, or a missing permission for it, is reported at the start', 
     const { closed } = db.work('s', { group: 'g', backoff: { delayMs: 1 } }, fail);
     expect((await rejectionOf(closed)).message).toContain('backoff needs');
   }));
+
+it.each([deadLetter, undefined])('a PermanentError does not give up the next job, with deadLetter %j', (option) =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 2);
+    const onError = (error: unknown) => error instanceof PermanentError || Promise.reject(error);
+    const worker = db.work('s', { group: 'g', deadLetter: option, onError }, ({ fields }) =>
+      fields.n === '0' ? Promise.reject(new PermanentError('no such order')) : cluster.sleep(1_000).then(fail),
+    );
+    await cluster.sleep(500);
+    expect((await rejectionOf(worker.close())).message).toBe('no route');
+    expect(await pendingCount(db)).toBe(1);
+  }));
+
+it('a letter tells why a connection to a host with several addresses has failed', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 1);
+    const cause = new AggregateError([new Error('connect ECONNREFUSED')]);
+    db.work('s', { group: 'g', deadLetter }, () => Promise.reject(new PermanentError('fetch failed', { cause })));
+    await cluster.sleep(500);
+    expect((await db.xrange('dead'))[0]!.fields.sourceError).toContain('ECONNREFUSED');
+  }));
+
+it("of two claims around a forward jump of the leader's clock, only the first wins", () =>
+  onOneNode(async ({ db: rival }, cluster) => {
+    const [id] = await add(rival, 1);
+    const { db, engine } = tapped(cluster);
+    const handle = vi.fn(fail);
+    db.work('s', { group: 'g' }, handle);
+    await cluster.sleep(500);
+    const write = engine.write.bind(engine);
+    let isClaimed = false;
+    vi.spyOn(engine, 'write').mockImplementation(async (args, options) => {
+      if (args.includes(id!) && !isClaimed) {
+        await rival.command('XCLAIM', 's', 'g', 'rival', 30_000, id!);
+        cluster.node(1).host.jump(3_600_000);
+        isClaimed = true;
+      }
+      return write(args, options);
+    });
+    await cluster.until(() => isClaimed, 50_000);
+    await cluster.sleep(1_000);
+    expect(handle).toHaveBeenCalledOnce();
+  }));
+
+it('jobs that fail together spread their retries, even if the error is its own cause', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 20);
+    const error = new Error('circular');
+    error.cause = error;
+    const starts: number[] = [];
+    db.work('s', { group: 'g', concurrency: 20, backoff: { delayMs: 10_000 } }, ({ deliveries }) =>
+      deliveries === 1 ? Promise.reject(error) : starts.push(cluster.now),
+    );
+    await cluster.until(() => starts.length === 20, 13_000);
+    expect(starts.at(-1)! - starts[0]!).toBeGreaterThan(1_000);
+  }));
