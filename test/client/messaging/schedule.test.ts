@@ -197,3 +197,35 @@ it("a worker follows a jump of the leader's clock at the next change, and one of
     for (const node of [leader, follower]) node.host.jump(6_000_000);
     await cluster.until(() => names.join() === 'a,b', 5_000);
   }));
+
+it('a worker spares a slow cluster while only later jobs are added, and still moves the next one in time', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const worker = tapped(cluster);
+    worker.db.work('s', { group: 'g' }, () => {});
+    cluster.node(1).slowDisk(50, 50);
+    await plan(db, 'a', 5_000);
+    const dueMs = Number(await db.command('ZSCORE', 's(due)', 'a'));
+    await together(200, (n) => cluster.sleep(30 * n).then(() => plan(db, `${n}`, 60_000)));
+    expect(worker.sent('EVAL')).toBeLessThan(25);
+    expect(Number.parseInt((await db.xrange('s'))[0]!.id, 10) - dueMs).toBeLessThan(160);
+  }));
+
+it('a backlog moves without pauses, also after a worker has followed a flush', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const names = handled(db);
+    await plan(db, 'flushed');
+    await db.command('FLUSHALL');
+    await db.transaction((tx) => together(1_000, (n) => plan(tx, `${n}`)));
+    await cluster.sleep(1_060);
+    expect([await stored(db), names[0]]).toEqual([0, '0']);
+  }));
+
+it('one script moves about 1 MB', () =>
+  onOneNode(async ({ db }, cluster) => {
+    for (const name of 'abcd') await db.schedule('s', { n: name, pad: 'x'.repeat(600_000) }, { name, delayMs: 0 });
+    cluster.node(1).slowDisk(50, 50);
+    db.work('s', { group: 'g' }, () => {});
+    await cluster.sleep(2_000);
+    const times = (await db.xrange('s')).map(({ id }) => Number.parseInt(id, 10));
+    expect([times.length, new Set(times).size]).toEqual([4, 2]);
+  }));
