@@ -102,7 +102,8 @@ export class Claim {
   }
 
   async #onExpiry(): Promise<void> {
-    const message = `the handler of entry ${this.id} has outlasted its claim; raise renewForMs or claimAfterMs`;
+    const remedy = 'raise renewForMs or claimAfterMs, or if it hangs, set jobTimeoutMs of work';
+    const message = `the handler of entry ${this.id} has outlasted its claim; ${remedy}`;
     this.#end('slow', message, !(await this.#consumer.mayBePending(this.id)));
   }
 
