@@ -1,6 +1,7 @@
 /**
  * Clients of an old release and of this one share a lock, under which they number tickets, and a consumer group that
- * handles them. The new worker records its tickets in a table, and the old one in a list. No call may fail.
+ * handles them. Each worker records its tickets in one table, or in a list if its release has no tables. No call may
+ * fail.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -21,17 +22,22 @@ export class TicketLoad {
   readonly #handled = { old: 0, current: 0 };
   readonly #errors: unknown[] = [];
   readonly #stopping = new AbortController();
-  readonly #oldWorker: Promise<unknown>;
-  readonly #worker: Worker;
+  readonly #consumer: Promise<unknown> | undefined;
+  readonly #workers: Worker[];
 
   constructor(old: Db, current: Db) {
     this.#old = old;
     this.#current = current;
-    this.#oldWorker = this.#consume().catch((error) => error);
+    this.#workers = [this.#work(current, 'current')];
+    if (typeof old.table === 'function') this.#workers.push(this.#work(old, 'old'));
+    else this.#consumer = this.#consume().catch((error) => error);
+  }
+
+  #work(db: Db, release: 'old' | 'current'): Worker {
     const onError = (error: unknown) => void this.#errors.push(error);
-    this.#worker = current.work(queue, { ...group, onError }, async (job) => {
+    return db.work(queue, { ...group, onError }, async (job) => {
       await job.commit((tx) => tx.table(Tickets).insert({ id: job.id, number: job.fields.number! }));
-      this.#handled.current++;
+      this.#handled[release]++;
     });
   }
 
@@ -71,15 +77,16 @@ export class TicketLoad {
     const tokens = this.#tokens;
     await until('all tickets are handled', hangMs, () => this.#handled.old + this.#handled.current >= tokens.length);
     this.#stopping.abort();
-    await this.#worker.close();
-    expect(await this.#oldWorker).toMatchObject({ code: 'cancelled' });
+    await Promise.all(this.#workers.map((worker) => worker.close()));
+    if (this.#consumer) expect(await this.#consumer).toMatchObject({ code: 'cancelled' });
     // An old worker may take a running job after an outage, and commit it first.
     for (const error of this.#errors) expect(error).toMatchObject({ code: 'lock-lost' });
     const table = this.#current.table(Tickets);
     const numbers = await this.#current.lrange('tickets/list');
+    const records = tokens.length - numbers.length;
     for await (const { number } of table.list('byNumber')) numbers.push(number);
     expect(numbers.map(Number).sort((a, b) => a - b)).toEqual([...tokens.keys()]);
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
-    expect(await table.verify()).toEqual({ records: this.#handled.current, missing: 0, extra: 0, invalid: [] });
+    expect(await table.verify()).toEqual({ records, missing: 0, extra: 0, invalid: [] });
   }
 }
