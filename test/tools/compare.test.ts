@@ -138,10 +138,20 @@ describe('a scenario', () => {
 
 describe('the headline table', () => {
   it('compares Distributed with etcd, PostgreSQL and Redis, and needs results for all of them', () => {
+    const commits = [
+      ['Distributed, db.transaction', '1/s'],
+      ['PostgreSQL, 3 nodes, SELECT FOR UPDATE', '2/s'],
+      ['Redis, appendfsync always, WATCH and MULTI', '3/s'],
+    ];
+    const calls = [
+      ['a page of 20 records', '4/s', '5/s'],
+      ['an insert', '6/s', '7/s'],
+    ];
+    const scenarios = [commits, calls].map((table) => ({ title: '', tables: [table] }));
     const of = (...cells: readonly Cell[]) => {
       const { sections, ...rest } = report(cells);
       const rows = ['1', '4', 'queues-0', 'queues-2'].map((name) => ({ ...sections[0]!.rows[0]!, name }));
-      return headline({ ...rest, sections: [{ ...sections[0]!, rows }] });
+      return headline({ ...rest, scenarios, sections: [{ ...sections[0]!, rows }] });
     };
     const redis: Cell = { server: 'redisDisk', runs: [run(30_000, 1)] };
     const text = of(three, etcd, redis, { server: 'postgres', runs: [run(900, 1)] });
@@ -152,6 +162,9 @@ describe('the headline table', () => {
       '| linearizable GET, 100 clients | 18,500/s ±2 % | 5,400/s |  |  |',
       '| BullMQ, adding jobs | 18,500/s ±2 % |  | 900/s | 30,000/s |',
       '| BullMQ, working on jobs | 18,500/s ±2 % |  | 900/s | 30,000/s |',
+      '| transactions | 1/s |  | 2/s | 3/s |',
+      '| table inserts | 6/s |  | 7/s |  |',
+      '| table pages | 4/s |  | 5/s |  |',
       '',
     ]);
     expect(of(three, etcd, redis)).toBeUndefined();

@@ -137,21 +137,40 @@ const headlines: readonly (readonly [row: string, title: string, servers: readon
   ['queues-2', 'BullMQ, working on jobs', ['three', 'postgres', 'redisDisk']],
 ];
 
+/** The rows of the README that come from scenarios, in the order of `headlineColumns`. */
+function scenarioHeadlines({ scenarios = [] }: Report): (string | undefined)[][] {
+  const rows = scenarios.flatMap(({ tables }) => tables[0] ?? []);
+  const rowOf = (start: string) => rows.find(([title]) => title!.startsWith(start));
+  const commitsOf = (server: ServiceName, client: string) => rowOf(`${serviceNames[server]}, ${client}`)?.[1];
+  const callsOf = (start: string) => [rowOf(start)?.[1], '', rowOf(start)?.[2], ''];
+  return [
+    [
+      'transactions',
+      commitsOf('three', 'db.transaction'),
+      '',
+      commitsOf('postgres', 'SELECT'),
+      commitsOf('redisDisk', 'WATCH'),
+    ],
+    ['table inserts', ...callsOf('an insert')],
+    ['table pages', ...callsOf('a page')],
+  ];
+}
+
 /** The table for the README, with a column for each server. Undefined if the report lacks one of its figures. */
-export function headline({ sections }: Report): string | undefined {
-  const rows = sections.flatMap((section) => section.rows);
+export function headline(report: Report): string | undefined {
+  const rows = report.sections.flatMap((section) => section.rows);
   const figureOf = (name: string, server: ServiceName): string | undefined => {
     const cell = rows.find((row) => row.name === name)?.cells.find((one) => one.server === server);
     const summary = cell && summaryOf(cell);
     return summary && speedText(summary);
   };
-  if (headlines.some(([name, , servers]) => servers.some((server) => !figureOf(name, server)))) return undefined;
   const names = headlineColumns.map((server) => serviceNames[server] + (server === 'three' ? ', 3 nodes' : ''));
   const lines = headlines.map(([name, title, servers]) => [
     title,
-    ...headlineColumns.map((server) => (servers.includes(server) ? figureOf(name, server)! : '')),
+    ...headlineColumns.map((server) => (servers.includes(server) ? figureOf(name, server) : '')),
   ]);
-  return markdownOf([['workload', ...names], ...lines]);
+  const all = [['workload', ...names], ...lines, ...scenarioHeadlines(report)];
+  return all.flat().includes(undefined) ? undefined : markdownOf(all as string[][]);
 }
 
 function markdownOf(rows: readonly (readonly string[])[]): string {
