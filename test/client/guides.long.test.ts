@@ -89,21 +89,23 @@ it('transactions: three of five orders are sold, and each is shipped once', asyn
   for (let runs = 0; runs < 2; runs++) {
     const run = start('transactions');
     expect(await run.finish(60_000), run.stderr).toMatchObject({ code: 0 });
-    expect(run.stdout).toMatch(/^sold 3 of 5\n(ship apple for order \S+\n){3}$/);
+    expect(run.stdout).toMatch(/^sold 3 of 5\n((ship apple for order|ask for a review of) \S+\n){6}$/);
+    expect(run.stdout.match(/(?<=review of )\S+/g)!.sort()).toEqual(run.stdout.match(/(?<=order )\S+/g)!.sort());
     shipped.push(...run.stdout.match(/(?<=order )\S+/g)!);
   }
   const db = connect(cluster.node(1).address, { token: logins.get('transactions')!.DISTRIBUTED_TOKEN });
   onTestFinished(() => db.close());
-  const orders = await Promise.all([...new Set(shipped)].map((id) => db.hgetall(`shop/orders/${id}`)));
-  expect([orders, await db.hget('shop/stock', 'apple')]).toEqual([Array(6).fill({ item: 'apple' }), '0']);
+  const orders = await (await db.openTable('shop/sales')).getMany([...new Set(shipped)]);
+  expect(orders).toMatchObject(Array(6).fill({ item: 'apple', status: 'done' }));
+  expect(await (await db.openTable('shop/stock')).get('apple')).toMatchObject({ stock: 0 });
 });
 
-it("transactions: the README's program sells an apple", async () => {
+it("transactions: the README's program stores two orders", async () => {
   // It runs as the user of the guide, and so with that user's keys.
   const code = /```ts\n(.*?)```/s
     .exec(read('README.md'))![1]!
     .replace("8080'", '$&, { token: process.env.DISTRIBUTED_TOKEN }')
-    .replace(/(?<=tx\.\w+\(.|db\.h\w+\(.)/g, 'shop/readme/');
+    .replace(/(?<=(defineTable|xadd)\(')/g, 'shop/readme/');
   const run = startCode(code, 'transactions');
   expect([await run.finish(60_000), run.stdout], run.stderr).toMatchObject([{ code: 0 }, '2\n']);
 });

@@ -1,9 +1,10 @@
 /** examples/shop.mjs, with two web servers and two workers, on three nodes whose leader is killed again and again. */
 import { join } from 'node:path';
+import { chromium } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { newestVersion } from '../redis/server.js';
-import { Cluster, freePort, hangMs, Program, until } from '../support/cluster.js';
+import { Cluster, freePort, hangMs, Program, runProgram, until } from '../support/cluster.js';
 import { root } from '../support/sources.js';
 
 const failovers = 4;
@@ -15,21 +16,23 @@ function start(cluster: Cluster, ...args: readonly string[]): Program {
   return run;
 }
 
-async function serve(cluster: Cluster): Promise<string> {
-  const run = start(cluster, 'serve', String(await freePort()));
+async function serve(cluster: Cluster, port?: string) {
+  const run = start(cluster, 'serve', port ?? String(await freePort()));
   await until('a web server', hangMs, () => run.stdout.includes('\n') || run.exit !== undefined);
   expect(run.exit, run.stderr).toBeUndefined();
-  return /http\S+/.exec(run.stdout)![0];
+  return { run, url: /http\S+/.exec(run.stdout)![0] };
 }
 
-/** Collects the server-sent events of a web server. */
+/** Collects the server-sent events of Ann's orders. */
 async function watch(url: string): Promise<{ text: string }> {
   const seen = { text: '' };
   const write = (bytes: Uint8Array) => {
     seen.text += Buffer.from(bytes);
   };
+  const login = await fetch(`${url}/login?name=ann`, { method: 'POST' });
+  const headers = { cookie: login.headers.get('set-cookie')! };
   // The stream breaks when the test kills the server.
-  (await fetch(`${url}/events`)).body!.pipeTo(new WritableStream({ write })).catch(() => {});
+  (await fetch(`${url}/orders`, { headers })).body!.pipeTo(new WritableStream({ write })).catch(() => {});
   return seen;
 }
 
@@ -49,9 +52,9 @@ class Customers {
     while (this.isOpen) {
       const { cookie } = await this.#request('POST', `/login?name=${name}`);
       const { body: prices } = await this.#request('GET', '/prices');
-      if (prices.apple !== '0.50') this.failures.push(`prices: ${JSON.stringify(prices)}`);
-      this.orders.push((await this.#request('POST', '/orders?item=apple', cookie)).body.order!);
-      await this.#request('POST', '/report');
+      if (Number(prices.apple) !== 50) this.failures.push(`prices: ${JSON.stringify(prices)}`);
+      this.orders.push((await this.#request('POST', '/orders?item=apple', cookie)).body.id!);
+      await this.#request('POST', '/report', cookie);
     }
   }
 
@@ -68,7 +71,7 @@ it('no request fails in failovers, each order is shipped exactly once, and live 
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
   await Promise.all(cluster.nodes.map(newestVersion));
-  const urls = await Promise.all([serve(cluster), serve(cluster)]);
+  const urls = (await Promise.all([serve(cluster), serve(cluster)])).map(({ url }) => url);
   const workers = [start(cluster, 'work'), start(cluster, 'work')];
   const pages = await Promise.all(urls.map(watch));
   const customers = new Customers(urls);
@@ -99,15 +102,66 @@ it('no request fails in failovers, each order is shipped exactly once, and live 
 
   const db = connect((await cluster.leader()).address, { timeoutMs: hangMs });
   onTestFinished(() => db.close());
-  await until('all orders are shipped', hangMs, async () => (await db.llen('shop/shipped')) >= orders.length);
-  const shipped = await db.space<{ order: string }>('shop/').lrange('shipped');
-  expect(shipped.map(({ order }) => order).sort()).toEqual(orders.toSorted());
-  expect(await db.command('XINFO', 'GROUPS', 'shop/outbox')).toMatchObject([{ pending: 0, lag: 0 }]);
-  expect(await db.hget('shop/stock', 'apple')).toBe(String(10_000 - orders.length));
+  const table = await db.openTable('shop/orders');
+  const isDone = async () => (await table.getMany(orders)).every((order) => order?.status === 'please write a review');
+  await until('all reminders have run', hangMs, isDone);
+  expect(await table.verify()).toEqual({ records: orders.length, missing: 0, extra: 0, invalid: [] });
+  for (const key of ['shop/outbox', 'shop/reminders'])
+    expect(await db.command('XINFO', 'STREAM', key)).toMatchObject({ length: 0, 'entries-added': orders.length });
+  const apple = await (await db.openTable('shop/products')).get('apple');
+  expect(apple).toMatchObject({ stock: 10_000 - orders.length, shipped: orders.length });
   for (const worker of workers) expect(worker.exit, worker.stderr).toBeUndefined();
+  const { items } = await table.page('byCustomer', { where: { customer: 'ann' }, reverse: true, limit: 20 });
+  await until('the last list', hangMs, () => pages.every(({ text }) => text.endsWith(`${JSON.stringify(items)}\n\n`)));
   for (const { text } of pages) {
-    const shown = text.match(/(?<="order":")[^"]+/g)!;
+    const shown = text.split('\n\n');
     expect(new Set(shown).size).toBe(shown.length);
-    expect(text).toContain('"type":"reset"');
+    expect(text).not.toMatch(/bob|cy/);
   }
+});
+
+it('the list in a browser stays current through a leader kill and a restart of its web server', async () => {
+  const cluster = await Cluster.start();
+  onTestFinished(() => cluster.stop());
+  await Promise.all(cluster.nodes.map(newestVersion));
+  await runProgram(['cache', 'add', 'shop/cache/', '--at', cluster.node(1).address]);
+  const { run, url } = await serve(cluster);
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' });
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  const name = '<b>Zoë?</b> & co';
+  const click = (name: string) => page.getByRole('button', { name }).click();
+  const shows = (...statuses: string[]) =>
+    expect
+      .poll(() => page.getByRole('listitem').allInnerTexts(), { timeout: hangMs })
+      .toEqual(statuses.map((status) => `apple for ${name}: ${status}`));
+  const stop = async (program: Program) => {
+    program.signal('SIGTERM');
+    expect([await program.finish(), program.stderr]).toMatchObject([{ code: 0 }, '']);
+  };
+
+  await page.goto(url);
+  await page.getByLabel('Item').selectOption('apple');
+  await click('Order');
+  await page.getByText('log in first').waitFor();
+  await page.getByLabel('Name').fill(name);
+  await click('Log in');
+  await page.getByText('log in first').waitFor({ state: 'detached' });
+  await click('Order');
+  await shows('placed');
+  await (await cluster.leader()).kill();
+  await click('Order');
+  await shows('placed', 'placed');
+
+  const long = 'x'.repeat(5_000);
+  const paths = ['/login', `/login?name=${long}`, '/orders', '/orders?item=%ff%', `/orders?item=${long}`, '//'];
+  const statuses = await Promise.all(paths.map(async (path) => (await page.request.post(url + path)).status()));
+  expect(statuses).toEqual([400, 400, 409, 409, 409, 404]);
+
+  await stop(run);
+  const worker = start(cluster, 'work');
+  const restarted = await serve(cluster, new URL(url).port);
+  await shows('please write a review', 'please write a review');
+  await page.close();
+  await Promise.all([stop(restarted.run), stop(worker)]);
 });
