@@ -50,7 +50,7 @@ export function live<P>(engine: Engine, table: AnyDefinition, index: string, opt
         if (isOutdated())
           await refresh(engine, feed, source, wait, read).catch((error: unknown) => {
             // A table passes through such states while it is dropped or restored.
-            if (shown === undefined || !hasCode(error, 'no-index', 'bad-value')) throw error;
+            if (shown === undefined || !hasCode(error, 'no-index', 'bad-value', 'wrong-type')) throw error;
             engine.warn(`a live query keeps trying: ${error.message}`, `live ${table.name}`);
           });
         wait.signal.throwIfAborted();

@@ -168,3 +168,21 @@ it('a deleteMany that fails midway is not definite, and one without its lock del
     await users.verify({ repair: true });
     expect(await users.deleteMany('byTeam', t0)).toBe(9);
   }));
+
+it('close waits for a running deleteMany', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 630);
+    const startMs = cluster.now;
+    const [deleted] = await Promise.all([db.table(Users).deleteMany('byTeam', t0), db.close()]);
+    expect([deleted, await cluster.db().table(Users).count('id')]).toEqual([210, 420]);
+    expect(cluster.now - startMs).toBeLessThan(1_000);
+  }));
+
+it('an upsert whose patch has the new id is advised to omit it', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 1);
+    const user = { ...userOf(0), id: 'new' };
+    expect((await rejectionOf(db.table(Users).upsert('email', user, user))).message).toContain(
+      'omit id from the patch',
+    );
+  }));

@@ -158,3 +158,22 @@ it('with stale reads, a page waits until its node has caught up with that of the
     },
     { options: { read: 'stale' } },
   ));
+
+it.each([
+  ['SET', 'text'],
+  ['RPUSH', 'element'],
+])('a query outlasts a record that %s has damaged, and tries once a second', (command, value) =>
+  onOneNode(async ({ db, sent }, cluster) => {
+    const other = cluster.db();
+    await other.table(Users).put({ id: 'a' });
+    const { items } = collect(db.table(Users).live('byTeam'));
+    await cluster.until(() => items.length === 1, 1_000);
+    await other.delete('app/users#r/a');
+    await other.command(command, 'app/users#r/a', value);
+    await cluster.sleep(3_000);
+    expect(sent('RANGE')).toBeLessThan(20);
+    await other.delete('app/users#r/a');
+    await other.table(Users).verify({ repair: true });
+    await cluster.sleep(1_500);
+    expect(items.map(idsOf)).toEqual([['a'], []]);
+  }));

@@ -75,7 +75,11 @@ export class Update {
       return validated(table, copyOf(input));
     });
     if (record.id !== this.#id)
-      throw invalid(table, [{ path: ['id'], message: 'cannot change' }], 'delete the record, and insert a new one');
+      throw invalid(
+        table,
+        [{ path: ['id'], message: 'cannot change' }],
+        'omit id from the patch, or insert a new record',
+      );
     const changes = differences(input, record.fields);
     if (changes.length === 0) return record;
     const contents = new Contents(this.#stored);
