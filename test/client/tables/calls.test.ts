@@ -186,3 +186,29 @@ it('an upsert whose patch has the new id is advised to omit it', () =>
       'omit id from the patch',
     );
   }));
+
+it('an upsert that changes no field still sets the TTL', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await fill(db, 1);
+    await db.table(Users).upsert('email', userOf(0), {}, { ttlMs: 100 });
+    await cluster.sleep(200);
+    expect(await db.table(Users).count('id')).toBe(0);
+  }));
+
+it('deleteMany finds a record that moves behind its first batch', () =>
+  onOneNode(async ({ db, sent }, cluster) => {
+    await fill(db, 1_800);
+    const writes = sent('ATOMIC');
+    const deleted = db.table(Users).deleteMany('byTeam', t0);
+    while (sent('ATOMIC') === writes) await cluster.sleep(0.1);
+    expect(await db.table(Users).update('u1797', { score: -1 })).toBeDefined();
+    expect(await deleted).toBe(600);
+  }));
+
+it('a transaction that catches the refusal of deleteMany has deleted nothing', () =>
+  onOneNode(async ({ db }) => {
+    await fill(db, 630);
+    await db.delete('app/users#r/u627');
+    const { code } = await db.transaction((tx) => rejectionOf(tx.table(Users).deleteMany('byTeam', t0)));
+    expect([code, await db.table(Users).count('id')]).toEqual(['bad-value', 629]);
+  }));

@@ -1,6 +1,10 @@
 /** Live queries: what they yield, and what they cost. The simulation checks them under faults. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import type { Wait } from '../../../src/client/coordination/wait.js';
+import { TableFeed } from '../../../src/client/tables/live-feed.js';
+import { under } from '../../../src/client/tables/ranges.js';
+import { fake } from '../../support/fake.js';
 import { collect, inCluster, isolate, tapped } from '../coordination/support.js';
 import { asUser, onOneNode } from '../messaging/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
@@ -176,4 +180,37 @@ it.each([
     await other.table(Users).verify({ repair: true });
     await cluster.sleep(1_500);
     expect(items.map(idsOf)).toEqual([['a'], []]);
+  }));
+
+it('a failed query stops polling, the next one starts again, and an equal one reads its own first page', () =>
+  onOneNode(async ({ db, sent }, cluster) => {
+    const users = db.table(Users);
+    await db.table(Old).put({ id: 'a' });
+    await rejectionOf(users.live('byTeam').next());
+    const polls = sent('CHANGES');
+    await cluster.sleep(40_000);
+    expect(sent('CHANGES')).toBe(polls);
+    const { items } = collect(users.live('id'));
+    await cluster.sleep(100);
+    await users.delete('a');
+    await cluster.sleep(100);
+    const reads = sent('RANGE');
+    await users.live('id').next();
+    expect([items.map(idsOf), sent('RANGE')]).toEqual([[['a'], []], reads + 1]);
+  }));
+
+it('the feed tests a change during a read against the new footprint, and forgets a query that has left', () =>
+  onOneNode(async ({ db, engine }, cluster) => {
+    const feed = TableFeed.of(engine, 't');
+    const wait = fake<Wait>({});
+    const source = feed.join('query', wait, () => {});
+    await cluster.sleep(100);
+    const { version } = source;
+    await feed.track(source, async () => {
+      await db.set('t#r/a', '{}');
+      await cluster.sleep(100);
+      return { footprint: { keys: new Set<string>(), window: under('t#r/'), prefix: 't#r/' } };
+    });
+    feed.leave('query', wait);
+    expect([source.version, source.footprint]).toEqual([version + 1, undefined]);
   }));
