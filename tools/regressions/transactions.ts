@@ -64,7 +64,7 @@ export const beside =
     return measured(context);
   };
 
-/** The order of the README: it checks the stock of one of `items` items, lowers it, and appends to an outbox. */
+/** An order checks the stock of one of `items` items, lowers it, and appends to an outbox. */
 export const order =
   (items: number, workMs: number): Application =>
   async ({ db, totals, random, sleep, wrong }) => {

@@ -22,7 +22,8 @@ import { type PageOptions, select, selectPage, titleOf } from './selection.js';
 /** Each lane runs one read at a time. Larger pages use fewer, to leave room for the client's other calls. */
 const lanesFor = (limit: number): number => Math.min(32, Math.ceil(1_000 / limit));
 /** A page rests for as long as its read has taken, within these limits. */
-const [minRestMs, maxRestMs] = [5, 100];
+const minRestMs = 5;
+const maxRestMs = 100;
 const damagePauseMs = 1_000;
 
 export function live<P>(engine: Engine, table: AnyDefinition, index: string, options: PageOptions) {
@@ -30,7 +31,8 @@ export function live<P>(engine: Engine, table: AnyDefinition, index: string, opt
   const equal = `${select(table, index, { where: options.where })[0]}`;
   return endlessIterator<P>(engine, options, async function* (wait) {
     if (!what) throw invalidCursor(titleOf(table, index));
-    const [feed, name] = [TableFeed.of(engine, table.name), JSON.stringify([table.shapes.get(index), what])];
+    const feed = TableFeed.of(engine, table.name);
+    const name = JSON.stringify([table.shapes.get(index), what]);
     let wake = (): void => {};
     const source = feed.join(name, wait, () => wake());
     source.lane ??= `live ${feed.lanes++ % lanesFor(what.limit)}`;
@@ -78,7 +80,9 @@ async function refresh(engine: Engine, feed: TableFeed, source: Source, { signal
     try {
       // Another loop has read meanwhile.
       if (source.restsUntilMs !== restsUntilMs) continue;
-      const [{ version }, floor, startMs] = [source, feed.revision, engine.now()];
+      const { version } = source;
+      const floor = feed.revision;
+      const startMs = engine.now();
       const { text, staleRevision = floor } = await feed.track(source, read);
       const restMs = staleRevision < floor ? maxRestMs : Math.max(minRestMs, engine.now() - startMs);
       source.restsUntilMs = engine.now() + Math.min(restMs, maxRestMs);

@@ -25,7 +25,8 @@ export function selectPage(
 ): Query | undefined {
   checkOptions(method, options, 'where', 'range', 'reverse', 'limit', 'after');
   const all = select(table, index, options);
-  const [limit, reverse] = [checkInteger('limit', options.limit ?? 100, 1, 1_000), isSet('reverse', options.reverse)];
+  const limit = checkInteger('limit', options.limit ?? 100, 1, 1_000);
+  const reverse = isSet('reverse', options.reverse);
   const after = checkString('after', options.after ?? '');
   if (after && !isCursor(after, index !== 'id')) return undefined;
   return { index, limit, reverse, bounds: after ? boundsAfter(all, after, reverse) : all };

@@ -5,7 +5,9 @@ import { connect, defineTable, unchecked } from '../../../src/client/client.js';
 import { spreadText } from '../text.js';
 import { measureAlternately, type Scenario, warmUp } from './scenario.js';
 
-const [queries, pageSize, writesPerSecond] = [1_000, 20, 200];
+const queries = 1_000;
+const pageSize = 20;
+const writesPerSecond = 200;
 
 const Tasks = defineTable('tasks', {
   schema: unchecked<{ id: string; user: number; number: number; note: string }>(),
@@ -18,7 +20,8 @@ export const live: Scenario = {
   programs: [],
   async measure(fleet, { rounds, seconds }) {
     const [address] = (await fleet.get('three')).service.targets;
-    const [reader, writer] = [connect(address!), connect(address!, { timeoutMs: 60_000 })];
+    const reader = connect(address!);
+    const writer = connect(address!, { timeoutMs: 60_000 });
     const onShown = new Map<number, () => void>();
     let count = 0;
     const insert = (number: number) =>
@@ -30,7 +33,8 @@ export const live: Scenario = {
         for (const { number } of items) onShown.get(number)?.();
     };
     const timeWrite = async () => {
-      const [number, startMs] = [count++, performance.now()];
+      const number = count++;
+      const startMs = performance.now();
       const elapsed = () => performance.now() - startMs;
       const shown = new Promise<void>((resolve) => onShown.set(number, resolve));
       return Promise.all([insert(number).then(elapsed), shown.then(elapsed)]).finally(() => onShown.delete(number));

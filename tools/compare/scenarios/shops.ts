@@ -1,4 +1,4 @@
-/** The README's order, with one read and three writes, through each client that transactions.ts compares. */
+/** An order, with one read and three writes, through each client that transactions.ts compares. */
 import type { Address } from '../../../src/client/address.js';
 import { connect } from '../../../src/client/client.js';
 import { POSTGRES_USER } from '../postgres.js';

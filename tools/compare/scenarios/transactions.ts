@@ -1,5 +1,5 @@
 /**
- * The README's transaction through `connect`, beside a replicated PostgreSQL, and beside WATCH and MULTI (shops.ts).
+ * An order transaction through `connect`, beside a replicated PostgreSQL, and beside WATCH and MULTI (shops.ts).
  * All callers are in this process, and order items at random.
  */
 import type { Address } from '../../../src/client/address.js';

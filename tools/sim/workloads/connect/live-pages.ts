@@ -92,7 +92,8 @@ export class LivePages {
   async #write(db: Db): Promise<void> {
     const { random } = this.#clients;
     const ids = [...new Set(Array.from({ length: random.pick([1, 1, 4]) }, () => random.pick([...'abcdefg'])))];
-    const [kind, before] = [random.pick(['put', 'put', 'put', 'put', 'delete', 'expire']), this.#states.at(-1)!];
+    const kind = random.pick(['put', 'put', 'put', 'put', 'delete', 'expire']);
+    const before = this.#states.at(-1)!;
     const others = before.filter(({ id }) => !ids.includes(id));
     const rows = ids.map((id): Row => {
       const moved = { id, team: random.pick(['x', 'x', 'y']), rank: random.pick([1, 2, 3]) };
