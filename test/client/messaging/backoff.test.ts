@@ -132,3 +132,20 @@ it('jobs that fail together spread their retries, even if the error is its own c
     await cluster.until(() => starts.length === 20, 13_000);
     expect(starts.at(-1)! - starts[0]!).toBeGreaterThan(1_000);
   }));
+
+it('a last delivery that is repeated alone waits for a short backoff, and not for claimAfterMs', () =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 10);
+    const options = {
+      group: 'g',
+      concurrency: 5,
+      backoff: { delayMs: 500 },
+      deadLetter: { key: 'dead', maxDeliveries: 3 },
+    };
+    db.work('s', options, async ({ fields, deliveries }) => {
+      await cluster.sleep(200);
+      if (deliveries < 3 || Number(fields.n) % 3 === 2) await fail();
+    });
+    await cluster.sleep(8_000);
+    expect([await db.xlen('dead'), await pendingCount(db)]).toEqual([3, 0]);
+  }));

@@ -1,6 +1,7 @@
 /** `schedule` and `unschedule`, and the workers that move due jobs. */
 import { describe, expect, it } from 'vitest';
 import type { Db } from '../../../src/client/client.js';
+import { read } from '../../support/sources.js';
 import { inCluster, tapped } from '../coordination/support.js';
 import { rejectionOf, together } from '../transactions/support.js';
 import { add, asUser, onOneNode } from './support.js';
@@ -228,4 +229,18 @@ it('one script moves about 1 MB', () =>
     await cluster.sleep(2_000);
     const times = (await db.xrange('s')).map(({ id }) => Number.parseInt(id, 10));
     expect([times.length, new Set(times).size]).toEqual([4, 2]);
+  }));
+
+it('the undo guide brings missing jobs back, and keeps newer ones', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const old = cluster.db({ database: 15 });
+    await Promise.all([plan(old, 'a'), plan(old, 'b', 0), plan(db, 'b', 2_000), plan(db, 'c', 3_000)]);
+    const code = /```js\n(.*?)```/s
+      .exec(read('docs/guides/undo.md'))![1]!
+      .replaceAll('jobs(', 's(')
+      .replace('2030', '1990');
+    await new Function('db', 'old', `return (async () => {${code}})()`)(db, old);
+    const names = handled(db);
+    await cluster.sleep(4_000);
+    expect([names, await stored(old)]).toEqual([['a', 'b', 'c'], 0]);
   }));
