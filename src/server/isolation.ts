@@ -27,8 +27,9 @@ const minLeaderlessElections = 6;
 export const reachesLeader = ({ consensus, id, links }: ReplicaApi): boolean =>
   consensus.leader === id || links.isUp(consensus.leader);
 
-const isIoredis = ({ libraryName }: Client): boolean => libraryName.startsWith('ioredis');
-const originOf = (client: Client): string => `${hostOf(client.remote)} ${isIoredis(client)}`;
+const isIoredis5 = ({ libraryName, libraryVersion }: Client): boolean =>
+  libraryName.startsWith('ioredis') && !(Number.parseInt(libraryVersion, 10) > 5);
+const originOf = (client: Client): string => `${hostOf(client.remote)} ${isIoredis5(client)}`;
 
 /**
  * A worker of BullMQ 5 stops for good if its blocking connection is closed while no sentinel names a master. BullMQ
@@ -40,13 +41,13 @@ const isBullWorker = ({ name, libraryName }: Client): boolean =>
 /**
  * ioredis with `failoverDetector` listens to every sentinel, and so leaves a former leader once there is a new one.
  * Closing would harm version 5, which can have an unhandled rejection if it reconnects while sentinels restart. Only
- * the host links a detector to its client, so the other ioredis clients of that host are spared too.
+ * the host links a detector to its client, so the other version 5 clients of that host are spared too.
  */
 function clientsThatFollowLeader(clients: readonly Client[]): Client[] {
   const origins = new Set(
     clients.filter(({ subscriptions }) => subscriptions.channel.has(SWITCH_MASTER)).map(originOf),
   );
-  return clients.filter((client) => isIoredis(client) && origins.has(originOf(client)));
+  return clients.filter((client) => isIoredis5(client) && origins.has(originOf(client)));
 }
 
 export class Isolation {

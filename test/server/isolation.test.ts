@@ -124,3 +124,16 @@ it('closes no connection in a failover', async () => {
   await cluster.sleep(20_000);
   expect(subscriber.closed).toBe(false);
 });
+
+it.each([
+  ['5.8.2', false],
+  ['6.2.0', true],
+])('a former leader closes ioredis %s with a failover detector: %s', async (version, isClosed) => {
+  const { cluster, leader } = await started();
+  const greeting = [ioredis, `CLIENT SETINFO LIB-VER ${version}`];
+  const client = await listen(cluster, leader, ...greeting);
+  await listen(cluster, leader, ...greeting, 'SUBSCRIBE +switch-master');
+  cluster.partition(leader);
+  await cluster.sleep(8_000);
+  expect(client.closed).toBe(isClosed);
+});
