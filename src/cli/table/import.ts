@@ -30,6 +30,8 @@ const maxNotices = 20;
 export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {
   const source = json ?? (process.stdin.isTTY ? '' : await readAll(process.stdin));
   const fields = objectIn(source);
+  if (!fields && source.trim() !== '')
+    throw new CliError(`put needs a JSON object, with double quotes around names and text: '{"id":"1"}'`, 2);
   if (!fields) throw new CliError('put needs a JSON object: as an argument, or from a pipe or file', 2);
   const definition = await definitionFor(engine, flags, name);
   const validate = async () => validated(definition, jsonRow(fields, source, 1).fields);

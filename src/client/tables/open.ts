@@ -55,7 +55,7 @@ export const noTable = (name: string): DistributedError =>
   new DistributedError(
     'no-index',
     `there is no table ${name}: the key ${catalogKey(name)} holds no catalog; check the name, or create the table ` +
-      'with sync(), or with --definition of "distributed table import" or "verify --repair"',
+      'with sync(), or with --definition of "distributed table import", "put" or "verify --repair"',
   );
 
 export async function storedIndexes(target: Target, name: string, options?: CallOptions): Promise<readonly Index[]> {

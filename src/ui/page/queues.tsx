@@ -222,11 +222,11 @@ function deadLettersRow({ key, count: length, newestMs, source, error }: DeadLet
         <a href={hashOf('Keys', { typed: toInput(key), key })}>
           <Text bytes={key} />
         </a>
-        {error !== null && (
-          <p class="bad">
-            <Text bytes={error} />
+        {error?.split(/\n(?=caused by: )/).map((part) => (
+          <p class="bad" key={part}>
+            <Text bytes={part} />
           </p>
-        )}
+        ))}
       </td>
       <td data-label="Count" class="bad">
         {count(length)}
