@@ -133,7 +133,7 @@ it('jobs that fail together spread their retries, even if the error is its own c
     expect(starts.at(-1)! - starts[0]!).toBeGreaterThan(1_000);
   }));
 
-it('a last delivery that is repeated alone waits for a short backoff, and not for claimAfterMs', () =>
+it('last deliveries that fail among successful ones become dead letters without waiting for claimAfterMs', () =>
   onOneNode(async ({ db }, cluster) => {
     await add(db, 10);
     const options = {

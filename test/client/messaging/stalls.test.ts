@@ -1,7 +1,8 @@
 /** Ordinary events that must not stall or stop a worker: restarts, failing and hanging jobs, and errors. */
 import { inspect } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
-import type { Job } from '../../../src/client/client.js';
+import type { Db, Job } from '../../../src/client/client.js';
+import type { SimCluster } from '../../../src/sim/sim.js';
 import { inCluster, isolate, tapped, track } from '../coordination/support.js';
 import { rejectionOf } from '../transactions/support.js';
 import { ack, add, asUser, onOneNode, pendingCount, runLoops } from './support.js';
@@ -67,6 +68,71 @@ it('last deliveries that fail only beside others do not become dead letters', ()
     });
     await cluster.sleep(40_000);
     expect([await pendingCount(db), await db.xlen('dead')]).toEqual([0, 0]);
+  }));
+
+/** Runs 40 jobs, 20 at once, until none is pending. Returns the numbers of the dead letters, and each job's runs. */
+async function drain(db: Db, cluster: SimCluster, handle: (n: number, deliveries: number) => Promise<unknown>) {
+  await add(db, 40);
+  const runs = new Array<number>(40).fill(0);
+  db.work('s', { ...options, concurrency: 20, deadLetter: { key: 'dead', maxDeliveries: 3 } }, (job) => {
+    runs[Number(job.fields.n)]!++;
+    return handle(Number(job.fields.n), job.deliveries);
+  });
+  do await cluster.sleep(1_000);
+  while ((await pendingCount(db)) > 0);
+  return { dead: (await db.xrange('dead')).map(({ fields }) => Number(fields.n)), runs };
+}
+
+it.each([
+  ['no job', []],
+  ['a job that always fails', [10]],
+])('jobs that all fail when they overlap are no dead letters beside %s', (_, broken: number[]) =>
+  onOneNode(async ({ db }, cluster) => {
+    let starts = 0;
+    let running = 0;
+    const { dead } = await drain(db, cluster, async (n) => {
+      const start = ++starts;
+      const isFirst = running++ === 0;
+      await cluster.sleep(300);
+      running--;
+      if (!isFirst || starts > start || broken.includes(n)) await fail();
+    });
+    expect(dead).toEqual(broken);
+  }));
+
+it('no job runs more than maxDeliveries times, also if its last delivery fails beside successful ones', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const { dead, runs } = await drain(db, cluster, async (n, deliveries) => {
+      if (deliveries === 3) await cluster.sleep(200);
+      if (deliveries < 3 || n % 10 === 9) await fail();
+    });
+    expect([dead, new Set(runs)]).toEqual([[9, 19, 29, 39], new Set([3])]);
+  }));
+
+it('last deliveries run alone again once one has failed beside successful ones', () =>
+  onOneNode(async ({ db }, cluster) => {
+    let running = 0;
+    const { dead } = await drain(db, cluster, async (_, deliveries) => {
+      if (deliveries < 3 || running === 3) return fail();
+      running++;
+      await cluster.sleep(300);
+      running--;
+    });
+    expect(dead).toHaveLength(1);
+  }));
+
+it('last deliveries of slow jobs that always fail run together after three have failed alone', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const widths: number[] = [];
+    let running = 0;
+    await drain(db, cluster, async (_, deliveries) => {
+      if (deliveries === 3) widths.push(++running);
+      await cluster.sleep(300);
+      if (deliveries === 3) running--;
+      await fail();
+    });
+    expect(widths.slice(0, 5)).toEqual([1, 1, 1, 1, 2]);
+    expect(Math.max(...widths)).toBeGreaterThan(10);
   }));
 
 describe('a job that hangs', () => {
