@@ -67,18 +67,33 @@ type NodeRedisSettings = {
 const optionNames = ['tls', 'user', 'password', 'token', 'masterName', 'database'];
 /** Reconnects quickly for as long as a failover takes, then slowly, because BullMQ reports each failed attempt. */
 const reconnectMs = (attempt = 0): number => (attempt <= 50 ? 100 : 1_000);
-/** By default, ioredis hears nothing from a restarted sentinel for a minute. Version 5 prints each failed attempt. */
-const resubscribeMs = (attempt = 0): number => (attempt <= 60 ? 1_000 : 10_000);
+
+type LiveOptions = { maxRetriesPerRequest: unknown; commandTimeout: unknown };
+
+/** ioredis calls a retry strategy on the options of its connection. Only version 6 has the option `protocol`. */
+const optionsOfVersion5 = (options: unknown): LiveOptions | undefined =>
+  options && !('protocol' in (options as object)) ? (options as LiveOptions) : undefined;
+
+/**
+ * By default, ioredis hears nothing from a restarted sentinel for a minute. Version 5 keeps that delay, because it does
+ * not catch the failure of a repeated SUBSCRIBE, which then ends the process. A node that has just restarted is the
+ * likeliest to be slow, or to be left in a failover. For the same reason, that command gets no timeout.
+ */
+function resubscribeMs(this: unknown, attempt = 0): number {
+  const options = optionsOfVersion5(this);
+  if (!options) return attempt <= 60 ? 1_000 : 10_000;
+  options.commandTimeout = undefined;
+  return 60_000;
+}
 
 /**
  * A retry strategy that rejects unanswered commands. ioredis 5 never settles a command that has lost its connection and
- * is not resent. A `commandTimeout` would, but it also abandons a waiting BLPOP, whose element is then lost. ioredis
- * calls this function on its options, and then rejects all commands if `maxRetriesPerRequest` is 0. Version 6, which
- * has the option `protocol`, needs no help.
+ * is not resent. A `commandTimeout` would, but it also abandons a waiting BLPOP, whose element is then lost. After
+ * this function, it rejects all commands if `maxRetriesPerRequest` is 0. Version 6 needs no help.
  */
 function rejectUnanswered(this: unknown, attempt = 0): number {
-  const options = this as { maxRetriesPerRequest: unknown } | undefined;
-  if (attempt === 1 && options && !('protocol' in options)) {
+  const options = optionsOfVersion5(this);
+  if (attempt === 1 && options) {
     const configuredRetries = options.maxRetriesPerRequest;
     options.maxRetriesPerRequest = 0;
     void Promise.resolve().then(() => (options.maxRetriesPerRequest = configuredRetries));
