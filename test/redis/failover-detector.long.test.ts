@@ -22,7 +22,7 @@ async function startSentinel(node: NodePlace) {
   const sockets = new Set<Socket>();
   const state = { stall: Promise.resolve(), subscriptions: 0 };
   const server = createServer((client) => {
-    const upstream = connect(node.port, node.host);
+    const upstream = connect(node.port, '127.0.0.1');
     for (const socket of [client, upstream]) sockets.add(socket.on('error', () => {}));
     client.pipe(upstream).on('data', (reply: Buffer) =>
       state.stall.then(() => {
