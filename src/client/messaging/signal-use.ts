@@ -22,11 +22,18 @@ function intercept(signal: AbortSignal, onUse: () => void): AbortSignal {
 }
 
 /** A runtime may read a signal natively, and so unnoticed. */
-let noticesRuntime = false;
-AbortSignal.any?.([intercept(new AbortController().signal, () => (noticesRuntime = true))]);
+function probeRuntime(): boolean {
+  let isNoticed = false;
+  AbortSignal.any?.([intercept(new AbortController().signal, () => (isNoticed = true))]);
+  return isNoticed;
+}
+
+/** Probed at the first use, so that loading the package needs no `AbortSignal`, which a sandbox may lack. */
+let noticesRuntime: boolean | undefined;
 
 /** Calls `onUse` when anything looks at the signal's state or listens to it; at once if that cannot be noticed. */
 export function onSignalUse(signal: AbortSignal, onUse: () => void): void {
+  noticesRuntime ??= probeRuntime();
   if (noticesRuntime) intercept(signal, onUse);
   else onUse();
 }
