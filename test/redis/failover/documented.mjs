@@ -126,6 +126,22 @@ function untested() {
   });
 }
 
+/**
+ * Waits until the failover detector of an ioredis client has subscribed. It gives that up if the handshake takes a
+ * second, as it would while the next snippet loads its packages.
+ */
+async function withDetector(client) {
+  if (!client.options?.failoverDetector) return client;
+  const isSubscribed = () =>
+    client.connector.failoverDetector?.sentinels.every((sentinel) => sentinel.client.condition?.subscriber);
+  for (const since = performance.now(); !isSubscribed(); await sleep(10)) {
+    if (performance.now() - since < 5_000) continue;
+    client.disconnect();
+    throw new Error('the failover detector has not subscribed');
+  }
+  return client;
+}
+
 function casesOf(file, { name, code }) {
   const [, probe, leaves, versions = ['']] = kinds.find(([pattern]) => pattern.test(code)) ?? [];
   if (!probe || snippet(file, name).includes('certs/ca.pem') !== (ca !== undefined)) return [];
@@ -139,7 +155,7 @@ function casesOf(file, { name, code }) {
       const edit = (text) => text.replace("'mail'", `'${key}'`);
       const options = { ports: place === 'first' ? ports : ports.toReversed(), version, edit, ca, password };
       const goesOn = leaves.includes(fault) || (leaves.length === 0 && place === 'last');
-      return { title, goesOn, open: () => probe(() => run(file, name, options), `app:${key}`) };
+      return { title, goesOn, open: () => probe(() => run(file, name, options).then(withDetector), `app:${key}`) };
     }),
   );
 }
