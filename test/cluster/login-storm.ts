@@ -34,12 +34,14 @@ async function start(clusterOptions: ClusterOptions): Promise<void> {
   await sendAcl(at, 'SETUSER', 'other', 'on', '>other', '~*', '+@all');
 }
 
+export function disconnectAll(): void {
+  for (const socket of sockets.splice(0)) socket.destroy();
+}
+
 /** Gives the calling file a cluster with TLS and users. */
 export function useCluster(clusterOptions: ClusterOptions = {}): void {
   beforeAll(() => start(clusterOptions));
-  afterEach(() => {
-    for (const socket of sockets.splice(0)) socket.destroy();
-  });
+  afterEach(disconnectAll);
   afterAll(() => cluster?.stop());
 }
 

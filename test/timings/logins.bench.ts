@@ -2,7 +2,15 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { passwordOf, reconnect, reconnectElsewhere, tokenOf, useCluster } from '../cluster/login-storm.js';
+import { median } from '../../src/bench/statistics.js';
+import {
+  disconnectAll,
+  passwordOf,
+  reconnect,
+  reconnectElsewhere,
+  tokenOf,
+  useCluster,
+} from '../cluster/login-storm.js';
 import { program, report } from './measure.js';
 
 useCluster({ program, nodeArgs: ['--import', new URL('scrypt-probe.mjs', import.meta.url).href], ipc: true });
@@ -21,8 +29,16 @@ it('1,000 clients with tokens of their own reconnect with TLS', async () => {
   const bare = fork(new URL('bare-tls-server.mjs', import.meta.url), { execArgv: [] });
   onTestFinished(() => void bare.kill());
   const [port] = await once(bare, 'message');
-  const ofBare = await reconnectElsewhere(port);
-  const ofNode = await reconnect(tokenOf, 1_000);
-  expect([ofBare.replies, ofNode.replies]).toEqual([['OK\n'], ['OK\n']]);
-  report('1,000 clients with tokens reconnect, relative to a bare TLS server', ofNode.ms / ofBare.ms, 1.5);
+  const bareMs: number[] = [];
+  const nodeMs: number[] = [];
+  // One round varies by more than the difference from which tools/timings-verdict.mjs fails a release.
+  for (let round = 0; round < 7; round++) {
+    const ofBare = await reconnectElsewhere(port);
+    const ofNode = await reconnect(tokenOf, 1_000);
+    expect([ofBare.replies, ofNode.replies]).toEqual([['OK\n'], ['OK\n']]);
+    bareMs.push(ofBare.ms);
+    nodeMs.push(ofNode.ms);
+    disconnectAll();
+  }
+  report('1,000 clients with tokens reconnect, relative to a bare TLS server', median(nodeMs) / median(bareMs), 1.5);
 });

@@ -51,7 +51,8 @@ it('50 leader kills', async () => {
 });
 
 it('listings among ten million keys', async () => {
-  const { medianMs, p99Ratio } = await listBesideWrites({ keys: 10_000_000, seconds: 10, minPasses: 0 }, program);
+  const size = { keys: 10_000_000, seconds: 1, rounds: 15, minPasses: 0 };
+  const { medianMs, p99Ratio } = await listBesideWrites(size, program);
   report('median time to list five keys, ms', medianMs, 5);
   report('p99 of SET beside 20 listing clients, relative to none', p99Ratio, 2);
 });
