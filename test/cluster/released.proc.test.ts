@@ -18,6 +18,7 @@ import {
   runProgram,
   type Status,
   temporaryDirectory,
+  until,
 } from '../support/cluster.js';
 import { released, releases, unpack } from '../support/released.js';
 
@@ -31,6 +32,7 @@ interface Expected {
     readonly records: readonly Person[];
     readonly cursorAfterThree: string;
   };
+  readonly jobs?: Readonly<Record<'stream' | 'group' | 'dead' | 'error' | 'waiting', string> & { texts: string[] }>;
   readonly version: number;
   readonly user?: { readonly name: string; readonly password: string; readonly reads: string };
   readonly ruled?: {
@@ -117,12 +119,30 @@ async function expectValues(client: Client, expected: Expected): Promise<void> {
   expect(Object.fromEntries(keys.map((key, i) => [key, sha1(values[i]!)]))).toEqual(expected.values);
 }
 
-async function expectTable({ port }: NodePlace, { table }: Expected): Promise<void> {
-  if (!table) return;
-  const { name, unique, indexes, records, cursorAfterThree } = table;
+function connectTo({ port }: NodePlace) {
   const ca = process.env.DISTRIBUTED_TLS_CA;
   const db = connect(`127.0.0.1:${port}`, { timeoutMs: hangMs, ...(ca && { tls: { ca: readFileSync(ca, 'utf8') } }) });
   onTestFinished(() => db.close());
+  return db;
+}
+
+async function expectJobs(node: NodePlace, { jobs }: Expected): Promise<void> {
+  if (!jobs) return;
+  const db = connectTo(node);
+  expect(await db.xrange(jobs.dead)).toMatchObject([{ fields: { sourceError: expect.stringContaining(jobs.error) } }]);
+  expect(await db.retryDeadLetters(jobs.stream, { from: jobs.dead })).toBe(1);
+  const texts: string[] = [];
+  db.work(jobs.stream, { group: jobs.group, backoff: { delayMs: 100 } }, ({ fields }) => void texts.push(fields.text!));
+  await until('the jobs have run', hangMs, () => texts.length >= jobs.texts.length);
+  expect(await db.unschedule(jobs.stream, jobs.waiting)).toBe(true);
+  await db.close();
+  expect(texts.sort()).toEqual(jobs.texts);
+}
+
+async function expectTable(node: NodePlace, { table }: Expected): Promise<void> {
+  if (!table) return;
+  const { name, unique, indexes, records, cursorAfterThree } = table;
+  const db = connectTo(node);
   const people = db.table(defineTable(name, { schema: unchecked<Person>(), unique, indexes }));
   expect(await people.page('byRank', { limit: 3 })).toEqual({ items: records.slice(0, 3), next: cursorAfterThree });
   expect((await people.page('byRank', { after: cursorAfterThree })).items).toEqual(records.slice(3));
@@ -175,6 +195,7 @@ it.each(
     await expectValues(client, expected);
     if (store === 'wasm') await expectCollections(node, expected);
     if (store === 'wasm') await expectTable(node, expected);
+    if (store === 'wasm') await expectJobs(node, expected);
     if (store === 'wasm') await expectUserAndScript(node, expected);
     if (store === 'wasm') await expectCommandRules(node, expected);
     expect(await client.session(expected.session)).toBe(expected.session);
@@ -211,6 +232,7 @@ it.each(
   client.close();
   await expectCollections(node, expected);
   await expectTable(node, expected);
+  await expectJobs(node, expected);
   await expectUserAndScript(node, expected);
   await expectCommandRules(node, expected);
 });

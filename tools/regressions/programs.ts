@@ -9,7 +9,7 @@ import { unpack } from './released.js';
 const root = fileURLToPath(packageFile('.'));
 
 /** The releases whose client has all calls of the grid, oldest first. */
-export const releases: readonly string[] = ['0.8', '0.9', '0.10'];
+export const releases: readonly string[] = ['0.8', '0.9', '0.10', '0.11'];
 export const lastRelease = releases.at(-1)!;
 export const workingTree = 'tree';
 
