@@ -4,7 +4,10 @@ import { seedSets } from '../../tools/ci/seed-sets.mjs';
 import { workloads } from '../../tools/sim/coverage.js';
 import { scenarios } from '../../tools/sim/scenarios.js';
 
-const counters = workloads.flatMap(({ minimums }) => Object.keys(minimums));
+const counters = [
+  ...workloads.flatMap(({ minimums }) => Object.keys(minimums)),
+  ...Object.values(scenarios).flatMap(({ reaches, faults }) => [...reaches, ...faults]),
+];
 const counts = Object.fromEntries(counters.map((counter) => [counter, 1e9]));
 const range = (first: number, length: number) => Array.from({ length }, (_, i) => first + i);
 
@@ -21,6 +24,7 @@ async function run(
       const name = [seed, ...flags].join(' ');
       yield {
         seed,
+        scenario: flags[1],
         simulatedMs: 60_000,
         traceHash: 'a',
         faults: {},
@@ -30,9 +34,9 @@ async function run(
       ran.push(name);
     }
   }
-  const { failures } = await seedSets[set](simulate, 5_000);
+  const { reports: _, ...verdict } = await seedSets[set](simulate, 5_000);
   const seeds = [...new Set(ran.map((name) => Number.parseInt(name, 10)))].sort((a, b) => a - b);
-  return { failures, seeds, runs: ran.length };
+  return { ...verdict, seeds, runs: ran.length };
 }
 
 it.each([
@@ -41,9 +45,25 @@ it.each([
   ['fresh', range(5_000, 240), 240],
   ['scenarios', range(5_000, 10), 10 * Object.keys(scenarios).length],
 ] as const)('the set %s has its seeds, and names one that fails', async (set, seeds, runs) => {
-  expect(await run(set)).toEqual({ failures: [], seeds, runs });
+  expect(await run(set)).toEqual({ failures: [], seeds, runs, ...(set === 'scenarios' && { unjudged: [] }) });
   const { failures } = await run(set, (seed) => (seed === seeds[4] ? { checker: 'locks', message: 'two' } : {}));
   expect(failures[0]).toMatch(new RegExp(`^npm run sim -- --seed ${seeds[4]}( --scenario \\S+)?: locks: two$`));
+});
+
+it('a scenario fails only if most of its seeds miss a counter', async () => {
+  const missedBelow = (end: number) => (seed: number, _isRepeat: boolean, name: string) =>
+    name.endsWith(' arenas') && seed < end ? { counts: { ...counts, 'mixed commits': 0 } } : {};
+  expect((await run('scenarios', missedBelow(5_005))).failures).toEqual([]);
+  expect((await run('scenarios', missedBelow(5_006))).failures).toEqual([
+    'npm run sim -- --seeds 5000-5009 --scenario arenas: most runs have not reached: mixed commits',
+  ]);
+});
+
+it('scenarios that the time limit cuts short are listed, and their coverage is not judged', async () => {
+  expect(await run('scenarios', () => ({ counts: {} }), 5)).toMatchObject({
+    failures: [],
+    unjudged: Object.keys(scenarios),
+  });
 });
 
 it('a release runs further seeds until a rare counter is reached, and fails if none reaches it', async () => {

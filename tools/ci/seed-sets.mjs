@@ -1,5 +1,7 @@
 /** The sets of simulation seeds that `.ci/full` and `.ci/search` run. This module needs the build. */
+
 import { aimedRuns, fullSeeds, nondeterministic, repeatedSeeds, shortfalls } from '../../build/tools/sim/coverage.js';
+import { missedCounters } from '../../build/tools/sim/scenario.js';
 import { scenarios } from '../../build/tools/sim/scenarios.js';
 
 const releaseSeeds = 240;
@@ -66,14 +68,25 @@ async function runSearch(simulate) {
   return { reports, failures: [...failures, ...repeats.failures, ...check(reports, repeats.reports)] };
 }
 
+/** Coverage needs all seeds of a scenario. `unjudged` has those that the time limit or a failure has left fewer. */
+async function runScenarios(simulate, first) {
+  const seeds = range(first, seedsPerScenario);
+  const batches = Object.keys(scenarios).map((name) => ({ seeds, flags: ['--scenario', name] }));
+  const { reports, failures } = await runBatches(batches, simulate);
+  const unjudged = [];
+  for (const [name, scenario] of Object.entries(scenarios)) {
+    const runs = reports.filter((report) => report.scenario === name);
+    const replay = `npm run sim -- --seeds ${first}-${seeds.at(-1)} --scenario ${name}`;
+    if (runs.length < seeds.length) unjudged.push(name);
+    else failures.push(...missedCounters(scenario, runs).map((one) => `${replay}: most runs have not reached: ${one}`));
+  }
+  return { reports, failures, unjudged };
+}
+
 /** Each returns the `reports` of the seeds that have passed, and a text for each of the `failures`. */
 export const seedSets = {
   release: runRelease,
   search: runSearch,
   fresh: (simulate, first) => runBatches(batchesOf(range(first, freshSeeds)), simulate),
-  scenarios: (simulate, first) =>
-    runBatches(
-      Object.keys(scenarios).map((name) => ({ seeds: range(first, seedsPerScenario), flags: ['--scenario', name] })),
-      simulate,
-    ),
+  scenarios: runScenarios,
 };

@@ -17,8 +17,9 @@ async function* simulateAndPrint(seeds, { flags }) {
   }
 }
 
-const { reports, failures } = await seedSets[positionals[0]](simulateAndPrint, Number(positionals[1]));
+const { reports, failures, unjudged } = await seedSets[positionals[0]](simulateAndPrint, Number(positionals[1]));
 if (reports.length === 0) failures.push('no seed has passed');
+if (unjudged?.length > 0) console.log('too few runs to judge the coverage of', unjudged.join(', '));
 const hours = reports.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 3_600_000;
-writeFileSync(values.json, JSON.stringify({ seeds: reports.length, hours, failures }));
+writeFileSync(values.json, JSON.stringify({ seeds: reports.length, hours, failures, unjudged }));
 process.exitCode = failures.length === 0 ? 0 : 1;

@@ -1,6 +1,5 @@
-/** Turns a scenario (scenarios.ts) and a seed into a plan, and checks that its run has done what it is for. */
+/** Turns a scenario (scenarios.ts) and a seed into a plan, and checks that its runs have done what it is for. */
 import { SeededRandom } from '../../src/sim/random.js';
-import { Violation } from './check/violation.js';
 import { type Plan, type PlannedFault, planOf } from './plan.js';
 import type { RunReport } from './run.js';
 import type { WorkloadName } from './workloads/table.js';
@@ -16,7 +15,7 @@ export interface Scenario {
   /** What differs from `plainCluster`, or must not be left to the seed. */
   readonly plan?: Partial<Omit<Plan, 'seed' | 'workloads' | 'ms' | 'options' | 'faults'>>;
   readonly options?: Partial<Plan['options']>;
-  /** Counters or faults that each run must reach, so that it cannot pass by doing nothing. */
+  /** Counters or faults that at least half of its runs must reach, so that it cannot pass by doing nothing. */
   readonly reaches: readonly [string, ...string[]];
 }
 
@@ -65,10 +64,13 @@ function cycleOfFaults({ faults: kinds, lastsMs, pauseMs, ms }: Scenario, seed: 
   return faults;
 }
 
-/** Throws unless the run has reached all counters of its scenario, and has injected at least one of its faults. */
-export function checkReached(scenario: Scenario, { counts, faults }: Pick<RunReport, 'counts' | 'faults'>): void {
-  const isReached = (counter: string): boolean => Boolean(counts[counter] ?? faults[counter]);
-  const missed = scenario.reaches.filter((counter) => !isReached(counter));
-  if (missed.length === 0 && !scenario.faults.some(isReached)) missed.push('any of its faults');
-  if (missed.length > 0) throw new Violation('coverage', `the run has not reached: ${missed.join('; ')}`);
+/**
+ * The counters that more than half of these runs have missed; injecting one of the scenario's faults counts as one.
+ * A single fresh seed may miss any counter by chance, however long it runs.
+ */
+export function missedCounters(scenario: Scenario, runs: readonly Pick<RunReport, 'counts' | 'faults'>[]): string[] {
+  const isRare = (names: readonly string[]): boolean =>
+    2 * runs.filter(({ counts, faults }) => names.some((name) => counts[name] ?? faults[name])).length < runs.length;
+  const missed = scenario.reaches.filter((counter) => isRare([counter]));
+  return missed.length === 0 && isRare(scenario.faults) ? ['any of its faults'] : missed;
 }

@@ -54,8 +54,8 @@ export const checkers = [
 
 export type Checker = (typeof checkers)[number];
 
-/** Besides a checker: an anomaly, a node that has crashed, and a run that has not done what it is for. */
-type Source = Checker | `serializability: ${string}` | 'node' | 'coverage';
+/** Besides a checker: an anomaly, and a node that has crashed. */
+type Source = Checker | `serializability: ${string}` | 'node';
 
 /** An error that a checker found: the name of the checker, and a description for people. */
 export class Violation extends Error {
