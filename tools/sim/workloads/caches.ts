@@ -102,12 +102,12 @@ export class Caches {
     });
   }
 
-  get cacheKeys(): string[] {
+  get keys(): string[] {
     return Array.from({ length: this.#number }, (_, n) => `${prefix}${n + 1}`);
   }
 
   /** The keys that must never be evicted. */
-  get keys(): string[] {
+  get finalKeys(): string[] {
     return [...this.#durable.keys];
   }
 

@@ -9,6 +9,8 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
 import { Violation } from '../check/violation.js';
+import { faultKind } from '../faults/faults.js';
+import type { Plan } from '../plan.js';
 import type { WorkloadContext } from './worker.js';
 
 const everyMs = 40;
@@ -27,16 +29,17 @@ export class Freshness {
   #generation = 0;
   #until = 0;
   #isActive = false;
-  reads = 0;
+  readonly counts = { 'fresh reads': 0 };
 
   constructor(context: WorkloadContext) {
     this.#context = context;
   }
 
-  /** Schedules the clients around these faults, whose times are in ms from now. */
-  start(faults: readonly { readonly at: number; readonly lasts: number }[]): void {
+  /** Schedules the clients around the faults that risk stale reads. */
+  start({ faults }: Plan): void {
     const { timers } = this.#context.stage.cluster.clients;
-    for (const { at, lasts } of faults) timers.after(Math.max(0, at - leadMs), () => this.#activate(leadMs + lasts));
+    for (const { kind, at, lasts } of faults)
+      if (faultKind(kind).risksStaleReads) timers.after(Math.max(0, at - leadMs), () => this.#activate(leadMs + lasts));
   }
 
   #activate(ms: number): void {
@@ -98,7 +101,7 @@ export class Freshness {
     const invoked = stage.world.now;
     client.send(`MGET ${keys.join(' ')}`, (reply) => {
       if (!reply?.startsWith('[')) return;
-      this.reads++;
+      this.counts['fresh reads']++;
       const found = (JSON.parse(reply) as (string | null)[]).map(Number);
       const at = found.findIndex((value, key) => value < floor[key]!);
       if (at >= 0)

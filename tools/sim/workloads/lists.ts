@@ -7,6 +7,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { checkSerializable, type Step, type Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
+import type { Plan } from '../plan.js';
 import { countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
 const keysAtOnce = 4;
@@ -32,7 +33,7 @@ interface OpenTransaction {
 
 export class Lists {
   readonly history: Transaction[] = [];
-  readonly outcomes = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
+  readonly counts = { commits: 0, conflicts: 0, snapshots: 0, ranges: 0 };
   readonly #context: WorkloadContext;
   readonly #slots = Array.from({ length: keysAtOnce }, () => ({ generation: 0, values: 0 }));
   #values = 0;
@@ -41,8 +42,8 @@ export class Lists {
     this.#context = context;
   }
 
-  start(clients: number): void {
-    for (let id = 0; id < clients; id++) {
+  start({ clients }: Plan): void {
+    for (let id = 0; id <= clients; id++) {
       startWorker(this.#context, (client, done) => {
         const dice = this.#context.random.float();
         if (dice < 0.6) this.#transaction(id, client, done);
@@ -133,7 +134,7 @@ export class Lists {
           const key = `list-${number}-${each}`;
           tx.steps.push({ kind: 'read', key, list: parse(found.get(key) ?? null) });
         }
-        this.outcomes.ranges++;
+        this.counts.ranges++;
       } else if (!reply.startsWith('ERR unsupported ')) {
         this.#abandon(tx, reply);
         return;
@@ -202,13 +203,13 @@ export class Lists {
     const vanishes = random.chance(stage.rude.vanishInCommit);
     tx.client.send('COMMIT', (reply) => {
       if (reply?.startsWith('ERR conflict')) {
-        this.outcomes.conflicts++;
+        this.counts.conflicts++;
         this.#record(tx.id, tx.invoked, tx.began, tx.steps, 'aborted');
         tx.done();
         return;
       }
       const outcome = countReply(counts, reply);
-      if (outcome === 'acknowledged') this.outcomes.commits++;
+      if (outcome === 'acknowledged') this.counts.commits++;
       const known = outcome === 'acknowledged' ? 'committed' : outcome === 'refused' ? 'aborted' : 'unknown';
       this.#record(tx.id, tx.invoked, tx.began, tx.steps, known);
       tx.done();
@@ -239,7 +240,7 @@ export class Lists {
       if (outcome === 'acknowledged' && steps.length < keys.length)
         throw new Violation('replies', `COMMIT was answered ${reply}, and not all reads before it`);
       if (steps.length > 0) {
-        this.outcomes.snapshots++;
+        this.counts.snapshots++;
         this.#record(id, invoked, began, steps, outcome === 'acknowledged' ? 'committed' : 'aborted');
       }
       done();
@@ -288,7 +289,7 @@ export class Lists {
   }
 
   /** Checks the history for serializability. `others` has the final lists of the other workloads' keys. */
-  check(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
+  checkHistory(final: ReadonlyMap<string, string | null>, others: ReadonlyMap<string, number[]> = new Map()): void {
     const lists = [...final].map(([key, text]) => [key, parse(text)] as const);
     checkSerializable(this.history, new Map([...lists, ...others]));
   }

@@ -3,6 +3,7 @@
 import type { SimClient } from '../../../src/sim/client.js';
 import { type Answer, checkLinearizable, type Invocation, type Operation } from '../check/linearizability.js';
 import { Violation } from '../check/violation.js';
+import type { Plan } from '../plan.js';
 import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 const keysAtOnce = 4;
@@ -19,8 +20,8 @@ export class Registers {
     this.#context = context;
   }
 
-  start(clients: number): void {
-    for (let id = 0; id < clients; id++) startWorker(this.#context, (client, done) => this.#burst(id, client, done));
+  start({ clients }: Plan): void {
+    for (let id = 0; id <= clients; id++) startWorker(this.#context, (client, done) => this.#burst(id, client, done));
   }
 
   /** Sends one to four operations at once. */
@@ -135,7 +136,7 @@ export class Registers {
     return { kind: 'cas', expected: recent(), value };
   }
 
-  get keys(): string[] {
+  get finalKeys(): string[] {
     return this.#slots.flatMap(({ generation }, number) =>
       Array.from({ length: generation + 1 }, (_, each) => `register-${number}-${each}`),
     );

@@ -8,6 +8,7 @@ import { RetryChecker } from '../check/retries.js';
 import { Violation } from '../check/violation.js';
 import { countReply, retryableReply, startWorker, type WorkloadContext } from './worker.js';
 
+const retriers = 2;
 /** The probability that an answered command is sent again. */
 const resendChance = 0.2;
 
@@ -139,20 +140,20 @@ class Retrier {
 export class Retries {
   readonly #context: WorkloadContext;
   readonly #checker = new RetryChecker();
-  readonly outcomes: Outcomes = { 'sequences answered': 0, 'sequences sent again': 0, 'COMMITs fenced': 0 };
+  readonly counts: Outcomes = { 'sequences answered': 0, 'sequences sent again': 0, 'COMMITs fenced': 0 };
 
   constructor(context: WorkloadContext) {
     this.#context = context;
   }
 
-  start(clients: number): void {
-    for (let id = 0; id < clients; id++) {
-      const retrier = new Retrier(this.#context, this.#checker, `retried-${id}`, this.outcomes);
+  start(): void {
+    for (let id = 0; id < retriers; id++) {
+      const retrier = new Retrier(this.#context, this.#checker, `retried-${id}`, this.counts);
       startWorker(this.#context, (client, done) => retrier.burst(client, done));
     }
   }
 
-  get keys(): string[] {
+  get finalKeys(): string[] {
     return this.#checker.keys;
   }
 

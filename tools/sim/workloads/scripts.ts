@@ -5,10 +5,12 @@
  * sends each script several times under one sequence, on any node. Each value is appended once in the whole history, so
  * a request that takes effect twice leaves a duplicate.
  */
+
 import { sha1 } from '../../../src/env/sha1.js';
 import type { SimClient } from '../../../src/sim/client.js';
 import type { Step, Transaction } from '../check/serializability.js';
 import { Violation } from '../check/violation.js';
+import type { Plan } from '../plan.js';
 import { format, type Lists, parse } from './lists.js';
 import { countdown, countReply, outcomeOf, startWorker, textOf, type WorkloadContext } from './worker.js';
 
@@ -105,8 +107,9 @@ export class Scripts {
     this.#lists = lists;
   }
 
-  /** Starts the clients. `firstId` is the first client id not yet used in the history. */
-  start(firstId: number): void {
+  start({ clients }: Plan): void {
+    // The clients of `Lists` have the lower ids in the history.
+    const firstId = clients + 1;
     const context = this.#context;
     this.#sequencingId = firstId;
     startWorker(context, (client, done) => this.#sendSequenced(client, done), 'line', 2 * context.restMs, true);

@@ -2,9 +2,11 @@
  * Workload: counters and write-once keys, each written by only one client. Checked for exactly-once execution and
  * durability.
  */
+
 import type { SimClient } from '../../../src/sim/client.js';
 import { CounterChecker, WriteOnceChecker } from '../check/counters.js';
 import { Violation } from '../check/violation.js';
+import type { Plan } from '../plan.js';
 import { countdown, countReply, startWorker, type WorkloadContext } from './worker.js';
 
 /** A counter is replaced by a new one after this many uses. */
@@ -20,7 +22,7 @@ export class Singles {
     this.#context = context;
   }
 
-  start(clients: number): void {
+  start({ clients }: Plan): void {
     for (let id = 0; id < clients; id++) this.#client(id);
   }
 
@@ -61,7 +63,7 @@ export class Singles {
     });
   }
 
-  get keys(): string[] {
+  get finalKeys(): string[] {
     return [...this.#counters.keys, ...this.#once.keys];
   }
 

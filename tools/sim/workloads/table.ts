@@ -1,4 +1,4 @@
-/** The workloads of the simulation, and the random runs that can have each. run.ts starts them. */
+/** The workloads of the simulation, and the random runs that can have each. workloads.ts creates them. */
 import type { Thresholds } from '../../../src/config/options.js';
 
 /** The properties of a run that decide which workloads it can have. */
@@ -13,7 +13,7 @@ export interface Setting {
   readonly thresholds: Partial<Thresholds> | undefined;
 }
 
-interface Workload {
+interface Selection {
   /** The fraction of the suitable runs that have it. Default: all. */
   readonly share?: number;
   readonly suits?: (setting: Setting) => boolean;
@@ -54,8 +54,8 @@ const table = {
   singles: {},
   tables: { share: 0.2, suits: (setting) => onCurrentKernel(setting) && !setting.thresholds },
   'write once': { share: 0.2 },
-} satisfies Record<string, Workload>;
+} satisfies Record<string, Selection>;
 
 export type WorkloadName = keyof typeof table;
-export const workloadTable: Readonly<Record<WorkloadName, Workload>> = table;
+export const workloadTable: Readonly<Record<WorkloadName, Selection>> = table;
 export const workloadNames = Object.keys(table) as readonly WorkloadName[];

@@ -2,7 +2,9 @@
  * A client of a workload. It sends bursts of commands on one connection, with pauses in between, and moves to another
  * node when the connection breaks.
  */
+
 import type { Protocol, SimClient } from '../../../src/sim/client.js';
+import type { SimNode } from '../../../src/sim/cluster.js';
 import type { SeededRandom } from '../../../src/sim/random.js';
 import type { Stage } from '../stage.js';
 
@@ -22,6 +24,12 @@ export interface WorkloadContext {
   over: boolean;
   /** The number of clients that have not stopped. */
   active: number;
+}
+
+/** Reads from the cluster after the faults have ended. */
+export interface FinalReader {
+  ask(node: SimNode, lines: readonly string[]): Promise<(string | undefined)[]>;
+  read(keys: readonly string[]): Promise<Map<string, string | null>>;
 }
 
 /** The errors of RESP that faults and upgrades explain. */

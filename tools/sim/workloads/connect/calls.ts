@@ -3,14 +3,17 @@
  * have short deadlines or are cancelled, so that writes are given up in the middle of a pipeline. Mixed pipelines
  * also have commands of the executor, so a write may run in a round and its retry in the kernel, or the reverse.
  */
+
 import type { CallOptions } from '../../../../src/client/core/core.js';
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
 import { SeededRandom } from '../../../../src/sim/random.js';
 import { CallChecker } from '../../check/calls.js';
 import { Violation } from '../../check/violation.js';
+import type { Plan } from '../../plan.js';
 import type { WorkloadContext } from '../worker.js';
 
+const callers = 2;
 /** All transactions write this key too, so that they conflict. */
 const sharedKey = 'called-shared';
 const maxAtOnce = 6;
@@ -164,16 +167,17 @@ export class Calls {
     this.#context = context;
   }
 
-  /** Starts the callers. `mayMix` means that all nodes support the Redis commands. */
-  start(clients: number, mayMix: boolean): void {
-    for (let id = 0; id < clients; id++) {
+  start({ stores }: Plan): void {
+    // The store in JavaScript lacks the Redis commands.
+    const mayMix = !stores.includes('js');
+    for (let id = 0; id < callers; id++) {
       const caller = new Caller(this.#context, `called-${id}`, this.counts, mayMix && id % 2 === 0);
       this.#callers.push(caller);
       caller.run().catch(this.#context.stage.fail);
     }
   }
 
-  get keys(): string[] {
+  get finalKeys(): string[] {
     return this.#callers.flatMap(({ counter, register }) => [counter, register]);
   }
 

@@ -2,12 +2,14 @@
  * Workload: a client of `connect` pushes and pops the elements of one list, in pipelines. A push or pop that resolves
  * has happened exactly once, and an element is lost only with a rejection that is not definite.
  */
+
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
 import { SeededRandom } from '../../../../src/sim/random.js';
 import { ElementChecker } from '../../check/elements.js';
 import { Violation } from '../../check/violation.js';
-import type { WorkloadContext } from '../worker.js';
+import type { Plan } from '../../plan.js';
+import type { FinalReader, WorkloadContext } from '../worker.js';
 
 const key = 'called-list';
 /** Makes the reply of a pop too long for a session to keep. */
@@ -16,7 +18,6 @@ const padding = ' '.repeat(1_100);
 export class Elements {
   readonly counts = { 'elements popped by connect': 0, 'replies too long for a session': 0 };
   readonly keys = [key];
-  readonly finalRead = `LRANGE ${key} 0 -1`;
   readonly #context: WorkloadContext;
   readonly #random: SeededRandom;
   readonly #checker = new ElementChecker();
@@ -27,13 +28,15 @@ export class Elements {
     this.#random = new SeededRandom(`${context.stage.world.seed}/elements`);
   }
 
-  /** `longShare`: the share of the elements that are padded. */
-  start(longShare: number): void {
+  start({ options }: Plan): void {
+    // With tiny thresholds, each padded element would be a slow long request.
+    const longShare = options.thresholds ? 0 : 0.3;
     this.#run(longShare).catch(this.#context.stage.fail);
   }
 
-  check(reply: string | undefined): void {
-    if (!reply?.startsWith('[')) throw new Violation('liveness', `${this.finalRead} was answered ${reply}`);
+  async check({ ask }: FinalReader): Promise<void> {
+    const [reply] = await ask(this.#context.stage.members[0]!, [`LRANGE ${key} 0 -1`]);
+    if (!reply?.startsWith('[')) throw new Violation('liveness', `the final LRANGE was answered ${reply}`);
     this.#checker.remaining((JSON.parse(reply) as string[]).map(Number));
   }
 

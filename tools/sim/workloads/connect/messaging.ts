@@ -6,9 +6,11 @@
  * - a subscriber gets no message twice from one node, and misses none without a later `reset`;
  * - no message overtakes an earlier write of its client, or an earlier message through the same node.
  */
+
 import type { Core } from '../../../../src/client/core/core.js';
 import type { Db } from '../../../../src/client/db/db.js';
 import { Violation } from '../../check/violation.js';
+import type { Plan } from '../../plan.js';
 import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, requireDistinct, tolerate } from './db-clients.js';
 import { Publisher } from './publisher.js';
@@ -56,16 +58,16 @@ export class Messaging {
   }
 
   /**
-   * `isLong`: some values are too long for a session to keep in a reply.
-   *
-   * `mayConsume` is false with tiny thresholds. There the writes of all workloads are long requests, whose queue can
-   * take most of the time for settling, and a worker has to pass through it twice for each entry.
+   * Tiny thresholds leave out the padding and the consumers. There the writes of all workloads are long requests, whose
+   * queue can take most of the time for settling, and a worker has to pass through it twice for each entry.
    */
-  start({ isLong, mayConsume, mayPublish }: Readonly<Record<'isLong' | 'mayConsume' | 'mayPublish', boolean>>): void {
+  start({ options: { thresholds }, isSecure }: Plan): void {
     const context = this.#context;
-    this.#padding = isLong ? ' '.repeat(1_100) : '';
+    // A padded value is too long for a session to keep in a reply.
+    this.#padding = thresholds ? '' : ' '.repeat(1_100);
     context.active++;
-    const all = Promise.all([this.#pops(), mayConsume && this.#consumers(), mayPublish && this.#subscription()]);
+    // The user of a secure run may not publish.
+    const all = Promise.all([this.#pops(), !thresholds && this.#consumers(), !isSecure && this.#subscription()]);
     all.then(() => context.active--, context.stage.fail);
   }
 

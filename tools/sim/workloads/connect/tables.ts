@@ -6,6 +6,7 @@
  * - an entry has the deadline of its record;
  * - a query that succeeds returns all of the records that nobody changes.
  */
+
 import { hasCode } from '../../../../src/client/core/errors.js';
 import type { Db } from '../../../../src/client/db/db.js';
 import type { Transaction } from '../../../../src/client/db/transaction.js';
@@ -13,6 +14,7 @@ import { defineTable, unchecked } from '../../../../src/client/tables/definition
 import { Violation } from '../../check/violation.js';
 import type { WorkloadContext } from '../worker.js';
 import { DbClients, noTimeout, tolerate } from './db-clients.js';
+import { LivePages } from './live-pages.js';
 
 type Row = { id: string; email?: string | undefined; team: string; nick: string };
 type Index = { token: string; fields: (keyof Row)[]; unique: boolean; ready: boolean };
@@ -41,18 +43,25 @@ function keyOf({ token, fields, unique }: Index, row: Row): string {
 }
 
 export class Tables {
-  readonly counts = { 'records written': 0, 'indexes built': 0, 'table snapshots checked': 0, 'pages checked': 0 };
+  readonly #livePages: LivePages;
+  readonly #counts = { 'records written': 0, 'indexes built': 0, 'table snapshots checked': 0, 'pages checked': 0 };
   readonly #context: WorkloadContext;
   readonly #clients: DbClients;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
     this.#clients = new DbClients(context, 'tables');
+    this.#livePages = new LivePages(context);
+  }
+
+  get counts() {
+    return { ...this.#counts, ...this.#livePages.counts };
   }
 
   start(): void {
     this.#context.active++;
     this.#clients.withDb((db) => this.#run(db), noTimeout).then(() => this.#context.active--, this.#context.stage.fail);
+    this.#livePages.start();
   }
 
   async #run(db: Db): Promise<void> {
@@ -89,7 +98,7 @@ export class Tables {
     ]);
     const tableOf = (tx: Pick<Transaction, 'table'>) => tx.table(release);
     await (random.chance(0.3) ? db.transaction((tx) => write(tableOf(tx))) : write(tableOf(db)));
-    this.counts['records written']++;
+    this.#counts['records written']++;
   }
 
   async #deploy(db: Db): Promise<void> {
@@ -97,14 +106,14 @@ export class Tables {
     const onProgress = () => random.chance(0.3) && stop.abort();
     void this.#clients.sleep(3_000).then(() => stop.abort());
     const { built } = await db.table(random.pick(releases)).sync({ prune: true, signal: stop.signal, onProgress });
-    this.counts['indexes built'] += built.length;
+    this.#counts['indexes built'] += built.length;
   }
 
   async #query(db: Db): Promise<void> {
     const { items } = await db.table(Second).page('byTeam', { where: { team: 'fixed' } });
     if (items.map(({ id }) => id).join() !== fixedIds.join())
       throw new Violation('tables', `a page has ${items.length} of ${fixedIds.length} records`);
-    this.counts['pages checked']++;
+    this.#counts['pages checked']++;
   }
 
   async #check(db: Db): Promise<void> {
@@ -125,6 +134,6 @@ export class Tables {
       const extra = entries.find(([key]) => key.startsWith(`${name}#i/${index.token}/`) && !expected.has(key));
       if (extra) throw new Violation('tables', `the entry ${extra[0]} has no record`);
     }
-    this.counts['table snapshots checked']++;
+    this.#counts['table snapshots checked']++;
   }
 }
