@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Measures long archives against an S3 server on loopback: the time of `backup restore` for 1,000 segments with 50 ms
- * for each request, and the peak memory of `backup list` for a million objects. It needs a built `dist/`.
+ * for each request, and the peak memory of `backup list` for a million objects. It needs `npm run build`.
  *
  *     node tools/archive-bench.mjs [PROGRAM...]      default: dist/cli/main.js
  */
@@ -13,11 +13,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { BackupClient } from '../build/tools/sim/backup-client.js';
+import { FeedClient } from '../build/tools/sim/feed-client.js';
 import { keyOf } from '../dist/archive/names.js';
 import { putBase, putSegment } from '../dist/archive/objects.js';
-import { BackupClient } from '../dist/sim/backup-client.js';
 import { SimCluster } from '../dist/sim/cluster.js';
-import { FeedClient } from '../dist/sim/feed-client.js';
 
 const segmentCount = 1_000;
 const writesPerSegment = 10;

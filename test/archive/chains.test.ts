@@ -4,11 +4,11 @@ import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js
 import { openStorage } from '../../src/archive/storage.js';
 import { RECORD_HEADER_BYTES, readHeader } from '../../src/log/record.js';
 import type { NodeRuntime } from '../../src/server/main.js';
-import { BackupClient } from '../../src/sim/backup-client.js';
 import { SimCluster, type SimNode } from '../../src/sim/cluster.js';
-import { FeedClient } from '../../src/sim/feed-client.js';
 import { piecesAfter } from '../../src/store/rounds.js';
 import { EntryType } from '../../src/store/store.js';
+import { BackupClient } from '../../tools/sim/backup-client.js';
+import { FeedClient } from '../../tools/sim/feed-client.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { valuesAt } from './states.js';
 

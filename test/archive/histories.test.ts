@@ -4,9 +4,9 @@ import { type FeedPart, putBase, putSegment } from '../../src/archive/objects.js
 import type { Target } from '../../src/archive/plan.js';
 import { realEnv } from '../../src/env/real.js';
 import { successorId } from '../../src/replica/membership/lineage.js';
-import { BackupClient } from '../../src/sim/backup-client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
-import { FeedClient } from '../../src/sim/feed-client.js';
+import { BackupClient } from '../../tools/sim/backup-client.js';
+import { FeedClient } from '../../tools/sim/feed-client.js';
 import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 

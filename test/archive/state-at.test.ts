@@ -7,10 +7,10 @@ import { Retention } from '../../src/archive/retention.js';
 import { RecordOffset, readHeader, stampedMs } from '../../src/log/record.js';
 import { FrameEncoder, FrameKind } from '../../src/replica/backup/file.js';
 import { decodeBackup } from '../../src/replica/backup/transfer.js';
-import { BackupClient } from '../../src/sim/backup-client.js';
 import { SimCluster } from '../../src/sim/cluster.js';
-import { FeedClient } from '../../src/sim/feed-client.js';
 import { CliError } from '../../src/terminal/report.js';
+import { BackupClient } from '../../tools/sim/backup-client.js';
+import { FeedClient } from '../../tools/sim/feed-client.js';
 import { MemoryStorage } from './memory-storage.js';
 import { valuesAt } from './states.js';
 

@@ -1,8 +1,8 @@
 /** Collections with pages, and trash that is half freed, through all that copies or reloads a node's state. */
 import { describe, expect, it } from 'vitest';
 import { encodeBackup } from '../../../src/replica/backup/file.js';
-import { BackupClient } from '../../../src/sim/backup-client.js';
 import type { SimCluster, SimNode } from '../../../src/sim/cluster.js';
+import { BackupClient } from '../../../tools/sim/backup-client.js';
 import { lose, recover, restore, running, stop } from '../../replica/restore/fixtures.js';
 import { aloneOptions } from '../../support/sim-clusters.js';
 import { agreed, all, files, told } from '../../support/snapshots.js';

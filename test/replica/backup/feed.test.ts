@@ -7,8 +7,8 @@ import { readMetrics } from '../../../src/replica/metrics/table.js';
 import { applyStaged, stageEntry } from '../../../src/replica/restore/replay.js';
 import type { NodeRuntime } from '../../../src/server/main.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
-import { FeedClient, type FeedClientOptions } from '../../../src/sim/feed-client.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
+import { FeedClient, type FeedClientOptions } from '../../../tools/sim/feed-client.js';
 
 async function start(seed: string, options: Partial<NodeOptions> = {}): Promise<SimCluster> {
   const cluster = new SimCluster(seed, ['wasm', 'js', 'wasm'], { segmentBytes: 65_536, ...options });

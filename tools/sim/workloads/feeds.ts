@@ -7,11 +7,11 @@ import { readHeader } from '../../../src/log/record.js';
 import type { Mark } from '../../../src/replica/backup/feed.js';
 import type { Backup } from '../../../src/replica/backup/file.js';
 import { applyStaged, stageEntry } from '../../../src/replica/restore/replay.js';
-import { FeedClient } from '../../../src/sim/feed-client.js';
 import { SeededRandom } from '../../../src/sim/random.js';
 import type { Store } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { Violation } from '../check/violation.js';
+import { FeedClient } from '../feed-client.js';
 import type { WorkloadContext } from './worker.js';
 
 const maxFeedMs = 4_000;

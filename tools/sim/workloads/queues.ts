@@ -5,9 +5,10 @@
  * (../check/queues.ts). A *sleeper* waits without a timeout, on a connection of its own. It stays behind when the
  * others move on, so no later write makes up for a wake-up that it has missed.
  */
-import { BackupClient } from '../../../src/sim/backup-client.js';
+
 import type { SimClient } from '../../../src/sim/client.js';
 import type { SimNode } from '../../../src/sim/cluster.js';
+import { BackupClient } from '../backup-client.js';
 import { checkQueues, type End, type QueueAnswer, type QueueCall, type QueueOperation } from '../check/queues.js';
 import { Violation } from '../check/violation.js';
 import { maxClockRate } from './deadlines.js';

@@ -1,9 +1,9 @@
 /** A client of a simulated cluster that reads the log feed of one node, as `distributed backup follow` does. */
-import type { Socket } from '../env/env.js';
-import { encodeRequest, type Login, type LogRequest } from '../protocol/cluster.js';
-import type { Mark } from '../replica/backup/feed.js';
-import { FrameDecoder, FrameKind } from '../replica/backup/file.js';
-import type { SimCluster, SimNode } from './cluster.js';
+import type { Socket } from '../../src/env/env.js';
+import { encodeRequest, type Login, type LogRequest } from '../../src/protocol/cluster.js';
+import type { Mark } from '../../src/replica/backup/feed.js';
+import { FrameDecoder, FrameKind } from '../../src/replica/backup/file.js';
+import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
 
 export interface FeedClientOptions {
   readonly from?: Omit<LogRequest, 'request'> | undefined;

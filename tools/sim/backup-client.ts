@@ -1,12 +1,12 @@
 /** A client of a simulated cluster that asks one node for a backup, as `distributed backup save` does. */
-import type { Socket } from '../env/env.js';
-import { encodeRequest, type Login } from '../protocol/cluster.js';
-import { type Backup, type BackupHeader, FrameDecoder, FrameKind } from '../replica/backup/file.js';
-import { isLiveKey, recordsIn } from '../replica/backup/records.js';
-import { receiveBackup, SAVED } from '../replica/backup/transfer.js';
-import { Kind } from '../store/collections.js';
-import { JsStore } from '../store/twin/js-store.js';
-import type { SimCluster, SimNode } from './cluster.js';
+import type { Socket } from '../../src/env/env.js';
+import { encodeRequest, type Login } from '../../src/protocol/cluster.js';
+import { type Backup, type BackupHeader, FrameDecoder, FrameKind } from '../../src/replica/backup/file.js';
+import { isLiveKey, recordsIn } from '../../src/replica/backup/records.js';
+import { receiveBackup, SAVED } from '../../src/replica/backup/transfer.js';
+import type { SimCluster, SimNode } from '../../src/sim/cluster.js';
+import { Kind } from '../../src/store/collections.js';
+import { JsStore } from '../../src/store/twin/js-store.js';
 
 export interface SavedState {
   readonly header: BackupHeader;
