@@ -2,7 +2,8 @@
 /**
  * Compiles the kernel: `node scripts/build-kernel.mjs target ...`. asconfig.json lists the targets: `release`, which
  * nodes use; `debug`, with checks; and the two for tests of the kernel's inside, which add the exports of
- * assembly/test-entry.ts. Each target has a process of its own, and two run at a time.
+ * assembly/test-entry.ts. Each target has a process of its own, and two run at a time. It needs build/numbers/, which
+ * scripts/build.mjs generates first.
  *
  * asc is called as a library, because its own start script adds source maps of the compiler, which take a third of its
  * time. It can report no error and make nothing (for an unknown target, or without its configuration). So this script
@@ -16,7 +17,6 @@ import { join, resolve as resolvePath } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { generateNumbers } from './numbers.mjs';
 
 const self = fileURLToPath(import.meta.url);
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -115,7 +115,7 @@ async function compile(target) {
 }
 
 function compileInProcess(target) {
-  const child = spawn(process.execPath, [self, '--child', target], { stdio: ['ignore', 2, 2] });
+  const child = spawn(process.execPath, [self, target], { stdio: ['ignore', 2, 2] });
   running.add(child);
   return new Promise((resolve) => {
     child.once('error', (error) => fail(`${target}: ${error.message}`));
@@ -129,9 +129,6 @@ function compileInProcess(target) {
 
 mkdirSync(join(root, 'build'), { recursive: true });
 const waiting = process.argv.slice(2);
-// Only the parent generates these files, because Windows cannot replace a file that another compiler is reading.
-if (waiting[0] === '--child') waiting.shift();
-else await generateNumbers(root);
 if (waiting.length === 1) await compile(waiting[0]);
 else {
   const compileWaiting = async () => {

@@ -1,4 +1,8 @@
 #!/usr/bin/env node
+import { spawn } from 'node:child_process';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { fileURLToPath } from 'node:url';
 /**
  * `node scripts/build.mjs [build ...]` runs the named builds (scripts/stamp.mjs lists them), by default all: TypeScript
  * by tsc, and its bundle and the web page by Vite, into dist/; tools by tsc and kernels by asc
@@ -7,10 +11,7 @@
  * It fails if one fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
  */
-import { spawn } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { generateNumbers } from './numbers.mjs';
 import {
   allBuilds,
   bundleEntryFiles,
@@ -93,7 +94,9 @@ async function compileProgram() {
  */
 async function compileCommonJs() {
   const format = ['--module', 'commonjs', '--moduleResolution', 'bundler', '--verbatimModuleSyntax', 'false'];
-  await tsc('.', ...format, '--noCheck', '--outDir', 'dist/cjs', '--declaration', 'false', '--removeComments');
+  // With --isolatedModules, tsc writes the same files in half the time.
+  const unchecked = ['--noCheck', '--isolatedModules'];
+  await tsc('.', ...format, ...unchecked, '--outDir', 'dist/cjs', '--declaration', 'false', '--removeComments');
   for (const name of libraryModules(root)) cpSync(join(root, `dist/${name}.d.ts`), join(root, `dist/cjs/${name}.d.ts`));
   writeFileSync(join(root, 'dist/cjs/package.json'), '{ "type": "commonjs" }\n');
   for (const name of libraryModules(root))
@@ -140,7 +143,8 @@ if (needsProgram && !names.includes('program') && !isBuilt(root, 'program')) nam
 
 const typeScript = names.filter((name) => ['program', 'commonjs', 'bundle', 'tools'].includes(name));
 const page = names.filter((name) => name === 'page');
-const kernels = names.filter((name) => !typeScript.includes(name) && !page.includes(name));
+const kernels = names.filter((name) => ![...typeScript, ...page, 'numbers'].includes(name));
+if (kernels.length > 0 || names.includes('numbers')) await generateNumbers(root);
 await Promise.all([
   make(`the kernel (${kernels.join(', ')})`, kernels, () => run('the kernel', 'scripts/build-kernel.mjs', ...kernels)),
   make('the page', page, () => run('the page', 'scripts/build-page.mjs')),

@@ -14,10 +14,12 @@
  * A lock file lets one process work at a time. A process that has waited for it checks again, and then finds nothing to
  * do.
  */
+
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { withLock } from './lock.mjs';
+import { generateNumbers } from './numbers.mjs';
 import { compilers, compilersWithPage, install, isInstalled, run, say } from './packages.mjs';
 import { allBuilds, outdated, packageBuilds, runtimeBuilds } from './stamp.mjs';
 
@@ -70,11 +72,13 @@ if (wasJustInstalled() && !isInstalled(root, needed)) {
   if (stale().length > 0)
     say('not built, because development dependencies were left out; `npm start` installs them, and builds');
 } else if (!isInstalled(root, needed) || stale().length > 0) {
-  await withLock(join(root, '.cache', 'prepare.lock'), say, () => {
+  await withLock(join(root, '.cache', 'prepare.lock'), say, async () => {
     if (!isInstalled(root, needed)) {
       showProgress('installing the tools for its build');
       install(root, needed);
     }
+    // Only the new constants show whether the kernels are outdated.
+    if (wanted.includes('numbers')) await generateNumbers(root);
     const builds = stale();
     // Compiling the program invalidates the bundle, even if no source has changed.
     if (builds.includes('program') && wanted.includes('bundle') && !builds.includes('bundle')) builds.push('bundle');

@@ -1,11 +1,13 @@
 /**
- * scripts/prepare.mjs on a small project of its own, with the real lock, stamps, npm and tsc, and builds of the
- * kernel and the page that only write files.
+ * scripts/prepare.mjs on a small project of its own, with the real lock, stamps, constants, npm and tsc, and builds of
+ * the kernel and the page that only write files.
  */
+
 import { execFile, spawn } from 'node:child_process';
 import {
   appendFileSync,
   copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -19,6 +21,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { numberTables } from '../../scripts/stamp.mjs';
 import { removeDirectory, temporaryDirectory, until } from '../support/cluster.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -30,11 +33,9 @@ afterEach(() => {
 
 /** Notes the targets of each run, and makes the outputs that asconfig.json names. */
 const kernelBuild = `
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 const targets = process.argv.slice(2);
 appendFileSync('runs', targets + '\\n');
-mkdirSync('build/numbers', { recursive: true });
-for (const name of ['errors', 'format', 'line', 'resp']) writeFileSync('build/numbers/' + name + '.ts', 'made');
 for (const name of targets) for (const ending of ['.wasm', '.wat']) writeFileSync('build/' + name + ending, 'made');
 `;
 
@@ -62,13 +63,29 @@ function project(): string {
   folders.push(folder);
   for (const path of ['scripts', 'src/cli', 'src/ui/page', 'assembly', 'tools'])
     mkdirSync(join(folder, path), { recursive: true });
-  for (const name of ['distributed', 'node-version', 'prepare', 'make-ready', 'packages', 'build', 'lock', 'stamp'])
+  for (const name of [
+    'distributed',
+    'node-version',
+    'prepare',
+    'make-ready',
+    'packages',
+    'build',
+    'lock',
+    'stamp',
+    'numbers',
+  ])
     copyFileSync(join(root, `scripts/${name}.mjs`), join(folder, `scripts/${name}.mjs`));
-  for (const path of ['package.json', 'package-lock.json', 'tools/tsconfig.json'])
-    copyFileSync(join(root, path), join(folder, path));
+  for (const path of [
+    'package.json',
+    'package-lock.json',
+    'tools/tsconfig.json',
+    'src/protocol/needs.ts',
+    ...numberTables,
+  ])
+    cpSync(join(root, path), join(folder, path));
   const { compilerOptions } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
-  // Without the types of Node.js and most of the language, which take most of the time.
-  const few = { ...compilerOptions, types: [], lib: ['ES5'] };
+  // Without the types of Node.js, which take most of the time.
+  const few = { ...compilerOptions, types: [], lib: ['ES2023'] };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: few, include: ['src'] }));
   const target = (name: string) => ({ outFile: `build/${name}.wasm`, textFile: `build/${name}.wat` });
   const targets = { release: target('release'), debug: target('debug') };
@@ -211,15 +228,29 @@ describe('prepare', () => {
     expect(await prepare(folder, '--tools')).toMatchObject({ code: 0, text: '' });
   });
 
-  it('rebuilds the kernel if a command table has changed or the generated constants are missing', async () => {
+  it('rebuilds the kernel after a change of a table only if its constants have changed', async () => {
+    const folder = project();
+    const prepareAfter = async (table: string, line: string) => {
+      appendFileSync(join(folder, `src/protocol/${table}.ts`), line);
+      expect(await prepare(folder, '--runtime')).toMatchObject({ code: 0 });
+      return kernels(folder);
+    };
+    await prepare(folder, '--runtime');
+    expect(await prepareAfter('redis-rows/others', 'export const unused = 1;')).toEqual(['release']);
+    expect(await prepareAfter('data-versions', 'export const NEW_VERSION = 99;')).toEqual(['release', 'release']);
+    expect(readFileSync(join(folder, 'build/numbers/format.ts'), 'utf8')).toContain('NEW_VERSION: u64 = 99');
+  });
+
+  it.each([
+    ['prepare', '--runtime'],
+    ['build', 'release'],
+  ])('%s %s restores missing constants', async (name, arg) => {
     const folder = project();
     await prepare(folder, '--runtime');
-    mkdirSync(join(folder, 'src/protocol'));
-    writeFileSync(join(folder, 'src/protocol/commands.ts'), 'export const commands = [];\n');
-    await prepare(folder, '--runtime');
     rmSync(join(folder, 'build/numbers/line.ts'));
-    await prepare(folder, '--runtime');
-    expect(kernels(folder)).toEqual(['release', 'release', 'release']);
+    await script(folder, name, arg);
+    expect(existsSync(join(folder, 'build/numbers/line.ts'))).toBe(true);
+    expect(await prepare(folder, '--runtime')).toEqual({ code: 0, text: '' });
   });
 
   it('rebuilds if the content of a source or output has changed, but not if only its modification time has', async () => {
