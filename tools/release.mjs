@@ -8,7 +8,7 @@
  * The workflow also passes what only it knows: `--image HOST/NAMESPACE/NAME` becomes the chart's default image, and
  * `--repository URL` goes into the package's manifest, where npm's trusted publishing requires it.
  *
- * It refuses a version that has not passed `.ci/full` and `.ci/search`.
+ * It refuses unless the records of `.ci/full` and `.ci/search` show that this product has passed them.
  * release/ exists afterwards only if the README's first programs have run against the tarball.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -20,7 +20,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { npmCommand } from '../scripts/packages.mjs';
-import { resultsPage } from './ci/report.mjs';
+import { objectionTo, suites } from './ci/records.mjs';
+import { renderPage, resultsPage } from './ci/report.mjs';
 
 const output = 'release';
 const read = (path) => readFileSync(path, 'utf8');
@@ -52,12 +53,12 @@ function checkedVersion(tag) {
   return version;
 }
 
-/** Throws unless the results page says that the committed files of this version have passed the suite. */
-function checkVerdict(suite, version) {
-  const verdict = new RegExp(`<!-- ${suite} -->\\s+(.*)`).exec(read(resultsPage))?.[1].replaceAll('*', '') ?? '';
-  if (verdict.startsWith(`Version ${version} passed `)) return;
-  const state = verdict.startsWith(`Version ${version} failed `) ? 'has failed' : 'has no verdict from';
-  throw new Error(`${version} ${state} .ci/${suite}; let it pass on a clean tree, and commit ${resultsPage}`);
+function checkRecords() {
+  for (const suite of suites) {
+    const objection = objectionTo(suite);
+    if (objection) throw new Error(`.ci/${suite} ${objection}; let it pass on a clean tree, and commit what it writes`);
+  }
+  if (read(resultsPage) !== renderPage()) throw new Error(`${resultsPage} differs from its records; revert the edit`);
 }
 
 /** The newest section of the changelog. Its relative links would lead nowhere on the page of a release. */
@@ -133,7 +134,7 @@ async function tryTarball(tarball, cwd) {
 
 async function release({ tag, image, repository }, temporary) {
   const version = checkedVersion(tag);
-  for (const suite of ['full', 'search']) checkVerdict(suite, version);
+  checkRecords();
   const [files, project] = ['files', 'project'].map((name) => join(temporary, name));
   for (const folder of [files, project]) mkdirSync(folder);
   rmSync(output, { recursive: true, force: true });

@@ -30,3 +30,5 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: .ci/search ${{ matrix.stage }}
+        env:
+          SEARCH_NODE: ${{ matrix.node }}

@@ -14,7 +14,7 @@ const moduleUrl = (name: string) => pathToFileURL(join(root, 'tools/ci', name)).
 
 const files = {
   [page]: oldPage,
-  '.gitignore': '.ci\nscratch\n',
+  '.gitignore': '.ci/results\nscratch\n',
   'package.json': '{ "version": "1.2.3" }',
   'tools/mutants.json': JSON.stringify([
     { name: 'stale', checkers: ['stale read'] },
@@ -57,9 +57,8 @@ function setUp() {
   ) {
     write('scratch/ran');
     const program = `import { runSuite } from '${moduleUrl('suite.mjs')}';
-      import { formatRelease as full, formatSearch as search } from '${moduleUrl('report.mjs')}';
       const stagesOf = (seed) => ${JSON.stringify(stages)}.map((stage) => ({ ...stage, env: { FRESH: seed } }));
-      const suite = { name: '${name}', preparation: ${JSON.stringify(preparation)}, stagesOf, format: ${name} };
+      const suite = { name: '${name}', preparation: ${JSON.stringify(preparation)}, stagesOf };
       process.exitCode = await runSuite(suite, ${JSON.stringify(args)});`;
     const env = { ...process.env, CASES: '1' };
     const child = spawn(process.execPath, ['--input-type=module', '-e', program], { cwd, env });
@@ -152,12 +151,55 @@ it('a failed stage is repeated with the same seed, and the page keeps its failur
   expect([repeated === first, next === first]).toEqual([true, false]);
 });
 
-it('after a change of any file, every stage runs again, and the page says that it is not committed', async () => {
+it('after a change of the product, every stage runs again, and the page says that it is not committed', async () => {
   const { write, run } = setUp();
   const stages = [stage('a'), stage('b')];
   expect(await run(stages, { args: ['a'] })).toMatchObject({ code: 0, ran: 'a', page: oldPage });
-  write('README.md', 'new');
+  write('src/a.ts', 'new');
   expect(await run(stages)).toMatchObject({ ran: 'a b', page: expect.stringContaining('with uncommitted changes') });
+});
+
+const seeded = [stage('a'), stage('b', 'echo $FRESH >> scratch/seeds; test -e scratch/go')];
+const sameSeedTwice = /^(\d+\n)\1$/;
+
+it.each([
+  ['README.md', 'b', /1\.2\.3 \*\*passed only when.*earlier attempt: `b: exited with 1`\n<!--/s],
+  ['test/a.ts', 'b', /passed only when.*Tests or tools changed .* not repeated: a\./s],
+  ['src/a.ts', 'a b', / passed on .*Failed before the product changed: `b: exited with 1`\n<!--/s],
+])('a failing seed survives an edit of %s, also in another clone', async (path, ran, verdict) => {
+  const { cwd, read, write, run } = setUp();
+  await run(seeded, { name: 'search' });
+  rmSync(join(cwd, '.ci/results'), { recursive: true });
+  write(path, '\n');
+  write('scratch/go');
+  expect(await run(seeded, { name: 'search' })).toMatchObject({ code: 0, ran, page: expect.stringMatching(verdict) });
+  expect(read('scratch/seeds')).toMatch(sameSeedTwice);
+});
+
+it('a failure and its seed survive an edit during its stage', async () => {
+  const { read, write, run } = setUp();
+  await run([stage('b', 'echo $FRESH >> scratch/seeds; touch new; false')]);
+  write('scratch/go');
+  expect((await run(seeded)).page).toContain('earlier attempt: `b: exited with 1`');
+  expect(read('scratch/seeds')).toMatch(sameSeedTwice);
+});
+
+it('a pass is repeated on another version of Node.js, and after a change of uncommitted checks', async () => {
+  const { read, write, run } = setUp();
+  write('test/a.ts', 'weak');
+  await run(seeded);
+  write('test/a.ts', 'strict');
+  expect((await run(seeded)).ran).toBe('a b');
+  write('.ci/results/full.json', read('.ci/results/full.json').replaceAll(`"${process.versions.node}"`, '"2.0.0"'));
+  expect((await run(seeded)).ran).toBe('a b');
+});
+
+it('the page names the Node.js of a search and its unjudged scenarios, and keeps the figures of an older record', async () => {
+  const { write, run } = setUp();
+  await run([bugs('faults', { cut: true })]);
+  write('tools/faults.json', '[]');
+  const { page } = await run([reporting('a', 'result', { failures: [], unjudged: ['locks'] })], { name: 'search' });
+  expect(page).toMatch(new RegExp(`1 of 3.*<!-- search.*Node.js ${process.versions.node}.*coverage: locks`, 's'));
 });
 
 it('a run whose files change is unfinished, and keeps no result from after the change', async () => {

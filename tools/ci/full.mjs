@@ -1,7 +1,6 @@
 /** The program behind `.ci/full`. */
-import { formatRelease } from './report.mjs';
 import { full, preparation } from './stages.mjs';
 import { runSuite } from './suite.mjs';
 
-const suite = { name: 'full', preparation, stagesOf: full, format: formatRelease };
+const suite = { name: 'full', preparation, stagesOf: full };
 process.exitCode = await runSuite(suite, process.argv.slice(2));

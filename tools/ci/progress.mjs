@@ -1,42 +1,32 @@
-/** Keeps the results of finished stages, so that a killed run resumes. They hold only for the files of that run. */
-import { execFileSync } from 'node:child_process';
-import { createHash, randomInt } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { resultsPage } from './report.mjs';
-
-/** A hash of all files that Git does not ignore, except the page that a run writes. */
-function hashTree() {
-  const listed = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard']);
-  const hash = createHash('sha256');
-  for (const path of `${listed}`.split('\0').sort()) {
-    if (path === resultsPage || !statSync(path, { throwIfNoEntry: false })?.isFile()) continue;
-    const bytes = readFileSync(path);
-    hash.update(`${path}\0${bytes.length}\0`).update(bytes);
-  }
-  return hash.digest('hex');
-}
+/** Keeps the seed of a suite and the attempts of its stages until it has passed, so that a later run resumes. */
+import { randomInt } from 'node:crypto';
+import { rmSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { hasFailed, hashCode, hasUncommittedCode, readJson, recordPath, writeJson } from './records.mjs';
 
 export class Progress {
   #path;
-  #state;
+  #hashes = hashCode();
   #lastEndedAt = 0;
-
-  constructor(path) {
-    this.#path = path;
-    const tree = hashTree();
-    const saved = existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : undefined;
-    this.#state = saved?.tree === tree ? saved : { tree, freshSeed: randomInt(10 ** 6, 2 ** 30), attempts: [] };
-  }
-
-  /** It stays until the run has passed, because a pass with another seed would hide a failure. */
-  get freshSeed() {
-    return this.#state.freshSeed;
-  }
-
+  /** It outlasts every edit, because a pass with another seed would hide a failure. */
+  freshSeed;
   /** The result of each stage that has run, oldest first. Its `elapsedMs` is the time since the one before it ended. */
-  get attempts() {
-    return this.#state.attempts;
+  attempts;
+
+  constructor(suite) {
+    this.#path = `.ci/results/${suite}.json`;
+    const unfinished = readJson(this.#path);
+    const record = readJson(recordPath(suite));
+    // A failed record may have come from another clone, and its seed takes precedence.
+    const saved = record && hasFailed(record) && record.freshSeed !== unfinished?.freshSeed ? record : unfinished;
+    this.freshSeed = saved?.freshSeed ?? randomInt(10 ** 6, 2 ** 30);
+    this.attempts = saved?.attempts.filter((one) => one.failures.length > 0 || this.#isValid(one)) ?? [];
+  }
+
+  /** A pass outlasts a change of the checks only if they were committed, so that the history shows what has run. */
+  #isValid({ product, checks, node, isUncommitted }) {
+    const hasKnownChecks = !isUncommitted || checks === this.#hashes.checks;
+    return product === this.#hashes.product && node === process.versions.node && hasKnownChecks;
   }
 
   latest(name) {
@@ -44,12 +34,19 @@ export class Progress {
   }
 
   add(result) {
-    if (hashTree() !== this.#state.tree) throw new Error('files have changed during the run; start it again');
-    this.attempts.push({ ...result, elapsedMs: performance.now() - this.#lastEndedAt });
-    this.#lastEndedAt = performance.now();
-    mkdirSync(dirname(this.#path), { recursive: true });
-    writeFileSync(`${this.#path}.new`, JSON.stringify(this.#state));
-    renameSync(`${this.#path}.new`, this.#path);
+    const isChanged = !isDeepStrictEqual(hashCode(), this.#hashes);
+    // An edit during a stage voids its pass, but must not erase its failure.
+    if (!isChanged || result.failures.length > 0) {
+      const source = { ...this.#hashes, node: process.versions.node, isUncommitted: hasUncommittedCode() };
+      this.attempts.push({ ...result, ...source, elapsedMs: performance.now() - this.#lastEndedAt });
+      this.#lastEndedAt = performance.now();
+      this.save();
+    }
+    if (isChanged) throw new Error('files have changed during the run; start it again');
+  }
+
+  save() {
+    writeJson(this.#path, { freshSeed: this.freshSeed, attempts: this.attempts });
   }
 
   clear() {

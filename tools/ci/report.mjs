@@ -1,36 +1,55 @@
-/** Writes the results of a finished run into the manual. They name their version, so no later change outdates them. */
+/** Makes the record of a finished run, and renders the results page from the records alone. */
+
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem, type } from 'node:os';
 import { missedTable } from '../timings-verdict.mjs';
 import { promises } from './promises.mjs';
+import { hashCode, readJson, recordPath, resultsOf, suites } from './records.mjs';
 import { failuresOf, sum } from './runner.mjs';
 
 export const resultsPage = 'docs/how-it-is-tested.md';
 const maxListedFailures = 20;
 
 const outputOf = (program, ...args) => spawnSync(program, args, { encoding: 'utf8' }).stdout?.trim();
-const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 const count = (number) => number.toLocaleString('en-US');
-const code = (text) => `\`${text.split('\n')[0].replaceAll('`', "'")}\``;
+const firstLine = (text) => text.split('\n')[0];
+const code = (text) => `\`${firstLine(text).replaceAll('`', "'")}\``;
 const row = (...cells) => `| ${cells.join(' | ')} |`;
 const durations = (results) => results.map(({ name, ms }) => `${name} ${(ms / 60_000).toFixed(1)}`).join(', ');
 
-/** `results` has the latest result of each stage. */
-export function describeRun(results, { attempts, freshSeed }) {
-  const isChanged = outputOf('git', 'status', '--porcelain', '--', '.', `:!${resultsPage}`) !== '';
+/** `stages` are names. The record copies what the page needs from the tree, so that no later change alters the page. */
+export function recordOf(suite, stages, { attempts, freshSeed }) {
   const redis = outputOf('redis-server', '--version')?.match(/v=(\S+)/)?.[1];
   const hardware = `${availableParallelism()} cores (${cpus()[0]?.model}), ${Math.round(totalmem() / 2 ** 30)} GiB`;
-  const failures = failuresOf(results);
+  const bugs = plantedBugs(resultsOf({ stages, attempts }));
+  const rows = promises.map((one) => ({ ...one, caught: caught(bugsOf(one, bugs)) }));
   return {
-    results,
-    freshSeed,
-    version: `${readJson('package.json').version}${isChanged ? ' with uncommitted changes' : ''}`,
+    version: readJson('package.json').version,
     date: new Date().toISOString().slice(0, 10),
     machine: `${type()}, ${hardware}, Node.js ${process.versions.node}, ${redis ? `Redis ${redis}` : 'no Redis'}`,
+    ...hashCode(),
+    freshSeed,
+    stages,
+    // Stack traces and the times of single files would bury the results.
+    attempts: attempts.map((one) => ({ ...one, files: undefined, failures: one.failures.map(firstLine) })),
+    ...(suite === 'full' && { caught: caught(bugs), promises: rows }),
+  };
+}
+
+function describeRun(record) {
+  const results = resultsOf(record);
+  const failures = failuresOf(results);
+  const attempts = record.attempts.filter(({ product }) => product === record.product);
+  const pastFailures = (some) => [...new Set(failuresOf(some))].filter((failure) => !failures.includes(failure));
+  return {
+    ...record,
+    results,
+    version: `${record.version}${results.some((one) => one.isUncommitted) ? ' with uncommitted changes' : ''}`,
     minutes: Math.round(sum(attempts, 'elapsedMs') / 60_000),
     failures,
-    earlierFailures: [...new Set(failuresOf(attempts))].filter((failure) => !failures.includes(failure)),
+    earlierFailures: pastFailures(attempts),
+    otherProductFailures: pastFailures(record.attempts.filter((one) => !attempts.includes(one))),
   };
 }
 
@@ -39,13 +58,24 @@ function verdictOf({ failures, earlierFailures }) {
   return earlierFailures.length > 0 ? '**passed only when failed stages were repeated**' : 'passed';
 }
 
-function listFailures({ failures, earlierFailures }) {
+function listFailures({ failures, earlierFailures, otherProductFailures }) {
   const lines = [
     ...failures.map((failure) => `- Failed: ${code(failure)}`),
     ...earlierFailures.map((failure) => `- Failed in an earlier attempt: ${code(failure)}`),
+    ...otherProductFailures.map((failure) => `- Failed before the product changed: ${code(failure)}`),
   ];
   const more = lines.length - maxListedFailures;
   return lines.length === 0 ? [] : ['', ...lines.slice(0, maxListedFailures), ...(more > 0 ? [`- ${more} more`] : [])];
+}
+
+function listCaveats({ results, checks }) {
+  const note = (text, names) => (names.length > 0 ? ['', `${text}: ${names.join(', ')}.`] : []);
+  const older = results.filter((one) => one.checks !== checks).map(({ name }) => name);
+  const unjudged = results.flatMap((one) => one.unjudged ?? []);
+  return [
+    ...note('Tests or tools changed after these stages had passed, and they were not repeated', older),
+    ...note('These scenarios had too few runs to judge their coverage', unjudged),
+  ];
 }
 
 const simulated = (results) =>
@@ -69,21 +99,16 @@ export const bugsOf = ({ checkers, tests }, bugs) =>
     (bug) => bug.checkers?.some((one) => checkers.includes(one)) || tests.some((path) => bug.test?.startsWith(path)),
   );
 
-export function formatRelease(run) {
-  const bugs = plantedBugs(run.results);
-  const rows = promises.map((one) =>
-    row(
-      one.promise,
-      [...one.checkers, ...one.tests.map(code)].join(', '),
-      caught(bugsOf(one, bugs)),
-      code(one.command),
-    ),
+function formatRelease(run) {
+  const rows = run.promises.map((one) =>
+    row(one.promise, [...one.checkers, ...one.tests.map(code)].join(', '), one.caught, code(one.command)),
   );
   const missed = run.results.flatMap((result) => result.missed ?? []);
   const misses = missed.length > 0 ? `, and missed ${missed.length} of its timing targets` : '';
   return [
     `Version ${run.version} ${verdictOf(run)} on ${run.date}${misses}.`,
     ...listFailures(run),
+    ...listCaveats(run),
     ...missedTable(missed),
     '',
     row('the run', ''),
@@ -92,7 +117,7 @@ export function formatRelease(run) {
     row('duration', `${run.minutes} minutes`),
     row('tests that passed', count(sum(run.results, 'tests'))),
     row('random simulation', simulated(run.results)),
-    row('planted bugs caught', caught(bugs)),
+    row('planted bugs caught', run.caught),
     row('minutes of each stage', durations(run.results)),
     '',
     row('promise', 'checkers and tests', 'planted bugs caught', 'try it'),
@@ -101,16 +126,26 @@ export function formatRelease(run) {
   ].join('\n');
 }
 
-export const formatSearch = (run) =>
+const formatSearch = (run) =>
   [
     `Version ${run.version} ${verdictOf(run)} on ${run.date}: ${simulated(run.results)}.`,
+    `It ran on ${run.machine}.`,
     `Its fresh seeds began at ${run.freshSeed}. It took ${run.minutes} minutes: ${durations(run.results)}.`,
     ...listFailures(run),
+    ...listCaveats(run),
   ].join('\n');
 
-/** Replaces the text between the markers of a suite. */
-export function writeSection(name, text) {
-  const [before, , after] = readFileSync(resultsPage, 'utf8').split(new RegExp(`<!-- /?${name} -->`));
-  if (after === undefined) throw new Error(`${resultsPage} lacks the markers <!-- ${name} --> and <!-- /${name} -->`);
-  writeFileSync(resultsPage, `${before}<!-- ${name} -->\n${text}\n<!-- /${name} -->${after}`);
+const formats = { full: formatRelease, search: formatSearch };
+
+export const sectionOf = (suite) => new RegExp(`(?<=<!-- ${suite} -->\n).*(?=\n<!-- /${suite} -->)`, 's');
+
+/** The results page, with the section of each suite that has a record rendered from it. */
+export function renderPage() {
+  let page = readFileSync(resultsPage, 'utf8');
+  for (const suite of suites) {
+    if (!sectionOf(suite).test(page)) throw new Error(`${resultsPage} lacks <!-- ${suite} --> or <!-- /${suite} -->`);
+    const record = readJson(recordPath(suite));
+    if (record) page = page.replace(sectionOf(suite), () => formats[suite](describeRun(record)));
+  }
+  return page;
 }

@@ -1,7 +1,6 @@
 /** The program behind `.ci/search`. */
-import { formatSearch } from './report.mjs';
 import { preparation, search } from './stages.mjs';
 import { runSuite } from './suite.mjs';
 
-const suite = { name: 'search', preparation, stagesOf: search, format: formatSearch };
+const suite = { name: 'search', preparation, stagesOf: search };
 process.exitCode = await runSuite(suite, process.argv.slice(2));

@@ -2,10 +2,12 @@
  * Runs a suite, which is `.ci/full` or `.ci/search`. It starts before the install, so it uses only Node.js itself.
  *
  * Unlike the gate, a suite goes on after a failed stage, and resumes after an interruption (progress.mjs). Only a run
- * in which every stage has ended on the same files writes the results page (report.mjs), with its failures.
+ * in which every stage has ended on the same product writes a record (records.mjs) and the results page (report.mjs).
  */
+import { writeFileSync } from 'node:fs';
 import { Progress } from './progress.mjs';
-import { describeRun, writeSection } from './report.mjs';
+import { recordPath, writeJson } from './records.mjs';
+import { recordOf, renderPage, resultsPage } from './report.mjs';
 import { failuresOf, interruption, runStage, runUntilFailure, summarize } from './runner.mjs';
 
 /** These variables change the sizes, seeds or programs of tests, so a run with one would not be what the page says. */
@@ -17,8 +19,8 @@ const testOptions = [
 
 const usage = (name, stages) => `.ci/${name} [STAGE ...]
 
-Runs the stages that have not passed on the present files, and writes the results into "How it is tested".
-With names, it runs only these stages, and writes nothing.
+Runs the stages that have not passed on the present product, and writes .ci/records/${name}.json and "How it is tested".
+With names, it runs only these stages, and writes neither.
 
 Stages: ${stages.join(' ')}
 
@@ -41,9 +43,9 @@ async function runStages(stages, progress, signal) {
   await drain();
 }
 
-/** `stagesOf` takes a fresh seed, and `format` writes the page's section on a finished run. Returns the exit code. */
-export async function runSuite({ name, preparation, stagesOf, format }, args) {
-  const progress = new Progress(`.ci/results/${name}.json`);
+/** `stagesOf` takes a fresh seed. Returns the exit code. */
+export async function runSuite({ name, preparation, stagesOf }, args) {
+  const progress = new Progress(name);
   const all = stagesOf(progress.freshSeed);
   const names = all.map((stage) => stage.name);
   if (args.some((arg) => !names.includes(arg))) {
@@ -57,10 +59,13 @@ export async function runSuite({ name, preparation, stagesOf, format }, args) {
   const signal = interruption();
   const prepared = await runUntilFailure(preparation, signal);
   if (failuresOf(prepared).length > 0) return summarize(prepared);
+  // A run that is killed after it has printed a failure must keep its seed too.
+  progress.save();
   try {
     await runStages(stages, progress, signal);
     if (args.length > 0) return summarize(latest());
-    writeSection(name, format(describeRun(latest(), progress)));
+    writeJson(recordPath(name), recordOf(name, names, progress));
+    writeFileSync(resultsPage, renderPage());
   } catch (error) {
     return summarize([...latest(), { name: 'unfinished', ms: 0, failures: [error.message] }]);
   }
