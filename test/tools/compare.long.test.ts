@@ -21,8 +21,7 @@ it('bench:compare measures the installed servers, and says how to install the mi
   expect(stdout).toMatch(/\n {3}Distributed +[\d,]+\/s/);
   expect(stdout).toMatch(/\n {3}etcd, 3 nodes +–\n/);
   expect(stdout).toMatch(/\n {3}a bare Node.js server +[\d,]+\/s/);
-  const [json, html] = ['report.json', 'report.html'].map((name) => readFileSync(join(directory, name), 'utf8'));
-  expect(html).toContain('<svg');
+  const json = readFileSync(join(directory, 'report.json'), 'utf8');
   // The report alone gives the same tables.
   const again = await compare('--from', join(directory, 'report.json'));
   expect(again.stdout).toBe(stdout);

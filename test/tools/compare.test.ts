@@ -1,8 +1,5 @@
-import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { roundTicks } from '../../tools/compare/chart.js';
 import { microsOfStat } from '../../tools/compare/cpu.js';
-import { htmlPage } from '../../tools/compare/page.js';
 import { choices, selectSections, workText } from '../../tools/compare/plan.js';
 import {
   type Cell,
@@ -30,15 +27,15 @@ const run = (perSecond: number, millis: number, more: Partial<Measurement> = {})
 const three: Cell = { server: 'three', runs: [run(18_800, 5), run(18_100, 6)] };
 const etcd: Cell = { server: 'etcd', runs: [run(5_400, 17, { loadCpu: 0.95 })] };
 
-function report(cells: readonly Cell[], xAxis?: string): Report {
-  const row = { name: '1', work: { command: 'SET', clients: 100 } as const, x: 100, cells };
+function report(cells: readonly Cell[]): Report {
+  const row = { name: '1', work: { command: 'SET', clients: 100 } as const, cells };
   return {
     machine: { cpu: 'CPU', cores: 2, memoryGiB: 24, node: 'v20', platform: 'linux' },
     versions: { Distributed: '1.0', etcd: '3.4' },
     rounds: 2,
     seconds: 3,
     loadProcesses: 1,
-    sections: [{ name: 'table', title: 'Beside', ...(xAxis === undefined ? {} : { xAxis }), rows: [row] }],
+    sections: [{ name: 'table', title: 'Beside', rows: [row] }],
   };
 }
 
@@ -111,8 +108,6 @@ describe('a scenario', () => {
     const only: Report = { ...report([]), sections: [], scenarios };
     expect(terminalText(only)).toMatch(/\n\nClients\nclient +SET\n<connect> +70,100\/s\n\nLocks: no etcd\n$/);
     expect(markdown(only)).toContain('## Clients\n\n| client | SET |\n|---|---|\n| <connect> | 70,100/s |\n');
-    expect(htmlPage(only)).toContain('<td>70,100/s</td>');
-    expect(htmlPage(only)).not.toContain('<connect>');
   });
 
   it('gives a slow caller as many warm-up calls as a fast one', async () => {
@@ -177,40 +172,6 @@ it('baseline results are left out of the documentation', () => {
   expect(withoutBaseline({ ...both, scenarios: scenarios(['ours', 'the baseline'], ['1', '2']) })).toEqual({
     ...report([three, etcd]),
     scenarios: scenarios(['ours'], ['1']),
-  });
-});
-
-describe('the page with plots', () => {
-  it('escapes HTML in external text', () => {
-    const evil = '"><script>alert(1)</script>';
-    const bad: Cell = { server: 'etcd', runs: [run(1, 1, { firstErrors: [evil], errors: 1 })], missing: evil };
-    const { machine, versions, ...rest } = report([three, bad]);
-    const html = htmlPage({ ...rest, machine: { ...machine, cpu: evil }, versions: { ...versions, [evil]: evil } });
-    expect(html).not.toContain('<script');
-    expect(html.match(/&#60;script&#62;/g)!.length).toBeGreaterThanOrEqual(4);
-  });
-
-  it('is self-contained, and plots every server', () => {
-    for (const axis of [undefined, 'connections']) {
-      const html = htmlPage(report([three, etcd], axis));
-      expect(html).not.toMatch(/https?:|<link|<script|@import|url\(/);
-      expect(html).not.toMatch(/NaN|undefined|Infinity/);
-      for (const name of ['three', 'etcd']) expect(html).toContain(`<polyline class="${name}"`);
-    }
-  });
-
-  it('has axes that enclose their values, with few ticks', () => {
-    const value = fc.double({ min: 1e-3, max: 1e7, noNaN: true });
-    fc.assert(
-      fc.property(value, value, (a, b) => {
-        const [low, high] = [Math.min(a, b), Math.max(a, b)];
-        const ticks = roundTicks(low, high);
-        expect(ticks[0]).toBeLessThanOrEqual(low);
-        expect(ticks.at(-1)).toBeGreaterThanOrEqual(high);
-        expect(ticks.length).toBeLessThanOrEqual(12);
-        expect([...ticks].sort((x, y) => x - y)).toEqual(ticks);
-      }),
-    );
   });
 });
 

@@ -36,16 +36,12 @@ export interface Row {
   readonly work: Work;
   /** The servers to measure. The first is compared with the others. */
   readonly servers: readonly ServiceName[];
-  /** The row's position on the horizontal axis of the section's plots. */
-  readonly x?: number;
 }
 
 export interface Section {
   readonly name: string;
   readonly title: string;
   readonly rows: readonly Row[];
-  /** The label of the horizontal axis. Without it, the section has bar charts. */
-  readonly xAxis?: string;
 }
 
 const beside: readonly ServiceName[] = ['three', 'etcd', 'redisDisk'];
@@ -119,34 +115,28 @@ export const sections: readonly Section[] = [
   {
     name: 'connections',
     title: 'SET by number of connections',
-    xAxis: 'connections',
     rows: [1, 10, 100, 1_000, 5_000].map((clients) => ({
       name: `connections-${clients}`,
       work: { command: 'SET', clients },
       servers: beside,
-      x: clients,
     })),
   },
   {
     name: 'sizes',
     title: 'SET by size of the value, 10 clients',
-    xAxis: 'bytes of a value',
     rows: [10, 1_024, 16_384, 131_072, 1_048_576].map((valueSize) => ({
       name: `sizes-${valueSize}`,
       work: { command: 'SET', clients: 10, valueSize },
       servers: beside,
-      x: valueSize,
     })),
   },
   {
     name: 'rates',
     title: 'SET at fixed rates, 100 connections',
-    xAxis: 'requests a second',
     rows: [1_000, 2_000, 4_000, 8_000].map((rate) => ({
       name: `rates-${rate}`,
       work: { command: 'SET', clients: 100, rate },
       servers: beside,
-      x: rate,
     })),
   },
   {
@@ -231,7 +221,7 @@ export function workText({
 
 export const DEFAULT_VALUE = 100;
 
-export function bytesText(bytes: number): string {
+function bytesText(bytes: number): string {
   if (bytes >= 2 ** 20) return `${bytes / 2 ** 20} MiB`;
   return bytes >= 1024 ? `${bytes / 1024} KiB` : `${bytes} B`;
 }

@@ -1,4 +1,4 @@
-/** The results of a comparison. The table, the page and the documentation are made from this alone. */
+/** The results of a comparison. The tables and the documentation are made from this alone. */
 import type { Machine } from '../../src/bench/machine.js';
 import { type Buckets, Histogram, median } from '../../src/bench/statistics.js';
 import { type ServiceName, serviceNames } from './fleet.js';
@@ -81,7 +81,7 @@ export type Summary = NonNullable<ReturnType<typeof summaryOf>>;
 /** At this fraction of a core, the load generator itself is the bottleneck. */
 const LOAD_CPU_LIMIT = 0.9;
 
-export function latenciesOf(cell: Cell): Histogram {
+function latenciesOf(cell: Cell): Histogram {
   const histogram = new Histogram();
   for (const { latencies } of cell.runs) {
     const sum = latencies.reduce((total, [micros, count]) => total + micros * count, 0);

@@ -26,19 +26,19 @@ export const rateText = (perSecond: number): string => `${figure(rounded(perSeco
 export const spreadText = (spread: number | undefined): string =>
   spread === undefined ? '' : ` ±${Math.round(100 * spread)} %`;
 
-export const speedText = ({ perSecond, spread }: Pick<Summary, 'perSecond' | 'spread'>): string =>
+const speedText = ({ perSecond, spread }: Pick<Summary, 'perSecond' | 'spread'>): string =>
   rateText(perSecond) + spreadText(spread);
 
 /** Formats a scenario's median rate with its spread. */
 export const medianRateText = <Name extends string>(medians: Medians<Name>, name: Name): string =>
   speedText({ perSecond: medians[name], spread: medians.spread[name] });
 
-export const versionsText = ({ versions }: Report): string =>
+const versionsText = ({ versions }: Report): string =>
   Object.entries(versions)
     .map(([name, version]) => `${name} ${version}`)
     .join(', ');
 
-export const measuredScenarios = ({ scenarios = [] }: Report) => scenarios.filter(({ tables }) => tables.length > 0);
+const measuredScenarios = ({ scenarios = [] }: Report) => scenarios.filter(({ tables }) => tables.length > 0);
 
 // ── For the terminal ─────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -66,7 +66,7 @@ function sectionTable({ rows }: SectionResult): string {
 const figureOrDash = (value: number | null): string => (value === null ? '–' : figure(value));
 
 /** Speed, latencies, CPU time, memory and errors; empty if the server was not measured. */
-export function figuresOf(cell: Cell): readonly string[] {
+function figuresOf(cell: Cell): readonly string[] {
   const summary = summaryOf(cell);
   if (!summary) return [];
   const { millis, cpuPerCommand, mebibytes, errors } = summary;
@@ -81,7 +81,7 @@ function cellLine(cell: Cell, ratio: number | undefined): string[] {
 }
 
 /** Footnotes for a report: missing results, errors, and results limited by the load generator. */
-export function notesOf({ sections, scenarios = [] }: Report): readonly string[] {
+function notesOf({ sections, scenarios = [] }: Report): readonly string[] {
   const cells = sections.flatMap(({ rows }) => rows.flatMap((row) => row.cells));
   const missing = cells.flatMap(({ server, missing }) => (missing ? [`${serviceNames[server]}: ${missing}`] : []));
   const errors = cells.flatMap(({ server, runs }) =>
@@ -114,7 +114,7 @@ export function replaceMarkedSection(page: string, text: string): string {
   return `${page.slice(0, start + marks[0].length)}\n${text}${page.slice(end)}`;
 }
 
-export const methodText = ({ rounds, seconds }: Report): string =>
+const methodText = ({ rounds, seconds }: Report): string =>
   `${rounds} measurement${rounds === 1 ? '' : 's'} of ${seconds} s`;
 
 export function markdown(report: Report): string {
