@@ -119,8 +119,14 @@ describe('the docs', () => {
       const { group } = redisRows.get(key)!;
       groups.set(group, `${groups.get(group) ?? ''} \`${name}\``);
     }
-    const rows = [...groups].map(([group, names]) => `- **${group}**:${names}\n`);
-    expect(read('docs/reference/commands.md').replaceAll('\n  ', ' ')).toContain(`\n\n${rows.join('')}\n`);
+    const wrap = (line: string) => line.replace(/(^.{1,120}|.{1,118})(?: |$)/g, '$1\n  ').trimEnd();
+    const rows = [...groups].map(([group, names]) => `${wrap(`- **${group}**:${names}`)}\n`);
+    const path = 'docs/reference/commands.md';
+    const [before, , after] = read(path).split(/<!-- \/?redis-commands -->/);
+    await expect(
+      `${before}<!-- redis-commands -->\n${rows.join('')}<!-- /redis-commands -->${after}`,
+      'to update the list, run: npx vitest run test/docs.smoke.test.ts -u',
+    ).toMatchFileSnapshot(join(root, path));
   });
 
   it('list every flag of `up` and the clients with its environment variable', async () => {
