@@ -1,4 +1,5 @@
 /** The requests of the Tables view. They use the client library, so every write maintains the catalog's indexes. */
+import { firstRoundedNumber } from '../base/json-numbers.js';
 import { Connection } from '../client/connection.js';
 import { Engine } from '../client/core/engine.js';
 import { DistributedError, replyOf } from '../client/core/errors.js';
@@ -147,12 +148,11 @@ function parseRecord(text: string): Fields {
     throw new UiError('invalid', `The record is not valid JSON (${messageOf(error)}). Correct it, and save again.`);
   }
   if (!isObject(record)) throw new UiError('invalid', 'A record must be a JSON object, such as {"id": "1"}.');
-  const digitsOf = (number: string) => number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
-  for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.]+(?:e[+-]?\d+)?/gi))
-    if (token[0] !== '"' && digitsOf(token) !== digitsOf(`${Number(token)}`))
-      throw new UiError(
-        'invalid',
-        `The number ${token} would be rounded. Put it in double quotes to store it as text.`,
-      );
+  const rounded = firstRoundedNumber(text);
+  if (rounded)
+    throw new UiError(
+      'invalid',
+      `The number ${rounded} would be rounded. Put it in double quotes to store it as text.`,
+    );
   return record;
 }
