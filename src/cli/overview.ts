@@ -15,8 +15,8 @@ const examples = `Examples:
   distributed --ephemeral --port 6379          starts an in-memory server for tests
   distributed help COMMAND                     explains a command`;
 
-/** Replaces commander's layout, which lists the options before the commands. */
-export function formatOverview(program: Command, help: Help): string {
+/** Replaces commander's layout, which lists the options before the commands. `isBrief` leaves them out. */
+export function formatOverview(program: Command, help: Help, isBrief: boolean): string {
   const width = help.padWidth(program, help);
   const [commands, options] = [help.visibleCommands(program), help.visibleOptions(program)];
   const commandLine = (command: Command) =>
@@ -32,5 +32,5 @@ export function formatOverview(program: Command, help: Help): string {
   });
   const description = help.boxWrap(program.description(), help.helpWidth ?? 80);
   const usage = `Usage: ${help.commandUsage(program)}`;
-  return `${[usage, description, examples, ...commandSections, ...optionSections].join('\n\n')}\n`;
+  return `${[usage, description, examples, ...commandSections, ...(isBrief ? [] : optionSections)].join('\n\n')}\n`;
 }

@@ -280,6 +280,13 @@ describe('--help', () => {
     expect(sections).toContain('Security options: --insecure');
   });
 
+  it('is cut to the examples and commands by -h, but not for a command', async () => {
+    const [start] = (await distributed('--help')).stdout.split('Node options:');
+    const stdout = `${start}Use --help to list the options of a node too.\n`;
+    expect(await distributed('-h')).toMatchObject({ code: 0, stdout, stderr: '' });
+    expect(await distributed('up -h')).toEqual(await distributed('up --help'));
+  });
+
   it('lists every command, variable and exit code', async () => {
     const { code, stdout, stderr } = await distributed('--help');
     expect(code).toBe(0);
