@@ -18,7 +18,7 @@ import {
   sometimesWrites,
   transfer,
 } from './transactions.js';
-import { interruptedWorkers, listWorkers, streamWorkers } from './workers.js';
+import { interruptedWorkers, lastDeliveries, listWorkers, streamWorkers } from './workers.js';
 
 type Settings = Partial<Omit<Cell, 'name' | 'application' | 'load'>>;
 
@@ -137,6 +137,8 @@ const locks: readonly Cell[] = [
   cell('locks/failover/60ms', 16, withLock(hotKey, 60), { ...failover, ...eightClients }),
 ];
 
+const oneBatch: Settings = { maxCalls: 1, durationMs: 80_000 };
+
 const workers: readonly Cell[] = [
   ...product('workers', [1, 20], (keyOf, workMs, callers) => streamWorkers(callers, keyOf, workMs)),
   cell('workers/separate-keys/60ms', 200, streamWorkers(200, separateKeys, 60)),
@@ -146,6 +148,13 @@ const workers: readonly Cell[] = [
   cell('workers/long-jobs/3000ms', 20, streamWorkers(20, separateKeys, 3_000)),
   cell('workers/failover/60ms', 20, streamWorkers(20, separateKeys, 60), failover),
   cell('workers/failing/1000ms', 100, interruptedWorkers(20, separateKeys, 1_000, 'failure')),
+  cell(
+    'workers/long-outage/1000ms',
+    1,
+    lastDeliveries(20, 60, 1_000, { outageMs: 10_000, maxDeadLetters: 10 }),
+    oneBatch,
+  ),
+  cell('workers/late-crash/1000ms', 1, lastDeliveries(20, 60, 1_000, { crashingJob: 35, maxDeadLetters: 1 }), oneBatch),
   cell('workers/restarts/1000ms', 20, interruptedWorkers(20, separateKeys, 1_000, 'restart')),
   cell('workers/list/0ms', 20, listWorkers(20, separateKeys, 0)),
   cell('workers/list-8-clients/60ms', 64, listWorkers(64, separateKeys, 60), eightClients),

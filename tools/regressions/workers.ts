@@ -1,4 +1,5 @@
 /** Applications of job queues. A call adds a job, and waits until one of `workers` workers has finished it. */
+import type { Db, DeadLetterOptions } from '../../src/client/client.js';
 import type { Application, Call, Context } from './cell.js';
 import type { KeyOf } from './transactions.js';
 
@@ -54,6 +55,18 @@ export const streamWorkers =
     return startWorkers(context, queue, workers, keyOf);
   };
 
+const deadLetter = { key: 'dead', maxDeliveries: 3 };
+
+/** Releases before 0.12 refuse `deadLetter.concurrency`. An iterator sends nothing until it is read. */
+function concurrentIfKnown(db: Db, concurrency: number): DeadLetterOptions {
+  try {
+    void db.consume('jobs', { group: 'workers', deadLetter: { ...deadLetter, concurrency } }).return?.();
+    return { ...deadLetter, concurrency };
+  } catch {
+    return deadLetter;
+  }
+}
+
 /** Each job is left unfinished twice: by failing, so that only its last delivery succeeds, or by an orderly restart. */
 export const interruptedWorkers =
   (workers: number, keyOf: KeyOf, workMs: number, cause: 'failure' | 'restart'): Application =>
@@ -63,7 +76,7 @@ export const interruptedWorkers =
     const options = {
       group: 'workers',
       claimAfterMs: 2 * workMs,
-      ...(cause === 'failure' && { deadLetter: { key: 'dead', maxDeliveries: 3 } }),
+      ...(cause === 'failure' && { deadLetter: concurrentIfKnown(db(), workers) }),
     };
     const runUntilRestart = async (worker: number, finished: (job: Job) => void) => {
       const restart = new AbortController();
@@ -84,6 +97,42 @@ export const interruptedWorkers =
       },
     };
     return startWorkers(context, queue, workers, keyOf);
+  };
+
+interface Mishap {
+  /** How long the outage lasts into the last deliveries. */
+  readonly outageMs?: number;
+  /** The number of the job whose last delivery ends all running jobs, as a crash does. */
+  readonly crashingJob?: number;
+  readonly maxDeadLetters: number;
+}
+
+/** An outage fails the first two deliveries of all jobs. The only call waits for them all, and counts dead letters. */
+export const lastDeliveries =
+  (workers: number, jobs: number, workMs: number, { outageMs = 0, crashingJob, maxDeadLetters }: Mishap): Application =>
+  async ({ db, sleep, shutdown: signal, wrong }) => {
+    const options = { group: 'workers', claimAfterMs: 3 * workMs, deadLetter, signal };
+    let isDown = outageMs > 0;
+    let crashes = 0;
+    let done = 0;
+    const work = async () => {
+      for await (const { id, fields, deliveries } of db().consume('jobs', options)) {
+        if (deliveries < deadLetter.maxDeliveries) continue;
+        const wasDown = isDown;
+        const earlierCrashes = crashes;
+        void sleep(outageMs).then(() => (isDown = false));
+        await sleep(workMs);
+        if (Number(fields.n) === crashingJob) crashes++;
+        if (!wasDown && crashes === earlierCrashes && (await db().xack('jobs', options.group, [id])) > 0) done++;
+      }
+    };
+    for (let n = 0; n < jobs; n++) await db().xadd('jobs', { n: `${n}` });
+    for (let worker = 0; worker < workers; worker++) work().catch((error) => signal.aborted || wrong(`${error}`));
+    return async () => {
+      do await sleep(workMs);
+      while ((await db().xlen(deadLetter.key)) + done < jobs);
+      if (jobs - done > maxDeadLetters) throw new Error(`${jobs - done} of ${jobs} jobs are dead letters`);
+    };
   };
 
 export const listWorkers =

@@ -138,6 +138,20 @@ describe('suspects', () => {
       await cluster.until(() => runs.length === 2, 2_000);
     }));
 
+  it.each([
+    ['gone', '(retry)'],
+    ['(retry)', 'gone'],
+  ])('of a crash run beside no last delivery, whatever deadLetter.concurrency allows (%s first)', (...owners) =>
+    onOneNode(async ({ db }, cluster) => {
+      const ids = await add(db, 2);
+      await db.command('XGROUP', 'CREATE', 's', 'g', '$');
+      for (const [at, owner] of owners.entries())
+        await db.command('XCLAIM', 's', 'g', owner, 0, ids[at]!, 'FORCE', 'IDLE', 1e6, 'RETRYCOUNT', 2, 'JUSTID');
+      const { runs } = runLoops(db, 2, { ...renewed, deadLetter: { ...deadLetter, concurrency: 2 } }, hang);
+      await cluster.sleep(2_900);
+      expect(runs).toEqual([0]);
+    }));
+
   it('come at once to a short-lived worker, but after the new entries', () =>
     onOneNode(async ({ db }, cluster) => {
       await strand(db, 's', 5, 60_000);

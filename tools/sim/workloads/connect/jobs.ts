@@ -3,7 +3,7 @@
  * It checks that:
  *
  * - each job ends with exactly one effect or exactly one dead letter, also if it was put back;
- * - a process runs quick last deliveries together only after as many have ended, if the only faults are clock steps;
+ * - a process runs quick last deliveries one at a time, if the only faults are clock steps;
  * - nor does a running job start again then.
  *
  * Scheduled jobs and backoff run beside them, on a stream of their own (jobs-later.ts).
@@ -81,7 +81,7 @@ export class Jobs {
 
   #runProcess(settled: Promise<void>): Promise<void> {
     return this.#clients.withDb(async (db) => {
-      const lastDeliveries = { running: new Set<Job<string>>(), ended: 0 };
+      const lastDeliveries = new Set<Job<string>>();
       const onError = (error: unknown) => {
         if (error !== failure && (error as { code?: string }).code !== 'lock-lost') tolerate(error);
       };
@@ -92,15 +92,15 @@ export class Jobs {
     });
   }
 
-  async #handle(job: Job<string>, lastDeliveries: { running: Set<Job<string>>; ended: number }): Promise<void> {
+  async #handle(job: Job<string>, lastDeliveries: Set<Job<string>>): Promise<void> {
     const [name, { fail }] = [job.fields.job!, this.#context.stage];
     if (this.#runningIds.has(job.id) && this.#hasOnlyClockSteps)
       fail(new Violation('workers', `the job ${name} was started again while it ran`));
     if (job.deliveries === maxDeliveries && name.startsWith('failing')) {
       this.#counts['last deliveries']++;
-      if (lastDeliveries.running.size > lastDeliveries.ended && this.#hasOnlyClockSteps)
-        fail(new Violation('workers', `the job ${name} had its last delivery beside too many others`));
-      lastDeliveries.running.add(job);
+      if (lastDeliveries.size > 0 && this.#hasOnlyClockSteps)
+        fail(new Violation('workers', `the job ${name} had its last delivery beside another one`));
+      lastDeliveries.add(job);
     }
     this.#runningIds.add(job.id);
     try {
@@ -111,8 +111,7 @@ export class Jobs {
       await job.commit((tx) => tx.rpush(effects, [name]));
     } finally {
       this.#runningIds.delete(job.id);
-      lastDeliveries.running.delete(job);
-      if (job.deliveries === maxDeliveries) lastDeliveries.ended++;
+      lastDeliveries.delete(job);
     }
   }
 }
