@@ -38,6 +38,8 @@ export class JobRun<T> {
   denial: DistributedError | undefined;
   /** Set if the handler or its commit has failed. */
   thrown: { readonly error: unknown } | undefined;
+  /** Whether the job is unfinished because its worker or client has closed, which is no failure of the job. */
+  wasInterrupted = false;
   readonly #source: JobSource;
   readonly #controller = new AbortController();
   #lastCommit: Promise<unknown> | undefined;
@@ -73,6 +75,14 @@ export class JobRun<T> {
   /** A handler may obey its signal by returning, and its job is then not done. */
   get mayHaveStoppedEarly(): boolean {
     return this.#isSignalUsed && this.#controller.signal.aborted;
+  }
+
+  /** Call this as soon as the job has ended unfinished, so that a later `close` cannot pass for the cause. */
+  leaveUnfinished(thrown?: { readonly error: unknown }): 'unfinished' {
+    const hasNoticed = this.#isSignalUsed || hasCode(thrown?.error, 'closed');
+    this.wasInterrupted = hasNoticed && hasCode(this.#controller.signal.reason, 'closed');
+    this.thrown ??= thrown;
+    return 'unfinished';
   }
 
   abort(reason: unknown): void {

@@ -1,6 +1,6 @@
 /** What `work` does with a job whose handler has thrown: `backoff`, `PermanentError` and `keepError`. */
-import { expect, it, vi } from 'vitest';
-import { PermanentError } from '../../../src/client/client.js';
+import { describe, expect, it, vi } from 'vitest';
+import { type Job, PermanentError } from '../../../src/client/client.js';
 import { tapped } from '../coordination/support.js';
 import { rejectionOf } from '../transactions/support.js';
 import { add, asUser, onOneNode, pendingCount } from './support.js';
@@ -37,6 +37,80 @@ it('another process keeps a wait that is longer than claimAfterMs', () =>
     expect(handle).not.toHaveBeenCalled();
     await cluster.until(() => handle.mock.calls.length === 1, 3_500);
   }));
+
+it.each([2_000, 17_000])('a backoff of %i ms ends on time after a restart', (delayMs) =>
+  onOneNode(async ({ db }, cluster) => {
+    await add(db, 1);
+    const options = { group: 'g', backoff: { delayMs } };
+    const starts: number[] = [];
+    db.work('s', options, () => starts.push(cluster.now) && fail());
+    await cluster.sleep(500);
+    await db.close();
+    tapped(cluster).db.work('s', options, () => starts.push(cluster.now));
+    await cluster.until(() => starts.length === 2, 40_000);
+    expect(starts[1]! - starts[0]!).toSatisfy((ms: number) => ms >= delayMs && ms < 1.25 * delayMs + 200);
+  }));
+
+it('workers that have seen a backoff do not all claim its retry', () =>
+  onOneNode(async (first, cluster) => {
+    const [id] = await add(first.db, 1);
+    const options = { group: 'g', backoff: { delayMs: 2_000 } };
+    first.db.work('s', options, ({ deliveries }) => deliveries === 1 && fail());
+    await cluster.sleep(500);
+    const other = tapped(cluster);
+    other.db.work('s', options, fail);
+    await cluster.sleep(3_000);
+    const claims = other.packets.filter((packet) => packet.includes('retrycount') && packet.includes(id!));
+    expect([claims, await pendingCount(first.db)]).toEqual([[], 0]);
+  }));
+
+describe('a deploy', () => {
+  const options = { group: 'g', claimAfterMs: 3_000, backoff: { delayMs: 60_000 } };
+  const returns = ({ signal }: Job<string>) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+  const throws = (job: Job<string>) => returns(job).then(fail);
+
+  it.each([
+    ['throws', 3_500, {}, throws],
+    ['returns', 5_000, {}, returns],
+    ['throws in a named consumer', 200, { consumer: 'name' }, throws],
+    ['returns in a named consumer', 200, { consumer: 'name' }, returns],
+    ['throws and has a short backoff', 800, { backoff: { delayMs: 100 } }, throws],
+  ])('delays a job that %s by at most %i ms', (_, limitMs, more, handler) =>
+    onOneNode(async ({ db: producer }, cluster) => {
+      await add(producer, 1);
+      for (let start = 0; start < 4; start++) {
+        const { db } = tapped(cluster);
+        const handle = vi.fn(handler);
+        const worker = db.work('s', { ...options, ...more }, handle);
+        await cluster.sleep(limitMs);
+        expect(handle).toHaveBeenCalledOnce();
+        await (start % 2 ? db.close() : worker.close({ abort: true }));
+      }
+    }));
+
+  it.each([
+    ['is refused a lock by the closing client', 1],
+    ['ignores its signal and fails', 0],
+    ['has timed out', 0],
+    ['has failed just before', 0],
+  ])('gives a job that %s %i early retries', (how, retries) =>
+    onOneNode(async ({ db }, cluster) => {
+      await add(db, 1);
+      const jobTimeoutMs = how === 'has timed out' ? 200 : undefined;
+      db.work('s', { ...options, jobTimeoutMs, onError: () => cluster.sleep(1_000) }, async (job) => {
+        if (jobTimeoutMs) return throws(job);
+        if (how === 'has failed just before') return Promise.race([returns(job), fail()]);
+        await cluster.sleep(1_000);
+        return how.includes('lock') ? db.withLock('lock', () => {}) : fail();
+      });
+      await cluster.sleep(500);
+      await db.close();
+      const handle = vi.fn();
+      tapped(cluster).db.work('s', options, handle);
+      await cluster.sleep(10_000);
+      expect(handle).toHaveBeenCalledTimes(retries);
+    }));
+});
 
 it('workers that race for retries of 1 ms run each delivery once', () =>
   onOneNode(async ({ db }, cluster) => {
