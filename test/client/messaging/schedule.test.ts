@@ -244,3 +244,10 @@ it('the undo guide brings missing jobs back, and keeps newer ones', () =>
     await cluster.sleep(4_000);
     expect([names, await stored(old)]).toEqual([['a', 'b', 'c'], 0]);
   }));
+
+it('a running transaction schedules a job while its client closes', () =>
+  onOneNode(async ({ db }, cluster) => {
+    const committed = db.transaction((tx) => cluster.sleep(500).then(() => plan(tx, 'a')));
+    await Promise.all([committed, db.close()]);
+    expect(await tapped(cluster).db.unschedule('s', 'a')).toBe(true);
+  }));
