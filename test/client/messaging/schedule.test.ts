@@ -251,3 +251,31 @@ it('a running transaction schedules a job while its client closes', () =>
     await Promise.all([committed, db.close()]);
     expect(await tapped(cluster).db.unschedule('s', 'a')).toBe(true);
   }));
+
+it("the guide's recurring job retries a failed run, but does not catch up after 20 minutes of failures", () =>
+  inCluster(
+    async (cluster) => {
+      const { db } = tapped(cluster);
+      const recipe = /A recurring job.*?```js\n(.*?)```/s.exec(read('docs/guides/job-queue.md'))![1]!;
+      const offsetMs = Number.parseInt(await db.xadd('clock', { a: '' }), 10) - cluster.now;
+      const recoveryMs = cluster.now + 1_195_000;
+      const runs = { failed: 0, sent: 0 };
+      const log = () => {
+        if (cluster.now >= recoveryMs) return runs.sent++;
+        runs.failed++;
+        throw new Error('no route');
+      };
+      const program = new Function(
+        'db',
+        'console',
+        'Date',
+        `return (async () => {${recipe.replace('3_600_000', '60_000')}})()`,
+      );
+      await program(db, { log }, { now: () => cluster.now + offsetMs });
+      await cluster.sleep(1_250_000);
+      expect(runs.sent).toBe(1);
+      expect(runs.failed).toBeGreaterThan(30);
+      expect(await db.xlen('mail/digests')).toBe(0);
+    },
+    { nodes: 1, limitMs: 1_300_000 },
+  ));
