@@ -36,6 +36,8 @@ export interface Cell {
   readonly options?: DbOptions;
   /** The round trip between any two machines. Default: about 1 ms. */
   readonly roundTripMs?: number;
+  /** The bandwidth of a connection. Default: unlimited. */
+  readonly bytesPerMs?: number;
   /** Kills the leader this long after the load has begun. */
   readonly failoverAtMs?: number;
   /** The load ends after this time, or after `maxCalls` calls have succeeded. */

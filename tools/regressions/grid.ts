@@ -1,6 +1,7 @@
 /** The cells of the grid. A name reads `subject/application/load`, and `0ms` is a function that does not wait. */
 import type { Application, Cell } from './cell.js';
 import { fencedTransaction, polling, semaphore, withLock } from './locks.js';
+import { listing } from './tables.js';
 import {
   beside,
   counter,
@@ -160,4 +161,17 @@ const workers: readonly Cell[] = [
   cell('workers/list-8-clients/60ms', 64, listWorkers(64, separateKeys, 60), eightClients),
 ];
 
-export const grid: readonly Cell[] = [...transactions, ...nesting, ...signals, ...overload, ...locks, ...workers];
+/** A listing reads pages of 200 records, so those of 6 kB exceed the 1 MiB of a reply. The network has 100 Mbit/s. */
+const tables: readonly Cell[] = [100, 6_000].map((bytes) =>
+  cell(`tables/list/${bytes}-bytes`, 1, listing(400, bytes), { bytesPerMs: 12_500, maxCalls: 5 }),
+);
+
+export const grid: readonly Cell[] = [
+  ...transactions,
+  ...nesting,
+  ...signals,
+  ...overload,
+  ...locks,
+  ...workers,
+  ...tables,
+];

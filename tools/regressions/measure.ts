@@ -112,6 +112,7 @@ export async function measure({ simulate }: Program, cell: Cell, seed: number): 
       const { network } = cluster.world;
       if (cell.roundTripMs)
         network.conditions = { ...network.conditions, delayMs: [cell.roundTripMs * 0.45, cell.roundTripMs * 0.55] };
+      if (cell.bytesPerMs) network.conditions = { ...network.conditions, bytesPerMs: cell.bytesPerMs };
       measurement = await new Run(cluster, cell).measure();
     });
     return measurement;
