@@ -59,6 +59,8 @@ it('workers that have seen a backoff do not all claim its retry', () =>
     await cluster.sleep(500);
     const other = tapped(cluster);
     other.db.work('s', options, fail);
+    // The first claim is then still uncommitted when the backoff ends for the other worker.
+    cluster.node(1).slowDisk(30, 30);
     await cluster.sleep(3_000);
     const claims = other.packets.filter((packet) => packet.includes('retrycount') && packet.includes(id!));
     expect([claims, await pendingCount(first.db)]).toEqual([[], 0]);
