@@ -1,9 +1,10 @@
 /** Runs the command line and ends the process. main.ts loads this module, or its copy in the bundle. */
-import { isolateOutputs } from './outputs.js';
+import { closeLostTerminalAtExit, isolateOutputs } from './outputs.js';
 
 async function start(): Promise<void> {
   // Do this before importing anything else, because a module may use stdout or stderr while it loads.
   isolateOutputs(process.argv[2] === 'lock');
+  closeLostTerminalAtExit();
   const { run } = await import('./program.js');
   const { detectInvocation } = await import('../terminal/call.js');
   const { watchOutputs, flushOutput } = await import('../terminal/report.js');

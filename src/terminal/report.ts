@@ -108,8 +108,9 @@ export function logLine(level: LogLevel, text: string): string {
 /** Whether `logLine` made this line from a warning. */
 export const isWarning = (line: string): boolean => /^\S+ warn {2}/.test(line);
 
-/** A log that nobody reads must not fill the node's memory. */
+/** A log that nobody reads must not fill the memory. */
 const maxUnreadLogBytes = 8 * 1024 ** 2;
+export const isLogFull = (): boolean => process.stderr.writableLength > maxUnreadLogBytes;
 
 /** Returns a function that logs to standard error, and drops lines below the level `minLevel`. */
 export function logToStderr(minLevel: LogLevel): NodeLog {
@@ -117,7 +118,7 @@ export function logToStderr(minLevel: LogLevel): NodeLog {
   let droppedLines = 0;
   return (level, ownText, event) => {
     if (logLevels.indexOf(level) < rank) return;
-    if (process.stderr.writableLength > maxUnreadLogBytes) return void droppedLines++;
+    if (isLogFull()) return void droppedLines++;
     const text = droppedLines > 0 ? `${ownText} (after ${droppedLines} lines that nobody read were dropped)` : ownText;
     droppedLines = 0;
     process.stderr.write(`${jsonLine(level, text, event) ?? logLine(level, text)}\n`);
@@ -146,10 +147,16 @@ export function announce(line: string, address?: string): void {
   process.stdout.write(`${jsonLine('info', line, { event: 'node.ready', address }) ?? line}\n`);
 }
 
+async function drain(output: NodeJS.WriteStream): Promise<void> {
+  if (output.writableLength > 0) await new Promise((resolve) => output.write('', resolve));
+}
+
 /** Waits until stdout is flushed. Resolves with `exitCode`, or with the error exit code if the output was lost. */
 export async function flushOutput(exitCode: number): Promise<number> {
   if (!printsResult) return exitCode;
-  if (process.stdout.writableLength > 0) await new Promise((resolve) => process.stdout.write('', resolve));
+  await drain(process.stdout);
+  // The cause of a failure waits for a terminal that Ctrl-S has stopped.
+  if (exitCode === errorCode && process.stderr.isTTY) await drain(process.stderr);
   // A stream reports its error some ticks after the write.
   await new Promise((resolve) => setImmediate(resolve));
   if (exitCode !== 0 || outputError === undefined) return exitCode;

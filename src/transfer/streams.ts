@@ -95,7 +95,7 @@ const show = (text: string): void => void process.stderr.write(`\r\x1b[K${text}`
 export async function withProgress<T>(progress: () => string, work: () => Promise<T>): Promise<T> {
   if (!process.stderr.isTTY) return work();
   show(progress());
-  const timer = setInterval(() => show(progress()), progressMs);
+  const timer = setInterval(() => process.stderr.writableLength === 0 && show(progress()), progressMs);
   try {
     return await work();
   } finally {

@@ -12,6 +12,7 @@ import { logToStderr, printNotice } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import { pluralize, print } from '../../transfer/streams.js';
 import type { AtFlags } from '../at.js';
+import { unblockTerminal } from '../outputs.js';
 
 export interface FollowFlags extends AtFlags {
   readonly keep?: number;
@@ -29,6 +30,7 @@ export async function runFollow(location: string, flags: FollowFlags): Promise<v
   const stopListening = onSignals(stop, () => process.exit(1));
   onOrphaned(stop);
   const { signal } = controller;
+  unblockTerminal('stderr');
   const log = logToStderr('info');
   const warn = (text: string): void => log('warn', text, { event: 'archive.retrying' });
   const archive = { storage: await openStorage(location, { warn, stopping: signal }), keys: { recipients } };

@@ -2,9 +2,10 @@
 import { parseAddress } from '../../client/address.js';
 import type { LogLevel } from '../../config/options.js';
 import { noteCluster, withInvocation } from '../../terminal/call.js';
-import { announce } from '../../terminal/report.js';
+import { announce, isLogFull } from '../../terminal/report.js';
 import { onOrphaned, onSignals } from '../../terminal/signals.js';
 import type { HttpServer } from '../../ui/http.js';
+import { unblockTerminal } from '../outputs.js';
 import { historyPath } from '../shell/history.js';
 import { Terminal } from '../shell/terminal.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
@@ -24,11 +25,12 @@ export async function runUp(options: UpOptions): Promise<number> {
   ui?.buildPage();
   let page: HttpServer | undefined;
   const interactive = process.stdin.isTTY === true && process.stdout.isTTY === true;
+  if (!interactive) unblockTerminal('stdout', 'stderr');
   let terminal: Terminal | undefined;
   const isDefaultLogLevel = options.logLevel === undefined;
   const log = (line: string) => {
     if (terminal) terminal.note(withInvocation(line));
-    else process.stderr.write(`${withInvocation(line)}\n`);
+    else if (!isLogFull()) process.stderr.write(`${withInvocation(line)}\n`);
   };
   const supervisor = new Supervisor({
     ...options,

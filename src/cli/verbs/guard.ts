@@ -4,6 +4,7 @@
  *
  * Arguments: the milliseconds from SIGTERM to SIGKILL, then the command.
  */
+import { closeLostTerminalAtExit } from '../outputs.js';
 import { runChild } from './child.js';
 import { type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
 
@@ -78,3 +79,4 @@ process.on('message', (order: GuardOrder) => {
 process.on('disconnect', endGroup);
 // Ignore signals, which a service manager sends to every process. The parent forwards them to the command.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2']) process.on(signal, () => {});
+closeLostTerminalAtExit();

@@ -24,6 +24,7 @@ import { Db } from '../../client/db/db.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { stopSignals } from '../../terminal/signals.js';
 import { quoted } from '../display/words.js';
+import { unblockTerminal } from '../outputs.js';
 import { withCluster } from './cluster.js';
 import type { LockFlags } from './flags.js';
 import { exitCodeOfSignal, type GuardOrder, type GuardReport, monotonicMs, signalGroup } from './process-group.js';
@@ -54,6 +55,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
   if (!process.argv.slice(-command.length).every((arg, i) => arg === command[i]))
     throw new CliError('put -- before the command, and the flags of lock before that', 2);
   return withCluster(flags, async (core) => {
+    unblockTerminal('stderr');
     const stop = new AbortController();
     for (const signal of stopSignals) process.on(signal, () => stop.abort(signal));
     const lock = await acquire(new Db(core), name, flags, stop.signal);

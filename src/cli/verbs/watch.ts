@@ -6,6 +6,7 @@ import { prefixEnd } from '../../client/db/keys.js';
 import { noNodeMessage, printNotice } from '../../terminal/report.js';
 import type { Style } from '../display/style.js';
 import { quoted, quoteIfAmbiguous, textOf } from '../display/words.js';
+import { unblockTerminal } from '../outputs.js';
 import { withCluster } from './cluster.js';
 import type { WatchFlags } from './flags.js';
 import { jsonLine, paint, print, warnOfPattern } from './output.js';
@@ -23,6 +24,7 @@ const styles: Readonly<Record<Event['type'], Style>> = {
 /** Prints changes until the reader of standard output closes it. */
 export function runWatch(prefix: string, flags: WatchFlags): Promise<number> {
   return withCluster(flags, async (core: Engine) => {
+    unblockTerminal('stderr');
     const args = ['RANGE', prefix, prefixEnd(Buffer.from(prefix)), 'LIMIT', '1'];
     const page = (await core.read(args)) as { revision: number; keys: Buffer[] };
     const after = flags.initial ? undefined : (flags.after ?? page.revision);
