@@ -38,6 +38,10 @@ export interface Cell {
   readonly roundTripMs?: number;
   /** The bandwidth of a connection. Default: unlimited. */
   readonly bytesPerMs?: number;
+  /** The time that a request takes from a client to a node, if that is longer. */
+  readonly clientDelayMs?: number;
+  /** The memory of each node. */
+  readonly memoryBytes?: number;
   /** Kills the leader this long after the load has begun. */
   readonly failoverAtMs?: number;
   /** The load ends after this time, or after `maxCalls` calls have succeeded. */

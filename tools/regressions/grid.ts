@@ -4,6 +4,7 @@ import { fencedTransaction, polling, semaphore, withLock } from './locks.js';
 import { listing } from './tables.js';
 import {
   beside,
+  besideIdlePools,
   counter,
   deadlineSignal,
   followUps,
@@ -87,6 +88,11 @@ const transactions: readonly Cell[] = [
   cell('transactions/order-of-1-item/60ms', 64, order(1, 60)),
   cell('transactions/transfer/0ms', 16, transfer(20, 0)),
   cell('transactions/transfer/60ms', 64, transfer(20, 60)),
+  cell('transactions/30-kB-beside-idle-pools/0ms', 1, besideIdlePools(30_000), {
+    clients: 5,
+    memoryBytes: 256 * 1024 ** 2,
+    clientDelayMs: 100,
+  }),
   cell('transactions/read-in-callback/0ms', 4, readInCallback),
   cell('transactions/failover-separate-keys/60ms', 16, counter(separateKeys, 60), failover),
   cell('transactions/failover-hot-key/60ms', 16, counter(hotKey, 60), failover),

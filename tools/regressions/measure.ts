@@ -36,9 +36,17 @@ class Run implements Context {
     this.#cell = cell;
     this.random = cluster.random;
     // A client's random numbers come from its host, so clients of one host would back off in step.
-    this.#clients = Array.from({ length: cell.clients ?? 1 }, (_, i) =>
-      cluster.db({ ...cell.options, host: cluster.world.addHost(`application${i}`) }),
-    );
+    this.#clients = Array.from({ length: cell.clients ?? 1 }, (_, i) => {
+      const host = cluster.world.addHost(`application${i}`);
+      const { network } = cluster.world;
+      if (cell.clientDelayMs)
+        for (const node of cluster.nodes)
+          network.between(host, node.host, {
+            ...network.conditions,
+            delayMs: [cell.clientDelayMs, cell.clientDelayMs],
+          });
+      return cluster.db({ ...cell.options, host });
+    });
   }
 
   readonly db = (caller = 0) => this.#clients[caller % this.#clients.length]!;
@@ -107,7 +115,9 @@ class Run implements Context {
 export async function measure({ simulate }: Program, cell: Cell, seed: number): Promise<Measurement> {
   let measurement: Measurement = { succeeded: 0, errors: {}, perSecond: 0, wrong: [] };
   try {
-    await simulate({ seed }, async (cluster) => {
+    const { memoryBytes } = cell;
+    const options = memoryBytes ? { memoryBytes, memoryLimitBytes: memoryBytes / 8 } : {};
+    await simulate({ seed, options }, async (cluster) => {
       cluster.onWarning = () => {};
       const { network } = cluster.world;
       if (cell.roundTripMs)

@@ -181,3 +181,14 @@ export const followUps =
     await Promise.all(Array.from({ length: size }, (_, i) => member(i)));
     await Promise.allSettled(started);
   };
+
+/** The first client writes values of `bytes`, after each of the next four has left 63 idle connections in its pool. */
+export const besideIdlePools =
+  (bytes: number): Application =>
+  async ({ db, sleep }) => {
+    const fill = (at: number) => db(1 + (at % 4)).transaction((tx) => tx.get('a').then(() => sleep(500)));
+    await Promise.all(Array.from({ length: 4 * 63 }, (_, at) => fill(at)));
+    await sleep(1_000);
+    await db().transaction((tx) => tx.get('value'));
+    return () => db().transaction((tx) => tx.get('value').then(() => tx.set('value', 'v'.repeat(bytes))));
+  };

@@ -195,3 +195,27 @@ it('the node drops the idle connections that the pool closes, while their socket
     expect(await connectionCount()).toBeLessThan(30);
     expect(wires.length).toBe(2);
   }, oneNode));
+
+it.each(['idle', 'sending short requests'])('30 kB take two round trips beside 252 connections that are %s', (state) =>
+  inCluster(
+    async (cluster) => {
+      const others = Array.from({ length: 4 }, () => tapped(cluster).db);
+      const useAll = () =>
+        together(252, (at) => others[at % 4]!.transaction((tx) => tx.get('a').then(() => cluster.sleep(100))));
+      await useAll();
+      const { db, host } = tapped(cluster);
+      cluster.world.network.between(host, cluster.node(1).host, { ...calm, delayMs: [100, 100] });
+      const roundTrips = async () => {
+        const beganMs = cluster.now;
+        await db.transaction((tx) => tx.get('k').then(() => tx.set('k', 'v'.repeat(30_000))));
+        return Math.round((cluster.now - beganMs) / 100);
+      };
+      await roundTrips();
+      await cluster.sleep(1_000);
+      for (let i = 0; i < 8; i++) {
+        expect(await roundTrips()).toBe(2);
+        if (state !== 'idle') await useAll();
+      }
+    },
+    { nodes: 1, options: { memoryBytes: 256 * 1024 ** 2, memoryLimitBytes: 32 * 1024 ** 2 } },
+  ));

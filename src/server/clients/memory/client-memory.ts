@@ -23,14 +23,14 @@ import { mediumBytes } from '../../../commands/replies/chunks.js';
 import type { Timer } from '../../../env/env.js';
 import type { ReplicaApi } from '../../../replica/api.js';
 import { clientPoolBytes } from '../../../replica/health/memory.js';
+import { FullWindows } from './full-windows.js';
 import { Pool, tickMs } from './pool.js';
 
 type PoolName = keyof ReturnType<typeof clientPoolBytes>;
 
 export class ClientMemory {
   readonly pools: Readonly<Record<PoolName, Pool>>;
-  /** The virtual connections that have a full window (../multiplex/virtual-socket.ts). */
-  fullWindowCount = 0;
+  readonly fullWindows = new FullWindows();
   readonly #replica: ReplicaApi;
   #timer: Timer | undefined;
 

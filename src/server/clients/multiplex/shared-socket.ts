@@ -69,9 +69,9 @@ export class SharedSocket implements Carrier, Holder {
   /** The frames for the connections that the node has destroyed. */
   #closedFrames = '';
   #writtenBytes = 0;
-  /** The input so far, with a weight that decays over `#lendingMs`, as of `#inputAtMs`. */
+  /** The input so far, with a weight that decays over `#lendingMs`, as of `inputAtMs`. */
   #recentInputBytes = 0;
-  #inputAtMs = 0;
+  inputAtMs = 0;
   #isFlushScheduled = false;
   #isClosed = false;
 
@@ -93,7 +93,7 @@ export class SharedSocket implements Carrier, Holder {
       close: () => this.#close(),
     });
     this.#write('OK\n');
-    this.#inputAtMs = this.#host.now();
+    this.inputAtMs = this.#host.now();
     const first = this.#add();
     this.#host.accept(first, () => this.#onLogin(first));
     if (input.length > 0) this.#receive(input);
@@ -128,10 +128,10 @@ export class SharedSocket implements Carrier, Holder {
   #receive(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const nowMs = this.#host.now();
-    this.#lendingMs ??= minLendingMs + 2 * Math.min(nowMs - this.#inputAtMs, maxRoundTripMs);
+    this.#lendingMs ??= minLendingMs + 2 * Math.min(nowMs - this.inputAtMs, maxRoundTripMs);
     this.#recentInputBytes =
-      this.#recentInputBytes * Math.exp((this.#inputAtMs - nowMs) / this.#lendingMs) + bytes.length;
-    this.#inputAtMs = nowMs;
+      this.#recentInputBytes * Math.exp((this.inputAtMs - nowMs) / this.#lendingMs) + bytes.length;
+    this.inputAtMs = nowMs;
     if (!this.#hasLoggedIn) {
       this.#preLoginBytes += bytes.length;
       if (this.#preLoginBytes > maxPreLoginBytes) this.socket.pause();

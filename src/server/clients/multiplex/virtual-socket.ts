@@ -8,7 +8,8 @@
  * such a block the throttle recognizes a long request before the store takes any of it.
  *
  * A throttled connection holds its window in two blocks of the pool `backlogs`. Once full windows could fill a third of
- * the pool, further connections get a narrow one, whose two blocks are less than one read of a real socket.
+ * the pool, further connections get a narrow one, whose two blocks are less than one read of a real socket. With
+ * each request, such a connection asks for a full window that another one does not use.
  *
  * Invariant: the client's credit and the input that is held here are at most a window and a block, plus what the shared
  * socket has lent.
@@ -33,6 +34,8 @@ const turnBytes = 256 * 1024;
 export interface Carrier {
   readonly socket: Socket;
   readonly memory: ClientMemory;
+  /** When the socket last had input. */
+  readonly inputAtMs: number;
   /** The credit beyond their windows that the connections may still get. Only memory limits `unpacedBytes`. */
   spareCreditBytes(unpacedBytes: number): number;
   lend(bytes: number): void;
@@ -114,17 +117,36 @@ export class VirtualSocket implements Socket {
   /** Chooses the window, once the socket has logged in. The client learns of it before its first reply. */
   admit(): void {
     if (this.#state === 'closed') return;
-    const { memory } = this.#carrier;
     this.#isAdmitted = true;
-    if ((memory.fullWindowCount + 1) * 2 * blockBytes <= memory.pools.backlogs.limitBytes / 3) memory.fullWindowCount++;
-    else {
-      this.#window = narrowWindow;
-      this.#unsentCreditBytes = narrowWindow.bytes - windowBytes;
-      this.#creditBytes += this.#unsentCreditBytes;
-    }
+    if (!this.#acquireFullWindow()) this.#setWindow(narrowWindow);
     const input = Buffer.from(this.#earlyInput, 'latin1');
     this.#earlyInput = '';
     if (input.length > 0) this.#deliverOrHold(input);
+  }
+
+  #acquireFullWindow(): boolean {
+    const { memory, inputAtMs } = this.#carrier;
+    return memory.fullWindows.acquire(this, memory.pools.backlogs.limitBytes / 3 / (2 * blockBytes), inputAtMs);
+  }
+
+  narrow(): boolean {
+    if (!this.#isBetweenRequests) return false;
+    this.#setWindow(narrowWindow);
+    if (this.#state === 'open') this.#carrier.schedule(this);
+    return true;
+  }
+
+  /** Held input keeps the size of its blocks, so the window changes only then. */
+  get #isBetweenRequests(): boolean {
+    return !this.#isPaused && !this.#heldInput && this.#missingBytes + this.waitingBytes === 0;
+  }
+
+  /** The credit changes as much as the window, so what the shared socket has lent stays the same. */
+  #setWindow(window: typeof fullWindow): void {
+    const addedBytes = window.bytes - this.#window.bytes;
+    this.#window = window;
+    this.#creditBytes += addedBytes;
+    this.#unsentCreditBytes += addedBytes;
   }
 
   /** Takes borrowed input for which the client had credit. Its frame has `missingBytes` more. */
@@ -134,6 +156,10 @@ export class VirtualSocket implements Socket {
     this.#missingBytes = missingBytes;
     if (this.#handlers) this.#deliverOrHold(bytes);
     else this.#earlyInput += Buffer.from(bytes).toString('latin1');
+    if (this.#window === narrowWindow) {
+      if (this.#state === 'open' && this.#isBetweenRequests && this.#acquireFullWindow()) this.#setWindow(fullWindow);
+    } else if (bytes.length + missingBytes >= narrowWindow.blockBytes)
+      this.#carrier.memory.fullWindows.markUsed(this, this.#carrier.inputAtMs);
   }
 
   #deliverOrHold(bytes: Uint8Array): void {
@@ -278,7 +304,7 @@ export class VirtualSocket implements Socket {
   close(): () => void {
     this.#state = 'closed';
     this.#setCredit(0);
-    if (this.#isAdmitted && this.#window === fullWindow) this.#carrier.memory.fullWindowCount--;
+    this.#carrier.memory.fullWindows.release(this);
     this.#heldInput?.clear();
     this.#heldInput = undefined;
     this.#output.clear();
