@@ -1,5 +1,5 @@
 /**
- * Conversion between bytes and latin1 strings. It uses Node's own methods of `Buffer`, which need not look up an
+ * Conversion between bytes and latin1 strings. Hot paths use Node's own methods of `Buffer`, which need not look up an
  * encoding by name.
  */
 
@@ -16,6 +16,12 @@ export function allocate(length: number): Latin1Buffer {
 export function latin1View(bytes: Uint8Array): Latin1Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) as Latin1Buffer;
 }
+
+/** Returns a string with one character for each byte. Text is first encoded as UTF-8. */
+export const toLatin1 = (data: string | Uint8Array): string => Buffer.from(data).toString('latin1');
+
+/** Returns the bytes of a string that has one character for each. */
+export const fromLatin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 /** Up to this length, a loop copies text faster than a native call. */
 const shortBytes = 32;

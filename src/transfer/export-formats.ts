@@ -1,7 +1,9 @@
 /**
  * What `distributed export` writes: JSON Lines (docs/reference/json-lines.md) or RDB (src/commands/rdb/format.ts).
  */
+
 import { isUtf8 } from 'node:buffer';
+import { fromLatin1 } from '../base/latin1.js';
 import { callCommand } from '../commands/commands.js';
 import { hasDeadlines } from '../commands/fields/deadlines.js';
 import { openHash } from '../commands/fields/hash.js';
@@ -71,7 +73,7 @@ export class RdbFormat implements ExportFormat {
   }
 
   output(text: string, isLast: boolean): Buffer {
-    const bytes = bytesOf(isLast ? text + String.fromCharCode(Opcode.end) : text);
+    const bytes = fromLatin1(isLast ? text + String.fromCharCode(Opcode.end) : text);
     this.#crc.add(bytes);
     return isLast ? Buffer.concat([bytes, this.#crc.bytes]) : bytes;
   }
@@ -109,8 +111,6 @@ export const jsonFormat: ExportFormat = {
   output: (text) => text,
 };
 
-const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
-
 const keyFields = ({ database, key }: ExportedKey): string =>
   (database === 0 ? '' : `"db":${database},`) + field('key', key);
 
@@ -130,7 +130,7 @@ function lineOf(start: string, { type, section, rows, isLast, expiresMs }: Part)
 }
 
 function arg(text: string): string {
-  const bytes = bytesOf(text);
+  const bytes = fromLatin1(text);
   return isText(bytes) ? printable(JSON.stringify(bytes.toString())) : `{"base64":"${bytes.toString('base64')}"}`;
 }
 

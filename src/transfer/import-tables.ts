@@ -4,7 +4,9 @@
  * A source has no order, so all keys in the form of a table's wait in a spool until it has ended. If neither side has
  * a catalog for them, they are ordinary keys.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { toLatin1 } from '../base/latin1.js';
 import type { Engine } from '../client/core/engine.js';
 import { hasCode } from '../client/core/errors.js';
 import { hasShape } from '../client/tables/definition.js';
@@ -45,7 +47,6 @@ interface Table {
 const isAscii = (bytes: string): boolean => !/[\x80-\xff]/.test(bytes);
 const isText = (bytes: string): boolean => isAscii(bytes) || isUtf8(Buffer.from(bytes, 'latin1'));
 const textOf = (bytes: string): string => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1').toString());
-const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
 const placeOf = (database: number, key: string): string => `${database} ${key.slice(0, key.indexOf('#'))}`;
 
 const looksLikeRecord = (item: Entry): boolean =>
@@ -137,7 +138,7 @@ export class TableImport {
       if (wasInvalid && !(await repair(engine, name)))
         stats.reportProblem(`the table ${printable(name)} has invalid records`, 'see "distributed table verify"');
       if (isExtra && (options.dryRun || (await dropIfEmpty(engine, name))))
-        stats.deleted.add(bytesOf(catalogKey(name)));
+        stats.deleted.add(toLatin1(catalogKey(name)));
     }
   }
 
@@ -237,7 +238,7 @@ export class TableImport {
     const { options, stats } = this.#host;
     if (outcome === 'refused') this.#refuse(name, write.id, reason);
     if (outcome === 'kept') stats.kept += keys;
-    if (outcome === 'deleted') for (let n = 0; n < keys; n++) stats.deleted.add(bytesOf(recordKey(name, write.id)));
+    if (outcome === 'deleted') for (let n = 0; n < keys; n++) stats.deleted.add(toLatin1(recordKey(name, write.id)));
     if (outcome === 'replaced') stats.overwritten += keys;
     if (outcome !== 'added' && outcome !== 'replaced') return;
     stats.copied += keys;
@@ -248,7 +249,7 @@ export class TableImport {
 
   #refuse(name: string, id: string, reason: string | undefined): void {
     this.refused++;
-    this.#host.stats.skip({ key: bytesOf(recordKey(name, id)), skipped: 'that a table refuses' });
+    this.#host.stats.skip({ key: toLatin1(recordKey(name, id)), skipped: 'that a table refuses' });
     printNotice(describeRefusal(name, id, reason));
   }
 }

@@ -3,7 +3,9 @@
  * so they go in RESP, each on a connection of its own. RESP has no retry sessions: only a command that has had no
  * effect is repeated.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import { toLatin1 } from '../base/latin1.js';
 import { type Address, formatAddress } from '../client/address.js';
 import { loginFor } from '../client/login.js';
 import { watchReplyTimeout } from '../client/reply-timeout.js';
@@ -68,8 +70,7 @@ async function ask(address: Address, args: Args): Promise<RespValue> {
   try {
     await waitForOpen(socket, opens);
     const login = loginFor(address);
-    const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
-    const refusal = login && (await exchange(['AUTH', asBytes(login.user), asBytes(login.password)]));
+    const refusal = login && (await exchange(['AUTH', toLatin1(login.user), toLatin1(login.password)]));
     if (refusal instanceof Failure && !login?.isOptional) return refusal;
     const selectReply = address.database && (await exchange(['SELECT', String(address.database)]));
     if (selectReply instanceof Failure) return selectReply;

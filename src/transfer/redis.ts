@@ -3,9 +3,11 @@
  * two or three round trips: lengths first, so that values are fetched in groups of bounded size, and oversized values
  * are skipped. Collections are read in groups too, whose first pages share their round trips.
  */
+
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { toLatin1 } from '../base/latin1.js';
 import { passwordVariants } from '../base/secret-text.js';
 import { type Address, formatAddress, withoutLogin } from '../client/address.js';
 import { encodeLine } from '../client/line-codec.js';
@@ -133,7 +135,7 @@ export class Redis {
       });
     let answer: RespValue | undefined;
     for (const login of loginsOf(url)) {
-      [answer] = await ask([['AUTH', ...login.map(asBytes)]]);
+      [answer] = await ask([['AUTH', ...login.map(toLatin1)]]);
       if (!(answer instanceof Failure)) break;
     }
     // A failed login ends the import even if the default user may read, because that user may see other keys.
@@ -151,7 +153,7 @@ export class Redis {
       throw node.#readError(whyClosed(error));
     });
     const login = loginFor(address);
-    const [answer] = await node.ask(login ? [['AUTH', asBytes(login.user), asBytes(login.password)]] : []);
+    const [answer] = await node.ask(login ? [['AUTH', toLatin1(login.user), toLatin1(login.password)]] : []);
     const [selectReply] = await node.ask(address.database ? [['SELECT', `${address.database}`]] : []);
     const refusal = [login?.isOptional ? undefined : answer, selectReply].find((one) => one instanceof Failure);
     if (!refusal) return node;
@@ -207,7 +209,6 @@ export class Redis {
   }
 }
 
-const asBytes = (text: string): string => Buffer.from(text).toString('latin1');
 const isWrongType = (reply: RespValue | undefined): boolean => reply instanceof Failure && reply.code === 'WRONGTYPE';
 
 /** Whether an INFO reply comes from a node of a Redis Cluster. */

@@ -1,4 +1,5 @@
 /** Runs `distributed user …`, which shows and changes a cluster's users through the Redis ACL command. */
+import { toLatin1 } from '../../base/latin1.js';
 import { type Address, formatAddress } from '../../client/address.js';
 import { unknownOutcome } from '../../client/cluster.js';
 import { describeSocketError, NoReply } from '../../client/connection.js';
@@ -55,7 +56,6 @@ async function ask(address: Address, args: readonly string[]): Promise<RespValue
 
 /** Sends all requests, and resolves with their replies. Texts are sent as UTF-8. */
 function exchange(address: Address, requests: readonly (readonly string[])[]): Promise<RespValue[]> {
-  const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
   return new Promise((resolve, reject) => {
     const { socket, opens } = dial(address);
     let receivedText = '';
@@ -64,7 +64,7 @@ function exchange(address: Address, requests: readonly (readonly string[])[]): P
     socket.setTimeout(replyTimeoutMs, () => socket.destroy(new Error(`no answer within ${replyTimeoutMs / 1_000} s`)));
     socket.once(opens, () => {
       isSent = true;
-      socket.write(requests.map((args) => respRequest(args.map(latin1))).join(''), 'latin1');
+      socket.write(requests.map((args) => respRequest(args.map(toLatin1))).join(''), 'latin1');
     });
     socket.on('data', (bytes: Buffer) => {
       receivedText += bytes.toString('latin1');

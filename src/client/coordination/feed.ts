@@ -11,9 +11,11 @@
  * - A subscription has received exactly the changes of its prefixes up to its cursor, and only whole revisions.
  * - A subscription whose buffer is full is not polled. Meanwhile its changes stay in the nodes' change ring.
  */
+
 import { onAbort } from '../core/abort.js';
 import type { Channel, Core } from '../core/core.js';
 import { hasCode } from '../core/errors.js';
+import { perClient } from '../core/per-client.js';
 import { type ChangePage, type ChangeRow, changePageOf } from '../core/reply-decoders.js';
 
 /** A subscription's buffer counts as full at this size. One reply or transaction may take it beyond that. */
@@ -126,10 +128,9 @@ export class Subscription {
   }
 }
 
-const feedsWithValues = new WeakMap<Core, Feed>();
-const feedsWithoutValues = new WeakMap<Core, Feed>();
-
 class Feed {
+  static readonly #withValues = perClient((core) => new Feed(core, false));
+  static readonly #withoutValues = perClient((core) => new Feed(core, true));
   readonly #channel: Channel;
   readonly #subscriptions = new Set<Subscription>();
   /** Start revision of the last shared poll. A subscription with a lower cursor is polled separately. */
@@ -147,9 +148,7 @@ class Feed {
   }
 
   static of(core: Core, omitsValues: boolean): Feed {
-    const feeds = omitsValues ? feedsWithoutValues : feedsWithValues;
-    if (!feeds.has(core)) feeds.set(core, new Feed(core, omitsValues));
-    return feeds.get(core)!;
+    return omitsValues ? Feed.#withoutValues(core) : Feed.#withValues(core);
   }
 
   /** Polls for a subscription that is new, or no longer full. */

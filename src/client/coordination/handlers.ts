@@ -1,16 +1,11 @@
 /** The running handlers of a client, such as the loops of `consume`. `close` keeps its locks until they have ended. */
-import type { Core } from '../core/core.js';
-
-const handlersByClient = new WeakMap<Core, Handlers>();
+import { perClient } from '../core/per-client.js';
 
 export class Handlers {
   readonly #running = new Set<object>();
   readonly #onIdle: (() => void)[] = [];
 
-  static of(core: Core): Handlers {
-    if (!handlersByClient.has(core)) handlersByClient.set(core, new Handlers());
-    return handlersByClient.get(core)!;
-  }
+  static readonly of = perClient(() => new Handlers());
 
   add(handler: object): void {
     this.#running.add(handler);

@@ -1,9 +1,11 @@
 /** One client's attempts at one lock, until each holds it or gives up. Only the oldest lists and watches. */
+
 import type { Core } from '../core/core.js';
+import { perClient } from '../core/per-client.js';
 import { takeTurn } from '../messaging/waiting.js';
 import type { Listing } from './queue-listing.js';
 
-const waitersByClient = new WeakMap<Core, Map<string, LocalWaiters>>();
+const waitersOf = perClient(() => new Map<string, LocalWaiters>());
 
 export class LocalWaiters {
   count = 0;
@@ -17,8 +19,7 @@ export class LocalWaiters {
     name: string,
     attempt: (waiters: LocalWaiters, turn: Promise<unknown>) => Promise<R>,
   ): Promise<R> {
-    if (!waitersByClient.has(core)) waitersByClient.set(core, new Map());
-    const all = waitersByClient.get(core)!;
+    const all = waitersOf(core);
     const waiters = all.get(name) ?? new LocalWaiters();
     all.set(name, waiters);
     waiters.count++;

@@ -2,19 +2,22 @@
  * Warns when a client waits long for a lock that its own `withLock` holds, as a nested call does for ever. Telling a
  * nested call from an unrelated one would need an AsyncLocalStorage, which slows every promise of the process.
  */
+
 import type { Core } from '../core/core.js';
+import { perClient } from '../core/per-client.js';
 import type { Timer } from '../core/platform.js';
 
 const warnAfterMs = 10_000;
 
 /** For each queue, the work that runs under its lock. */
-const workByClient = new WeakMap<Core, Map<string, Set<{ readonly startedMs: number }>>>();
+const workOf = perClient(() => new Map<string, Set<{ readonly startedMs: number }>>());
 
 /** Returns the function to call when the work has ended. */
 export function recordWork(core: Core, queue: string): () => void {
-  const queues = workByClient.get(core) ?? new Map();
-  const [running, work] = [queues.get(queue) ?? new Set(), { startedMs: core.now() }];
-  workByClient.set(core, queues.set(queue, running.add(work)));
+  const queues = workOf(core);
+  const running = queues.get(queue) ?? new Set();
+  const work = { startedMs: core.now() };
+  queues.set(queue, running.add(work));
   return () => {
     running.delete(work);
     if (running.size === 0) queues.delete(queue);
@@ -26,7 +29,7 @@ export function recordWork(core: Core, queue: string): () => void {
  * timer when its wait ends.
  */
 export function warnOfSelfWait(core: Core, queue: string, permits: number, title: string): Timer | undefined {
-  const running = workByClient.get(core)?.get(queue);
+  const running = workOf(core).get(queue);
   if (!running) return undefined;
   const calledMs = core.now();
   const check = (): void => {

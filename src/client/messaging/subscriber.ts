@@ -14,6 +14,7 @@ import { Failure } from '../../protocol/resp-client.js';
 import { type Address, formatAddress } from '../address.js';
 import type { Channel, Core } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
+import { perClient } from '../core/per-client.js';
 import type { Wire } from '../core/platform.js';
 import type { Word } from '../line-codec.js';
 import { encodeRequest, type Frame, FrameReader } from './resp-lines.js';
@@ -43,8 +44,6 @@ interface Request {
   refused?(failure: Failure): void;
 }
 
-const subscribers = new WeakMap<Core, Subscriber>();
-
 export class Subscriber {
   readonly #core: Core;
   readonly #channel: Channel;
@@ -65,10 +64,7 @@ export class Subscriber {
     this.#channel = core.channel();
   }
 
-  static of(core: Core): Subscriber {
-    if (!subscribers.has(core)) subscribers.set(core, new Subscriber(core));
-    return subscribers.get(core)!;
-  }
+  static readonly of = perClient((core) => new Subscriber(core));
 
   add(listener: Listener): void {
     const byName = this.#byName[listener.isPattern ? 1 : 0];

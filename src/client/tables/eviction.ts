@@ -1,17 +1,19 @@
 /** Warns of a table under the prefix of a cache, where eviction deletes records and entries one by one. */
+
 import { storedKey } from '../../protocol/databases.js';
 import type { Core } from '../core/core.js';
+import { perClient } from '../core/per-client.js';
 
 /** A program with a table for each tenant must not pay for each of them. */
 const maxTables = 1_000;
 /** For each client, the checked tables, and whether it has warned of them. */
-const checkedTables = new WeakMap<Core, Map<string, boolean>>();
+const checkedTablesOf = perClient(() => new Map<string, boolean>());
 
 /** Checks each table once, or with `isFresh` until it has warned. It never rejects. */
 export async function warnIfEvictable(core: Core, name: string, isFresh = false): Promise<void> {
-  const checked = checkedTables.get(core) ?? new Map<string, boolean>();
+  const checked = checkedTablesOf(core);
   if (checked.has(name) ? !isFresh : checked.size >= maxTables) return;
-  checkedTables.set(core, checked.set(name, checked.get(name) ?? false));
+  checked.set(name, checked.get(name) ?? false);
   const status = await core.read(['STATUS'], { isUpkeep: true }).catch(() => ({}));
   const root = storedKey(core.database, Buffer.from(`${name}#`).toString('latin1'));
   const prefixes = (status as { caches?: Buffer[] }).caches?.map((prefix) => atob(`${prefix}`));

@@ -5,10 +5,12 @@
  * Invariant: a read begins after the feed has, and includes every change that had arrived by then. Each later change is
  * tested against its footprint, also one that arrives during the read.
  */
+
 import { type Change, Subscription } from '../coordination/feed.js';
 import type { Wait } from '../coordination/wait.js';
 import type { Core } from '../core/core.js';
 import { type DistributedError, hasCode } from '../core/errors.js';
+import { perClient } from '../core/per-client.js';
 import { currentRevision } from '../messaging/waiting.js';
 import { type Bounds, contains } from './ranges.js';
 
@@ -43,7 +45,7 @@ export class Source {
 
 /** A read during which more keys have changed is simply repeated. */
 const maxChangedKeys = 10_000;
-const feeds = new WeakMap<Core, Map<string, TableFeed>>();
+const feedsOf = perClient(() => new Map<string, TableFeed>());
 
 const touches = ({ keys, window }: Footprint, key: string, bytes = Buffer.from(key)): boolean =>
   keys.has(key) || contains(window, bytes);
@@ -61,15 +63,15 @@ export class TableFeed {
   readonly #reads = new Map<Source, Set<string>>();
 
   private constructor(core: Core, name: string) {
-    feeds.set(core, (feeds.get(core) ?? new Map()).set(name, this));
-    this.#stop.signal.addEventListener('abort', () => feeds.get(core)!.delete(name));
+    feedsOf(core).set(name, this);
+    this.#stop.signal.addEventListener('abort', () => feedsOf(core).delete(name));
     this.#follow(core, `${name}#`).catch((error: DistributedError) => {
       for (const { users } of this.#sources.values()) for (const wait of users.keys()) wait.abort(error);
     });
   }
 
   static of(core: Core, name: string): TableFeed {
-    return feeds.get(core)?.get(name) ?? new TableFeed(core, name);
+    return feedsOf(core).get(name) ?? new TableFeed(core, name);
   }
 
   join(query: string, wait: Wait, wake: () => void): Source {

@@ -1,4 +1,5 @@
 /** Finds tables, and opens one from its catalog, without the application's definition. */
+import { fromLatin1 } from '../../base/latin1.js';
 import type { CallOptions } from '../core/core.js';
 import { DistributedError } from '../core/errors.js';
 import { prefixEnd, type Target } from '../db/keys.js';
@@ -66,7 +67,6 @@ export async function storedIndexes(target: Target, name: string, options?: Call
 
 const minPageKeys = 32;
 const maxPageKeys = 2_000;
-const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1');
 
 /**
  * Yields the names of all tables that begin with a prefix. A name has no `#`, so the search jumps over the rest of a
@@ -94,8 +94,8 @@ export async function* tableNames(
     const fillsPage = (head: Buffer) => keys[0]?.subarray(0, head.length).equals(head);
     const larger = Math.min(4 * limit, maxPageKeys);
     if (name !== undefined) {
-      const after = bytesOf(text <= catalogKey(name) ? catalogKey(name) : `${name}$`);
-      queue.push({ base, from: after, limit: fillsPage(bytesOf(`${name}#`)) ? limit : larger });
+      const after = fromLatin1(text <= catalogKey(name) ? catalogKey(name) : `${name}$`);
+      queue.push({ base, from: after, limit: fillsPage(fromLatin1(`${name}#`)) ? limit : larger });
     } else if (limit === maxPageKeys && group.length > base.length && fillsPage(group))
       queue.push({ base, from: prefixEnd(group), limit: minPageKeys }, { base: group, from: next, limit });
     else queue.push({ base, from: next, limit: larger });

@@ -2,6 +2,7 @@
  * Records the writes that one run of a transaction's function makes outside the transaction, through `db` or a nested
  * transaction, and tells whether they have caused its conflict. A rerun would repeat such a write, and conflict.
  */
+import { toLatin1 } from '../../base/latin1.js';
 import { atomicClauses } from '../../protocol/commands.js';
 import { redisRows } from '../../protocol/redis-commands.js';
 import { keysIn } from '../../protocol/redis-keys.js';
@@ -12,8 +13,6 @@ import { conflictKeyOf, quotedBytes } from './conflict-key.js';
 
 /** What a command uses of a key: its string `value`, its `length`, `all` its content, or one field after a dot. */
 type Part = 'value' | 'length' | 'all' | `.${string}`;
-
-const binaryText = (arg: Word): string => Buffer.from(arg).toString('latin1');
 
 function partRead([name, , field]: readonly string[]): Part | undefined {
   if (name === 'GET' || name === 'MGET' || name === 'ENTRY' || name === 'INCR') return 'value';
@@ -67,14 +66,14 @@ export class OutsideWrites {
 
   /** Records a command of the transaction itself. */
   addRead(words: readonly Word[]): void {
-    const args = words.map(binaryText);
+    const args = words.map(toLatin1);
     if (args[0] === 'RANGE' && args.length > 2) this.#ranges.push([args[1]!, args[2]!]);
     const part = partRead(args);
     if (part) for (const key of keysOf(args)) this.#reads.set(key, (this.#reads.get(key) ?? new Set<Part>()).add(part));
   }
 
   addWrite(words: readonly Word[], outcome: Promise<Answer>): void {
-    const args = words.map(binaryText);
+    const args = words.map(toLatin1);
     this.hasEarlyWrite ||= !this.#hasBegun;
     const record = (reply: Answer): void => {
       this.commands.add(args[0]!);

@@ -1,9 +1,9 @@
 /** SLOWLOG, LATENCY and MONITOR: what is slow, and what clients send. */
 
+import { toLatin1 } from '../../base/latin1.js';
 import { Failure, Fields, ok, type Reply } from '../../commands/replies/reply.js';
 import { integerIn, subcommandSyntaxError } from '../../commands/table/lookup.js';
 import { failure } from '../../executor/errors.js';
-import { bytesOf } from './acl.js';
 import { askOthers } from './clients.js';
 import type { CommandHost, Request, Subcommands } from './handler.js';
 
@@ -20,7 +20,7 @@ export function localLongRequests({ executor, replica }: CommandHost): string {
     const { user, remote, command, digest, keys, runningMs, waitingMs, reservedMs } = trace.report();
     return {
       node: replica.id,
-      user: bytesOf(user),
+      user: toLatin1(user),
       addr: remote,
       command,
       digest,

@@ -1,5 +1,6 @@
 /** Changes to users. Any node accepts a change, and forwards it to the leader over its peer link. */
 
+import { toLatin1 } from '../../base/latin1.js';
 import type { NodeOptions } from '../../config/options.js';
 import type { Env } from '../../env/env.js';
 import { type ClusterRequest, encodeRequest } from '../../protocol/cluster.js';
@@ -21,12 +22,11 @@ const retryPauseMs = 50;
 /** Registers the handlers for administrative requests that other members relay. */
 export function registerAdminHandlers(node: Dependencies): void {
   const { peers } = node.replica;
-  const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
-  peers.on('report', () => reportOf(node, node.replica.id).then(bytesOf));
+  peers.on('report', () => reportOf(node, node.replica.id).then(toLatin1));
   peers.on('users', ([index]) => node.replica.users.waitUntilApplied(Number(index)).then(() => 1));
   peers.on('cluster', ([text]) => {
     const line = Buffer.from(text, 'latin1').toString();
-    return new Promise((resolve) => node.answerRequest(line, (answer) => resolve(bytesOf(answer))));
+    return new Promise((resolve) => node.answerRequest(line, (answer) => resolve(toLatin1(answer))));
   });
 }
 

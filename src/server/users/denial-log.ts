@@ -4,6 +4,7 @@
  * Invariant: its memory is bounded whatever clients send, because entries are limited in number, and names in length.
  */
 
+import { toLatin1 } from '../../base/latin1.js';
 import { double, Fields, type Reply } from '../../commands/replies/reply.js';
 import type { Env } from '../../env/env.js';
 import type { DenialContext } from '../../executor/activity/activity.js';
@@ -46,8 +47,6 @@ interface Entry extends Cause {
   readonly updatedAt: number;
 }
 
-const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
-
 export class DenialLog {
   readonly #node: Dependencies;
   /** The most recently updated entry is last. */
@@ -64,7 +63,7 @@ export class DenialLog {
     const isCommand = refusal === Refusal.command || refusal === Refusal.subcommand || refusal === Refusal.login;
     const reason = isCommand ? 'command' : refusal === Refusal.channel ? 'channel' : 'key';
     this.#node.journal.logDenial(user, hostOf(client.remote), command, reason, object);
-    if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: bytesOf(user), command });
+    if (refusal !== Refusal.login) this.#record(client, { reason, context, object, username: toLatin1(user), command });
   }
 
   /** Records a failed login. An unknown user name is never recorded, because it may be a misplaced password. */
@@ -76,7 +75,7 @@ export class DenialLog {
       return;
     }
     journal.logLogin('wrong', user, hostOf(client.remote));
-    const username = bytesOf(user);
+    const username = toLatin1(user);
     this.#record(client, { reason: 'auth', context: 'toplevel', object: 'AUTH', username, command: 'auth' });
   }
 
@@ -87,8 +86,8 @@ export class DenialLog {
     );
     const previousEntry = at < 0 ? { id: this.#nextId++, count: 0, createdAt: now } : this.#entries.splice(at, 1)[0]!;
     const clientInfo =
-      `id=${id} addr=${remote} name=${bytesOf(name.slice(0, maxClientNameBytes))} db=${database} ` +
-      `cmd=${cause.command} user=${bytesOf(identity.user)}`;
+      `id=${id} addr=${remote} name=${toLatin1(name.slice(0, maxClientNameBytes))} db=${database} ` +
+      `cmd=${cause.command} user=${toLatin1(identity.user)}`;
     this.#entries.push({ ...previousEntry, ...cause, count: previousEntry.count + 1, clientInfo, updatedAt: now });
     if (this.#entries.length > maxEntries) this.#entries.shift();
   }
