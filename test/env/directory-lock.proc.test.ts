@@ -18,7 +18,7 @@ import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import type { DataDirLock } from '../../src/env/env.js';
 import { LOCK_FILE, lockByProcessId, lockDataDir } from '../../src/env/locks/directory-lock.js';
 import { quickStart, removeDirectory, temporaryDirectory, until, watchOver } from '../support/cluster.js';
-import { ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
+import { hideProc, ownNetwork, ownProcessIds, withoutFlock } from '../support/containers.js';
 import { ts } from '../support/syntax.js';
 
 const root = temporaryDirectory();
@@ -195,7 +195,7 @@ describe('the lock on a directory', () => {
 
   it('reports which processes it cannot exclude if this process cannot create a socket', async () => {
     const [command, ...flags] = ownNetwork();
-    const without = [command!, '--mount', ...flags.slice(0, -1), 'mount -t tmpfs none /proc && exec "$0" "$@"'];
+    const without = [command!, '--mount', ...flags.slice(0, -1), `${hideProc} && exec "$0" "$@"`];
     expect(await answer(locker(newFolder(), { within: without, stay: false }))).toMatch(
       /^1 held, but \S+ is not locked against processes in containers without the program flock: .*\(EACCES\)$/,
     );

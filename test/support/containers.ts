@@ -1,5 +1,6 @@
 /** Containers as a lock sees them: processes with a network, and on request process ids, of their own. */
 import { spawnSync } from 'node:child_process';
+import { dirname } from 'node:path';
 
 /** The flags of `unshare` with which this process may create namespaces: without privilege, or as root. */
 const permissions = [['--user', '--map-root-user'], []].find(
@@ -11,9 +12,12 @@ export function ownNetwork(): readonly string[] {
   return [...unshare('--net'), 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];
 }
 
+/** A shell command. Without /proc, a Node.js with shared libraries beside it needs the variable to find them. */
+export const hideProc = `mount -t tmpfs none /proc && export LD_ORIGIN_PATH='${dirname(process.execPath)}'`;
+
 /** Like `ownNetwork`, but without the program `flock`. `bare` also hides /proc, which sockets with long paths need. */
 export function withoutFlock(bare = false): readonly string[] {
-  const script = `ip link set lo up && ${bare ? 'mount -t tmpfs none /proc && ' : ''}PATH=/nowhere && exec "$0" "$@"`;
+  const script = `ip link set lo up && ${bare ? `${hideProc} && ` : ''}PATH=/nowhere && exec "$0" "$@"`;
   return [...unshare('--net', '--mount'), 'sh', '-c', script];
 }
 
