@@ -33,7 +33,8 @@ const program = `
 `;
 
 async function idle(...args: readonly string[]): Promise<{ left: number; isCompiled: boolean; stderr: string }> {
-  const flags = ['--allow-natives-syntax', '--input-type=module'];
+  // V8's own idle collection can come first, after 8 s, and the test would then observe that one instead of ours.
+  const flags = ['--allow-natives-syntax', '--no-memory-reducer', '--input-type=module'];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [...flags, '-e', program, ...args]);
   return { ...JSON.parse(stdout), stderr };
 }
