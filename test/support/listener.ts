@@ -8,6 +8,7 @@ export interface Listener {
   closed: boolean;
   /** The texts of the messages among `received`. */
   texts(): string[];
+  close(): void;
 }
 
 /** Sends commands of RESP2, and resolves when something has arrived for each. */
@@ -16,7 +17,7 @@ export async function listen(cluster: SimCluster, node: SimNode, ...commands: re
   const socket = network.dial(node.host.name, 8080, () => {});
   const received: RespValue[] = [];
   const texts = () => received.flatMap((one) => (Array.isArray(one) && /message$/.test(one[0]) ? [one.at(-1)] : []));
-  const listener: Listener = { received, closed: false, texts };
+  const listener: Listener = { received, closed: false, texts, close: () => socket.destroy() };
   let rest = '';
   socket.on({
     data: (bytes) => {
