@@ -69,6 +69,13 @@ groups:
           severity: warning
         annotations:
           summary: 'Node {{ $labels.peer }} is far behind its leader.'
+      - alert: DistributedSlowMember
+        expr: max by (job, member) (avg_over_time(distributed_member_slow[2m])) > 0.5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.member }} is clearly slower than the other members.'
       - alert: DistributedSlowCommits
         expr: histogram_quantile(0.99, rate(distributed_commit_seconds_bucket[5m])) > 0.5
         for: 5m

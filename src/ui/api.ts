@@ -62,6 +62,8 @@ export interface Cluster {
   /** Keys evicted from caches, if any. */
   readonly evictions?: number | undefined;
   readonly shortages?: readonly Shortage[];
+  /** A text for each member that is slow or cut off. */
+  readonly memberWarnings?: readonly string[];
   /** The age of the latest restore point of `backup follow`, rounded to seconds; absent if no member knows one. */
   readonly archiveAgeMs?: number | undefined;
   /** Why the cluster cannot be shown, or does not serve. */

@@ -5,6 +5,7 @@
  * nothing but its own data.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { memberWarnings } from '../base/member-warnings.js';
 import { type Address, formatAddress, parseAddress } from '../client/address.js';
 import { releaseOf } from '../protocol/release.js';
 import { shortagesOf } from '../protocol/shortage.js';
@@ -143,16 +144,15 @@ export class Monitor {
     const memoryLimit = answering.find(({ status }) => status.applied === highestApplied)!.status.memory.limit;
     // Take the maximum, because each node counts evictions only since it started.
     const evictions = Math.max(...answering.map(({ status }) => status.evictions ?? 0)) || undefined;
-    const shortages = shortagesOf(
-      members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []),
-    );
+    const statuses = members.flatMap(({ id }) => answering.find(({ status }) => status.id === id)?.status ?? []);
     const archiveAges = answering.flatMap(({ status }) => status.archiveAgeMs ?? []);
     return {
       members,
       leader,
       memoryLimit,
       evictions,
-      shortages,
+      shortages: shortagesOf(statuses),
+      memberWarnings: memberWarnings(statuses),
       archiveAgeMs: archiveAges.length > 0 ? Math.round(Math.min(...archiveAges) / 1_000) * 1_000 : undefined,
       problem: leader === null ? whyNoLeader(members) : undefined,
     };

@@ -249,3 +249,14 @@ describe('distributed status', () => {
     expect(told[0]).toContain('not a node of Distributed');
   });
 });
+
+it('warns of a slow member and of one that is cut off, and still exits with 0', async () => {
+  const members = [1, 2, 3].map((id) => ({ id, voter: true }));
+  const leader = { ...JSON.parse(status(1)), members, slowMembers: [{ id: 2, text: 'node 2 is slow' }] };
+  const { code, told } = await show(await cluster([JSON.stringify(leader), status(2), status(3, undefined, 42, null)]));
+  expect([code, ...told]).toEqual([
+    0,
+    'node 3 is cut off: it does not hear from node 1, which leads; the cluster cannot lose another member',
+    'node 2 is slow; the cluster cannot lose another member',
+  ]);
+});

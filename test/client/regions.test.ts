@@ -81,3 +81,21 @@ it('stops a comparison when it is closed', () =>
     await cluster.sleep(3_000);
     expect(wires).toHaveLength(wireCount);
   }));
+
+it('stays away while its node is slow to reach the leader, tries less and less often, and returns afterwards', () =>
+  inCluster(async (cluster) => {
+    const { nodeId, packets } = await displacedClient(cluster);
+    const setDelay = (ms: number) => {
+      for (const { host } of cluster.nodes.slice(1))
+        cluster.world.network.between(cluster.node(1).host, host, { ...calm, delayMs: [ms, ms] });
+    };
+    setDelay(300);
+    cluster.restart(cluster.node(1));
+    for (const endMs = cluster.now + 120_000; cluster.now < endMs; await cluster.sleep(500))
+      expect(await nodeId()).not.toBe(1);
+    // Each comparison tries two nodes.
+    expect(packets.filter((packet) => packet === 'SESSION CLOSE\n')).toHaveLength(2 * 4);
+    setDelay(1);
+    for (const endMs = cluster.now + 65_000; (await nodeId()) !== 1; await cluster.sleep(500))
+      expect(cluster.now).toBeLessThan(endMs);
+  }));

@@ -98,7 +98,7 @@ describe('transfer of leadership', () => {
     const host = new Host();
     host.step(heartbeat(host, 2, 1), { type: 'timeoutNow', from: 2, to: 1, term: 1 });
     host.outgoing();
-    host.tick(19);
+    host.tick(29);
     expect(only('vote', host.outgoing()).map(({ pre, transfer }) => [pre, transfer])).toEqual([
       [true, false],
       [true, false],

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Listener } from '../../src/env/env.js';
 import { realNetwork } from '../../src/env/real-network.js';
-import { realRandom, realTimers } from '../../src/env/real-time.js';
+import { realClock, realRandom, realTimers } from '../../src/env/real-time.js';
 import { createTransport } from '../../src/transport/transport.js';
 import type { PeerMessage, Transport } from '../../src/transport/types.js';
 import { plainCrc32c } from '../log/crc32c.js';
@@ -16,7 +16,7 @@ afterEach(() => {
 
 /** A transport behind a port of this machine. */
 async function node(id: number, received: PeerMessage[]): Promise<{ transport: Transport; port: number }> {
-  const env = { timers: realTimers, network: realNetwork(), random: realRandom };
+  const env = { clock: realClock, timers: realTimers, network: realNetwork(), random: realRandom };
   const transport = createTransport({
     id,
     env,

@@ -1,6 +1,6 @@
 /** Reads the data directories of nodes before the nodes are started. */
 import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { realDisk } from '../../env/real-disk.js';
 import { readBootstrap } from '../../log/bootstrap-record.js';
 import { readMeta } from '../../log/meta.js';
@@ -31,15 +31,30 @@ export function bootstrapOf(dataDir: string, id: number): BootstrapRecord | unde
 export const hasStrayWrites = (dataDir: string, id: number): boolean =>
   existsSync(join(nodeDirOf(dataDir, id), 'stray'));
 
-/** Ids of the nodes that have a directory under `dataDir`. */
-function nodesIn(dataDir: string): number[] {
-  let names: string[];
+function namesIn(directory: string): string[] {
   try {
-    names = readdirSync(dataDir);
+    return readdirSync(directory);
   } catch {
     return [];
   }
-  const ids = names.flatMap((name) => /^node-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
+}
+
+/** `cp -r` into a directory that exists puts the data one level too deep, and the node would start without them. */
+export function misplacedDataWarning(directory: string): string | undefined {
+  const hasData = (path: string): boolean => existsSync(join(path, 'meta'));
+  if (hasData(directory)) return undefined;
+  const parent = dirname(directory);
+  const inside = namesIn(directory).flatMap((name) => (name.startsWith('damaged-') ? [] : join(directory, name)));
+  const found = [...inside, join(parent, basename(parent), basename(directory))].find(hasData);
+  const remedy = 'to use those, stop the node, and put that directory in the place of the new one';
+  return found && `this node starts without data in ${directory}, but ${found} has a node's data; ${remedy}`;
+}
+
+/** Ids of the nodes that have a directory under `dataDir`. */
+function nodesIn(dataDir: string): number[] {
+  const ids = namesIn(dataDir)
+    .flatMap((name) => /^node-([1-9]\d*)$/.exec(name)?.[1] ?? [])
+    .map(Number);
   return ids.sort((a, b) => a - b);
 }
 

@@ -11,7 +11,7 @@ import { Terminal } from '../shell/terminal.js';
 import { Supervisor, type SupervisorOptions } from './supervisor.js';
 
 interface UpOptions extends Pick<SupervisorOptions, 'ports' | 'dataDir' | 'nodeFlags' | 'restPort'> {
-  /** Defaults to `warn`. On a terminal, the default shows only errors, unavailability and wrong-protocol clients. */
+  /** Defaults to `warn`. On a terminal, the default shows only errors, unavailability and the user's mistakes. */
   readonly logLevel: LogLevel | undefined;
   /** The web page's port (0 for any free port), or undefined for no page. */
   readonly uiPort: number | undefined;

@@ -61,7 +61,8 @@ export class Subscriber {
 
   private constructor(core: Core) {
     this.#core = core;
-    this.#channel = core.channel();
+    // A subscription that moved would miss messages.
+    this.#channel = core.channel({ staysOnSlowNode: true });
   }
 
   static readonly of = perClient((core) => new Subscriber(core));

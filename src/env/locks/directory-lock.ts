@@ -42,12 +42,23 @@
  *   damage: `VoteFiles` in src/log/vote.ts.
  */
 import { spawn } from 'node:child_process';
-import { closeSync, constants, fstatSync, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { diskError, errno } from '../disk-errors.js';
 import type { DataDirLock } from '../env.js';
-import { lockBySocket } from './socket-lock.js';
+import { highestLockNumber, lockBySocket } from './socket-lock.js';
 
 const LINUX = process.platform === 'linux';
 export const LOCK_FILE = 'lock';
@@ -103,8 +114,20 @@ export async function lockDataDir(
     release();
     return undefined;
   } catch (error) {
-    throw diskError('lock', path, error);
+    throw diskError('lock', path, otherOwnerError(path, error) ?? error);
   }
+}
+
+/** Explains a denied access to files that a node has left behind when it ran as another user. */
+function otherOwnerError(directory: string, error: unknown): Error | undefined {
+  const path = errno(error) === 'EACCES' && [(error as { path: string }).path, directory].find(existsSync);
+  const owner = path ? statSync(path).uid : undefined;
+  const user = process.geteuid?.();
+  if (owner === undefined || user === undefined || owner === user) return undefined;
+  const problem = `${path} belongs to ${owner === 0 ? 'root' : `user ${owner}`}, but this process runs as user ${user}`;
+  const command = `sudo chown -R ${user}:${process.getegid!()} '${directory.replaceAll("'", "'\\''")}'`;
+  const remedy = `if the directory holds only this node's data, stop any node that uses it, and run: ${command}`;
+  return Object.assign(new Error(`EACCES: permission denied: ${problem}; ${remedy}`), { code: 'EACCES' });
 }
 
 function isSameFile(file: string, fd: number): boolean {
@@ -137,6 +160,9 @@ async function openAndLock(path: string, file: string): Promise<LockFile | undef
     const locked = await flock(fd);
     const beside = locked === false ? undefined : await addSocketLock(path, locked);
     if (beside) return { fd, ...beside };
+    // Another user's socket seems to be held even if its process has ended, so report that it is inaccessible.
+    const socketLock = join(path, `lock-${highestLockNumber(path)}`);
+    if (locked !== false && existsSync(socketLock)) accessSync(socketLock, constants.W_OK);
   } catch (error) {
     closeSync(fd);
     throw error;

@@ -40,7 +40,7 @@ const lockNamePattern = /^lock-([1-9]\d{0,14})$/;
 const numberOf = (name: string): number => Number(lockNamePattern.exec(name)?.[1]);
 
 /** The highest n among the directory's `lock-<n>` files, or 0 if there are none. */
-function highestLockNumber(directory: string): number {
+export function highestLockNumber(directory: string): number {
   return readdirSync(directory)
     .map(numberOf)
     .reduce((max, number) => (number > max ? number : max), 0);

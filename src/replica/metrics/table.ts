@@ -109,6 +109,13 @@ export const metricTable: readonly MetricRow[] = [
   metric('applied_index', 'The last entry that this node has applied.', (_, { stats }) => stats.applied),
   metric('revision', 'The revision of the last applied write.', (_, { stats }) => stats.revision),
   labelledMetric('peer_up', 'peer', '1 if this node has a link to that member.', peersUp),
+  labelledMetric(
+    'member_slow',
+    'member',
+    '1 if that member is clearly slower than the others.',
+    ({ raft, slowMembers }) =>
+      Object.fromEntries(raft?.membership.membership.voters.map((id) => [id, Number(slowMembers.has(id))]) ?? []),
+  ),
   labelledMetric('peer_lag_entries', 'peer', "Entries that a member's disk lacks. Only on the leader.", ({ raft }) =>
     Object.fromEntries(raft?.peers().map(({ id, match }) => [id, raft.lastIndex - match]) ?? []),
   ),

@@ -68,6 +68,8 @@ export function healthOf({ connection, cluster }: Live): Health {
     const detail = withAbsences(`${upVoterCount} of ${voters.length} voters are a majority, so the cluster serves.`);
     return { tone: 'warn', word: 'Degraded', headline, detail };
   }
+  if (cluster.memberWarnings?.length)
+    return { tone: 'warn', word: 'Degraded', headline, detail: 'A member is slow or cut off, but the cluster serves.' };
   const releases = new Set(cluster.members.map(({ status }) => status?.release));
   if (releases.size > 1) {
     const detail = `The members run different releases: ${[...releases].join(', ')}. Upgrade the older ones.`;

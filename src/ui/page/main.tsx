@@ -96,6 +96,11 @@ function App() {
             {text[0]!.toUpperCase() + text.slice(1)}
           </Notice>
         ))}
+        {live.cluster.memberWarnings?.map((text) => (
+          <Notice key={text.split(':')[0]} isWarning>
+            {text[0]!.toUpperCase() + text.slice(1)}
+          </Notice>
+        ))}
         {view === 'Activity' ? <ActivityView /> : <ReservationNotice live={live} />}
         {view === 'Cluster' && <ClusterView live={live} />}
         {view === 'Clients' && <ClientsView />}

@@ -13,6 +13,7 @@ export const checkers = [
   'backup',
   'liveness',
   'pages',
+  'recovery',
   'state hash',
   // Commands
   'caches',

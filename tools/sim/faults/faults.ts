@@ -8,6 +8,7 @@ import { identityFaults } from './identity.js';
 import { memberFaults } from './members.js';
 import { networkFaults } from './network.js';
 import { processFaults } from './process.js';
+import { slowMemberFaults } from './slow-members.js';
 import { snapshotFaults } from './snapshots.js';
 
 export const faultKinds: readonly FaultKind[] = [
@@ -22,7 +23,7 @@ export const faultKinds: readonly FaultKind[] = [
 ];
 
 export function faultKind(name: string): FaultKind {
-  const kind = faultKinds.find((each) => each.name === name);
+  const kind = [...faultKinds, ...slowMemberFaults].find((each) => each.name === name);
   if (kind === undefined) throw new Error(`there is no fault ${name}`);
   return kind;
 }

@@ -1,0 +1,62 @@
+/**
+ * Times one connection's replies, one at a time, and decides when to ask the node whether it is slow. The client cannot
+ * tell that itself: a late reply may come from its own event loop, from distance, or from load on the whole cluster.
+ *
+ * Invariant: calls with prompt replies cause no further request.
+ */
+import { type FoundNode, slowMsIn } from './greeting.js';
+import type { Placement } from './placement.js';
+
+const lateMs = 40;
+/** STATUS waits for the calls before it. So the longer all replies have been late, the more rarely it is sent. */
+const pauseShare = 1 / 8;
+/** Long polls always ask this often, because a late change looks like no change. */
+const maxPauseMs = 10_000;
+
+export class Lateness {
+  /** The request whose reply is being timed. */
+  timed: unknown;
+  readonly #placement: Placement;
+  readonly #node: FoundNode;
+  #sentAtMs = 0;
+  /** The longest wait since the last reply to STATUS. */
+  #waitedMs = 0;
+  #promptAtMs: number;
+  #askedAtMs: number;
+  #isDenied = false;
+
+  constructor(placement: Placement, node: FoundNode) {
+    this.#placement = placement;
+    this.#node = node;
+    this.#promptAtMs = node.greetedAtMs;
+    this.#askedAtMs = node.greetedAtMs;
+  }
+
+  onSent(request: unknown, nowMs: number): void {
+    if (this.timed !== undefined) return;
+    this.timed = request;
+    this.#sentAtMs = nowMs;
+  }
+
+  onTimedReply(nowMs: number): void {
+    this.timed = undefined;
+    this.#waitedMs = Math.max(this.#waitedMs, nowMs - this.#sentAtMs);
+    if (nowMs - this.#sentAtMs < lateMs) this.#promptAtMs = nowMs;
+  }
+
+  shouldAsk(nowMs: number, isPolling: boolean): boolean {
+    const isLate = this.#waitedMs >= lateMs;
+    if (this.#isDenied || !(isLate || isPolling)) return false;
+    const pauseMs = isLate ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
+    if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
+    this.#askedAtMs = nowMs;
+    return true;
+  }
+
+  onStatus(reply: string): void {
+    const slowMs = slowMsIn(reply);
+    if (slowMs) this.#placement.leave(this.#node.wire.address, Math.max(slowMs, this.#waitedMs));
+    this.#isDenied = reply.startsWith('ERR denied');
+    this.#waitedMs = 0;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * Hands the leadership to a clearly better member if this leader's links, processor or disk are slow.
+ *
+ * Invariant: for `yieldMs` after a member has yielded, it is not chosen, and does not yield again. So slowness that
+ * follows the leadership cannot circle. The exceptions are a disk that hangs, and peers that report nothing.
+ */
+import type { NodeId } from '../../raft/types.js';
+import type { Consensus } from '../consensus.js';
+import type { ReplicaCore } from '../host.js';
+import { type Comparison, isClearlyLonger } from './comparison.js';
+
+export interface SlowLeaderHost extends Pick<ReplicaCore, 'raft' | 'wake' | 'env' | 'id' | 'log' | 'options' | 'now'> {
+  readonly consensus: Pick<Consensus, 'transfer'>;
+}
+
+/**
+ * Followers commit without the leader's disk, so only a very slow one is worth a handover: for `slowSeconds` in a row,
+ * the median write takes longer than `slowMedianMs`, or the current one longer than `stuckWriteMs`.
+ */
+const slowMedianMs = 200;
+const stuckWriteMs = 1_000;
+const slowSeconds = 3;
+const hungWriteMs = 3_000;
+const yieldMs = 15 * 60_000;
+/** A peer that reports nothing, as before 0.12, may have an equally slow disk. It is tried at most this often. */
+const maxPauseMs = 60_000;
+/** The pause after an attempt. It doubles within a term, because each attempt holds writes back. */
+const retryMs = 2_000;
+
+export class SlowLeader {
+  readonly #replica: SlowLeaderHost;
+  #slowDiskSeconds = 0;
+  #attempt = { at: Number.NEGATIVE_INFINITY, term: 0, pauseMs: 0 };
+
+  constructor(replica: SlowLeaderHost) {
+    this.#replica = replica;
+  }
+
+  get #sinceAttemptMs(): number {
+    return this.#replica.now() - this.#attempt.at;
+  }
+
+  get hasYielded(): boolean {
+    return this.#sinceAttemptMs < yieldMs && this.#replica.raft?.term !== this.#attempt.term;
+  }
+
+  /** To be called every second. `isNamed`: whether this member has been slower than the others for a while. */
+  tick(comparison: Comparison, isNamed: boolean): void {
+    const { id, raft, log, options } = this.#replica;
+    const { writes, medianMs, inFlightMs } = log.writeLatency();
+    const isLeader = raft?.role === 'leader';
+    const isDiskSlow = (writes >= 3 && medianMs > slowMedianMs) || inFlightMs > stuckWriteMs;
+    this.#slowDiskSeconds = isLeader && isDiskSlow ? this.#slowDiskSeconds + 1 : 0;
+    if (!isLeader || options.keepLeader || this.#sinceAttemptMs < this.#attempt.pauseMs) return;
+    const isEligible = (peer: NodeId) =>
+      !this.hasYielded && comparison.vitals.get(peer)?.hasYielded === false && !comparison.troubleOf(peer);
+    const trouble = comparison.troubleOf(id);
+    if (isNamed && trouble?.kind === 'majority') {
+      const { ms } = trouble;
+      const peer = this.#transfer((to) => isEligible(to) && isClearlyLonger(ms, comparison.toMajority(to, 'longest')));
+      const text = `this node is slow: transferring leadership to node ${peer}`;
+      if (peer) return void options.log('warn', text, { event: 'leader.slow', ms, peer });
+    }
+    if (this.#slowDiskSeconds < slowSeconds) return;
+    const ms = Math.round(Math.max(medianMs, inFlightMs));
+    const diskMs = ms - 2 * comparison.vitals.get(id)!.busyMs;
+    const peer = this.#transfer((to) =>
+      comparison.vitals.has(to)
+        ? (isEligible(to) || inFlightMs > hungWriteMs) && isClearlyLonger(diskMs, comparison.longestWriteMs(to))
+        : this.#sinceAttemptMs >= maxPauseMs,
+    );
+    const text = `the disk takes ${ms} ms for a write: transferring leadership to node ${peer}`;
+    if (peer) options.log('warn', text, { event: 'disk.slow', ms, peer });
+  }
+
+  /** Returns the successor, if a transfer has begun. */
+  #transfer(isSuitable: (peer: NodeId) => boolean): NodeId | undefined {
+    const { raft, consensus } = this.#replica;
+    const to = raft!.chooseSuccessor(isSuitable);
+    if (to === 0 || consensus.transfer(to) !== undefined) return undefined;
+    const { term } = raft!;
+    const pauseMs = term === this.#attempt.term ? Math.min(2 * this.#attempt.pauseMs, maxPauseMs) : retryMs;
+    this.#attempt = { at: this.#replica.now(), term, pauseMs };
+    this.#replica.wake();
+    return to;
+  }
+}

@@ -1,0 +1,129 @@
+/** A client whose node becomes slow. tools/sim/recovery.ts covers plain calls and locks. */
+import { expect, it } from 'vitest';
+import { defineTable, unchecked } from '../../src/client/client.js';
+import type { Db, DbOptions } from '../../src/client/db/db.js';
+import { calm } from '../../src/sim/network.js';
+import type { SimCluster } from '../../src/sim/sim.js';
+import { latePackets } from '../../tools/sim/faults/slow-members.js';
+import { collect, inCluster, redis, tapped } from './coordination/support.js';
+
+async function onFollower(cluster: SimCluster, options: DbOptions = {}) {
+  await cluster.sleep(1_000);
+  const leader = await cluster.leader();
+  const node = cluster.nodes.find((one) => one !== leader)!;
+  const client = tapped(cluster, options, [node]);
+  const count = (command: string) => client.packets.join('').split(`${command}\n`).length - 1;
+  /** The STATUS requests that were not part of a greeting. */
+  const questions = () => count('STATUS') - count('MEMBERS');
+  const slowDown = () => latePackets(200)(cluster, node);
+  return { ...client, node, questions, slowDown, other: cluster.db({ nodes: [leader] }) };
+}
+
+/** Calls `action` again and again for `ms`, and returns the time of the last call. */
+async function repeat(cluster: SimCluster, ms: number, action: (round: number) => Promise<unknown>): Promise<number> {
+  let lastMs = 0;
+  for (let round = 1, endMs = cluster.now + ms; cluster.now < endMs; await cluster.sleep(200)) {
+    const beganMs = cluster.now;
+    await action(round++);
+    lastMs = cluster.now - beganMs;
+  }
+  return lastMs;
+}
+
+it.each(['quorum', 'stale'] as const)('transactions leave, run once and are read back (--read %s)', (read) =>
+  inCluster(
+    async (cluster) => {
+      const { db, slowDown } = await onFollower(cluster);
+      slowDown();
+      let runs = 0;
+      const lastMs = await repeat(cluster, 10_000, async (round) => {
+        await db.transaction((tx) => tx.get('n').then(() => tx.set('n', `${++runs}`)));
+        expect(read === 'stale' ? Number(await db.get('n')) : runs).toBe(round);
+      });
+      expect(lastMs).toBeLessThan(40);
+    },
+    { options: { read } },
+  ));
+
+const notes = defineTable('notes', { schema: unchecked<{ id: string }>() });
+const followers: Record<string, [listen: (db: Db) => unknown[], cause: (db: Db, id: string) => Promise<unknown>]> = {
+  watch: [(db) => collect(db.watch('k')).items, (db, id) => db.set('k', id)],
+  'live query': [
+    (db) => collect(db.table(notes).live('id', { limit: 500 })).items,
+    (db, id) => db.table(notes).insert({ id }),
+  ],
+  worker: [
+    (db) => {
+      const jobs: unknown[] = [];
+      db.work('jobs', { group: 'g' }, (job) => void jobs.push(job));
+      return jobs;
+    },
+    (db, id) => db.xadd('jobs', { id }),
+  ],
+};
+
+it.each(Object.entries(followers))('a client with only a %s leaves, and gets each change once', (_, [listen, cause]) =>
+  inCluster(async (cluster) => {
+    const { db, other, node, slowDown, wires } = await onFollower(cluster);
+    await cause(other, '0');
+    const items = listen(db);
+    await cluster.sleep(1_000);
+    const initialCount = items.length;
+    slowDown();
+    await repeat(cluster, 14_000, async (round) => {
+      await cause(other, `${round}`);
+      await cluster.until(() => items.length >= initialCount + round);
+      expect(items).toHaveLength(initialCount + round);
+    });
+    const used = wires.filter(({ heardMs }) => heardMs > Math.max(...wires.map((wire) => wire.heardMs)) - 2_000);
+    expect(used.map(({ address }) => address.host)).not.toContain(node.host.name);
+    await db.close();
+  }));
+
+it('an idle watch moves with its client, but a subscription stays and misses nothing', () =>
+  inCluster(async (cluster) => {
+    const { db, other, slowDown, polling } = await onFollower(cluster);
+    collect(db.watch('idle'));
+    const { items } = collect(await db.subscribe(['news']));
+    await cluster.sleep(2_000);
+    const initialCount = items.length;
+    slowDown();
+    let published = 0;
+    await repeat(cluster, 12_000, () => Promise.all([db.get('k'), other.publish('news', `${published++}`)]));
+    expect([polling.size, items.length - initialCount]).toEqual([2, published]);
+  }));
+
+it('asks nothing while replies are prompt, and rarely if they are always late', () =>
+  inCluster(async (cluster) => {
+    const { db, host, node, questions, wires } = await onFollower(cluster);
+    await repeat(cluster, 20_000, () => db.set('k', 'v'));
+    expect(questions()).toBe(0);
+    cluster.world.network.between(host, node.host, { ...calm, delayMs: [100, 100] });
+    await repeat(cluster, 120_000, () => db.set('k', 'v'));
+    expect(questions()).toBeGreaterThan(10);
+    expect(questions()).toBeLessThan(30);
+    expect(wires).toHaveLength(1);
+  }));
+
+it('stays if the other nodes are even slower to reach, and looks less and less often', () =>
+  inCluster(async (cluster) => {
+    const { db, host, node, slowDown, packets } = await onFollower(cluster);
+    for (const far of cluster.nodes)
+      if (far !== node) cluster.world.network.between(host, far.host, { ...calm, delayMs: [600, 600] });
+    slowDown();
+    expect(await repeat(cluster, 100_000, () => db.set('k', 'v'))).toBeLessThan(600);
+    expect(packets.filter((packet) => packet === 'SESSION CLOSE\n')).toHaveLength(6);
+  }));
+
+// Without this permission, a user cannot connect at all.
+it('a user who loses the permission for STATUS gets no error, and asks only once', () =>
+  inCluster(async (cluster) => {
+    const login = { user: 'app', password: '7'.repeat(64) };
+    await redis(cluster, `ACL SETUSER app on >${login.password} ~* +@all`);
+    const { db, slowDown, questions } = await onFollower(cluster, login);
+    await db.set('k', 'v');
+    await redis(cluster, 'ACL SETUSER app -@connection');
+    slowDown();
+    await repeat(cluster, 10_000, async () => expect(await db.get('k')).toBe('v'));
+    expect(questions()).toBe(1);
+  }));
