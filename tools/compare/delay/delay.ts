@@ -12,7 +12,7 @@ export interface Delays {
   readonly diskMs: number;
 }
 
-function compiled(name: string, directory: string): string {
+export function compiled(name: string, directory: string): string {
   if (process.platform !== 'linux') throw new Error('delays of network and disk need Linux');
   const path = join(directory, name);
   if (existsSync(path)) return path;

@@ -1,6 +1,7 @@
 // slow-disk MICROS PROGRAM [ARGUMENT ...]: becomes the program, and delays each of its durable writes by MICROS: fsync,
 // fdatasync, and a positioned write to a file opened with O_DSYNC. A child process holds these system calls through
 // seccomp (Linux 5.6). A preloaded library would miss etcd, because Go does not call libc.
+// MICROS may also be the absolute path of a file with that number, which is read for each call.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <linux/filter.h>
@@ -50,7 +51,15 @@ static void release(int listener, __u64 id) {
   ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response);
 }
 
-static void hold_calls(int listener, long long delay) {
+static long long delay_of(const char *setting) {
+  long long micros = atoll(setting);
+  FILE *file = setting[0] == '/' ? fopen(setting, "r") : NULL;
+  if (file && fscanf(file, "%lld", &micros) != 1) micros = 0;
+  if (file) fclose(file);
+  return micros * 1000;
+}
+
+static void hold_calls(int listener, const char *setting) {
   static struct { __u64 id; long long due; } held[MAX_HELD];
   prctl(PR_SET_TIMERSLACK, 1000);
   for (int first = 0, end = 0;;) {
@@ -65,7 +74,7 @@ static void hold_calls(int listener, long long delay) {
     if (ppoll(&(struct pollfd){listener, POLLIN}, 1, &timeout, NULL) < 1) continue;
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) != 0) continue;
     held[end].id = call.id;
-    held[end].due = now() + delay;
+    held[end].due = now() + delay_of(setting);
     if (is_durable(&call)) end = (end + 1) % MAX_HELD;
     else release(listener, call.id);
   }
@@ -82,7 +91,7 @@ int main(int count, char **args) {
   }
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() == parent) hold_calls(listener, atoll(args[1]) * 1000);
+    if (getppid() == parent) hold_calls(listener, args[1]);
     return 0;
   }
   // Writes through io_uring would pass the filter.
