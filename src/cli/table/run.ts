@@ -63,7 +63,7 @@ export async function verify(engine: Engine, flags: TableFlags, name: string): P
     return table.verify({ repair: flags.repair, onProgress });
   };
   const result = await withProgress(() => `verifying: ${pluralize(checked, 'record')}`, check);
-  const { records, missing, extra, invalid, refused = [] } = result;
+  const { records, missing, extra, invalid, refused = [], outdated = [] } = result;
   const remedy = missing + extra === 0 ? '' : flags.repair ? '; repaired' : '; pass --repair';
   await report(
     flags,
@@ -71,6 +71,9 @@ export async function verify(engine: Engine, flags: TableFlags, name: string): P
     `${pluralize(records, 'record')}; index entries: ${missing} missing, ${extra} extra${remedy}`,
     ...invalid.map((id) => `  ${JSON.stringify(id)} is invalid or a duplicate; put or delete it, and repair again`),
     ...refused.map((id) => `  ${JSON.stringify(id)} does not match the schema; put or delete it`),
+    ...outdated.map(
+      (id) => `  ${JSON.stringify(id)} would be changed by the schema; backfill or convert it, or declare computed`,
+    ),
   );
   return invalid.length + refused.length > 0 || (missing + extra > 0 && !flags.repair) ? 1 : 0;
 }

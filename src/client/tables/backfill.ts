@@ -1,5 +1,5 @@
 /**
- * Gives old records the fields that the schema has gained.
+ * Gives old records the fields that the schema has gained, and removes the retired ones.
  *
  * Invariant: each record is written like any update, on its present version. So it keeps its TTL and its entries, and
  * no concurrent write is lost.
@@ -15,7 +15,7 @@ import { encode, outputOf } from './schema/records.js';
 import { change } from './write.js';
 
 export interface BackfillResult {
-  /** With `backfill`: the number of records that have gained a field. */
+  /** With `backfill`: the number of records that have gained or lost a field. */
   readonly backfilled?: number;
   /** Up to 100 ids of records that `backfill` has left, because the schema or an index refuses them. */
   readonly refused?: string[];

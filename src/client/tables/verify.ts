@@ -6,6 +6,7 @@ import { maxReportedIds, Pass, type PassOptions } from './batches.js';
 import type { AnyDefinition } from './definition.js';
 import { entryOf, entryPrefix, type Index, objectIn, recordKey } from './layout.js';
 import { notBuilt } from './problems.js';
+import { isOutdated } from './schema/missing-fields.js';
 import { outputOf } from './schema/records.js';
 
 export interface VerifyOptions extends PassOptions {
@@ -23,6 +24,8 @@ export interface Verification {
   readonly invalid: string[];
   /** Up to 100 ids of records that the schema refuses. It is present only if there are any. */
   readonly refused?: string[];
+  /** Up to 100 ids of records that the schema would change, except in `computed`. Present only if there are any. */
+  readonly outdated?: string[];
 }
 
 export function verify(engine: Engine, table: AnyDefinition, options: VerifyOptions): Promise<Verification> {
@@ -42,11 +45,15 @@ async function compare(pass: Pass, repairs: boolean): Promise<Verification> {
     const work = (access: Access, suffixes: string[]) => countExtra(access, index, suffixes, repairs);
     for await (const count of pass.batches(entryPrefix(table.name, index.token), [index], work)) extra += count;
   }
-  const refused: string[] = [];
+  const lists: { refused?: string[]; outdated?: string[] } = {};
   const { records, missing, invalid } = await pass.addEntries(indexes, repairs ? 'repair' : 'count', async (found) => {
-    if (refused.length < maxReportedIds && !(await outputOf(table, found.fields))) refused.push(found.id);
+    const output = await outputOf(table, found.fields);
+    if (output && !isOutdated(table, found.fields, output)) return;
+    const kind = output ? 'outdated' : 'refused';
+    lists[kind] ??= [];
+    if (lists[kind].length < maxReportedIds) lists[kind].push(found.id);
   });
-  return { records, missing, extra, invalid, ...(refused.length > 0 && { refused: refused.slice(0, maxReportedIds) }) };
+  return { records, missing, extra, invalid, ...lists };
 }
 
 async function countExtra(access: Access, index: Index, suffixes: string[], deletes: boolean): Promise<number> {

@@ -55,6 +55,11 @@ export function withValues(root: Fields, changes: readonly Pick<Difference, 'pat
   return copy;
 }
 
+export function without(root: Fields, places: readonly Pick<Difference, 'path'>[]): Fields {
+  const removals = places.map(({ path }) => ({ path, to: undefined }));
+  return withValues(root, removals);
+}
+
 /** JSON can nest more deeply than the stack allows this module to. */
 const maxDepth = 64;
 
@@ -89,6 +94,16 @@ export const isSameAt = (path: Path, one: unknown, other: unknown): boolean =>
 
 /** Equal for all elements of an array, because a schema treats them alike, and a patch can move them. */
 export const patternOf = (path: Path): string => path.map((step) => (typeof step === 'number' ? '*' : step)).join('.');
+
+/** The changes that remove the values at a pattern. `*` is any key or element, and may be omitted for an array. */
+export function removalsOf(value: unknown, pattern: readonly string[], path: Path = []): Difference[] {
+  const [step, ...rest] = pattern;
+  if (step === undefined) return value === undefined ? [] : [{ path, from: value, to: undefined }];
+  if (Array.isArray(value))
+    return value.flatMap((child, at) => removalsOf(child, step === '*' ? rest : pattern, [...path, at]));
+  const keys = step === '*' && isObject(value) ? Object.keys(value) : [step];
+  return keys.flatMap((key) => removalsOf(childOf(value, key), rest, [...path, key]));
+}
 
 /** The values in a record, by the patterns of their paths. */
 export class Contents {

@@ -4,7 +4,7 @@ import { lostTypeIn } from '../../db/lost-types.js';
 import type { AnyDefinition } from '../definition.js';
 import { type Fields, isId, isObject, maxRecordBytes } from '../layout.js';
 import { invalid } from '../problems.js';
-import { copyOf } from './differences.js';
+import { copyOf, type Difference, removalsOf, withValues } from './differences.js';
 
 /** A record as it is stored. `fields` is parsed from `text`, so its entries are those that any process computes. */
 export interface Encoded {
@@ -22,6 +22,10 @@ export async function validated(table: AnyDefinition, input: unknown): Promise<E
   return encode(table, verdict.value);
 }
 
+/** Inner paths come first, because `withValues` would restore a parent that it has removed. */
+export const retiredIn = ({ retired = [] }: AnyDefinition, record: Fields): Difference[] =>
+  retired.flatMap((path) => removalsOf(record, path.split('.'))).sort((a, b) => b.path.length - a.path.length);
+
 export function encode(table: AnyDefinition, record: Fields): Encoded {
   const text = losslessJson(record);
   if (text === undefined) {
@@ -36,6 +40,8 @@ export function encode(table: AnyDefinition, record: Fields): Encoded {
     throw new DistributedError('too-large', message);
   }
   const fields = Object(JSON.parse(text)) as Fields;
+  const retired = table.retired && retiredIn(table, fields);
+  if (retired?.length) return encode(table, withValues(fields, retired));
   if (isId(fields.id)) return { id: fields.id, text, fields };
   throw invalid(table, [{ path: ['id'], message: 'must be well-formed text of 1 to 512 characters, without U+0000' }]);
 }

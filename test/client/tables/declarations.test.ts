@@ -1,0 +1,143 @@
+/** `computed` and `retired`, and what a table without them accepts or warns of. */
+import { randomUUID } from 'node:crypto';
+import { expect, it } from 'vitest';
+import { type Db, defineTable } from '../../../src/client/client.js';
+import { onOneNode } from '../messaging/support.js';
+import { clean, type Row, schemaOf } from './support.js';
+
+type Declared = { computed?: string[]; retired?: string[] };
+const tableOf = (db: Db, convert = (row: Row) => row, declared: Declared = {}) =>
+  db.table(defineTable('t', { schema: schemaOf<Row>(convert), ...declared }));
+const id = 'a';
+const renaming = ({ bio, ...row }: Row): Row => ({ ...row, about: bio ?? row.about });
+const hashing = ({ password, ...row }: Row): Row => ({
+  ...row,
+  hash: password ? `${randomUUID()}:${password}` : row.hash,
+});
+
+it.each<[string, unknown, (x: never) => unknown, unknown]>([
+  ['a counter', 0, (x: number) => x + 1, 2],
+  ['a title that is trimmed and cut', 'ab cd', (x: string) => x.trim().slice(0, 3), 'ab'],
+])('%s needs the declaration that its error shows', (_, x, next, expected) =>
+  onOneNode(async ({ db }) => {
+    const convert = (row: Row) => ({ ...row, x: next(row.x as never) });
+    const stored = await tableOf(db, convert).insert({ id, x });
+    for (const declared of [{}, { computed: [] }])
+      await expect(tableOf(db, convert, declared).update(id, { name: 'b' })).rejects.toThrow('computed: ["x"]');
+    const updated = await tableOf(db, convert, { computed: ['x'] }).update(id, { ...stored, name: 'b' });
+    expect(updated).toEqual({ id, x: expected, name: 'b' });
+  }));
+
+it('a random field that the schema never reads needs no declaration', () =>
+  onOneNode(async ({ db }) => {
+    const rows = tableOf(db, ({ name }) => ({ id, name, etag: `x${randomUUID()}` }));
+    expect(await rows.update(id, { ...(await rows.insert({ id })), name: 'b' })).toMatchObject({ name: 'b' });
+  }));
+
+it('one unsettled record does not block updates of others', () =>
+  onOneNode(async ({ db }) => {
+    const rows = tableOf(db, (row) => ({
+      ...row,
+      tags: [...new Set(row.tags as string[])].map((tag) => tag.toLowerCase()),
+    }));
+    await rows.insert({ id: 'b', tags: ['JS', 'js'] });
+    await rows.insert({ id, tags: ['go'] });
+    expect(await rows.update(id, { tags: ['go', 'go', 'C'] })).toEqual({ id, tags: ['go', 'c'] });
+  }));
+
+let tokens = 0;
+it.each<[string, () => unknown]>([
+  ['UUID', randomUUID],
+  ['number', () => ++tokens],
+  ['time', () => 2e12 + ++tokens],
+])('a conversion to a %s causes a warning, and with computed a refusal', (_, token) =>
+  onOneNode(async ({ db, warnings }) => {
+    const convert = (row: Row) => ({ ...row, card: row.card && token() });
+    await tableOf(db, convert).insert({ id, card: '4111' });
+    await tableOf(db, convert).update(id, {});
+    expect(warnings).toEqual([expect.stringContaining('computed: ["card"]')]);
+    await expect(tableOf(db, convert, { computed: [] }).update(id, {})).rejects.toThrow('card: the schema changes');
+  }));
+
+it('a numbered line can be removed once the old field of the lines is retired', () =>
+  onOneNode(async ({ db }) => {
+    const lines = ['x', 'y', 'z'].map((sku, n) => ({ sku, n, note: sku }));
+    await tableOf(db).insert({ id, lines });
+    const convert = (row: Row) => ({ id, lines: (row.lines as Row[]).map(({ sku }, n) => ({ sku, n })) });
+    const patch = { lines: lines.slice(1) };
+    await expect(tableOf(db, convert).update(id, patch)).rejects.toThrow('retired: ["lines.*.note"]');
+    expect(await tableOf(db, convert, { retired: ['lines.*.note'] }).update(id, patch)).toEqual(
+      convert({ id, ...patch }),
+    );
+  }));
+
+it.each([{}, { computed: [] }, { computed: ['hash'] }])('a retired password stays gone, with %j', (declared) =>
+  onOneNode(async ({ db, warnings }) => {
+    await tableOf(db).insert({ id, password: 'old' });
+    const rows = tableOf(db, hashing, { ...declared, retired: ['password'] });
+    const changed = await rows.update(id, { password: 'new' });
+    expect(changed).toEqual({ id, hash: expect.stringMatching(/:new$/) });
+    expect([await rows.update(id, {}), warnings]).toEqual([changed, []]);
+  }));
+
+it.each<[string, typeof renaming, object, object | undefined, RegExp]>([
+  [
+    'overrides a patch',
+    (row) => ({ ...renaming(row), newer: undefined }),
+    { bio: 'old', newer: 1 },
+    { about: 'new' },
+    /"about".*retired: \["bio"\]/,
+  ],
+  ['overrides a stored value', hashing, { password: 'old', hash: 'new' }, {}, /"hash".*retired: \["password"\]/],
+  ['is patched in vain', () => ({ id }), { bio: 'old' }, { bio: 'new' }, /not stored.*retired: \["bio"\]/],
+  ['outlasts a backfill', hashing, { password: 'old' }, undefined, /"hash".*retired: \["password"\]/],
+])('an undeclared field that %s causes a warning', (_, convert, stored, patch, warning) =>
+  onOneNode(async ({ db, warnings }) => {
+    await tableOf(db).insert({ id, ...stored });
+    const rows = tableOf(db, convert);
+    await (patch ? rows.update(id, { ...patch }) : rows.sync({ backfill: true }));
+    expect(warnings).toContainEqual(expect.stringMatching(warning));
+    expect(Object.values((await rows.get(id))!)).toContain('old');
+  }));
+
+it('a retired value is converted also if only the patch makes the record valid', () =>
+  onOneNode(async ({ db }) => {
+    await tableOf(db).insert({ id, bio: 'old' });
+    const rows = tableOf(db, (row) => ({ ...renaming(row), age: Number(row.age) }), { computed: [], retired: ['bio'] });
+    expect(await rows.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: [id] });
+    expect(await rows.update(id, { age: 1 })).toEqual({ id, about: 'old', age: 1 });
+  }));
+
+it('a backfill removes retired fields at any depth, and keeps computed and unknown ones', () =>
+  onOneNode(async ({ db, warnings }) => {
+    await tableOf(db).insert({
+      id,
+      bio: 'old',
+      n: 1,
+      newer: 1,
+      a: { b: 1 },
+      list: [{ x: 1, y: 2 }],
+      map: { k: { x: 1 } },
+    });
+    const convert = (row: Row) => ({ ...renaming(row), newer: undefined, n: Number(row.n) + 1 });
+    const rows = tableOf(db, convert, { computed: ['n'], retired: ['bio', 'a', 'a.b', 'list.x', 'map.*.x'] });
+    expect(await rows.verify()).toEqual({ ...clean(1), outdated: [id] });
+    for (const backfilled of [1, 0]) expect(await rows.sync({ backfill: true })).toMatchObject({ backfilled });
+    expect(await rows.get(id)).toEqual({ id, about: 'old', n: 1, newer: 1, list: [{ y: 2 }], map: { k: {} } });
+    expect([await rows.verify(), warnings]).toStrictEqual([clean(1), []]);
+  }));
+
+it.each([
+  { computed: 'x' },
+  { computed: ['a.b'] },
+  { retired: 'x' },
+  { retired: ['a.*'] },
+  { retired: ['a[].b'] },
+  { retired: ['id'] },
+  { retired: ['x'], computed: ['x'] },
+  { retired: ['x'], unique: { x: ['x'] } },
+])('defineTable refuses %j', (declared) => {
+  expect(() => defineTable('t', { schema: schemaOf(renaming), ...(declared as Declared) })).toThrow(
+    /an array of|is indexed or computed/,
+  );
+});
