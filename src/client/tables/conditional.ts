@@ -4,10 +4,10 @@
  * Invariant: a record is written only if it still matches. An `Access` reads each record once, so `change` depends on
  * the version that was tested here.
  */
-import { DistributedError } from '../core/errors.js';
+import { DistributedError, hasCode } from '../core/errors.js';
 import { type Access, again, readyIndex } from './access.js';
 import type { AnyDefinition } from './definition.js';
-import { entryOf, entryPrefix, type Fields, objectIn, recordKey } from './layout.js';
+import { catalogKey, entryOf, entryPrefix, type Fields, objectIn, recordKey } from './layout.js';
 import { damaged, invalid } from './problems.js';
 import type { Page } from './query.js';
 import { type Bounds, contains, keysOf } from './ranges.js';
@@ -16,6 +16,17 @@ import { change, noRecord } from './write.js';
 
 /** Applies a patch to the stored text of a record. */
 export type Editor = (id: string, old: string) => Promise<Encoded>;
+
+/** For the patch `{}`. Without `computed`, the schema still writes what it computes, on which programs may rely. */
+export const finder =
+  (table: AnyDefinition, update: Editor): Editor =>
+  async (id, text) => {
+    const fields = objectIn(text);
+    if (fields && table.computed) return { id, text, fields };
+    return update(id, text).catch((error: unknown) =>
+      fields && hasCode(error, 'invalid') ? { id, text, fields } : Promise.reject(error),
+    );
+  };
 
 /** The entry that a record has in a declared index, without the index's token. */
 const entryIn = (table: AnyDefinition, name: string, id: string, record: Fields | undefined) =>
@@ -47,8 +58,9 @@ async function ownerOf(access: Access, name: string, { id, fields }: Encoded): P
   return claim && (await access.read([claim.key]))[0]?.text;
 }
 
-export async function deleteIfMatching(access: Access, name: string, bounds: Bounds, id: string) {
+export async function deleteIfMatching(access: Access, name: string, bounds: Bounds, id: string, listing: Access) {
   const { table, target } = access;
+  if (target.isTransaction) access.inherit(listing, [recordKey(table.name, id), catalogKey(table.name)]);
   const [old] = await access.read([recordKey(table.name, id)]);
   const entry = entryIn(table, name, id, objectIn(old?.text));
   if (entry && contains(keysOf(entryPrefix(table.name), bounds), Buffer.from(entry.key)))
@@ -59,17 +71,17 @@ export async function deleteIfMatching(access: Access, name: string, bounds: Bou
 /** On `db`, it lists from the start again after each batch, so that it misses no record that moves within the range. */
 export async function deleteAll(
   isTransaction: boolean,
-  list: (after: string | undefined) => Promise<Page>,
-  remove: (id: string) => Promise<boolean>,
+  list: (after: string | undefined) => Promise<Page & { readonly access: Access }>,
+  remove: (id: string, listing: Access) => Promise<boolean>,
 ): Promise<number> {
-  const ids: string[] = [];
+  const removals: (() => Promise<boolean>)[] = [];
   let total = 0;
   try {
     for (let after: string | undefined; ; ) {
-      const { items, next } = await list(after);
-      ids.push(...items.map(({ id }) => id as string));
+      const { items, next, access } = await list(after);
+      for (const id of items.map((item) => item.id as string)) removals.push(() => remove(id, access));
       // A transaction lists everything first, so that it has written nothing after a refusal.
-      const calls = isTransaction && next ? [] : ids.splice(0).map(remove);
+      const calls = isTransaction && next ? [] : removals.splice(0).map((start) => start());
       const outcomes = await Promise.allSettled(calls);
       const count = outcomes.filter((one) => (one.status === 'fulfilled' ? one.value : !one.reason.definite)).length;
       total += count;

@@ -212,3 +212,26 @@ it('a transaction that catches the refusal of deleteMany has deleted nothing', (
     const { code } = await db.transaction((tx) => rejectionOf(tx.table(Users).deleteMany('byTeam', t0)));
     expect([code, await db.table(Users).count('id')]).toEqual(['bad-value', 629]);
   }));
+
+it('deleteMany in a transaction reads each record and the catalog once', () =>
+  onOneNode(async ({ db, packets }) => {
+    for (let n = 0; n < 30; n++) await db.table(Users).insert(userOf(n));
+    packets.length = 0;
+    expect(await db.transaction((tx) => tx.table(Users).deleteMany('byTeam', { where: { team: 't0' } }))).toBe(10);
+    const reads = packets
+      .join('')
+      .match(/ENTRY .*/g)!
+      .join();
+    expect([reads.match(/#r\//g)!.length, reads.match(/#catalog/g)!.length]).toEqual([10, 1]);
+  }));
+
+it('deleteMany in a transaction notices a write after its listing', () =>
+  onOneNode(async ({ db }) => {
+    await together(450, (n) => db.table(Users).insert({ ...userOf(n), team: 't0' }));
+    await db.transaction(async (tx) => {
+      const users = tx.table(Users);
+      const move = users.get('u0').then(() => users.update('u0', { team: 'other' }));
+      await Promise.all([users.deleteMany('byTeam', { where: { team: 't0' } }), move]);
+    });
+    expect(await db.table(Users).verify()).toEqual(clean(1));
+  }));

@@ -108,6 +108,19 @@ it('a retired value is converted also if only the patch makes the record valid',
     expect(await rows.update(id, { age: 1 })).toEqual({ id, about: 'old', age: 1 });
   }));
 
+it('upsert with an empty patch only finds if computed is declared, and never refuses what it finds', () =>
+  onOneNode(async ({ db }) => {
+    let time = 2e12;
+    const stamping = (row: Row) => ({ ...row, at: time++ });
+    const rows = tableOf(db, stamping, { computed: ['at'] });
+    const { record } = await rows.upsert('id', { id, pin: '1' }, {});
+    for (const table of [rows, tableOf(db, (row) => ({ ...row, pin: `#${row.pin}` }))])
+      for (const options of [{}, { ttlMs: 60_000 }])
+        expect(await table.upsert('id', { id }, {}, options)).toEqual({ record, inserted: false });
+    expect(await db.command('PTTL', 't#r/a')).toBeGreaterThan(0);
+    expect((await tableOf(db, stamping).upsert('id', { id }, {})).record.at).toBeGreaterThan(Number(record.at));
+  }));
+
 it('a backfill removes retired fields at any depth, and keeps computed and unknown ones', () =>
   onOneNode(async ({ db, warnings }) => {
     await tableOf(db).insert({
