@@ -114,3 +114,45 @@ it("on nodes of 0.10, a user with only the table's prefix has all calls, through
   await shows('u6,u3');
   expect(await db.transaction((tx) => tx.table(Users).count('id'))).toBe(2_003);
 });
+
+it.each([
+  ['0.10', { program: join(old, 'dist/cli/main.js') }],
+  ['this release', {}],
+])('anyOf and offset equal a sorted model on nodes of %s, beside writes and through a failover', async (_, options) => {
+  const cluster = await Cluster.start({ size: 3, ...options });
+  onTestFinished(() => cluster.stop());
+  const leader = await cluster.leader();
+  const users = open(current, leader.address);
+  const model = await together(60, (n) => users.insert(userOf(n)));
+  const matching = model.filter(({ team }) => team !== 't2').map(({ id }) => id);
+  const anyOf = { team: ['t1', 't0', 'none'] };
+  let rounds = 0;
+  let isDone = false;
+  // Without one snapshot, a record that moves between two branches would appear twice or not at all.
+  const writer = async () => {
+    for (let n = 0; !isDone; n++) await users.update(matching[n % 7]!, { team: `t${n % 2}` });
+  };
+  const readers = together(4, async (caller) => {
+    const reverse = caller % 2 === 1;
+    const sorted = reverse ? matching.toReversed() : matching;
+    for (; !isDone; rounds++) {
+      const offset = rounds % 45;
+      const page = await users.page('byTeam', { anyOf, reverse, offset, limit: 7 });
+      expect(idsOf(page)).toEqual(sorted.slice(offset, offset + 7));
+      expect(await users.count('byTeam', { anyOf })).toBe(40);
+      expect(idsOf(await users.page('id', { offset }))).toEqual(idsOf({ items: model }).sort().slice(offset));
+      if (page.next)
+        expect(idsOf(await users.page('byTeam', { anyOf, reverse, after: page.next }))).toEqual(
+          sorted.slice(offset + 7),
+        );
+    }
+  });
+  const moreRounds = (from = rounds) => until('pages', hangMs, () => rounds > from + 50);
+  const failOver = async () => {
+    await moreRounds();
+    await leader.kill();
+    await moreRounds();
+    isDone = true;
+  };
+  await Promise.all([readers, writer(), failOver()]);
+});
