@@ -368,6 +368,20 @@ describe('a refused peer', () => {
     expect([one.links, two.links]).toEqual([[], []]);
   });
 
+  it.each(['dialling', 'dialled'])('no longer counts as stopped once the %s node refuses permanently', (side) => {
+    const refuser = side === 'dialling' ? one : two;
+    two.host.kill();
+    one.connect(two);
+    until(() => one.transport.isStopped(2));
+    refuser.check = () => refuseForNow('it is starting');
+    two.host.restart();
+    two.start();
+    world.run(1000);
+    expect(one.transport.isStopped(2)).toBe(true);
+    refuser.check = () => refuse('it was removed');
+    until(() => !one.transport.isStopped(2));
+  });
+
   it('is told if its protocol version differs', () => {
     one.fields = { protocol: 2 };
     one.connect(two);
