@@ -14,6 +14,7 @@ interface Page {
   readonly next: Buffer | null;
 }
 
+/** A store for Keyv and cache-manager on top of `db.cache`. Pass it as `new Keyv({ store })`. */
 export class KeyvDistributed extends EventEmitter {
   /** Claims the Redis dialect, because Keyv 5 offers iteration only for dialects that it knows. */
   readonly opts = { dialect: 'redis' };

@@ -1,6 +1,7 @@
 /** The options of `db.cache`, and their defaults. */
 import { checkInteger, checkNames, checkTimeout, checkTtl } from '../db/arguments.js';
 
+/** The options of `db.cache`. */
 export interface CacheOptions {
   /** The TTL of an entry, unless its call gives another. */
   readonly ttlMs: number;

@@ -15,6 +15,7 @@ export interface LimitOptions extends CallOptions {
   readonly cost?: number | undefined;
 }
 
+/** The decision of a rate limit about one request. */
 export interface Limit {
   readonly allowed: boolean;
   /** The quota left in the current window. */

@@ -6,7 +6,8 @@ import { follow, isLargeString, type Update } from './follow.js';
 import { isLockKey } from './keys.js';
 import { unreachable, Wait } from './wait.js';
 
-interface ChangedOptions extends CallOptions {
+/** The options of a mirror's `changed`. */
+export interface ChangedOptions extends CallOptions {
   /** Waits for a change after this revision; resolves at once if there was one. Default: the current revision. */
   readonly after?: number | undefined;
 }

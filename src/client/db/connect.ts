@@ -12,6 +12,7 @@ import { Db, type DbOptions, dbOptionNames, startEngine } from './db.js';
 
 export type Addresses = string | Address | readonly (string | Address)[];
 
+/** The options of `connect`. */
 export interface ConnectOptions extends DbOptions {
   /** Encrypts the connections. `{}` trusts the CAs that Node.js knows. */
   readonly tls?: TlsOptions | undefined;
@@ -20,6 +21,12 @@ export interface ConnectOptions extends DbOptions {
 /**
  * Returns a client at once, which connects in the background. `addresses` are one or more members: `host:port` or a
  * `redis://` URL, several with commas, or a list. Without them, addresses, TLS and the user come from `DISTRIBUTED_*`.
+ *
+ * @example
+ * const db = connect('127.0.0.1:8080,127.0.0.1:8081');
+ * await db.set('greeting', 'hello', { ttlMs: 60_000 });
+ * console.log(await db.get('greeting'));
+ * await db.close();
  */
 export function connect(addresses?: Addresses, options: ConnectOptions = {}): Db {
   checkNames('connect', options, ['tls', ...dbOptionNames]);

@@ -9,6 +9,7 @@ import { onSignalUse } from './signal-use.js';
 
 type Body<R> = (tx: Transaction) => R | PromiseLike<R>;
 
+/** One delivery of a stream's entry to a handler. A job can run again, so make its writes with `commit`. */
 export interface Job<T, Fields = Record<string, T>> {
   readonly id: string;
   readonly fields: Fields;

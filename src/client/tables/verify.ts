@@ -14,6 +14,7 @@ export interface VerifyOptions extends PassOptions {
   readonly repair?: boolean | undefined;
 }
 
+/** What `verify` has found when it compared a table's records with its indexes. */
 export interface Verification {
   readonly records: number;
   /** The entries that a record should have, or that have another deadline than their record. */
