@@ -7,7 +7,14 @@ import { filesUnder, read, root } from './support/sources.js';
 import { transcript } from './support/transcript.js';
 
 describe('the docs', () => {
-  const pages = ['README.md', 'ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...filesUnder('docs', '.md')];
+  const pages = [
+    'README.md',
+    'ARCHITECTURE.md',
+    'CHANGELOG.md',
+    'CONTRIBUTING.md',
+    'SECURITY.md',
+    ...filesUnder('docs', '.md'),
+  ];
 
   it('name only files that exist', () => {
     const named = pages.flatMap((page) =>

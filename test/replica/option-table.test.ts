@@ -46,15 +46,14 @@ describe('the docs', () => {
     const rows = flagRows(optionTable)
       .filter(([, row]) => !row.hidden)
       .map(([, row]) => [
-        code(row.flag),
-        row.env === false ? '' : code(flagOf(row).envVar),
+        code(row.flag) + (row.env === false ? '' : `<br>${code(flagOf(row).envVar)}`),
         row.docs ?? row.help,
         valuesOf(row),
         row.default === undefined ? (row.defaultText ? code(row.defaultText) : '') : code(shown(row, row.default)),
       ]);
     await expectTable(
       'docs/reference/configuration.md',
-      tableOf(['flag', 'environment', 'meaning', 'values', 'default'], rows),
+      tableOf(['flag and variable', 'meaning', 'values', 'default'], rows),
     );
   });
 
