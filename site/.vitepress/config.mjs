@@ -33,6 +33,10 @@ export default {
   outDir: 'dist',
   cacheDir: '.cache',
   rewrites: { 'README.md': 'index.md' },
+  // The table of flags needs the whole width.
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath.endsWith('/configuration.md')) frontmatter.aside = false;
+  },
   markdown: { anchor: { slugify: slug }, attrs: { disable: true } },
   themeConfig: {
     nav: [
@@ -51,7 +55,7 @@ export default {
           searchOptions: {
             fuzzy: (term) => term.length > 6 && 1,
             prefix: (term) => term.length > 3,
-            boost: { title: 3, titles: 2, text: 1 },
+            boost: { title: 2, titles: 1.5, text: 1 },
           },
         },
       },

@@ -27,7 +27,7 @@ function replace(name: string, stream: Writable): void {
 export function isolateOutputs(mayBlock: boolean): void {
   for (const [name, fd] of Object.entries(descriptors)) {
     const stats = fstatSync(fd);
-    // A log must go on when its disk has space again, so only results end at the first failure.
+    // Only stdout ends at its first failed write. The log on stderr must resume when the disk has space again.
     if (stats.isFile() && name === 'stdout') replace(name, blockingStream(fd));
     if (!stats.isFIFO() && !stats.isSocket()) continue;
     const stream = reopenPipe(fd) ?? (mayBlock ? blockingStream(fd) : undefined);

@@ -55,6 +55,7 @@ if (metadata and metadata.generation or ARGV[1]) ~= ARGV[2] then return 0 end
 if tonumber(ARGV[4]) > 0 then redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[4]) else redis.call('DEL', KEYS[1]) end
 return 1`;
 
+/** A session store for express-session and `@fastify/session`. */
 class SessionStore extends EventEmitter {
   /** Gives a request a new id and an empty session. express-session sets it on its store. */
   declare generate?: (request: object) => void;

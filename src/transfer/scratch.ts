@@ -75,7 +75,7 @@ class SpooledMap implements Scratch {
 let sharedMap: SpooledMap | undefined;
 let scratchCount = 0;
 
-/** Returns an empty map. All of a process share their memory, which the first write allocates. */
+/** Returns an empty map. All maps of a process share one block of memory, which the first write allocates. */
 export function newScratch(): Scratch {
   const prefix = `${scratchCount++} `;
   return {

@@ -1,4 +1,4 @@
-/** An empty variable counts as unset. It often comes from a template that lacked a value, so the weighty ones warn. */
+/** An empty variable counts as unset. It often comes from an incomplete template, so important ones cause a warning. */
 import { emptySettingsWarning } from '../../base/empty-settings.js';
 import type { NodeOptions } from '../../config/options.js';
 

@@ -272,7 +272,7 @@ export class Terminal {
     this.#prompt();
   }
 
-  /** Returns false if the line is no answer, as in a slow paste. It then declines, and counts as the next input. */
+  /** Returns false if the line is not an answer, as in a slow paste. It then counts as "no", and as the next input. */
   #takeAnswer(line: string): boolean {
     const answer = line.trim().toLowerCase();
     const isAnswer = this.#converter.open === undefined && /^(y|yes|n|no|)$/.test(answer);

@@ -109,7 +109,7 @@ export class Claim {
 
   #end(kind: ClaimEnd['kind'], message: string, mayBeAcknowledged = false): void {
     if (this.#timer) this.#options.onEnd({ kind, message, mayBeAcknowledged });
-    // Further renewals would keep the entry from everyone, once its new worker has failed.
+    // Stop renewing. Otherwise no worker could claim the entry after its new worker has failed.
     if (kind === 'repeated') this.release();
   }
 }

@@ -21,7 +21,7 @@ function intercept(signal: AbortSignal, onUse: () => void): AbortSignal {
   return Object.defineProperty(signal, inspect.custom, { value: () => 'AbortSignal' });
 }
 
-/** A runtime may read a signal natively, and so unnoticed. */
+/** Some runtimes read a signal in native code, which bypasses these getters. */
 function probeRuntime(): boolean {
   let isNoticed = false;
   AbortSignal.any?.([intercept(new AbortController().signal, () => (isNoticed = true))]);

@@ -13,7 +13,7 @@ export async function renewCatalog(access: Access, used: Catalog | undefined): P
   const running = renewals.get(access.target) ?? new Map<string, Promise<unknown>>();
   renewals.set(access.target, running);
   if (!running.has(name)) {
-    // It serves many calls, so it has the signal and the deadline of none.
+    // Many calls share this request, so it takes neither the signal nor the deadline of any of them.
     const shared = access.anew(() => undefined);
     const end = () => running.delete(name);
     running.set(name, (used ? shared.catalog() : create(shared)).then(end, end));

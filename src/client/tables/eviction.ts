@@ -4,7 +4,7 @@ import { storedKey } from '../../protocol/databases.js';
 import type { Core } from '../core/core.js';
 import { perClient } from '../core/per-client.js';
 
-/** A program with a table for each tenant must not pay for each of them. */
+/** Limits the checks, because a program may have a table for each tenant. */
 const maxTables = 1_000;
 /** For each client, the checked tables, and whether it has warned of them. */
 const checkedTablesOf = perClient(() => new Map<string, boolean>());

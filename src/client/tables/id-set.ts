@@ -1,4 +1,4 @@
-/** The ids that a loop over a table has met. */
+/** The ids that an iteration over a table has already yielded. */
 
 /** A `Set` throws when it outgrows 2^24 values. */
 const maxIdsPerSet = 2 ** 23;

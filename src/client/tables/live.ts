@@ -21,7 +21,7 @@ import { type PageOptions, select, selectPage, titleOf } from './selection.js';
 
 /** Each lane runs one read at a time. Larger pages use fewer, to leave room for the client's other calls. */
 const lanesFor = (limit: number): number => Math.min(32, Math.ceil(1_000 / limit));
-/** A page rests for as long as its read has taken, within these limits. */
+/** Before a page is read again, it waits as long as its last read took, within these limits. */
 const minRestMs = 5;
 const maxRestMs = 100;
 const damagePauseMs = 1_000;
@@ -70,7 +70,7 @@ export function live<P>(engine: Engine, table: AnyDefinition, index: string, opt
 
 type Read = () => Promise<Exclude<Awaited<ReturnType<typeof readPage>>, typeof again>>;
 
-/** Resolves when the source reflects all that had outdated it at the call. */
+/** Resolves when the source includes every change that had arrived before this call. */
 async function refresh(engine: Engine, feed: TableFeed, source: Source, { signal }: Wait, read: Read): Promise<void> {
   for (const wanted = source.version; source.readVersion < wanted; ) {
     const { restsUntilMs } = source;

@@ -62,7 +62,7 @@ export class Access {
     if (!connection.loginDeadline) this.#setLoginDeadline(connection, loginTimeoutMs);
   }
 
-  /** Gives a connection only the time for its login that the one it replaces had left. */
+  /** Makes a connection inherit the login deadline of the connection that it replaces. */
   inheritLoginDeadline(connection: Connection, replaced: Connection): void {
     if (connection.loginDeadline && replaced.loginDeadline)
       this.#setLoginDeadline(connection, Math.max(0, replaced.loginDeadlineMs - this.#node.replica.now()));

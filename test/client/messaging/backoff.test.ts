@@ -134,7 +134,7 @@ it.each([deadLetter, undefined])('a PermanentError gives a job up at once, with 
     expect([await pendingCount(db), errors]).toEqual([0, option ? ['PermanentError: no such order'] : []]);
   }));
 
-it('a late failure leaves a job that has been delivered again', () =>
+it('a late failure does not affect a job that has been delivered again', () =>
   onOneNode(async ({ db }, cluster) => {
     const [id] = await add(db, 1);
     db.work('s', { group: 'g', deadLetter }, async () => {

@@ -199,7 +199,7 @@ it("a worker follows a jump of the leader's clock at the next change, and one of
     await cluster.until(() => names.join() === 'a,b', 5_000);
   }));
 
-it('a worker spares a slow cluster while only later jobs are added, and still moves the next one in time', () =>
+it('a worker sends few scripts while only later jobs are added, and still moves the next one in time', () =>
   onOneNode(async ({ db }, cluster) => {
     const worker = tapped(cluster);
     worker.db.work('s', { group: 'g' }, () => {});

@@ -99,7 +99,7 @@ it('among 1,000 queries, a write rereads only its pages, and equal queries share
     expect(loops[0]![1]!.items[0]).not.toBe(loops[1_000]![1]!.items[0]);
   }));
 
-it('a loop that does not ask reads nothing, then gets the last state, and stops polling at its end', () =>
+it('a paused loop reads nothing, then gets the latest state, and stops polling when it ends', () =>
   onOneNode(async ({ db, sent }, cluster) => {
     const [writer, stop] = [cluster.db().table(Users), new AbortController()];
     const pages = db.table(Users).live('id', { signal: stop.signal });

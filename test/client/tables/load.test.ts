@@ -110,7 +110,7 @@ it('a drop spares a table with a new record, and otherwise removes stray entries
     expect([await dropIfEmpty(engine, 'app/users'), await dump(db)]).toEqual([true, []]);
   }));
 
-it.each(['r', 'i'])('a catalog is adopted over what is left after a deletion of #%s/', (kind) =>
+it.each(['r', 'i'])('an imported catalog works with the keys that remain after a deletion of #%s/', (kind) =>
   onOneNode(async ({ db, engine }) => {
     await db.table(Users).insert(userOf(0));
     const indexes = await storedIndexes(engine, 'app/users');
@@ -119,7 +119,7 @@ it.each(['r', 'i'])('a catalog is adopted over what is left after a deletion of 
     expect(await db.table(Users).verify()).toEqual(clean(kind === 'r' ? 0 : 1));
   }));
 
-it('a record that duplicates another is deleted without the claim of that one', () =>
+it('deleting a duplicate keeps the unique index entry of the other record', () =>
   onOneNode(async ({ db, engine }) => {
     await db.table(Users).insert(userOf(0));
     await db.set('app/users#r/copy', JSON.stringify({ ...userOf(0), id: 'copy' }));

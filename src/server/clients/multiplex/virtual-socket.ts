@@ -53,7 +53,7 @@ export class VirtualSocket implements Socket {
   #creditBytes = windowBytes;
   /** The input that the client had no credit for when it sent its last frame. */
   waitingBytes = 0;
-  /** The first output, unless it has followed the socket's login. */
+  /** The connection's first output, if it was written before the socket logged in. */
   outputBeforeLogin = '';
   readonly #carrier: Carrier;
   #window = fullWindow;
