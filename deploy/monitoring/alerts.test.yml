@@ -130,6 +130,18 @@ tests:
             exp_annotations: { summary: 'Node 2 is far behind its leader.' }
   - interval: 1m
     input_series:
+      - { series: 'distributed_member_slow{job="distributed", instance="n1", member="3"}', values: '1x10' }
+      - { series: 'distributed_member_slow{job="distributed", instance="n2", member="3"}', values: '1x10' }
+      - { series: 'distributed_member_slow{job="distributed", instance="n2", member="1"}', values: '0x10' }
+      - { series: 'distributed_member_slow{job="distributed-healthy", instance="n1", member="3"}', values: '0x8 1 0' }
+    alert_rule_test:
+      - alertname: DistributedSlowMember
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: distributed, member: '3' }
+            exp_annotations: { summary: 'Node 3 is clearly slower than the other members.' }
+  - interval: 1m
+    input_series:
       - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="0.5"}', values: '0+50x10' }
       - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="1"}', values: '0+100x10' }
       - { series: 'distributed_commit_seconds_bucket{job="distributed", instance="n1", le="+Inf"}', values: '0+100x10' }
@@ -142,18 +154,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: distributed, instance: n1 }
             exp_annotations: { summary: 'Writes at n1 are slow.' }
-  - interval: 1m
-    input_series:
-      - { series: 'distributed_member_slow{job="distributed", instance="n1", member="3"}', values: '1x10' }
-      - { series: 'distributed_member_slow{job="distributed", instance="n2", member="3"}', values: '1x10' }
-      - { series: 'distributed_member_slow{job="distributed", instance="n2", member="1"}', values: '0x10' }
-      - { series: 'distributed_member_slow{job="distributed-healthy", instance="n1", member="3"}', values: '0x8 1 0' }
-    alert_rule_test:
-      - alertname: DistributedSlowMember
-        eval_time: 10m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: distributed, member: '3' }
-            exp_annotations: { summary: 'Node 3 is clearly slower than the other members.' }
   - interval: 1m
     input_series:
       - { series: 'distributed_disk_write_seconds_bucket{job="distributed", instance="n1", le="0.1"}', values: '0+50x10' }
