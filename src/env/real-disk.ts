@@ -33,10 +33,10 @@ import {
   write,
   writeSync,
 } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { catchDiskError, diskError, errno, withDiskError } from './disk-errors.js';
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from './env.js';
-import { lockDataDir } from './locks/directory-lock.js';
+import { lockDataDir, otherOwnerError } from './locks/directory-lock.js';
 import { withRetries, withRetriesSync } from './sharing-violations.js';
 
 const LINUX = process.platform === 'linux';
@@ -177,7 +177,13 @@ class RealFile implements DiskFile {
 }
 
 function exists(path: string): boolean {
-  return withDiskError('get the status of', path, () => statSync(path, { throwIfNoEntry: false }) !== undefined);
+  try {
+    return statSync(path, { throwIfNoEntry: false }) !== undefined;
+  } catch (error) {
+    // A node also creates the parent of data/node-1. Other parents, such as a home directory, must keep their owner.
+    const explained = /^node-\d+$/.test(basename(path)) ? otherOwnerError(dirname(path), error) : undefined;
+    throw diskError('get the status of', path, explained ?? error);
+  }
 }
 
 function open(path: string, options: OpenOptions = {}): DiskFile {

@@ -19,6 +19,7 @@ it.runIf(process.getuid?.() === 0).each([
   ['its socket lock, after a kill', 'kill', 'lock-*'],
   ['all files', 'terminate', '*'],
   ['the directory', 'terminate', '.'],
+  ['the directory of all nodes', 'terminate', '..'],
 ] as const)('a node names the other user who owns %s, and the remedy works', async (_, end, files) => {
   const first = await oneNode();
   const { port, directory } = first;
@@ -45,6 +46,7 @@ it.each(['data/node-1/copy', 'data/data/node-1'])('a node on data/node-1 warns o
   await node.start();
   await node.terminate();
   expect(node.run!.stderr).toContain(`but ${copy} has a node's data`);
+  expect(node.run!.stderr).toContain(`move ${copy} elsewhere, and only then replace ${node.directory} with it`);
 });
 
 it('status warns if its addresses belong to different clusters, but not of two names for one node', async () => {

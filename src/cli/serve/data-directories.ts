@@ -46,7 +46,8 @@ export function misplacedDataWarning(directory: string): string | undefined {
   const parent = dirname(directory);
   const inside = namesIn(directory).flatMap((name) => (name.startsWith('damaged-') ? [] : join(directory, name)));
   const found = [...inside, join(parent, basename(parent), basename(directory))].find(hasData);
-  const remedy = 'to use those, stop the node, and put that directory in the place of the new one';
+  // The copy may be inside the new directory, and would be deleted with it.
+  const remedy = `to use those, stop the node, move ${found} elsewhere, and only then replace ${directory} with it`;
   return found && `this node starts without data in ${directory}, but ${found} has a node's data; ${remedy}`;
 }
 

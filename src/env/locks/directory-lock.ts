@@ -119,14 +119,14 @@ export async function lockDataDir(
 }
 
 /** Explains a denied access to files that a node has left behind when it ran as another user. */
-function otherOwnerError(directory: string, error: unknown): Error | undefined {
+export function otherOwnerError(directory: string, error: unknown): Error | undefined {
   const path = errno(error) === 'EACCES' && [(error as { path: string }).path, directory].find(existsSync);
   const owner = path ? statSync(path).uid : undefined;
   const user = process.geteuid?.();
   if (owner === undefined || user === undefined || owner === user) return undefined;
   const problem = `${path} belongs to ${owner === 0 ? 'root' : `user ${owner}`}, but this process runs as user ${user}`;
   const command = `sudo chown -R ${user}:${process.getegid!()} '${directory.replaceAll("'", "'\\''")}'`;
-  const remedy = `if the directory holds only this node's data, stop any node that uses it, and run: ${command}`;
+  const remedy = `if the directory holds only data of Distributed, stop any node that uses it, and run: ${command}`;
   return Object.assign(new Error(`EACCES: permission denied: ${problem}; ${remedy}`), { code: 'EACCES' });
 }
 
