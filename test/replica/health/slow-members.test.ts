@@ -176,7 +176,7 @@ it('a leader with a slow disk hands over to peers that report nothing', () =>
 it('a malformed report is ignored', () =>
   withMembers(async ({ cluster, leader, follower }) => {
     const disk = { often: 900, longest: 900, base: 1 };
-    const valid = { links: { 1: disk }, disk, busyMs: 0, hasYielded: false };
+    const valid = { links: { 1: disk }, disk, lastWriteMs: 900, busyMs: 0, hasYielded: false };
     const changes = [{ links: null }, { links: { 1: null } }, { disk: { ...disk, often: '9' } }, { busyMs: -1 }];
     for (const json of ['', '{', 'null', '[]', ...changes.map((change) => JSON.stringify({ ...valid, ...change }))]) {
       expect(parseVitals(json)).toBeUndefined();
@@ -220,4 +220,35 @@ it('a member is called cut off while it is, and never slow for that or for a res
     cluster.restart(follower);
     await write(cluster, 10_000);
     expect([await warningsOf(cluster), countLines(leader, 'slow')]).toEqual([[], 0]);
+  }));
+
+it('a hung disk stays named while nothing is written', () =>
+  withMembers(async ({ cluster, follower }) => {
+    follower.slowDisk(60_000, 60_000);
+    await write(cluster, 1_000);
+    await cluster.sleep(40_000);
+    expect(namedMembers(cluster)).toBe(`${follower.id}`);
+  }));
+
+it('a transfer to a frozen member holds writes back for only one election timeout', () =>
+  withMembers(async ({ cluster, leader, follower }) => {
+    const db = cluster.db({ nodes: [leader] });
+    follower.host.pause();
+    await cluster.sleep(1_400);
+    const beganMs = cluster.now;
+    expect(runtimeOf(leader).replica.consensus.transfer(follower.id)).toBeUndefined();
+    await db.set('k', 'v');
+    expect(cluster.now - beganMs).toBeLessThan(500);
+  }));
+
+it('the last report of a dead member expires, and the exchange ends', () =>
+  withMembers(async ({ cluster, leader, follower }) => {
+    follower.slowDisk(500, 500);
+    await write(cluster, 5_000);
+    cluster.kill(follower);
+    await cluster.sleep(15_000);
+    const requests: unknown[] = [];
+    runtimeOf(leader).replica.peers.askOne = async (_, args) => void requests.push(args);
+    await cluster.sleep(3_000);
+    expect(requests).toEqual([]);
   }));
