@@ -1,5 +1,5 @@
 /** A client whose node becomes slow. tools/sim/recovery.ts covers plain calls and locks. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { defineTable, unchecked } from '../../src/client/client.js';
 import type { Db, DbOptions } from '../../src/client/db/db.js';
 import { calm } from '../../src/sim/network.js';
@@ -126,4 +126,15 @@ it('a user who loses the permission for STATUS gets no error, and asks only once
     slowDown();
     await repeat(cluster, 10_000, async () => expect(await db.get('k')).toBe('v'));
     expect(questions()).toBe(1);
+  }));
+
+it('closes the connection on which it has timed another node', () =>
+  inCluster(async (cluster) => {
+    const { db, slowDown, wires } = await onFollower(cluster);
+    slowDown();
+    const writing = repeat(cluster, 10_000, () => db.set('k', 'v'));
+    await cluster.until(() => wires.length > 1);
+    const close = vi.spyOn(wires[1]!, 'close');
+    await writing;
+    expect(close).toHaveBeenCalled();
   }));

@@ -31,7 +31,7 @@ import {
   textOf,
 } from './browser.js';
 import { queueWith } from './bullmq.js';
-import { Served } from './served.js';
+import { Served, slowElections } from './served.js';
 
 describe('Cluster', () => {
   it('shows a killed leader, the election, no lost write, and the return of the node', async () => {
@@ -74,6 +74,29 @@ describe('Cluster', () => {
     expect(await page.locator('.picture .frozen').count()).toBe(2);
     for (const id of [1, 2]) await button(`Resume node ${id}`).click();
     await health('Healthy');
+  });
+
+  it('names a slow member until it has recovered', async () => {
+    const cluster = await Cluster.start(slowElections);
+    onTestFinished(() => cluster.stop());
+    const { id, address } = await cluster.leader();
+    const ui = await Served.start(['ui', '--at', address]);
+    onTestFinished(async () => void (await ui.stop()));
+    await page.goto(ui.url);
+    await health('Healthy');
+    const sick = cluster.node((id % 3) + 1);
+    let ticks = 0;
+    const throttle = setInterval(() => (++ticks % 7 === 0 ? sick.resume() : sick.pause()), 100);
+    try {
+      await shows(alerts(), new RegExp(`Node ${sick.id} is slow: .* the cluster can still lose a member`));
+      await shows(page.getByRole('status'), 'A member is slow or cut off');
+      await health('Degraded');
+    } finally {
+      clearInterval(throttle);
+      sick.resume();
+    }
+    await health('Healthy');
+    await eventually(() => textOf(alerts())).toBe('');
   });
 });
 
