@@ -154,3 +154,50 @@ it.each([
     /an array of|is indexed or computed/,
   );
 });
+
+it('without computed, verify does not bury a changed unique value under timestamps', () =>
+  onOneNode(async ({ db }) => {
+    let time = 2e12;
+    const schema = schemaOf<Row>((row) => ({ ...row, email: `${row.email}`.toLowerCase(), at: time++ }));
+    const options = { schema, unique: { email: ['email'] }, indexes: { byTime: ['at'] } } as const;
+    const rows = db.table(defineTable('t', options as never));
+    await rows.insert({ id, email: 'Ada' });
+    expect(await rows.verify()).toStrictEqual(clean(1));
+    await tableOf(db).insert({ id: 'b', email: 'Bob', at: 1 });
+    expect((await rows.verify()).outdated).toEqual(['b']);
+    expect((await tableOf(db, (row) => ({ ...row, at: 0 }), { computed: [] }).verify()).outdated).toEqual([id, 'b']);
+  }));
+
+it('a backfill does not restore a former password, and both of its remedies work', () =>
+  onOneNode(async ({ db, warnings }) => {
+    for (const id of 'ab') await tableOf(db).insert({ id, password: 'old', hash: 'new' });
+    const rows = tableOf(db, hashing, { computed: ['hash'], retired: ['password'] });
+    expect(await rows.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a', 'b'] });
+    await (await db.openTable('t')).update(id, { password: undefined });
+    expect(await rows.update(id, {})).toEqual({ id, hash: 'new' });
+    expect(await rows.update('b', {})).toEqual({ id: 'b', hash: expect.stringMatching(/:old$/) });
+    expect(warnings.at(-1)).toContain('replaces the stored "hash" of the record "b"');
+  }));
+
+it('a patch wins over the retired value that it repeats', () =>
+  onOneNode(async ({ db }) => {
+    const stored = await tableOf(db).insert({ id, bio: 'old' });
+    const rows = tableOf(db, renaming, { computed: [], retired: ['bio'] });
+    expect(await rows.update(id, { ...stored, about: 'new' })).toEqual({ id, about: 'new' });
+  }));
+
+it('a retired value does not move to another element of a sorted array', () =>
+  onOneNode(async ({ db }) => {
+    await tableOf(db).insert({ id, lines: ['y', 'x'].map((id) => ({ id, bio: `of ${id}` })) });
+    const convert = (row: Row) => ({
+      id,
+      lines: (row.lines as Row[]).map(renaming).sort((a, b) => a.id.localeCompare(b.id)),
+    });
+    await expect(tableOf(db, convert, { retired: ['lines.*.bio'] }).update(id, {})).rejects.toThrow('reorders');
+  }));
+
+it('verify lists at most 100 outdated records', () =>
+  onOneNode(async ({ db }) => {
+    for (let n = 0; n < 101; n++) await tableOf(db).insert({ id: `${n}`, bio: 'old' });
+    expect((await tableOf(db, renaming).verify()).outdated).toHaveLength(100);
+  }));

@@ -62,3 +62,23 @@ it('an update of a missing record does not remove one that its transaction inser
     },
     { nodes: 1, options },
   ));
+
+it.each([0, 3_000])('anyOf reads a current snapshot although its node is cut off for %i ms', (cutOffMs) =>
+  inCluster(
+    async (cluster) => {
+      const leader = await cluster.leader();
+      const follower = cluster.nodes.find((node) => node !== leader)!;
+      const stale = cluster.db({ nodes: [follower] }).table(Users);
+      for (const n of [0, 1, 2, 3]) await stale.insert(userOf(n));
+      cluster.partition(follower);
+      await cluster.sleep(cutOffMs);
+      await cluster
+        .db({ nodes: [leader] })
+        .table(Users)
+        .update('u1', { team: 't2' });
+      const anyOf = { team: ['t0', 't1'] };
+      expect((await stale.page('byTeam', { anyOf, offset: 1 })).items).toEqual([userOf(3)]);
+      expect(await stale.count('byTeam', { anyOf })).toBe(2);
+    },
+    { options },
+  ));

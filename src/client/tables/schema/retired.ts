@@ -54,6 +54,10 @@ export async function successorsOf(
   throw invalid(table, [{ path: misplaced.path, message: 'the schema reorders this array' }], 'use put');
 }
 
+/** A record does not show which is newer: an old release may have written the retired value, or an update left it. */
+export const overriddenAmong = (successors: readonly Difference[]): Difference | undefined =>
+  successors.find(({ from }) => from !== undefined && from !== null);
+
 export function retiredAdvice(table: AnyDefinition, fields: Places): string {
   const line = declaration(
     table,
