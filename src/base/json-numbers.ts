@@ -3,10 +3,20 @@
 /** The significant digits of a number, in any notation. */
 const digitsOf = (text: string): string => text.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
 
+/** Other languages print a double with more digits than it needs, as in 0.10000000000000001, rounded or cut off. */
+function isPreserved(token: string): boolean {
+  const value = Number(token);
+  const digits = digitsOf(token);
+  if (digits === digitsOf(`${value}`)) return true;
+  // JSON would store other digits of such an integer, even if it is a double.
+  if (/^\d+(\.0*)?$/.test(token) || digits === '' || digits.length > 100) return false;
+  return digits === digitsOf(value.toPrecision(digits.length)) || digitsOf(value.toPrecision(100)).startsWith(digits);
+}
+
 /** The first such number, without its sign. */
 export function firstRoundedNumber(json: string): string | undefined {
   if (!/[\d.]{16}|\de/i.test(json)) return undefined;
   for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.]+(?:e[+-]?\d+)?/gi))
-    if (token[0] !== '"' && digitsOf(token) !== digitsOf(`${Number(token)}`)) return token;
+    if (token[0] !== '"' && !isPreserved(token)) return token;
   return undefined;
 }

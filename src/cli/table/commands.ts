@@ -13,8 +13,8 @@ type Action = (engine: Engine, flags: TableFlags, ...args: string[]) => Promise<
 const help = `
 Examples:
   distributed table verify app/users --repair
-  distributed table export app/users --csv > users.csv
-  distributed table import app/users users.csv --definition ./tables.js
+  distributed table export app/users --spreadsheet > users.csv
+  distributed table import app/users users.csv --definition ./tables.js --as-stored
 
 Exit codes: 0 done; 1 a record is missing, refused or damaged; 2 wrong usage; 3 error.`;
 
@@ -63,9 +63,17 @@ export function addTable(program: Command, finish: (code: number) => void): void
     .addOption(json());
   add('export <name>', 'exportRecords', 'Prints all records, as JSON Lines or CSV.')
     .option('--csv', 'write CSV, with types in the headings, and formulas escaped')
+    .addOption(
+      option('--spreadsheet', 'like --csv, and protect long numbers from rounding')
+        .implies({ csv: true })
+        .conflicts('plain'),
+    )
     .addOption(option('--plain', 'write CSV for a database: no types, and no escapes').implies({ csv: true }));
   add('import <name> <file>', 'importRecords', 'Adds records from JSON Lines or CSV; - is standard input.')
     .addOption(definition())
+    .option('--as-stored', 'for an export: take only the indexes from --definition, and convert nothing')
+    .option('--null <text>', 'read this unquoted CSV cell as null, such as NULL')
+    .option('--no-quotes', 'read every quote in CSV as text')
     .option('--types <list>', 'types of CSV columns, such as age:number,vip:boolean,tags:json')
     .addOption(option('--encoding <name>', 'of a file that is not Unicode, such as windows-1252', knownEncoding))
     .addOption(option('--replace', 'replace all fields of each record that exists').conflicts('ifAbsent'))

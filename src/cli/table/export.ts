@@ -4,7 +4,7 @@ import type { Transaction } from '../../client/db/transaction.js';
 import type { Fields } from '../../client/tables/layout.js';
 import { definitionOf, storedIndexes } from '../../client/tables/open.js';
 import { transact } from '../../client/transactions/transact.js';
-import { CliError, printable } from '../../terminal/report.js';
+import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { Backlog } from '../../transfer/scratch.js';
 import { pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
@@ -15,13 +15,25 @@ const maxSnapshots = 5;
 
 export const jsonLine = (value: unknown): string => `${printable(JSON.stringify(value))}\n`;
 
-export async function exportRecords(engine: Engine, { csv, plain }: TableFlags, name: string): Promise<number> {
+export async function exportRecords(
+  engine: Engine,
+  { csv, plain, spreadsheet }: TableFlags,
+  name: string,
+): Promise<number> {
   await storedIndexes(engine, name);
   const records = await snapshotOf(engine, name);
-  const columns = csv ? columnsOf(records.pieces(), plain) : [];
-  const csvLine = (record: Fields) => `${columns.map((column) => cellOf(column, record, plain))}\r\n`;
+  const style = plain ? 'plain' : spreadsheet ? 'spreadsheet' : 'typed';
+  const columns = csv ? columnsOf(records.pieces(), style) : [];
+  const long = columns.flatMap(({ name, hasLongNumber }) => (hasLongNumber ? JSON.stringify(name) : []));
+  if (style === 'typed' && long.length > 0)
+    printNotice(
+      printable(
+        `a spreadsheet would round the numbers in ${long.join(', ')}; to open the file in one, pass --spreadsheet`,
+      ),
+    );
+  const csvLine = (record: Fields) => `${columns.map((column) => cellOf(column, record, style))}\r\n`;
   // The byte order mark tells a spreadsheet that the file is UTF-8.
-  if (csv) await print(`${plain ? '' : '\ufeff'}${columns.map((column) => headingOf(column, plain))}\r\n`);
+  if (csv) await print(`${plain ? '' : '\ufeff'}${columns.map((column) => headingOf(column, style))}\r\n`);
   for (const piece of records.pieces()) if (!(await print(piece.map(csv ? csvLine : jsonLine).join('')))) break;
   return 0;
 }

@@ -8,24 +8,23 @@ import { readyIndex } from '../../client/tables/access.js';
 import { DbTable } from '../../client/tables/db-table.js';
 import { type Fields, type Index, objectIn, recordKey } from '../../client/tables/layout.js';
 import { Load } from '../../client/tables/load.js';
-import { existsReason, type RecordWrite } from '../../client/tables/load-plan.js';
+import { existsReason } from '../../client/tables/load-plan.js';
 import { definitionOf, type OpenDefinition, storedCatalog, storedIndexes } from '../../client/tables/open.js';
 import { describeIndex, notBuilt, shellWord } from '../../client/tables/problems.js';
 import { validated } from '../../client/tables/schema/records.js';
 import { CliError, printable, printNotice } from '../../terminal/report.js';
 import { describeLoad, describeRefusal } from '../../transfer/import-tables.js';
 import { BadObject } from '../../transfer/json-objects.js';
-import { Backlog, newScratch } from '../../transfer/scratch.js';
+import { newScratch } from '../../transfer/scratch.js';
 import { interruptible, pluralize, withProgress } from '../../transfer/streams.js';
 import { print } from '../verbs/output.js';
 import { type Column, columnIn, columnsOf, declaredColumns, typedHeadingOf } from './columns.js';
-import { badLine, type CsvTarget } from './csv.js';
 import { jsonLine } from './export.js';
 import type { TableFlags } from './flags.js';
 import { jsonRow, rowsOf } from './rows.js';
+import { usesSchema, Validation } from './validation.js';
 
 const sampleRecords = 100;
-const maxNotices = 20;
 
 export async function put(engine: Engine, flags: TableFlags, name: string, json?: string): Promise<number> {
   const source = json ?? (process.stdin.isTTY ? '' : await readAll(process.stdin));
@@ -47,24 +46,16 @@ export async function put(engine: Engine, flags: TableFlags, name: string, json?
 /** Validates all of the input first, and only once, so that a bad line changes nothing. */
 export async function importRecords(engine: Engine, flags: TableFlags, name: string, path: string): Promise<number> {
   const definition = await definitionFor(engine, flags, name);
-  const rows = rowsOf(path, flags.encoding, await csvTargetOf(engine, flags, definition));
-  const writes = new Backlog<RecordWrite>();
-  const notices = new Set<string>();
-  const notice = (text: string) => notices.size < maxNotices && notices.add(text);
+  const validation = new Validation(engine, flags, definition, path);
+  const { writes, notices } = validation;
+  const target = { ...(await csvTargetOf(engine, flags, definition)), notices, null: flags.null, quotes: flags.quotes };
   const validateAll = async (): Promise<void> => {
-    for await (const piece of rows)
-      for (const { line, fields } of piece) {
-        const record = await validated(definition, { ...fields }).catch(({ message }: Error) => {
-          throw badLine(path, line, printable(message));
-        });
-        if (fields.id === undefined) notice('the schema generates the ids, so a second import may add the rows again');
-        for (const field of Object.keys(fields))
-          if (!Object.hasOwn(record.fields, field)) notice(`the schema drops the field ${JSON.stringify(field)}`);
-        writes.add({ id: record.id, text: record.text });
-      }
+    for await (const piece of rowsOf(path, flags.encoding, target)) await validation.add(piece);
   };
-  await withProgress(() => `validating: ${pluralize(writes.length, 'record')}`, validateAll);
-  for (const text of notices) printNotice(printable(text));
+  // The notices can also explain a bad line.
+  await withProgress(() => `validating: ${pluralize(writes.length, 'record')}`, validateAll).finally(() =>
+    notices.print(),
+  );
   const load = await beginLoad(engine, flags, definition);
   const summary = () => describeLoad(name, load, flags.dryRun).trimEnd();
   const leftovers = () => `(${summary()} before that; the table is whole, and the import can be repeated)`;
@@ -82,13 +73,13 @@ export async function importRecords(engine: Engine, flags: TableFlags, name: str
 }
 
 /** A type comes from `--types`, the heading or the schema. Text is the default, unless the stored records disagree. */
-async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDefinition): Promise<CsvTarget> {
+async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDefinition) {
   const sample: Fields[] = [];
   for await (const { value } of new Keys(engine, recordKey(definition.name), textCodec).list('', {
     limit: sampleRecords,
   }))
     sample.push(objectIn(value) ?? {});
-  const stored = columnsOf([sample], true);
+  const stored = columnsOf([sample], 'plain');
   const declared = declaredColumns(definition);
   const given = flags.types?.split(',').map((text) => columnIn(text.trim()) ?? badType(text)) ?? [];
   const indexed = [...definition.shapes.values()].flatMap(({ fields }) => fields);
@@ -97,11 +88,11 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     known.includes(name) ? name : known.find((field) => field.toLowerCase() === name.toLowerCase());
   const columnsFor = (headings: readonly string[]): Column[] => {
     const bareNameOf = (heading: string) =>
-      headings.includes(fieldOf(heading) ?? heading) ? heading : fieldOf(heading)!;
+      flags.asStored || headings.includes(fieldOf(heading) ?? heading) ? heading : fieldOf(heading)!;
     const names = headings.map((heading) => columnIn(heading)?.name ?? bareNameOf(heading));
     const repeated = names.find((name, at) => names.indexOf(name) < at);
     if (repeated !== undefined) throw new BadObject(`two columns are named ${jsonLine(repeated).trim()}; rename one`);
-    if (!flags.definition && !names.includes('id'))
+    if (!usesSchema(flags) && !names.includes('id'))
       throw new BadObject('the header has no column id; add or rename one');
     for (const column of given) if (!names.includes(column.name)) badType(typedHeadingOf(column));
     const certain = declared.filter(({ isGuess }) => !isGuess);
@@ -117,7 +108,10 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     for (const { name } of guesses)
       printNotice(printable(`reading the column ${name} as text; for JSON, pass --types ${shellWord(`${name}:json`)}`));
     typed.push(...guesses);
-    return names.map((name) => columnOf(name) ?? { name, type: 'text', isNullable: false });
+    return names.map((name) => ({
+      ...(columnOf(name) ?? { name, type: 'text', isNullable: false }),
+      elements: declared.find((column) => column.name === name)?.elements,
+    }));
   };
   return { fieldOf, columnsFor };
 }
@@ -127,7 +121,11 @@ function badType(text: string): never {
 }
 
 /** Only a definition creates a table, so that a misspelt name cannot create one without indexes. */
-export async function definitionFor(engine: Engine, { definition }: TableFlags, name: string): Promise<OpenDefinition> {
+export async function definitionFor(
+  engine: Engine,
+  { definition, asStored }: TableFlags,
+  name: string,
+): Promise<OpenDefinition> {
   if (definition === undefined) return definitionOf(name, await storedIndexes(engine, name));
   const module = await import(pathToFileURL(definition).href).catch((error: NodeJS.ErrnoException) => {
     const reason = `${error?.message ?? error}`.replace(/ imported from .*/s, '');
@@ -137,7 +135,7 @@ export async function definitionFor(engine: Engine, { definition }: TableFlags, 
   const exports: Partial<OpenDefinition>[] = Object.values({ ...module.default, ...module });
   const found = exports.find((one) => one?.name === name && one.shapes);
   if (!found) throw new CliError(`${definition} exports no result of defineTable with the name ${name}`, 2);
-  return found as OpenDefinition;
+  return asStored ? { ...definitionOf(name), shapes: found.shapes! } : (found as OpenDefinition);
 }
 
 async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefinition): Promise<Load> {
@@ -154,8 +152,9 @@ async function beginLoad(engine: Engine, flags: TableFlags, definition: OpenDefi
     dryRunWith: flags.dryRun && indexes,
     newScratch,
     onOutcome({ write, reason }) {
-      const remedy = reason === existsReason ? '; pass --replace or --if-absent' : '';
-      if (reason) printNotice(describeRefusal(name, write.id, reason + remedy));
+      if (!reason) return;
+      const remedy = 'isRepeated' in write ? '; the file repeats this id' : '; pass --replace or --if-absent';
+      printNotice(describeRefusal(name, write.id, reason === existsReason ? reason + remedy : reason));
     },
   });
 }

@@ -56,7 +56,8 @@ export const noTable = (name: string): DistributedError =>
   new DistributedError(
     'no-index',
     `there is no table ${name}: the key ${catalogKey(name)} holds no catalog; check the name, or create the table ` +
-      'with sync(), or with --definition of "distributed table import", "put" or "verify --repair"',
+      'with sync(), or with --definition of "distributed table import", "put" or "verify --repair". ' +
+      'To import an export, also pass --as-stored',
   );
 
 export async function storedIndexes(target: Target, name: string, options?: CallOptions): Promise<readonly Index[]> {

@@ -2,10 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, expect, it } from 'vitest';
-import { cellOf, columnIn, columnsOf, headingOf } from '../../../src/cli/table/columns.js';
+import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
+import { cellOf, columnIn, columnsOf, declaredColumns, headingOf, valueIn } from '../../../src/cli/table/columns.js';
 import { type CsvTarget, csvRows } from '../../../src/cli/table/csv.js';
+import { Notices } from '../../../src/cli/table/notices.js';
 import { rowsOf } from '../../../src/cli/table/rows.js';
+import { defineTable, unchecked } from '../../../src/client/client.js';
 import { all } from '../../client/tables/support.js';
 import { removeDirectory, temporaryDirectory } from '../../support/cluster.js';
 
@@ -13,13 +15,16 @@ const directory = temporaryDirectory();
 afterAll(() => removeDirectory(directory));
 
 const target: CsvTarget = {
+  notices: new Notices(),
   fieldOf: (name) => (name === 'id' ? name : undefined),
   columnsFor: (headings) => headings.map((name) => columnIn(name) ?? { name, type: 'text', isNullable: false }),
 };
 
-async function read(content: string | Buffer, encoding?: string) {
+async function read(content: string | Buffer, encoding?: string, options: Partial<CsvTarget> = {}) {
   writeFileSync(join(directory, 'file'), content);
-  return (await all(rowsOf(join(directory, 'file'), encoding, target))).flat().map(({ fields }) => fields);
+  return (await all(rowsOf(join(directory, 'file'), encoding, { ...target, ...options })))
+    .flat()
+    .map(({ fields }) => fields);
 }
 
 it.each<[string, string | Buffer, string?]>([
@@ -33,6 +38,9 @@ it.each<[string, string | Buffer, string?]>([
   ['a title', 'Users, all of them, in May;\n;\nid;name\n007;é,€'],
   ['spaces after commas', 'id, name\n007, "é,€"'],
   ['Windows-1252', Buffer.from('id;name\n007;\xe9,\x80', 'latin1'), 'windows-1252'],
+  ['the row numbers of pandas', ',id,name\n0,007,"é,€"'],
+  ['the row numbers of R', '"","id","name"\n"1","007","é,€"'],
+  ['titles with quotes', '24" screens\n"Best" of May\nid,name\n007,"é,€"'],
   ['a JSON array', '[\n{"id":"007","name":"é,€"}]'],
 ])('reads %s', async (_, content, encoding) =>
   expect(await read(content, encoding)).toEqual([{ id: '007', name: 'é,€' }]));
@@ -47,6 +55,12 @@ it.each<[RegExp, string | Buffer]>([
   [/line 2: 1.234 .* is ambiguous/, 'id;n:number\n1;1.234'],
   [/line 2: .*too many digits/, 'id,n:number\n1,9007199254740993'],
   [/line 2: a record may have 256 KiB/, `id,a\n1,"${'x'.repeat(3_000_000)}`],
+  [/line 2: .*too many digits/, 'id,n:number\n1,1152921504606846976'],
+  [/line 2: .*too many digits/, 'id,n:number\n1,0.10000000000000003123'],
+  [/line 2: a quote.*--no-quotes/, 'id\ta\n1\t"Weird Al" Yankovic'],
+  [/line 2: a quote/, 'id,a\n1,"x\n2,"y"'],
+  [/line 2: a quote/, 'id,a\n1, "x"'],
+  [/line 2: .*to_jsonb/, 'id,a:json\n1,{red}'],
   [/is a workbook/, 'PK\x03\x04'],
 ])('refuses a file with %s', (message, content) => expect(read(content)).rejects.toThrow(message));
 
@@ -63,16 +77,16 @@ it('reads a file that is split anywhere', async () => {
   }
 });
 
-it('reads what an export writes', () => {
-  const text = fc.string({ unit: fc.constantFrom(...'=\'" ,;|\t\r\n07.ea:{'), maxLength: 4 });
+it.each(['typed', 'spreadsheet'] as const)('reads what an export writes in the %s style', (style) => {
+  const text = fc.string({ unit: fc.constantFrom(...'=\'" ,;|\t\r\n07.ea:{', '123456789012'), maxLength: 4 });
   const value = fc.oneof({ arbitrary: text, weight: 4 }, fc.jsonValue({ maxDepth: 1 }));
   const name = fc.oneof(fc.constantFrom('a', 'b', 'c:number'), text);
   const record = fc.tuple(text.filter(Boolean), fc.dictionary(name, value, { maxKeys: 3 }));
   const property = fc.asyncProperty(fc.array(record, { maxLength: 3 }), async (pairs) => {
     const records = pairs.map(([id, fields]) => JSON.parse(JSON.stringify({ id, ...fields })));
-    const columns = columnsOf([records]);
-    const lines = records.map((one) => columns.map((column) => cellOf(column, one)));
-    expect(await read([columns.map((column) => headingOf(column)), ...lines].join('\r\n'))).toEqual(records);
+    const columns = columnsOf([records], style);
+    const lines = records.map((one) => columns.map((column) => cellOf(column, one, style)));
+    expect(await read([columns.map((column) => headingOf(column, style)), ...lines].join('\r\n'))).toEqual(records);
   });
   return fc.assert(property, { numRuns: 500 });
 });
@@ -89,7 +103,7 @@ it.each([
   ...['007 ', '(5)', '5-', '50%', '$5', '1/2', '2024-01-02', '12:30', '1:30 pm', 'March 1', 'true'],
 ])('escapes %s, except in plain CSV', (id) => {
   const [column] = columnsOf([[{ id }]]);
-  expect([cellOf(column!, { id }), cellOf(column!, { id }, true)]).toEqual([`'${id}`, id]);
+  expect([cellOf(column!, { id }), cellOf(column!, { id }, 'plain')]).toEqual([`'${id}`, id]);
 });
 
 it.each(['7', 'u1', 'e5', 'May', '1@example.com', '2024-01-02T03:04:05.000Z'])('does not escape %s', (id) =>
@@ -97,3 +111,51 @@ it.each(['7', 'u1', 'e5', 'May', '1@example.com', '2024-01-02T03:04:05.000Z'])('
 
 it('reads the booleans of a spreadsheet in a column of JSON', async () =>
   expect(await read('id,a:json,b:json\n1,TRUE,FALSE')).toEqual([{ id: '1', a: true, b: false }]));
+
+it.each([...',;\t|'])('a quote within a cell is text, with the separator %j', async (separator) =>
+  expect(await read('id,a,b,c,d\n1,24" screen,,"",5""'.replaceAll(',', separator))).toEqual([
+    { id: '1', a: '24" screen', c: '', d: '5""' },
+  ]));
+
+it('only an unquoted cell is null', async () =>
+  expect(await read('id,a,b,c:number\r\n1,NULL,"NULL",NULL\r\n', undefined, { null: 'NULL' })).toEqual([
+    { id: '1', a: null, b: 'NULL', c: null },
+  ]));
+
+it.each([
+  '0.10000000000000001',
+  '1.000000000000000056e-01',
+  '19.989999999999998436',
+])('reads the double %s', async (cell) =>
+  expect(await read(`id,n:number\n1,${cell}`)).toEqual([{ id: '1', n: Number(cell) }]));
+
+it.each<[string, RegExp]>([
+  ['id,a\n1,NULL\n2,NULL\n3,\\N', /NULL in 2 rows, first in line 2.*--null NULL.*--null '\\N'/s],
+  ['id,a\nx,1\nTotal,1\n,', /line 3 looks like a row of totals/],
+  ['id,a\nx,0.1\ny,0.2\nz,0.4\nall,0.7', /line 5 looks like a row of totals/],
+  [',id\n0,x', /unnamed first column/],
+  ['id\ta\n1\t"x\n2\t24"', /quotes join lines.*line 2/],
+  ['id\n4.01235E+12', /may have rounded/],
+  ['id,a\n1,"NULL"\n2,1e+21\n3,"Total\nRecall"', /^$/],
+])('the warnings for %j match %s', async (content, warnings) => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  const notices = new Notices();
+  await read(content, undefined, { notices });
+  notices.print();
+  expect(write.mock.calls.map(([text]) => text).join('')).toMatch(warnings);
+});
+
+it.each<[string, object, unknown]>([
+  ['{1,"a, \\"}",NULL,"NULL",""}', { type: 'array', items: { type: 'string' } }, ['1', 'a, "}', null, 'NULL', '']],
+  ['{{1},{2}}', { type: 'array', items: { type: 'array', items: { type: 'integer' } } }, [[1], [2]]],
+  ['{t,f}', { anyOf: [{ type: 'array', items: { type: 'boolean' } }, { type: 'null' }] }, [true, false]],
+  ['{}', { type: ['array', 'object'] }, {}],
+])('reads %s under the schema %j', (cell, a, expected) => {
+  const standard = {
+    ...unchecked<{ id: string }>()['~standard'],
+    jsonSchema: { input: () => ({ properties: { a } }) },
+  };
+  const [column] = declaredColumns(defineTable('t', { schema: { '~standard': standard } }));
+  expect(valueIn(column!, cell, ',')).toEqual(expected);
+});

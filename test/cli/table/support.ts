@@ -8,8 +8,10 @@ import { together } from '../../client/transactions/support.js';
 import { Cluster, hangMs, removeDirectory, runProgram, temporaryDirectory } from '../../support/cluster.js';
 import { root } from '../../support/sources.js';
 
+export const clientUrl = pathToFileURL(join(root, 'dist/client/client.js'));
+
 /** A module like an application's, whose schema turns addresses into lower case. */
-const definition = `import { defineTable } from '${pathToFileURL(join(root, 'dist/client/client.js'))}';
+const definition = `import { defineTable } from '${clientUrl}';
   const validate = ({ junk, ...user }) =>
     user.email ? { value: { ...user, email: user.email.toLowerCase() } } : { issues: [{ message: 'no email' }] };
   const jsonSchema = { input: () => ({ properties: { score: { type: 'integer' }, note: {}, shape: { oneOf: [{ type: 'object' }] } } }) };
