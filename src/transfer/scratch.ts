@@ -27,6 +27,10 @@ export class Backlog<T> {
     this.#rest = '';
   }
 
+  *[Symbol.iterator](): Generator<T> {
+    for (const piece of this.pieces()) yield* piece;
+  }
+
   *pieces(): Generator<T[]> {
     const parse = (text: string) => JSON.parse(`[${text.slice(1)}]`) as T[];
     for (const positions of this.#pieces)

@@ -2,6 +2,7 @@
 import { CsvError, type Options, Parser } from 'csv-parse';
 import type { Fields } from '../../client/tables/layout.js';
 import { shellWord } from '../../client/tables/problems.js';
+import { setChild } from '../../client/tables/schema/differences.js';
 import { CliError, printNotice } from '../../terminal/report.js';
 import { BadObject } from '../../transfer/json-objects.js';
 import { nameOf } from '../../transfer/streams.js';
@@ -83,7 +84,7 @@ async function* cellsOf(path: string, chunks: AsyncIterable<Buffer> | Buffer[], 
     const outlines = outlinesOf(raw);
     const cells = record.map((cell, at) => (cell !== '' || outlines[at]?.includes('"') ? cell : null));
     if (cells.some(hasText)) rows.push({ line, cells, raw, outlines });
-    line += 1 + lineBreaksIn(record.join());
+    line += outlines.length > 0 ? 1 + lineBreaksIn(record.join()) : 1;
     rowBytes = 0;
     return true;
   };
@@ -185,9 +186,10 @@ function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: C
     // pandas and R write the numbers of the rows there.
     if (positions[0] !== 0 && hasText(cells[0]!))
       target.notices.add('ignoring the unnamed first column', line, () => '; give it a heading to import it');
-    const values: [string, unknown][] = [];
+    const fields: Fields = {};
     const rounded: [string, string][] = [];
-    for (const [n, column] of columns.entries()) {
+    for (let n = 0; n < columns.length; n++) {
+      const column = columns[n]!;
       const cell = cells[positions[n]!] ?? null;
       const bare = outlines[positions[n]!] === '"' ? undefined : (cell ?? '');
       const notice = (what: string, advice: string) =>
@@ -203,8 +205,8 @@ function rowReader(header: Cells, delimiter: string, target: CsvTarget): (row: C
         rounded.push([column.name, cell]);
       }
       const value = isNull ? null : valueIn(column, cell, delimiter);
-      if (value !== undefined) values.push([column.name, value]);
+      if (value !== undefined) setChild(fields, column.name, value);
     }
-    return { line, fields: Object.fromEntries(values), rounded: rounded.length > 0 ? rounded : undefined };
+    return { line, fields, rounded: rounded.length > 0 ? rounded : undefined };
   };
 }

@@ -60,7 +60,7 @@ export async function importRecords(engine: Engine, flags: TableFlags, name: str
   const summary = () => describeLoad(name, load, flags.dryRun).trimEnd();
   const leftovers = () => `(${summary()} before that; the table is whole, and the import can be repeated)`;
   const writeAll = async (): Promise<void> => {
-    for (const piece of writes.pieces()) await load.write(piece);
+    await load.write(writes);
     await load.finish();
   };
   await interruptible(

@@ -2,7 +2,7 @@
 
 /** Excel saves 12 or more digits as `1.76723E+12`. An export's own `1e+21` is exact. */
 export const looksRounded = (cell: string): boolean =>
-  Number(/^-?\d(?:[.,]\d+)?e\+(\d+)$/i.exec(cell)?.[1]) >= 11 && cell !== `${Number(cell)}`;
+  cell.includes('+') && Number(/^-?\d(?:[.,]\d+)?e\+(\d+)$/i.exec(cell)?.[1]) >= 11 && cell !== `${Number(cell)}`;
 
 export function isRoundedFrom(cell: string, stored: unknown): boolean {
   if (typeof stored !== 'number' && !(typeof stored === 'string' && /^[+-]?\d{12,}(\.\d+)?$/.test(stored)))

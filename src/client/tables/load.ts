@@ -26,6 +26,12 @@ export interface LoadOptions {
 
 type Effect = readonly [key: string, value?: string | undefined, ttlMs?: number | undefined];
 
+interface AtomicPlan {
+  /** The command with its conditions. */
+  readonly args: string[];
+  readonly steps: Step[];
+}
+
 const batchRecords = 1_000;
 const batchBytes = 512 * 1024;
 /** After a conflict, a batch of this size runs in a transaction, which gets its turn on a contended key. */
@@ -51,19 +57,22 @@ export class Load {
     this.#pretended = newScratch();
   }
 
+  /** Plans each batch while the one before commits. Only one is sent at a time, so the first of two duplicates wins. */
   async write(writes: Iterable<RecordWrite>): Promise<void> {
-    const batch = new Map<string, RecordWrite>();
-    let bytes = 0;
-    for (const write of writes) {
-      if (batch.has(write.id) || batch.size === batchRecords || bytes > batchBytes) {
-        await this.#writeBatch([...batch.values()]);
-        batch.clear();
-        bytes = 0;
-      }
-      batch.set(write.id, write);
-      bytes += write.text?.length ?? 0;
-    }
-    if (batch.size > 0) await this.#writeBatch([...batch.values()]);
+    const batches = batchesOf(writes);
+    const prepareNext = async () => {
+      // The previous batch must leave first.
+      await this.#nextTurn();
+      const { value: batch } = batches.next();
+      const plansAhead = batch && this.#expectsNew && !this.#options.dryRunWith;
+      return { batch, plan: plansAhead ? await this.#planAtomic(batch) : undefined };
+    };
+    for (let next = await prepareNext(); next.batch; )
+      [, next] = await Promise.all([this.#writeBatch(next.batch, false, next.plan), prepareNext()]);
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#engine.afterInput(resolve));
   }
 
   /** Tries the duplicates again, together with those that they wait for, and refuses the rest. */
@@ -75,8 +84,7 @@ export class Load {
     for (const duplicate of this.#waiting.values()) {
       this.#count({ ...duplicate, outcome: 'refused', removed: [], written: [] });
       // The caller prints each refusal, and its output needs a turn.
-      if (this.counts.refused % batchRecords === 0)
-        await new Promise<void>((resolve) => this.#engine.afterInput(resolve));
+      if (this.counts.refused % batchRecords === 0) await this.#nextTurn();
     }
   }
 
@@ -85,10 +93,10 @@ export class Load {
     this.#options.onOutcome?.(step);
   }
 
-  async #writeBatch(writes: readonly RecordWrite[], staysTogether = false): Promise<void> {
+  async #writeBatch(writes: readonly RecordWrite[], staysTogether = false, early?: AtomicPlan): Promise<void> {
     let steps: Step[] | undefined;
     try {
-      steps = await (this.#options.dryRunWith ? this.#pretend(writes) : this.#atomically(writes));
+      steps = await (this.#options.dryRunWith ? this.#pretend(writes) : this.#atomically(writes, early));
       if (staysTogether || writes.length <= transactionRecords) steps ??= await this.#inTransaction(writes);
     } catch (error) {
       if (writes.length === 1 || !hasCode(error, 'too-large', 'conflict')) throw error;
@@ -108,8 +116,7 @@ export class Load {
     }
   }
 
-  /** Resolves with undefined after a conflict. */
-  async #atomically(writes: readonly RecordWrite[]): Promise<Step[] | undefined> {
+  async #planAtomic(writes: readonly RecordWrite[]): Promise<AtomicPlan | undefined> {
     const { name } = this.#table;
     const access = new Access(this.#engine, this.#engine, this.#table);
     const catalog = (this.#expectsNew && access.guess) || (await access.catalog());
@@ -120,7 +127,15 @@ export class Load {
       for (const [at, key] of keys.entries()) args.push('IFREV', key, `${found[at]?.revision ?? 0}`);
       return found.map((stored) => stored?.text);
     });
-    for (const [key, value, ttlMs] of effectsOf(name, steps, this.#engine.now()))
+    return { args, steps };
+  }
+
+  /** Resolves with undefined after a conflict. */
+  async #atomically(writes: readonly RecordWrite[], early?: AtomicPlan): Promise<Step[] | undefined> {
+    const plan = (this.#expectsNew && early) || (await this.#planAtomic(writes));
+    if (!plan) return undefined;
+    const { args, steps } = plan;
+    for (const [key, value, ttlMs] of effectsOf(this.#table.name, steps, this.#engine.now()))
       if (value === undefined) args.push('DEL', key);
       else if (ttlMs === undefined) args.push('SET', key, value);
       else args.push('SETPX', key, value, `${ttlMs}`);
@@ -157,6 +172,22 @@ export class Load {
   #plan(indexes: readonly Index[], writes: readonly RecordWrite[], read: Read): Promise<Step[]> {
     return planLoad(this.#table.name, indexes, writes, this.#options.ifExists, read);
   }
+}
+
+/** The ids of a batch are distinct. */
+function* batchesOf(writes: Iterable<RecordWrite>): Generator<RecordWrite[], undefined> {
+  const batch = new Map<string, RecordWrite>();
+  let bytes = 0;
+  for (const write of writes) {
+    if (batch.has(write.id) || batch.size === batchRecords || bytes > batchBytes) {
+      yield [...batch.values()];
+      batch.clear();
+      bytes = 0;
+    }
+    batch.set(write.id, write);
+    bytes += write.text?.length ?? 0;
+  }
+  if (batch.size > 0) yield [...batch.values()];
 }
 
 /** Old entries are deleted first, because another record of the batch may take their keys. */

@@ -20,7 +20,7 @@ const childOf = (parent: unknown, step: string | number): unknown =>
 export const valueAt = (root: unknown, path: Path): unknown => path.reduce(childOf, root);
 
 /** An assignment to `__proto__` would change the prototype instead. */
-function setChild(parent: Fields, step: string | number, value: unknown): void {
+export function setChild(parent: Fields, step: string | number, value: unknown): void {
   if (step !== '__proto__') parent[step] = value;
   else Object.defineProperty(parent, step, { value, enumerable: true, writable: true, configurable: true });
 }
