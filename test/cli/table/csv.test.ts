@@ -151,6 +151,11 @@ it.each<[string, object, unknown]>([
   ['{{1},{2}}', { type: 'array', items: { type: 'array', items: { type: 'integer' } } }, [[1], [2]]],
   ['{t,f}', { anyOf: [{ type: 'array', items: { type: 'boolean' } }, { type: 'null' }] }, [true, false]],
   ['{}', { type: ['array', 'object'] }, {}],
+  ['{}', { anyOf: [{ type: 'array' }, { $ref: '#/$defs/node' }] }, {}],
+  ['{}', { anyOf: [{ type: 'array' }, {}] }, {}],
+  ['{}', { type: 'array', anyOf: [{ maxItems: 0 }, { minItems: 2 }] }, []],
+  ['{"a":1}', { type: 'array' }, { a: 1 }],
+  ['{"a\\":1"}', { type: 'array' }, ['a":1']],
 ])('reads %s under the schema %j', (cell, a, expected) => {
   const standard = {
     ...unchecked<{ id: string }>()['~standard'],

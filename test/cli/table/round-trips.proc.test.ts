@@ -81,6 +81,17 @@ it('a rounded number does not replace its original', { tags: 'slow' }, async () 
     });
 });
 
+it('the warnings explain a bad line', async () => {
+  const { run } = await withUsers(1);
+  expect(await run(load, 'id,score:number\na,NULL')).toMatchObject({ code: 3, stderr: has('--null NULL') });
+});
+
+it('a rounded number does not stop an import that keeps its original', async () => {
+  const { users, run } = await withUsers(0);
+  await users.insert({ id: 'a', score: 1767225612345 });
+  expect(await run(`${load} --if-absent`, 'id,score:number\na,1.76723E+12')).toMatchObject({ code: 0 });
+});
+
 it('a repeated id is named with both lines, and without the advice to replace', async () => {
   const { run } = await withUsers(1);
   for (const [flag, code] of [
