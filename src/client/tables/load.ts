@@ -67,8 +67,11 @@ export class Load {
       const plansAhead = batch && this.#expectsNew && !this.#options.dryRunWith;
       return { batch, plan: plansAhead ? await this.#planAtomic(batch) : undefined };
     };
-    for (let next = await prepareNext(); next.batch; )
-      [, next] = await Promise.all([this.#writeBatch(next.batch, false, next.plan), prepareNext()]);
+    for (let next = await prepareNext(); next.batch; ) {
+      const writing = this.#writeBatch(next.batch, false, next.plan);
+      // If the next batch cannot be read, the counts must still include this one.
+      [, next] = await Promise.all([writing, prepareNext().finally(() => writing)]);
+    }
   }
 
   #nextTurn(): Promise<void> {

@@ -1,6 +1,6 @@
 /** What tools do with a table whose definition they lack: open, find, load and drop it. */
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { defineTable, unchecked } from '../../../src/client/client.js';
 import { adoptCatalog, dropIfEmpty, dropTable } from '../../../src/client/tables/lifecycle.js';
 import { Load } from '../../../src/client/tables/load.js';
@@ -80,6 +80,37 @@ it('records exchange their unique values across batches', () =>
       expect(load.counts[shift ? 'replaced' : 'added']).toBe(1_200);
     }
     expect(await db.table(Old).verify()).toEqual(clean(1_200));
+  }));
+
+it('a load whose input fails has counted all that it has written', () =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).sync();
+    // A repeated id ends a batch.
+    function* writes() {
+      yield* [0, 0].map((n) => writeOf(userOf(n)));
+      throw new Error('unreadable');
+    }
+    const load = new Load(engine, 'app/users', { ifExists: 'keep' });
+    expect((await rejectionOf(load.write(writes()))).message).toBe('unreadable');
+    expect([load.counts.added, await db.table(Users).verify()]).toEqual([1, clean(1)]);
+  }));
+
+it('a load sends no batch after one has failed', () =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).sync();
+    vi.spyOn(engine, 'write').mockRejectedValueOnce(new Error('full'));
+    const load = new Load(engine, 'app/users', { ifExists: 'keep' });
+    expect((await rejectionOf(load.write([0, 0].map((n) => writeOf(userOf(n)))))).message).toBe('full');
+    expect(await db.table(Users).verify()).toEqual(clean(0));
+  }));
+
+it('a batch that was planned early waits while the one before is repeated', () =>
+  onOneNode(async ({ db, engine }) => {
+    await db.table(Users).sync();
+    const load = new Load(engine, 'app/users', { ifExists: 'keep' });
+    await load.write([writeOf(userOf(0))]);
+    await load.write([userOf(0), userOf(1), { ...userOf(1), email: 'late' }].map(writeOf));
+    expect([await db.table(Users).get('u1'), await db.table(Users).verify()]).toEqual([userOf(1), clean(2)]);
   }));
 
 it('a load beside 20 writers and a new index leaves a whole table, and a drop leaves no key', () =>
