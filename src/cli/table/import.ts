@@ -104,6 +104,8 @@ async function csvTargetOf(engine: Engine, flags: TableFlags, definition: OpenDe
     const types = printable(`${[...given, ...doubtful].map((column) => typedHeadingOf(column))}`);
     if (doubtful.length > 0)
       throw new BadObject(`some columns are not text in the table; pass --types ${shellWord(types)}`);
+    if (flags.asStored && typed.length === 0)
+      printNotice('no heading has a type, so all columns are read as text; for an export with --plain, pass --types');
     const guesses = declared.filter(({ name }) => names.includes(name) && !columnOf(name));
     for (const { name } of guesses)
       printNotice(printable(`reading the column ${name} as text; for JSON, pass --types ${shellWord(`${name}:json`)}`));

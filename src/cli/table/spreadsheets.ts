@@ -8,6 +8,8 @@ export function isRoundedFrom(cell: string, stored: unknown): boolean {
   if (typeof stored !== 'number' && !(typeof stored === 'string' && /^[+-]?\d{12,}(\.\d+)?$/.test(stored)))
     return false;
   const [, decimals = '', exponent] = /(?:[.,](\d+))?e\+(\d+)/i.exec(cell)!;
+  // Spreadsheets write a capital E. A short `2e+11` is how R and people write an exact number.
+  if (cell.includes('e') && decimals.length < 3) return false;
   return Math.abs(Number(stored) - Number(cell.replace(',', '.'))) <= 10 ** (Number(exponent) - decimals.length) / 2;
 }
 

@@ -71,14 +71,22 @@ it('a rounded number does not replace its original', { tags: 'slow' }, async () 
     stdout: has("a,'1767225612345,'4012345678901"),
     stderr: '',
   });
-  for (const csv of ['id,score:number\na,1.76723E+12', 'id;team\na;4,01235E+12'])
+  for (const csv of ['id,score:number\na,1.76723E+12', 'id;team\na;4,01235E+12', 'id,score:number\na,1.76723e+12'])
     expect(await run(`${load} --replace`, csv)).toMatchObject({ code: 3, stderr: has('rounded form') });
   expect(await users.get('a')).toEqual(record);
-  for (const cell of ['1.767225612345E+12', '1.76722E+12'])
+  for (const cell of ['1.767225612345E+12', '1.76722E+12', '2e+12'])
     expect(await run(`${load} --replace`, `id,score:number\na,${cell}`)).toMatchObject({
       code: 0,
       stderr: has('may have rounded'),
     });
+});
+
+it('--as-stored warns of CSV without types, because its schema supplies none', async () => {
+  const { cwd, run } = await withUsers(0);
+  define(cwd, converting);
+  const command = `${load} --definition shop.mjs --as-stored --dry-run`;
+  expect((await run(command, 'id,price\na,500')).stderr).toContain('--types');
+  expect((await run(command, 'id,price:number\na,500')).stderr).not.toContain('--types');
 });
 
 it('the warnings explain a bad line', async () => {
