@@ -138,3 +138,15 @@ it('closes the connection on which it has timed another node', () =>
     await writing;
     expect(close).toHaveBeenCalled();
   }));
+
+it('interrupts a busy pipeline to a distant node only every 10 s', () =>
+  inCluster(async (cluster) => {
+    const { db, host, node, questions } = await onFollower(cluster);
+    cluster.world.network.between(host, node.host, { ...calm, delayMs: [100, 100] });
+    await db.get('k');
+    const calls: Promise<unknown>[] = [];
+    for (; calls.length < 300; await cluster.sleep(50)) calls.push(db.get('k'));
+    await Promise.all(calls);
+    // The first question is free, because no reply is outstanding yet.
+    expect(questions()).toBe(2);
+  }));

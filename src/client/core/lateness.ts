@@ -15,12 +15,16 @@ const maxPauseMs = 10_000;
 
 export class Lateness {
   /** The request whose reply is being timed. */
-  timed: unknown;
+  #timed: unknown;
   readonly #placement: Placement;
   readonly #node: FoundNode;
   #sentAtMs = 0;
   /** The longest wait since the last reply to STATUS. */
   #waitedMs = 0;
+  /** The longest time without any reply within those waits. Unlike them, it does not grow with the client's queue. */
+  #silenceMs = 0;
+  #heardMs = 0;
+  #shortestMs = Number.POSITIVE_INFINITY;
   #promptAtMs: number;
   #askedAtMs: number;
   #isDenied = false;
@@ -33,21 +37,30 @@ export class Lateness {
   }
 
   onSent(request: unknown, nowMs: number): void {
-    if (this.timed !== undefined) return;
-    this.timed = request;
+    if (this.#timed !== undefined) return;
+    this.#timed = request;
+    this.#heardMs = nowMs;
     this.#sentAtMs = nowMs;
   }
 
-  onTimedReply(nowMs: number): void {
-    this.timed = undefined;
+  onReply(request: unknown): void {
+    if (this.#timed === undefined) return;
+    const nowMs = this.#node.wire.heardMs;
+    this.#silenceMs = Math.max(this.#silenceMs, nowMs - this.#heardMs);
+    this.#heardMs = nowMs;
+    if (request !== this.#timed) return;
+    this.#timed = undefined;
+    this.#shortestMs = Math.min(this.#shortestMs, nowMs - this.#sentAtMs);
     this.#waitedMs = Math.max(this.#waitedMs, nowMs - this.#sentAtMs);
     if (nowMs - this.#sentAtMs < lateMs) this.#promptAtMs = nowMs;
   }
 
-  shouldAsk(nowMs: number, isPolling: boolean): boolean {
+  /** `isBusy`: replies are outstanding, so STATUS would hold the next calls back for a round trip. */
+  shouldAsk(nowMs: number, isPolling: boolean, isBusy: boolean): boolean {
     const isLate = this.#waitedMs >= lateMs;
     if (this.#isDenied || !(isLate || isPolling)) return false;
-    const pauseMs = isLate ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
+    const isUrgent = isLate && (!isBusy || this.#node.slowMs || this.#silenceMs >= 2 * this.#shortestMs + lateMs);
+    const pauseMs = isUrgent ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
     if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
     this.#askedAtMs = nowMs;
     return true;
@@ -58,5 +71,6 @@ export class Lateness {
     if (slowMs) this.#placement.leave(this.#node.wire.address, Math.max(slowMs, this.#waitedMs));
     this.#isDenied = reply.startsWith('ERR denied');
     this.#waitedMs = 0;
+    this.#silenceMs = 0;
   }
 }
