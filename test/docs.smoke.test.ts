@@ -48,7 +48,7 @@ describe('the docs', () => {
 
   it('are all linked from the index of the manual, and the index from the README', () => {
     const index = 'docs/README.md';
-    const others = pages.filter((page) => page !== index && page !== 'README.md');
+    const others = pages.filter((page) => ![index, 'README.md', 'SECURITY.md'].includes(page));
     expect(others.filter((page) => !read(index).includes(`](${relative('docs', page).replaceAll(sep, '/')})`))).toEqual(
       [],
     );
