@@ -30,6 +30,8 @@ const retryMs = 2_000;
 export class SlowLeader {
   readonly #replica: SlowLeaderHost;
   #slowDiskSeconds = 0;
+  /** The latest comparison, while this member is named. */
+  #namedIn: Comparison | undefined;
   #attempt = { at: Number.NEGATIVE_INFINITY, term: 0, pauseMs: 0 };
 
   constructor(replica: SlowLeaderHost) {
@@ -51,26 +53,43 @@ export class SlowLeader {
     const isLeader = raft?.role === 'leader';
     const isDiskSlow = (writes >= 3 && medianMs > slowMedianMs) || inFlightMs > stuckWriteMs;
     this.#slowDiskSeconds = isLeader && isDiskSlow ? this.#slowDiskSeconds + 1 : 0;
-    if (!isLeader || options.keepLeader || this.#sinceAttemptMs < this.#attempt.pauseMs) return;
-    const isEligible = (peer: NodeId) =>
-      !this.hasYielded && comparison.vitals.get(peer)?.hasYielded === false && !comparison.troubleOf(peer);
-    const trouble = comparison.troubleOf(id);
-    if (isNamed && trouble?.kind === 'majority') {
-      const { ms } = trouble;
-      const peer = this.#transfer((to) => isEligible(to) && isClearlyLonger(ms, comparison.toMajority(to, 'longest')));
-      const text = `this node is slow: transferring leadership to node ${peer}`;
-      if (peer) return void options.log('warn', text, { event: 'leader.slow', ms, peer });
-    }
-    if (this.#slowDiskSeconds < slowSeconds) return;
+    this.#namedIn = isNamed ? comparison : undefined;
+    this.handOverIfNamed();
+    if (!this.#mayAttempt || this.#slowDiskSeconds < slowSeconds) return;
     const ms = Math.round(Math.max(medianMs, inFlightMs));
     const diskMs = ms - 2 * comparison.vitals.get(id)!.busyMs;
     const peer = this.#transfer((to) =>
       comparison.vitals.has(to)
-        ? (isEligible(to) || inFlightMs > hungWriteMs) && isClearlyLonger(diskMs, comparison.longestWriteMs(to))
+        ? (this.#isEligible(to, comparison) || inFlightMs > hungWriteMs) &&
+          isClearlyLonger(diskMs, comparison.longestWriteMs(to))
         : this.#sinceAttemptMs >= maxPauseMs,
     );
     const text = `the disk takes ${ms} ms for a write: transferring leadership to node ${peer}`;
     if (peer) options.log('warn', text, { event: 'disk.slow', ms, peer });
+  }
+
+  /** To be called at each of Raft's ticks too, because over flapping links a successor is only briefly in reach. */
+  handOverIfNamed(): void {
+    const comparison = this.#namedIn;
+    if (!comparison || !this.#mayAttempt) return;
+    const { id, options } = this.#replica;
+    const trouble = comparison.troubleOf(id);
+    if (trouble?.kind !== 'majority') return;
+    const { ms } = trouble;
+    const peer = this.#transfer(
+      (to) => this.#isEligible(to, comparison) && isClearlyLonger(ms, comparison.toMajority(to, 'longest')),
+    );
+    const text = `this node is slow: transferring leadership to node ${peer}`;
+    if (peer) options.log('warn', text, { event: 'leader.slow', ms, peer });
+  }
+
+  get #mayAttempt(): boolean {
+    const { raft, options } = this.#replica;
+    return raft?.role === 'leader' && !options.keepLeader && this.#sinceAttemptMs >= this.#attempt.pauseMs;
+  }
+
+  #isEligible(peer: NodeId, comparison: Comparison): boolean {
+    return !this.hasYielded && comparison.vitals.get(peer)?.hasYielded === false && !comparison.troubleOf(peer);
   }
 
   /** Returns the successor, if a transfer has begun. */

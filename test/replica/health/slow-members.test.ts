@@ -252,3 +252,15 @@ it('the last report of a dead member expires, and the exchange ends', () =>
     await cluster.sleep(3_000);
     expect(requests).toEqual([]);
   }));
+
+it.each([150, 350, 450, 550, 750, 950])('a leader hands over if its links go down at %i ms of each second', (phaseMs) =>
+  withMembers(
+    async ({ cluster, leader }) => {
+      await cluster.sleep(1_000 + phaseMs - (cluster.now % 1_000));
+      slowdowns['flapping links'](cluster, leader);
+      await write(cluster, 10_000);
+      expect(runtimeOf(leader).replica.raft!.role).not.toBe('leader');
+    },
+    // With these timeouts, an election rarely comes first.
+    { options: { electionMs: [400, 5_000] } },
+  ));
