@@ -219,3 +219,30 @@ it.each(['idle', 'sending short requests'])('30 kB take two round trips beside 2
     },
     { nodes: 1, options: { memoryBytes: 256 * 1024 ** 2, memoryLimitBytes: 32 * 1024 ** 2 } },
   ));
+
+it.each(['before', 'after'])('30 kB every 2 s take two round trips for a client that came %s 252 busy ones', (order) =>
+  inCluster(
+    async (cluster) => {
+      const { db, host } = tapped(cluster);
+      cluster.world.network.between(host, cluster.node(1).host, { ...calm, delayMs: [100, 100] });
+      const roundTrips = async () => {
+        const beganMs = cluster.now;
+        await db.transaction((tx) => tx.get('k').then(() => tx.set('k', 'v'.repeat(30_000))));
+        return Math.round((cluster.now - beganMs) / 100);
+      };
+      if (order === 'before') await roundTrips();
+      const others = Array.from({ length: 4 }, () => tapped(cluster).db);
+      let isDone = false;
+      const load = together(252, async (at) => {
+        while (!isDone) await others[at % 4]!.transaction((tx) => tx.get('a').then(() => cluster.sleep(500 + at)));
+      });
+      await cluster.sleep(1_000);
+      if (order === 'after') await roundTrips();
+      const counts: number[] = [];
+      while (counts.length < 3) counts.push(await cluster.sleep(2_000).then(roundTrips));
+      isDone = true;
+      await load;
+      expect(counts).toEqual([2, 2, 2]);
+    },
+    { nodes: 1, options: { memoryBytes: 256 * 1024 ** 2, memoryLimitBytes: 32 * 1024 ** 2 } },
+  ));

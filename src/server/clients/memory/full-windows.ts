@@ -1,9 +1,12 @@
 /**
- * Shares a fixed number of full windows among virtual connections (../multiplex/virtual-socket.ts). When all are taken,
- * a connection gets the one that has been unused for the longest time, if that is at least `minUnusedMs`.
+ * Shares a fixed number of full windows among virtual connections (../multiplex/virtual-socket.ts).
+ *
+ * Every connection asks for one, because its next request may be long. A connection that has sent long input comes
+ * first: when all windows are taken, it gets one from a holder that has sent none, or else the one that has been unused
+ * for the longest time. The other connections take windows only from each other.
  */
 
-/** Credit that is taken back may be in use already. This bounds how often that happens. */
+/** Credit that is taken back may be in use already. This bounds how often that happens among equal connections. */
 const minUnusedMs = 1_000;
 
 interface WindowHolder {
@@ -12,18 +15,23 @@ interface WindowHolder {
 }
 
 export class FullWindows {
-  /** When each holder got its window, or last needed it; the earliest first. */
-  readonly #usedAtMs = new Map<WindowHolder, number>();
+  /** The holders that have not needed their window yet, with the time at which they got it; the earliest first. */
+  readonly #unused = new Map<WindowHolder, number>();
+  /** The other holders, with the time at which they last needed their window; the earliest first. */
+  readonly #used = new Map<WindowHolder, number>();
 
-  acquire(holder: WindowHolder, maxCount: number, nowMs: number): boolean {
-    if (this.#usedAtMs.size + 1 > maxCount && !this.#reclaim(nowMs)) return false;
-    this.#usedAtMs.set(holder, nowMs);
-    return true;
+  acquire(holder: WindowHolder, hasSentLongInput: boolean, maxCount: number, nowMs: number): boolean {
+    const isAvailable =
+      this.#unused.size + this.#used.size + 1 <= maxCount ||
+      this.#reclaim(this.#unused, hasSentLongInput ? 0 : minUnusedMs, nowMs) ||
+      (hasSentLongInput && this.#reclaim(this.#used, minUnusedMs, nowMs));
+    if (isAvailable) (hasSentLongInput ? this.#used : this.#unused).set(holder, nowMs);
+    return isAvailable;
   }
 
-  #reclaim(nowMs: number): boolean {
-    for (const [holder, usedAtMs] of this.#usedAtMs) {
-      if (nowMs - usedAtMs < minUnusedMs) break;
+  #reclaim(holders: ReadonlyMap<WindowHolder, number>, minAgeMs: number, nowMs: number): boolean {
+    for (const [holder, sinceMs] of holders) {
+      if (nowMs - sinceMs < minAgeMs) break;
       if (holder.narrow()) return this.release(holder);
       this.markUsed(holder, nowMs);
     }
@@ -31,10 +39,10 @@ export class FullWindows {
   }
 
   markUsed(holder: WindowHolder, nowMs: number): void {
-    if (this.release(holder)) this.#usedAtMs.set(holder, nowMs);
+    if (this.release(holder)) this.#used.set(holder, nowMs);
   }
 
   release(holder: WindowHolder): boolean {
-    return this.#usedAtMs.delete(holder);
+    return this.#unused.delete(holder) || this.#used.delete(holder);
   }
 }

@@ -57,6 +57,8 @@ export class VirtualSocket implements Socket {
   outputBeforeLogin = '';
   readonly #carrier: Carrier;
   #window = fullWindow;
+  /** Whether any frame was as long as a block of the narrow window. */
+  #hasSentLongInput = false;
   #isAdmitted = false;
   /** The change of credit that the client has not been told yet. */
   #unsentCreditBytes = 0;
@@ -126,7 +128,8 @@ export class VirtualSocket implements Socket {
 
   #acquireFullWindow(): boolean {
     const { memory, inputAtMs } = this.#carrier;
-    return memory.fullWindows.acquire(this, memory.pools.backlogs.limitBytes / 3 / (2 * blockBytes), inputAtMs);
+    const maxCount = memory.pools.backlogs.limitBytes / 3 / (2 * blockBytes);
+    return memory.fullWindows.acquire(this, this.#hasSentLongInput, maxCount, inputAtMs);
   }
 
   narrow(): boolean {
@@ -156,10 +159,11 @@ export class VirtualSocket implements Socket {
     this.#missingBytes = missingBytes;
     if (this.#handlers) this.#deliverOrHold(bytes);
     else this.#earlyInput += Buffer.from(bytes).toString('latin1');
+    const isLong = bytes.length + missingBytes >= narrowWindow.blockBytes;
+    this.#hasSentLongInput ||= isLong;
     if (this.#window === narrowWindow) {
       if (this.#state === 'open' && this.#isBetweenRequests && this.#acquireFullWindow()) this.#setWindow(fullWindow);
-    } else if (bytes.length + missingBytes >= narrowWindow.blockBytes)
-      this.#carrier.memory.fullWindows.markUsed(this, this.#carrier.inputAtMs);
+    } else if (isLong) this.#carrier.memory.fullWindows.markUsed(this, this.#carrier.inputAtMs);
   }
 
   #deliverOrHold(bytes: Uint8Array): void {
