@@ -1,9 +1,13 @@
 /** Operators' mistakes get their real cause. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { chmodSync, mkdirSync, renameSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, NodePlace, runProgram } from '../support/cluster.js';
+import { runStatus } from '../../src/cli/admin/status.js';
+import { parseAddress } from '../../src/client/address.js';
+import { Cluster, freePort, NodePlace, runProgram } from '../support/cluster.js';
 
 async function oneNode(): Promise<NodePlace> {
   const cluster = await Cluster.start({ size: 1 });
@@ -56,6 +60,23 @@ it('status warns if its addresses belong to different clusters, but not of two n
     stderr: expect.stringMatching(`${b.address} and ${a.address} belong to different clusters.* --at ${b.address}\n$`),
   });
   expect(await runProgram(['status', '--at', `${a.address},localhost:${a.port}`])).toMatchObject({ stderr: '' });
+});
+
+it('status does not wait for the timeout of a silent address that is no member', async () => {
+  const node = await oneNode();
+  const isClosed: boolean[] = [];
+  const silent = createServer((socket) => {
+    const at = isClosed.push(false) - 1;
+    onTestFinished(() => void socket.destroy());
+    socket.resume().on('error', () => {});
+    socket.on('close', () => isClosed.splice(at, 1, true));
+  });
+  const port = await freePort();
+  await once(silent.listen(port, '127.0.0.1'), 'listening');
+  onTestFinished(() => void silent.close());
+  const addresses = [node.address, `127.0.0.1:${port}`].map((address) => parseAddress(address));
+  const ignore = () => {};
+  expect([await runStatus(addresses, false, ignore, ignore), isClosed]).toEqual([0, [false]]);
 });
 
 it.each([
