@@ -1,8 +1,4 @@
 #!/usr/bin/env node
-import { spawn } from 'node:child_process';
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join, posix } from 'node:path';
-import { fileURLToPath } from 'node:url';
 /**
  * `node scripts/build.mjs [build ...]` runs the named builds (scripts/stamp.mjs lists them), by default all: TypeScript
  * by tsc, and its bundle and the web page by Vite, into dist/; tools by tsc and kernels by asc
@@ -11,6 +7,11 @@ import { fileURLToPath } from 'node:url';
  * It fails if one fails or makes no output, because asc can fail without a message. It overwrites outputs in place,
  * so that a program that starts meanwhile finds them, and removes outputs without a source at the end.
  */
+
+import { spawn } from 'node:child_process';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { generateNumbers } from './numbers.mjs';
 import {
   allBuilds,
