@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { run } from '../../src/cli/program.js';
 import { freePort } from '../support/cluster.js';
 
@@ -280,7 +280,14 @@ describe('--help', () => {
     expect(sections).toContain('Security options: --insecure');
   });
 
-  it('is cut to the examples and commands by -h, but not for a command', async () => {
+  it('is the same as -h in a pipe, where a script may search it for a flag', async () => {
+    expect(await distributed('-h')).toEqual(await distributed('--help'));
+  });
+
+  it('is cut to the examples and commands by -h on a terminal, but not for a command', async () => {
+    const { isTTY } = process.stdout;
+    onTestFinished(() => void Object.assign(process.stdout, { isTTY }));
+    process.stdout.isTTY = true;
     const [start] = (await distributed('--help')).stdout.split('Node options:');
     const stdout = `${start}Use --help to list the options of a node too.\n`;
     expect(await distributed('-h')).toMatchObject({ code: 0, stdout, stderr: '' });
