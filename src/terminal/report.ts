@@ -95,6 +95,14 @@ export function printNotice(text: string, event: LogEvent = { event: 'node.ended
   process.stderr.write(`${jsonLine('error', text, event) ?? `${userPrefix}${oneLine(withRemedy(text))}${stack}`}\n`);
 }
 
+let hasPrintedCause = false;
+
+/** Prints why a command ends. `flushOutput` then waits until a terminal has taken it, whatever the exit code. */
+export function printCause(text: string): void {
+  hasPrintedCause = true;
+  printNotice(text);
+}
+
 /** The text in a line that `printNotice` printed; undefined for any other line. */
 export function noticeIn(line: string): string | undefined {
   return line.startsWith(userPrefix) ? line.slice(userPrefix.length) : undefined;
@@ -156,7 +164,7 @@ export async function flushOutput(exitCode: number): Promise<number> {
   if (!printsResult) return exitCode;
   await drain(process.stdout);
   // The cause of a failure waits for a terminal that Ctrl-S has stopped.
-  if (exitCode === errorCode && process.stderr.isTTY) await drain(process.stderr);
+  if ((hasPrintedCause || exitCode === errorCode) && process.stderr.isTTY) await drain(process.stderr);
   // A stream reports its error some ticks after the write.
   await new Promise((resolve) => setImmediate(resolve));
   if (exitCode !== 0 || outputError === undefined) return exitCode;

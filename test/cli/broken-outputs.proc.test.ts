@@ -15,7 +15,7 @@ import {
 } from '../support/cluster.js';
 import { exchange } from '../support/line-client.js';
 import { start as startMigration } from '../transfer/follow/servers.js';
-import { childrenOf, isRunning } from './pseudo-terminal.js';
+import { childrenOf, isRunning, PseudoTerminal } from './pseudo-terminal.js';
 
 const script = fileURLToPath(new URL('break-outputs.py', import.meta.url));
 const slow = { tags: ['slow'] };
@@ -121,4 +121,37 @@ describe.each(['closed terminal', 'stopped terminal', 'closed pipe', 'full pipe'
     else if (fault === 'full file') expect(await watch.finish()).toMatchObject({ code: 3 });
     else expect(await stop(watch)).toBe('SIGTERM');
   });
+});
+
+it('lock explains its exit code when a stopped terminal resumes', slow, async () => {
+  const { address } = await oneNode();
+  const [ctrlS, ctrlQ] = ['\x13', '\x11'];
+  const holder = new Program(['lock', 'a', '--at', address, '--', 'sh', '-c', 'echo locked; exec sleep 600']);
+  onTestFinished(async () => void (await holder.finish(0)));
+  await until('the lock is held', hangMs, () => holder.stdout.includes('locked'));
+  const terminal = new PseudoTerminal(['lock', 'a', '--at', address, '--', 'no-such-program']);
+  onTestFinished(() => terminal.kill());
+  await until('it waits', hangMs, () => terminal.output.includes('waiting for the lock'));
+  terminal.type(ctrlS);
+  await stop(holder);
+  // Waiters get the lock in order, so the command on the terminal has failed by the end of this one.
+  await runProgram(['lock', 'a', '--at', address, '--', 'true']);
+  terminal.type(ctrlQ);
+  expect([await terminal.exited, terminal.output]).toEqual([127, expect.stringContaining('not found')]);
+});
+
+it('import --follow restores the terminal if it is ended at its question', slow, async () => {
+  const { cluster, redis, migration } = await startMigration();
+  await redis.call('SET', 'a', 1);
+  await stop(await migration.follow());
+  const args = ['import', `redis://127.0.0.1:${redis.port}`, '--follow', '--replace', '--at', cluster.node(1).address];
+  // Bash would restore the terminal itself.
+  const inShell = (command: string) => `exec sh -c "${command}; stty -a"`;
+  const terminal = new PseudoTerminal(args, {}, undefined, inShell);
+  onTestFinished(() => terminal.kill());
+  await until('it asks', hangMs, () => terminal.output.includes('[y/N]'));
+  const [importer] = childrenOf(terminal.child.pid!).flatMap(childrenOf);
+  process.kill(importer!, 'SIGTERM');
+  await terminal.exited;
+  expect(terminal.output).toMatch(/\sicanon .* echo /s);
 });

@@ -21,7 +21,7 @@ import { maxLabelLength } from '../../client/coordination/keys.js';
 import type { Lock } from '../../client/coordination/lock.js';
 import { hasCode } from '../../client/core/errors.js';
 import { Db } from '../../client/db/db.js';
-import { CliError, printNotice } from '../../terminal/report.js';
+import { CliError, printCause, printNotice } from '../../terminal/report.js';
 import { stopSignals } from '../../terminal/signals.js';
 import { quoted } from '../display/words.js';
 import { unblockTerminal } from '../outputs.js';
@@ -61,7 +61,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
     const lock = await acquire(new Db(core), name, flags, stop.signal);
     if (stop.signal.aborted) return exitCodeOfSignal(stop.signal.reason as NodeJS.Signals);
     if (!lock) {
-      printNotice(`the lock ${quoted(name)} is taken`);
+      printCause(`the lock ${quoted(name)} is taken`);
       return exitCodes.lockTaken;
     }
     // Closing the client releases the lock.
@@ -113,7 +113,7 @@ async function runGuarded(lock: Lock, name: string, command: readonly string[], 
 function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Lock, name: string, file: string): number {
   if (spawnError !== undefined) {
     const isMissing = spawnError === 'ENOENT';
-    printNotice(
+    printCause(
       `cannot run ${quoted(file)}: ${isMissing ? 'not found' : spawnError === 'EACCES' ? 'not permitted' : spawnError}`,
     );
     return isMissing ? exitCodes.notFound : exitCodes.cannotRun;
@@ -122,7 +122,7 @@ function outcomeOf({ pid, exitCode, spawnError, isLate }: GuardReport, lock: Loc
     const why = lock.signal.aborted
       ? (lock.signal.reason as Error).message
       : `the lock ${quoted(name)} was not renewed in time`;
-    printNotice(`${why}; the command was ended`);
+    printCause(`${why}; the command was ended`);
     return exitCodes.lockLost;
   }
   if (exitCode !== undefined) return exitCode;

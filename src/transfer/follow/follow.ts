@@ -35,6 +35,8 @@ export interface FollowOptions extends Consent {
   /** Deletes the keys of an unfinished import, and begins again. */
   readonly replace?: boolean;
   readonly dropDeletedPending?: boolean;
+  /** Called before the import begins, when it will ask the user nothing more. */
+  readonly onConfirmed?: () => void;
 }
 
 const logMs = 60_000;
@@ -49,6 +51,7 @@ export async function follow(addresses: readonly Address[], url: Address, option
   await handlingFailure(copy, earlierPosition, async () => {
     const { info, resumed, isScan } = await checkStart(url, copy, earlierPosition, options);
     if (earlierPosition && !resumed) await confirmReplace(copy, options);
+    options.onConfirmed?.();
     const libraries = await librariesOf(url, info.run_id);
     const begin = async (start: Partial<Position>): Promise<void> => {
       if (earlierPosition) await copy.takeOver(earlierPosition);
