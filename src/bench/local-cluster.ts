@@ -21,6 +21,7 @@ export interface NodeCounters {
   readonly reads: number;
 }
 interface NodeStatus {
+  readonly role: string;
   readonly leader: number | null;
   readonly applied: number;
   readonly commit: number;

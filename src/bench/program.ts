@@ -12,6 +12,7 @@ const OUTPUT_TAIL_CHARS = 2_000;
 export interface Service {
   readonly targets: readonly Address[];
   readonly pids: readonly number[];
+  readonly directory: string;
   stop(): Promise<void>;
 }
 
@@ -117,6 +118,7 @@ export async function serve(
   return {
     targets: ports.map((port) => ({ host: '127.0.0.1', port })),
     pids: programs.map(({ pid }) => pid),
+    directory,
     stop: async () => {
       await Promise.all(programs.map((program) => program.stop()));
       directories.delete(directory);

@@ -28,6 +28,17 @@ it('bench:compare measures the installed servers, and says how to install the mi
   expect(readFileSync(join(directory, 'report.json'), 'utf8')).toBe(json);
 });
 
+it('bench:compare measures new nodes, a new leader, fixed rates and a snapshot', async () => {
+  const size = ['--rounds', '1', '--seconds', '0.2', '--snapshot-mebibytes', '32'];
+  const { stdout } = await compare('--rows', 'cold,steady,snapshot', ...size);
+  const latencies = String.raw`p50 [\d.,]+ ms, p99 [\d.,]+ ms, max [\d.,]+ ms\n`;
+  for (const row of ['new cluster: 1,500 SETs', 'new cluster: 15,000 HSETs', 'new leader: 1,500 SETs'])
+    expect(stdout).toMatch(new RegExp(`\n${row}.* [1-9][\\d,]*/s, ${latencies}`));
+  for (const row of ['20 a second', '2,000 a second', 'latency'])
+    expect(stdout).toMatch(new RegExp(`\n${row} +${latencies}`));
+  expect(stdout).not.toContain('p99 0 ms');
+}, 600_000);
+
 it.each(['--quick', '--rounds=4', '--seconds=1.5'])('bench:compare refuses --docs together with %s', async (flag) => {
   await expect(compare('--docs', flag)).rejects.toMatchObject({ stderr: expect.stringContaining('--docs needs') });
 });

@@ -3,7 +3,7 @@
  * that it is warm: compiled code makes Node.js several times as fast as new processes are.
  */
 import { join } from 'node:path';
-import { freePorts, leaderFirst, startBare, startCluster } from '../../src/bench/local-cluster.js';
+import { freePorts, leaderFirst, startBare, startCluster, statusOf } from '../../src/bench/local-cluster.js';
 import { Program, type Service, serve } from '../../src/bench/program.js';
 import type { ProtocolName } from '../../src/bench/protocols/protocol.js';
 import type { Address } from '../../src/client/address.js';
@@ -139,9 +139,15 @@ async function startEtcd({ ports, route, start }: Site): Promise<Service> {
       }),
     ),
   );
-  const metrics = await Promise.all(clientPorts.map(async (port) => (await fetch(`${url(port)}/metrics`)).text()));
-  const leader = 1 + metrics.findIndex((text) => text.includes('\netcd_server_is_leader 1'));
-  return { ...service, targets: leaderFirst(service.targets, leader) };
+  const leader = 1 + (await Promise.all(service.targets.map((target) => leads('etcd', target)))).indexOf(true);
+  return { ...service, targets: leaderFirst(service.targets, leader), pids: leaderFirst(service.pids, leader) };
+}
+
+/** Whether this member of etcd or of Distributed is the leader. */
+export async function leads(server: ServiceName, member: Address): Promise<boolean> {
+  if (server !== 'etcd') return (await statusOf(member)).role === 'leader';
+  const metrics = await fetch(`http://${member.host}:${member.port}/metrics`);
+  return (await metrics.text()).includes('\netcd_server_is_leader 1');
 }
 
 async function startRedis(site: Site, persistence: readonly string[]): Promise<Service> {

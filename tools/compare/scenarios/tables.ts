@@ -97,7 +97,8 @@ export const tables: Scenario = {
     const sides: { title: string; store: Store }[] = [];
     const loaded = Array.from({ length: records }, newBooking);
     try {
-      for (const [server, open] of [['three', openDistributed] as const, ['postgres', openPostgres] as const]) {
+      for (const server of fleet.withBaseline(['three', 'postgres'])) {
+        const open = server === 'postgres' ? openPostgres : openDistributed;
         const store = await open((await fleet.get(server)).service.targets[0]!);
         sides.push({ title: serviceNames[server], store });
         for (let n = 0; n < records; n += recordsPerLoad) await store.load(loaded.slice(n, n + recordsPerLoad));
@@ -107,7 +108,7 @@ export const tables: Scenario = {
         const callsOf = (store: Store) => Array(callers).fill(() => call(store, loaded));
         for (const { store } of sides) await warmUp(callsOf(store));
         const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
-        const ratio = medians[0]!.rate / medians[1]!.rate;
+        const ratio = medians[0]!.rate / medians.at(-1)!.rate;
         table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
       }
       return [table];

@@ -1,0 +1,109 @@
+/**
+ * The latency of SET at a fixed rate, while all three members write a snapshot to the disk that has their logs.
+ *
+ * Our nodes take one when their log has grown enough. The second would need twice the data in new entries, so every
+ * round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each member.
+ */
+import { execFile } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { type Service, withDirectory } from '../../../src/bench/program.js';
+import { requestOf } from '../../../src/bench/protocols/protocol.js';
+import { Values } from '../../../src/bench/workload.js';
+import { formatAddress } from '../../../src/client/address.js';
+import { respRequest } from '../../../src/protocol/resp-client.js';
+import type { Fleet, ServiceName } from '../fleet.js';
+import { figure } from '../text.js';
+import { measureAlternately, type Scenario } from './scenario.js';
+import { besideEtcd, latencyText, protocolFor, smallWrites, type Writes, writeAtRate, writeWhile } from './writers.js';
+
+const rate = 2_000;
+const clients = 100;
+const valueBytes = 16_384;
+const loadingClients = 32;
+/** The measured load runs this long before the snapshot, so that new nodes are warm. */
+const leadMs = 5_000;
+const pollMs = 20;
+
+function largeWrites(server: ServiceName, keys: number): Writes {
+  const protocol = protocolFor(server);
+  const values = new Values(valueBytes, 12);
+  let sent = 0;
+  return {
+    protocol,
+    next: () => ({ bytes: requestOf(protocol, `large:${sent++ % keys}`, values.next()), count: 1, gets: 0 }),
+  };
+}
+
+/** SETRANGE makes a large value from a short entry, so the load itself causes no snapshot. */
+function paddedWrites(): Writes {
+  let sent = 0;
+  const request = () => respRequest(['SETRANGE', `large:${sent++}`, `${valueBytes - 1}`, 'x']);
+  return { protocol: 'resp', next: () => ({ bytes: Buffer.from(request(), 'latin1'), count: 1, gets: 0 }) };
+}
+
+const load = ({ targets }: Service, writes: Writes, shouldSend: (sent: number) => boolean) =>
+  writeWhile(targets.slice(0, 1), loadingClients, writes, shouldSend);
+
+const countFiles = ({ directory, targets }: Service, suffix: string): number =>
+  targets.flatMap((_, i) => readdirSync(join(directory, `node-${i + 1}`))).filter((name) => name.endsWith(suffix))
+    .length;
+
+/** Overwrites values until a snapshot begins. Resolves when every node has finished one. */
+async function causeSnapshots(service: Service, writes: Writes, begin: () => void): Promise<void> {
+  await load(service, writes, () => countFiles(service, '.snap') + countFiles(service, '.snap.tmp') === 0);
+  begin();
+  while (countFiles(service, '.snap') < service.targets.length) await sleep(pollMs);
+}
+
+async function saveEtcdSnapshots({ targets }: Service, begin: () => void): Promise<void> {
+  const save = (endpoint: string, file: string) =>
+    promisify(execFile)('etcdctl', ['--endpoints', endpoint, 'snapshot', 'save', file]).catch((error) => {
+      throw error.code === 'ENOENT'
+        ? new Error('etcdctl is not on the PATH (Debian: apt-get install etcd-client)')
+        : error;
+    });
+  await withDirectory((directory) => {
+    begin();
+    return Promise.all(targets.map((target, i) => save(formatAddress(target), join(directory, `${i}.db`))));
+  });
+}
+
+async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
+  await fleet.stopAllExcept(new Set(['etcd']));
+  const { service } = await fleet.get(server);
+  if (server !== 'etcd') await load(service, paddedWrites(), (sent) => sent < keys);
+  let startedAt = 0;
+  const figures = await writeAtRate(service.targets, clients, smallWrites(server, 'SET'), rate, async (measure) => {
+    const begin = (): void => {
+      startedAt = performance.now();
+      measure();
+    };
+    await sleep(leadMs);
+    if (server === 'etcd') await saveEtcdSnapshots(service, begin);
+    else await causeSnapshots(service, largeWrites(server, keys), begin);
+  });
+  return { ...figures, seconds: (performance.now() - startedAt) / 1_000 };
+}
+
+export const snapshot: Scenario = {
+  name: 'snapshot',
+  title: `SET at ${figure(rate)} a second, during a snapshot`,
+  programs: ['etcd'],
+  async measure(fleet, { rounds, snapshotMebibytes }) {
+    const sides = besideEtcd(fleet);
+    const keys = (snapshotMebibytes * 2 ** 20) / valueBytes;
+    if (sides.some(({ server }) => server === 'etcd'))
+      await load((await fleet.get('etcd')).service, largeWrites('etcd', keys), (sent) => sent < keys);
+    const medians = await measureAlternately(sides, rounds, ({ server }) => measureRound(fleet, server, keys));
+    return [
+      [
+        [`${figure(snapshotMebibytes)} MiB of data`, ...sides.map(({ title }) => title)],
+        ['latency', ...medians.map(latencyText)],
+        ['the snapshots take', ...medians.map(({ seconds }) => `${figure(seconds)} s`)],
+      ],
+    ];
+  },
+};
