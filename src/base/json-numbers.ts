@@ -10,7 +10,17 @@ function isPreserved(token: string): boolean {
   if (digits === digitsOf(`${value}`)) return true;
   // JSON would store other digits of such an integer, even if it is a double.
   if (/^\d+(\.0*)?$/.test(token) || digits === '' || digits.length > 100) return false;
-  return digits === digitsOf(value.toPrecision(digits.length)) || digitsOf(value.toPrecision(100)).startsWith(digits);
+  const exact = digitsOf(value.toPrecision(100));
+  return digits === digitsOf(value.toPrecision(digits.length)) || exact.startsWith(digits) || isNear(digits, exact);
+}
+
+/** SQLite prints 20 digits, of which the last two can be wrong: 10.25 is 10.249999999999999999. */
+function isNear(digits: string, exact: string): boolean {
+  if (digits.length < 18 || digits.length > 20) return false;
+  const printed = BigInt(digits.padEnd(20, '0'));
+  // 9.99… has one digit less before its point than 10.
+  const length = digits[0] === '9' && exact[0] === '1' ? 21 : 20;
+  return Math.abs(Number(printed - BigInt(exact.padEnd(length, '0').slice(0, length)))) < 1e-18 * Number(printed);
 }
 
 /** The first such number, without its sign. */

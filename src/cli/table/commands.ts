@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type { Engine } from '../../client/core/engine.js';
 import { exitOnErrorWith } from '../../terminal/report.js';
 import { addAt, dbFlag } from '../at.js';
-import { option } from '../flag.js';
+import { option, withChoices } from '../flag.js';
 import * as values from '../values.js';
 import type { TableFlags } from './flags.js';
 import type * as actions from './run.js';
@@ -74,6 +74,12 @@ export function addTable(program: Command, finish: (code: number) => void): void
     .option('--as-stored', 'for an export: take only the indexes from --definition, and convert nothing')
     .option('--null <text>', 'read this unquoted CSV cell as null, such as NULL')
     .option('--no-quotes', 'read every quote in CSV as text')
+    .addOption(
+      withChoices(option('--rounded <action>', 'if a cell such as 2E+11 replaces a number that rounds to it'), [
+        'allow',
+        'refuse',
+      ]),
+    )
     .option('--types <list>', 'types of CSV columns, such as age:number,vip:boolean,tags:json')
     .addOption(option('--encoding <name>', 'of a file that is not Unicode, such as windows-1252', knownEncoding))
     .addOption(option('--replace', 'replace all fields of each record that exists').conflicts('ifAbsent'))

@@ -19,5 +19,6 @@ export interface TableFlags extends VerbFlags, Readonly<Partial<Record<Switch, t
   readonly encoding?: string;
   readonly null?: string;
   readonly quotes?: boolean;
+  readonly rounded?: 'allow' | 'refuse';
   readonly by?: string;
 }

@@ -59,13 +59,27 @@ export async function importRecords(engine: Engine, flags: TableFlags, name: str
   const load = await beginLoad(engine, flags, definition);
   const summary = () => describeLoad(name, load, flags.dryRun).trimEnd();
   const leftovers = () => `(${summary()} before that; the table is whole, and the import can be repeated)`;
-  const writeAll = async (): Promise<void> => {
-    await load.write(writes);
-    await load.finish();
+  let isInterrupted = false;
+  function* untilInterrupted() {
+    for (const write of writes) {
+      if (isInterrupted) return;
+      yield write;
+    }
+  }
+  let writing: Promise<void> | undefined;
+  const writeAll = () => {
+    writing = load.write(untilInterrupted()).then(() => (isInterrupted ? undefined : load.finish()));
+    return writing;
+  };
+  // The batches in flight will commit, so the summary waits for them.
+  const settle = async (): Promise<void> => {
+    isInterrupted = true;
+    await writing;
   };
   await interruptible(
     () => withProgress(() => `${summary()} of ${pluralize(writes.length, 'record')}`, writeAll),
     () => `interrupted ${leftovers()}`,
+    settle,
   ).catch(({ message }: Error) => Promise.reject(new CliError(`${message} ${leftovers()}`)));
   const { added, replaced, kept, refused } = load.counts;
   await print(flags.json ? jsonLine({ added, replaced, kept, refused }) : `${summary()}\n`);

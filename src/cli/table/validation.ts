@@ -13,9 +13,22 @@ import { arrayAdvice, declaredColumns } from './columns.js';
 import { badLine, type Row } from './csv.js';
 import type { TableFlags } from './flags.js';
 import { Notices } from './notices.js';
-import { isRoundedFrom } from './spreadsheets.js';
+import { roundingOf } from './spreadsheets.js';
 
 export const usesSchema = ({ definition, asStored }: TableFlags): boolean => definition !== undefined && !asStored;
+
+/** A log of changes repeats most of its ids, and a parent process may limit the output. */
+const maxNamedRepeats = 20;
+
+const kindOf = (value: unknown): string =>
+  ({ string: 'text', number: 'a number', undefined: 'absent' })[typeof value as string] ??
+  (typeof value === 'object' && value !== null ? 'JSON' : `${value}`);
+
+/** Shows values only if a number becomes another. The others may be passwords, hashes or tokens, on either side. */
+function describeChange(path: string, from: unknown, to: unknown): string {
+  if (typeof from === 'number' && typeof to === 'number') return `${from} becomes ${to}`;
+  return `${path} becomes ${kindOf(from) === kindOf(to) ? 'other ' : ''}${kindOf(to)}`;
+}
 
 export class Validation {
   readonly writes = new Backlog<RecordWrite & { readonly isRepeated?: true }>();
@@ -25,6 +38,7 @@ export class Validation {
   readonly #flags: TableFlags;
   readonly #table: OpenDefinition;
   readonly #path: string;
+  #repeats = 0;
 
   constructor(engine: Engine, flags: TableFlags, table: OpenDefinition, path: string) {
     this.#engine = engine;
@@ -56,10 +70,7 @@ export class Validation {
       if (path[0] === previous) continue;
       previous = path[0];
       const verb = path.length > 1 ? 'changes' : from === undefined ? 'adds' : to === undefined ? 'drops' : 'changes';
-      // Text in the input may be a password.
-      const example = () =>
-        `: ${typeof from === 'number' ? from : path.join('.')} becomes ${JSON.stringify(to)?.slice(0, 60) ?? 'absent'}` +
-        '; for an export, pass --as-stored';
+      const example = () => `: ${describeChange(path.join('.'), from, to)}; for an export, pass --as-stored`;
       if (verb === 'adds' && path[0] === 'id')
         this.notices.add('the schema generates the ids', line, () => ', so a second import may add the rows again');
       else this.notices.add(`the schema ${verb} the field ${JSON.stringify(path[0])}`, line, example);
@@ -89,7 +100,8 @@ export class Validation {
     if (first === undefined) this.#firstLines.set(id, `${line}`);
     else {
       const effect = `only the ${this.#flags.replace ? 'last' : 'first'} counts, so give each row its own id`;
-      printNotice(printable(`lines ${first} and ${line} have the id ${JSON.stringify(id)}; ${effect}`));
+      if (++this.#repeats > maxNamedRepeats) this.notices.add('further ids are repeated', line);
+      else printNotice(printable(`lines ${first} and ${line} have the id ${JSON.stringify(id)}; ${effect}`));
     }
     return first !== undefined;
   }
@@ -100,9 +112,14 @@ export class Validation {
     for (const [at, [{ line, rounded = [] }, { fields }]] of suspects.entries())
       for (const [name, cell] of rounded) {
         const stored = objectIn(olds[at]?.text)?.[name];
-        if (stored === fields[name] || !isRoundedFrom(cell, stored)) continue;
-        const problem = `${cell} in the column ${JSON.stringify(name)} is the rounded form of the stored ${stored}`;
-        throw badLine(this.#path, line, printable(`${problem}; export with --spreadsheet, or write all digits`));
+        const rounding = stored !== fields[name] && roundingOf(cell, stored);
+        if (!rounding) continue;
+        // The stored value may be a secret, such as a card number.
+        const problem = `the column ${JSON.stringify(name)} has the rounded form of the number that it replaces`;
+        const action = this.#flags.rounded ?? (rounding === 'certain' ? 'refuse' : 'allow');
+        const remedy = 'export with --spreadsheet, write all digits, or pass --rounded allow';
+        if (action === 'refuse') throw badLine(this.#path, line, printable(`${problem}: ${cell}; ${remedy}`));
+        this.notices.add(problem, line, () => `: ${cell}`);
       }
   }
 }

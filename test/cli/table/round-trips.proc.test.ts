@@ -1,9 +1,13 @@
 /** No row or value of `table import` vanishes or changes in silence. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text as readAll } from 'node:stream/consumers';
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { all, clean } from '../../client/tables/support.js';
+import { root } from '../../support/sources.js';
 import { clientUrl, withUsers } from './support.js';
 
 const has = (text: string) => expect.stringContaining(text);
@@ -124,3 +128,60 @@ it('the files of databases import, or their errors name the remedy', { tags: 'sl
   await run(`${load} --definition shop.mjs --null NULL --no-quotes`, `${csv}\nb,NULL,"x,{}`);
   expect(await all(users.list('id'))).toMatchObject([{ tags: ['red'] }, { n: null, zip: '"x', tags: [] }]);
 });
+
+it('a short number replaces one that rounds to it, and --rounded overrides the decision', {
+  tags: 'slow',
+}, async () => {
+  const { users, run } = await withUsers(0);
+  for (const [score, cell, flag, code] of [
+    [187654321000, '2E+11', '', 0],
+    [200000000123, '2E+11', '', 0],
+    [2931200000000, '2.93E+12', '', 0],
+    [1767240000000, '1.7672E+12', '', 0],
+    [1767200012345, '1.7672E+12', '', 3],
+    [187654321000, '2E+11', ' --rounded refuse', 3],
+    [1767225612345, '1.76723E+12', ' --rounded allow', 0],
+  ] as const) {
+    await users.put({ id: 'a', score });
+    const result = await run(`${load} --replace${flag}`, `id,score:number\na,${cell}`);
+    expect(result).toMatchObject({ code, stderr: has('rounded form') });
+    expect(result.stderr).not.toContain(`${score}`);
+    expect((await users.get('a'))!.score).toBe(code === 0 ? Number(cell) : score);
+  }
+});
+
+it('the warnings quote no secret that the schema has kept or made', async () => {
+  const { cwd, run } = await withUsers(0);
+  define(cwd, "validate: ({ id, key, code }) => ({ value: { id, key: key.trim(), code: +code, auth: ['secret'] } })");
+  const { stderr } = await run(`${load} --definition shop.mjs`, '{"id":"a","key":" secret","code":"4711","pin":4711}');
+  expect(stderr).toContain('key becomes other text');
+  expect(stderr).not.toMatch(/secret|4711/);
+});
+
+it('only the first repeated ids are named, and the others are counted', async () => {
+  const { run } = await withUsers(1);
+  const ids = Array.from({ length: 1_000 }, (_, n) => n % 500);
+  const { code, stderr } = await run(`${load} --replace`, `id\n${ids.join('\n')}`);
+  expect([code, stderr.trim().split('\n').length]).toEqual([0, 21]);
+  expect(stderr).toContain('further ids are repeated in 480 rows, first in line 522');
+});
+
+it.skipIf(process.platform === 'win32')(
+  'an interrupted import counts all that it has written',
+  {
+    tags: 'slow',
+  },
+  async () => {
+    const { at, users } = await withUsers(1);
+    const child = spawn(process.execPath, [join(root, 'dist/cli/main.js'), ...load.split(' '), '--at', at]);
+    onTestFinished(() => void child.kill('SIGKILL'));
+    child.stdin.end(Array.from({ length: 100_000 }, (_, n) => `{"id":"${n}"}`).join('\n'));
+    const ended = Promise.all([readAll(child.stderr), once(child, 'exit')]);
+    while (!(await users.get('3000'))) expect(child.exitCode).toBeNull();
+    child.kill('SIGTERM');
+    const [stderr] = await ended;
+    // This write follows any batch that the node has received.
+    await users.delete('u0');
+    expect(stderr).toContain(`: ${(await users.count('id')).toLocaleString('en')} added before that`);
+  },
+);
