@@ -68,7 +68,8 @@ export class Lateness {
 
   onStatus(reply: string): void {
     const slowMs = slowMsIn(reply);
-    if (slowMs) this.#placement.leave(this.#node.wire.address, Math.max(slowMs, this.#waitedMs));
+    const replyMs = this.#node.wire.heardMs - this.#askedAtMs;
+    if (slowMs) this.#placement.leave(this.#node, Math.max(slowMs, this.#waitedMs), replyMs);
     this.#isDenied = reply.startsWith('ERR denied');
     this.#waitedMs = 0;
     this.#silenceMs = 0;

@@ -5,6 +5,9 @@
  * - Its node is distant, and is not its *home node*, the first of its addresses. It returns if the home node has caught
  *   up, answers a greeting in half the time, and is not much slower at writing.
  *
+ * A node with stale reads answers them by itself, however slow it is at writing. So the client's share of reads can
+ * keep it at a near node, or bring it back.
+ *
  * Either way, a node is measured with real writes (`timeWrites`), and the client then *recalls* its connections, which
  * finish their calls before they reconnect.
  *
@@ -28,8 +31,13 @@ const maxPauseMs = 60_000;
 const statusPauseMs = 1_000;
 /** The time that the home node gets to apply what the distant node had applied. */
 const catchUpMs = 500;
+/** The share of reads is an average over about this many calls. */
+const recentCalls = 100;
 
 type TriedNode = FoundNode & { readonly writeMs: number };
+
+const isHealthy = ({ slowMs }: FoundNode): boolean => !slowMs;
+const isUsable = (found: FoundNode): boolean => found.stale || isHealthy(found);
 
 /** A pause that doubles, and starts over once it has not been needed for a while. */
 class Backoff {
@@ -53,6 +61,8 @@ export class Placement {
   #returnedAtMs = Number.NEGATIVE_INFINITY;
   #nextStatusMs = 0;
   #nextGreetingMs = 0;
+  #calls = 0;
+  #readShare = 0;
   /** No comparison starts while this is set. */
   #pendingStep: Timer | undefined;
 
@@ -84,12 +94,23 @@ export class Placement {
     return true;
   }
 
-  /** Leaves a node that calls itself slow, if another one writes in less than `waitMs`. */
-  leave(address: Address, waitMs: number): void {
+  countCall(isRead: boolean): void {
+    this.#calls = Math.min(this.#calls + 1, recentCalls);
+    this.#readShare += (Number(isRead) - this.#readShare) / this.#calls;
+  }
+
+  /** Whether a node's stale reads, which take `readMs`, save this client more time than its slower writes cost. */
+  #isBetterForReads(readMs: number, writeMs: number, other: TriedNode): boolean {
+    const savedMs = (other.stale ? other.greetingMs : other.writeMs) - readMs;
+    return savedMs >= nearMs && this.#readShare * savedMs > (1 - this.#readShare) * (writeMs - other.writeMs);
+  }
+
+  /** Leaves a node that calls itself slow, if another one writes in less than `waitMs`. Its STATUS took `replyMs`. */
+  leave({ wire: { address }, stale }: FoundNode, waitMs: number, replyMs: number): void {
     if (this.#pendingStep) return;
     this.#leaving.begin(this.#platform.now(), leavePauseMs);
-    this.#try(this.#members.others(address), (other) => {
-      if (other.writeMs >= waitMs) return;
+    this.#try(this.#members.others(address), isHealthy, (other) => {
+      if (other.writeMs >= waitMs || (stale && this.#isBetterForReads(replyMs, waitMs, other))) return;
       this.#members.tryFirst(other.wire.address);
       this.#leftAtMs.set(formatAddress(address), this.#platform.now());
     });
@@ -120,9 +141,10 @@ export class Placement {
    * stale reads, which it answers by itself, it is worth slower writes.
    */
   #returnIfAsFast(address: Address): void {
-    this.#try([address], (distant) =>
-      this.#try([this.#home], (home) => {
-        if (home.writeMs >= (home.stale ? 3 : 1.5) * distant.writeMs + nearMs) return;
+    this.#try([address], isUsable, (distant) =>
+      this.#try([this.#home], isUsable, (home) => {
+        const isAsFast = !home.slowMs && home.writeMs < (home.stale ? 3 : 1.5) * distant.writeMs + nearMs;
+        if (!isAsFast && !(home.stale && this.#isBetterForReads(home.greetingMs, home.writeMs, distant))) return;
         this.#members.tryFirst(this.#home);
         this.#returnedAtMs = this.#platform.now();
       }),
@@ -130,16 +152,20 @@ export class Placement {
   }
 
   #greet(address: Address, onAnswer: (found: FoundNode) => void): void {
-    this.#pendingStep = this.#members.inspect([address], (found) => {
+    this.#pendingStep = this.#members.inspect([address], isUsable, (found) => {
       this.#pendingStep = undefined;
       found?.wire.close();
       if (found) onAnswer(found);
     });
   }
 
-  /** Times writes at the first of these nodes that is healthy. */
-  #try(addresses: readonly Address[], onAnswer: (tried: TriedNode) => void): void {
-    this.#pendingStep = this.#members.inspect(addresses, (found) => {
+  /** Times writes at the first of these nodes that it `accepts`. */
+  #try(
+    addresses: readonly Address[],
+    accepts: (found: FoundNode) => boolean,
+    onAnswer: (tried: TriedNode) => void,
+  ): void {
+    this.#pendingStep = this.#members.inspect(addresses, accepts, (found) => {
       this.#pendingStep =
         found &&
         timeWrites(this.#platform, found, (writeMs) => {
