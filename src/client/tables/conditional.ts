@@ -11,7 +11,7 @@ import { catalogKey, entryOf, entryPrefix, type Fields, objectIn, recordKey } fr
 import { damaged, invalid } from './problems.js';
 import type { Page } from './query.js';
 import { type Bounds, contains, keysOf } from './ranges.js';
-import type { Encoded } from './schema/records.js';
+import { type Encoded, outputOf } from './schema/records.js';
 import { change, noRecord } from './write.js';
 
 /** Applies a patch to the stored text of a record. */
@@ -23,9 +23,11 @@ export const finder =
   async (id, text) => {
     const fields = objectIn(text);
     if (fields && table.computed) return { id, text, fields };
-    return update(id, text).catch((error: unknown) =>
-      fields && hasCode(error, 'invalid') ? { id, text, fields } : Promise.reject(error),
-    );
+    return update(id, text).catch(async (error: unknown) => {
+      // If the schema accepts the record, `update` has only refused to convert it again.
+      if (fields && hasCode(error, 'invalid') && (await outputOf(table, fields))) return { id, text, fields };
+      throw error;
+    });
   };
 
 /** The entry that a record has in a declared index, without the index's token. */

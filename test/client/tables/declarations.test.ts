@@ -175,8 +175,36 @@ it('a backfill does not restore a former password, and both of its remedies work
     expect(await rows.sync({ backfill: true })).toMatchObject({ backfilled: 0, refused: ['a', 'b'] });
     await (await db.openTable('t')).update(id, { password: undefined });
     expect(await rows.update(id, {})).toEqual({ id, hash: 'new' });
-    expect(await rows.update('b', {})).toEqual({ id: 'b', hash: expect.stringMatching(/:old$/) });
-    expect(warnings.at(-1)).toContain('replaces the stored "hash" of the record "b"');
+    expect(await rows.update('b', {})).toEqual({ id: 'b', password: 'old', hash: 'new' });
+    expect(warnings.at(-1)).toContain('"b" keeps both the retired field "password" and its successor "hash"');
+    expect(await rows.update('b', { password: 'old' })).toEqual({ id: 'b', hash: expect.stringMatching(/:old$/) });
+  }));
+
+const both = { password: 'old', hash: 'new' };
+it.each<[string, (row: Row) => object, object]>([
+  ['names neither', () => ({}), both],
+  ['repeats both', (row) => row, both],
+  ['removes the retired field', () => ({ password: undefined }), { hash: 'new' }],
+  ['names the successor', () => ({ hash: 'new' }), { hash: 'new' }],
+  ['changes the successor', (row) => ({ ...row, hash: 'next' }), { hash: 'next' }],
+  ['changes the retired field', (row) => ({ ...row, password: 'next' }), { hash: expect.stringMatching(/:next$/) }],
+])('a retired value does not replace its stored successor if the patch %s', (_, patchOf, expected) =>
+  onOneNode(async ({ db }) => {
+    const convert = (row: Row) => ({ ...hashing(renaming(row)), age: Number(row.age) });
+    const rows = tableOf(db, convert, { computed: ['hash'], retired: ['password', 'bio'] });
+    // Without an age, only the patch makes the record valid.
+    for (const age of [{ age: 1 }, {}]) {
+      await tableOf(db).put({ id, ...both, ...age, bio: 'text' });
+      const updated = await rows.update(id, (row) => ({ ...patchOf(row), age: 2 }));
+      expect(updated).toEqual({ id, age: 2, about: 'text', ...expected });
+    }
+  }));
+
+it('without computed, upsert with an empty patch rejects a record that the schema refuses', () =>
+  onOneNode(async ({ db }) => {
+    await tableOf(db).insert({ id });
+    const rows = tableOf(db, (row) => ({ ...row, age: Number(row.age) }));
+    await expect(rows.upsert('id', { id, age: 1 }, {})).rejects.toMatchObject({ code: 'invalid' });
   }));
 
 it('a patch wins over the retired value that it repeats', () =>

@@ -70,7 +70,7 @@ const kinds: Record<string, Kind> = {
   rewritten: {
     old: { tel: '2', phone: '1' },
     convert: (p) => ({ phone: p.tel ?? p.phone }),
-    expected: { phone: '2' },
+    expected: { tel: '2', phone: '1' },
     retired: 'tel',
     patch: { phone: '3' },
   },
@@ -145,8 +145,10 @@ function build(library: Library, { names, place, style, isPatched }: Program) {
   const stored = over({ id: 'a', name: 'old' }, ({ old }) => old);
   const patchOf = ({ patch }: Kind) => (isPatched && (style !== 'patch' || !place) ? patch : undefined);
   const edit = (row: Row) => over({ ...row, name: 'new' }, patchOf);
-  // A spread of the stored record patches each of its fields.
-  const repeated = (kind: Kind) => (style === 'spread' && kind === kinds.rewritten ? { phone: '1' } : {});
+  // A retired value stays beside a different successor, until a patch changes the top-level field of either.
+  const { rewritten } = kinds as { rewritten: Kind };
+  const changesInner = inner.includes(rewritten) && inner.some((kind) => patchOf(kind));
+  const settled = (kind: Kind) => (kind === rewritten && (patchOf(kind) || changesInner) ? { tel: undefined } : {});
   return {
     stored,
     oldSchema: schemaWith(() => ({})),
@@ -155,7 +157,7 @@ function build(library: Library, { names, place, style, isPatched }: Program) {
     retired: chosen.flatMap((kind) => (kind.retired ? place + kind.retired : [])),
     edit: { patch: { name: 'new', ...merged(top, patchOf) }, spread: edit(stored), function: edit }[style],
     isRefused: chosen.some((kind) => !kind.expected),
-    expected: over({ id: 'a', name: 'new' }, (kind) => ({ ...kind.expected, ...repeated(kind), ...patchOf(kind) })),
+    expected: over({ id: 'a', name: 'new' }, (kind) => ({ ...kind.expected, ...settled(kind), ...patchOf(kind) })),
   };
 }
 
@@ -252,6 +254,9 @@ it('a field is renamed while two releases write, and after a rollback', () =>
       expect(user.bio ?? user.about).toBe(text);
     }
     expect(await second.get('a')).toEqual({ id: 'a', about: text });
+    await first.update('a', { bio: 'last' });
+    expect(await second.sync({ backfill: true })).toMatchObject({ refused: ['a'] });
+    expect(await second.update('a', ({ bio }) => ({ about: bio }))).toEqual({ id: 'a', about: 'last' });
   }));
 
 it('a field is removed while two releases write, and after a rollback', () =>

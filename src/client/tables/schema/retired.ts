@@ -2,7 +2,7 @@
  * Fields that the schema has replaced or removed. Only the program can tell them from those of a newer release.
  *
  * Invariant: a retired value is dropped only from a record that the schema has accepted with it, and what the schema
- * has made of that value takes its place.
+ * has made of that value takes its place. It never replaces a stored value, unless a patch says so.
  */
 import type { Core } from '../../core/core.js';
 import type { AnyDefinition } from '../definition.js';
@@ -55,8 +55,50 @@ export async function successorsOf(
 }
 
 /** A record does not show which is newer: an old release may have written the retired value, or an update left it. */
-export const overriddenAmong = (successors: readonly Difference[]): Difference | undefined =>
-  successors.find(({ from }) => from !== undefined && from !== null);
+export const overrides = ({ from }: Difference): boolean => from !== undefined && from !== null;
+
+/** The values of one retired field, and the stored values that the schema would replace because of them. */
+export interface Conflict {
+  readonly retired: readonly Difference[];
+  readonly overridden: readonly Difference[];
+}
+
+export async function conflictsIn(
+  table: AnyDefinition,
+  input: Fields,
+  retired: readonly Difference[],
+  successors: readonly Difference[],
+): Promise<Conflict[]> {
+  const all = { retired, overridden: successors.filter(overrides) };
+  if (all.overridden.length === 0) return [];
+  const patterns = new Set(retired.map(({ path }) => patternOf(path)));
+  const conflicts: Conflict[] = [];
+  for (const pattern of patterns.size > 1 && patterns.size <= maxSuspects ? patterns : []) {
+    const values = retired.filter(({ path }) => patternOf(path) === pattern);
+    const others = retired.filter((value) => !values.includes(value));
+    const alone = withValues(input, others);
+    const ofAlone = await outputOf(table, alone);
+    const overridden = ofAlone ? (await successorsOf(table, alone, ofAlone, values)).filter(overrides) : [];
+    if (overridden.length > 0) conflicts.push({ retired: values, overridden });
+  }
+  // A successor may need several retired fields together.
+  const explained = new Set(conflicts.flatMap(({ overridden }) => overridden.map(({ path }) => `${path}`)));
+  return all.overridden.every(({ path }) => explained.has(`${path}`)) ? conflicts : [all];
+}
+
+export const withRetired = (record: Fields, conflicts: readonly Conflict[]): Fields =>
+  withValues(
+    record,
+    conflicts.flatMap(({ retired }) => retired.map(({ path, from }) => ({ path, to: from }))),
+  );
+
+/** A patch settles a conflict if it changes either side, or names only one. `{ ...record }` repeats both. */
+export function settles(patch: Fields, versions: readonly Fields[], { retired, overridden }: Conflict): boolean {
+  const fields = new Set([...retired, ...overridden].map(({ path }) => path[0]!));
+  const named = [...fields].filter((field) => Object.hasOwn(patch, field));
+  const isRepeated = (field: string | number) => versions.some((record) => isSameAt([field], patch, record));
+  return named.some((field) => named.length < fields.size || !isRepeated(field));
+}
 
 export function retiredAdvice(table: AnyDefinition, fields: Places): string {
   const line = declaration(
@@ -84,7 +126,8 @@ export async function warnIfConsumed(core: Core, table: AnyDefinition, input: Fi
   }
   core.warn(
     `the schema of the table ${table.name} makes ${JSON.stringify(patternOf(made.path))} from a field that it drops. ` +
-      `That field stays, and can override later updates; ${retiredAdvice(table, consumed.length > 0 ? consumed : kept)}`,
+      'That field stays, and can override later updates; ' +
+      retiredAdvice(table, consumed.length > 0 ? consumed : kept),
     `consumed field in ${table.name}`,
   );
 }
