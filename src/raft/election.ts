@@ -123,7 +123,7 @@ export class Election {
     const campaign = new Campaign(pre, transfer);
     this.#campaign = campaign;
     this.#timer.restart();
-    if (transfer) this.#timer.extend();
+    if (transfer) this.#timer.extend(this.#memberships.quorum.ids);
     if (!pre) this.#setTermAndVote(this.term + 1, this.#config.id);
     for (const id of this.#memberships.quorum.ids) if (id !== this.#config.id) this.#requestVote(campaign, id);
     this.#countVote(campaign, this.#config.id, true);
@@ -170,7 +170,7 @@ export class Election {
       assert(term === this.term, 'raft: a vote is granted for another term');
       this.#setTermAndVote(this.term, from);
       this.#timer.renew();
-      if (request.transfer) this.#timer.extend();
+      if (request.transfer) this.#timer.extend(this.#memberships.quorum.ids);
     }
     this.answerVote(request, granted);
   }
@@ -234,9 +234,10 @@ class ElectionTimer {
     this.#timeout = min + Math.floor(this.#config.random() * (max - min + 1));
   }
 
-  /** Adds the shortest timeout to this wait, so that a distant successor can finish its election undisturbed. */
-  extend(): void {
-    this.#elapsedTicks -= this.#config.electionTicks[0];
+  /** Adds two round trips to this wait, so that a distant successor can finish its election undisturbed. */
+  extend(voters: readonly NodeId[]): void {
+    const roundTripTicks = this.#config.roundTripTicks?.(voters) ?? Number.POSITIVE_INFINITY;
+    this.#elapsedTicks -= Math.min(Math.floor(2 * roundTripTicks), this.#config.electionTicks[0]);
   }
 
   /** Restarts the timer with the same timeout. */

@@ -241,6 +241,24 @@ it('a transfer to a frozen member holds writes back for only one election timeou
     expect(cluster.now - beganMs).toBeLessThan(500);
   }));
 
+it('a successor that dies in its election costs nearby members only one election timeout', () =>
+  withMembers(
+    async ({ cluster, leader, follower }) => {
+      await write(cluster, 2_000);
+      const raftOf = (node: SimNode) => runtimeOf(node).replica.raft!;
+      const { term } = raftOf(leader);
+      const others = cluster.nodes.filter((node) => node !== follower);
+      for (const { host } of others) cluster.world.network.between(host, follower.host, { ...calm, delayMs: [5, 5] });
+      void handOver(runtimeOf(leader).replica, follower.id, 1_000);
+      await cluster.until(() => others.every((node) => raftOf(node).term > term));
+      cluster.powerOff(follower);
+      const diedAt = cluster.now;
+      await cluster.until(() => others.some((node) => raftOf(node).role === 'candidate'));
+      expect(cluster.now - diedAt).toBeLessThan(1_500);
+    },
+    { options: { electionMs: [1_000, 1_400] } },
+  ));
+
 it('the last report of a dead member expires, and the exchange ends', () =>
   withMembers(async ({ cluster, leader, follower }) => {
     follower.slowDisk(500, 500);
