@@ -166,22 +166,18 @@ it('only the first repeated ids are named, and the others are counted', async ()
   expect(stderr).toContain('further ids are repeated in 480 rows, first in line 522');
 });
 
-it.skipIf(process.platform === 'win32')(
-  'an interrupted import counts all that it has written',
-  {
-    tags: 'slow',
-  },
-  async () => {
-    const { at, users } = await withUsers(1);
-    const child = spawn(process.execPath, [join(root, 'dist/cli/main.js'), ...load.split(' '), '--at', at]);
-    onTestFinished(() => void child.kill('SIGKILL'));
-    child.stdin.end(Array.from({ length: 100_000 }, (_, n) => `{"id":"${n}"}`).join('\n'));
-    const ended = Promise.all([readAll(child.stderr), once(child, 'exit')]);
-    while (!(await users.get('3000'))) expect(child.exitCode).toBeNull();
-    child.kill('SIGTERM');
-    const [stderr] = await ended;
-    // This write follows any batch that the node has received.
-    await users.delete('u0');
-    expect(stderr).toContain(`: ${(await users.count('id')).toLocaleString('en')} added before that`);
-  },
-);
+it('an interrupted import counts all that it has written', {
+  tags: 'slow',
+}, async () => {
+  const { at, users } = await withUsers(1);
+  const child = spawn(process.execPath, [join(root, 'dist/cli/main.js'), ...load.split(' '), '--at', at]);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  child.stdin.end(Array.from({ length: 100_000 }, (_, n) => `{"id":"${n}"}`).join('\n'));
+  const ended = Promise.all([readAll(child.stderr), once(child, 'exit')]);
+  while (!(await users.get('3000'))) expect(child.exitCode).toBeNull();
+  child.kill('SIGTERM');
+  const [stderr] = await ended;
+  // This write follows any batch that the node has received.
+  await users.delete('u0');
+  expect(stderr).toContain(`: ${(await users.count('id')).toLocaleString('en')} added before that`);
+});
