@@ -1,7 +1,7 @@
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { dataDirOfUp, nodeDirOf } from '../../src/cli/serve/data-directories.js';
+import { dataDirOfUp, misplacedDataWarning, nodeDirOf } from '../../src/cli/serve/data-directories.js';
 import { realDisk } from '../../src/env/real-disk.js';
 import { writeBootstrap } from '../../src/log/bootstrap-record.js';
 import { createMeta, IDENTITY_BYTES } from '../../src/log/meta.js';
@@ -67,4 +67,14 @@ describe('the default data directory of `up`', () => {
     makeCluster([1, 2, 3], [1, 2, 3]);
     expect(choose(3)).toEqual({ directory: join(root, 'up'), notices: [] });
   });
+});
+
+it("another program's file or directory named meta is not taken for a node's misplaced data", () => {
+  mkdirSync(join(root, 'role/meta'), { recursive: true });
+  mkdirSync(join(root, 'notes'));
+  writeFileSync(join(root, 'notes/meta'), 'the notes of another program');
+  expect(misplacedDataWarning(root)).toBeUndefined();
+  makeCluster([1], [1]);
+  renameSync(nodeDirOf(root, 1), join(root, 'copy'));
+  expect(misplacedDataWarning(root)).toContain(`${join(root, 'copy')} has a node's data`);
 });

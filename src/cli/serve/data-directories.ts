@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { realDisk } from '../../env/real-disk.js';
 import { readBootstrap } from '../../log/bootstrap-record.js';
-import { readMeta } from '../../log/meta.js';
+import { META_FILE, readMeta } from '../../log/meta.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { crc32c } from '../../store/crc32c.js';
 
@@ -39,13 +39,21 @@ function namesIn(directory: string): string[] {
   }
 }
 
+/** Other programs also have files with the name `META_FILE`. */
+function hasNodeData(directory: string): boolean {
+  try {
+    return readMeta(realDisk(), directory, crc32c) !== undefined;
+  } catch {
+    return false;
+  }
+}
+
 /** `cp -r` into a directory that exists puts the data one level too deep, and the node would start without them. */
 export function misplacedDataWarning(directory: string): string | undefined {
-  const hasData = (path: string): boolean => existsSync(join(path, 'meta'));
-  if (hasData(directory)) return undefined;
+  if (existsSync(join(directory, META_FILE))) return undefined;
   const parent = dirname(directory);
   const inside = namesIn(directory).flatMap((name) => (name.startsWith('damaged-') ? [] : join(directory, name)));
-  const found = [...inside, join(parent, basename(parent), basename(directory))].find(hasData);
+  const found = [...inside, join(parent, basename(parent), basename(directory))].find(hasNodeData);
   // The copy may be inside the new directory, and would be deleted with it.
   const remedy = `to use those, stop the node, move ${found} elsewhere, and only then replace ${directory} with it`;
   return found && `this node starts without data in ${directory}, but ${found} has a node's data; ${remedy}`;
