@@ -215,7 +215,7 @@ export function putRevision(stream: usize, to: u32, revision: u64, bytes: u32): 
   putNote(stream, to, REVISION, revision);
 }
 
-/** Begins a PAGE. The caller adds two outcomes for each row and one for the bound, of at most `bytes` bytes together. */
+/** Begins a PAGE. The caller adds two outcomes for each row and one for the bound: at most `bytes` bytes in all. */
 export function putPage(stream: usize, to: u32, revision: u64, isReverse: bool, rows: u32, bytes: u32): void {
   chainReserve(stream, 20 + bytes);
   putNote(stream, to | (u32(isReverse) << 24), PAGE, revision);
