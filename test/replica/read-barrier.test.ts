@@ -36,6 +36,7 @@ function setUp() {
     fake({
       options: { read: 'quorum', heartbeatMs: 100 },
       store,
+      log: { lastIndex: () => 0 },
       consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => asked.push(id) }) },
       applier: { canServeRead: (index) => index <= store.applied, awaitsChain: false },
       meters: { read() {} },

@@ -170,6 +170,7 @@ describe('unread replies', () => {
         applier: { canServeRead: (index) => index <= store.applied, awaitsChain: false },
         options: { read: 'quorum', heartbeatMs: 100 },
         store,
+        log: { lastIndex: () => 0 },
         consensus: { raftForInput: () => ({ leader: 1, readIndex: (id) => reads.onReadIndex(id, 0, undefined) }) },
         meters: { read() {} },
         passingTime: { maxAgeMs: 100, requestRecentEntry() {} },
