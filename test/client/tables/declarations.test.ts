@@ -45,6 +45,23 @@ it('one unsettled record does not block updates of others', () =>
     expect(await rows.update(id, { tags: ['go', 'go', 'C'] })).toEqual({ id, tags: ['go', 'c'] });
   }));
 
+it.each([{}, { computed: [] }])('a patch cannot start a conversion that every run repeats, with %j', (declared) =>
+  onOneNode(async ({ db }) => {
+    const convert = (row: Row) => ({ id, prices: (row.prices as number[]).map((x, at) => (at > 0 ? x * 100 : x)) });
+    const rows = tableOf(db, convert, declared);
+    await rows.insert({ id, prices: [1] });
+    await expect(rows.update(id, { prices: [2, 1] })).rejects.toThrow('prices.1: the schema changes its own output');
+    expect(await rows.get(id)).toEqual({ id, prices: [1] });
+  }));
+
+it.each([{}, { computed: [] }])('a patch may cause a clean-up that settles on its second run, with %j', (declared) =>
+  onOneNode(async ({ db }) => {
+    const convert = (row: Row) => ({ id, tags: [...new Set(row.tags as string[])].map((tag) => tag.toLowerCase()) });
+    const rows = tableOf(db, convert, declared);
+    await rows.insert({ id, tags: ['go'] });
+    expect(await rows.update(id, { tags: ['go', 'go', 'Go'] })).toEqual({ id, tags: ['go', 'go'] });
+  }));
+
 let tokens = 0;
 it.each<[string, () => unknown]>([
   ['UUID', randomUUID],
