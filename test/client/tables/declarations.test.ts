@@ -62,6 +62,15 @@ it.each([{}, { computed: [] }])('a patch may cause a clean-up that settles on it
     expect(await rows.update(id, { tags: ['go', 'go', 'Go'] })).toEqual({ id, tags: ['go', 'go'] });
   }));
 
+it('advice names a bounded number of fields', () =>
+  onOneNode(async ({ db, warnings }) => {
+    const fields = Object.fromEntries(Array.from({ length: 3_000 }, (_, n) => [`field${n}`, 1]));
+    await tableOf(db).insert({ id, ...fields });
+    await tableOf(db, (row) => ({ id, hasFields: row.hasFields ?? Object.keys(row).length > 1 })).update(id, {});
+    expect(warnings).toContainEqual(expect.stringContaining('"field31", /* and 2968 more */]'));
+    expect(warnings.join().length).toBeLessThan(2_000);
+  }));
+
 let tokens = 0;
 it.each<[string, () => unknown]>([
   ['UUID', randomUUID],
