@@ -161,10 +161,11 @@ async function drain(output: NodeJS.WriteStream): Promise<void> {
 
 /** Waits until stdout is flushed. Resolves with `exitCode`, or with the error exit code if the output was lost. */
 export async function flushOutput(exitCode: number): Promise<number> {
+  // The cause of a failure waits for a terminal that Ctrl-S has stopped.
+  const hasCause = hasPrintedCause || (printsResult && exitCode === errorCode);
+  if (hasCause && process.stderr.isTTY) await drain(process.stderr);
   if (!printsResult) return exitCode;
   await drain(process.stdout);
-  // The cause of a failure waits for a terminal that Ctrl-S has stopped.
-  if ((hasPrintedCause || exitCode === errorCode) && process.stderr.isTTY) await drain(process.stderr);
   // A stream reports its error some ticks after the write.
   await new Promise((resolve) => setImmediate(resolve));
   if (exitCode !== 0 || outputError === undefined) return exitCode;

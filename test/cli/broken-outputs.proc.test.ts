@@ -1,4 +1,5 @@
 /** Each long-running command goes on working, and stops on request, after its outputs have vanished or blocked. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -19,6 +20,7 @@ import { childrenOf, isRunning, PseudoTerminal } from './pseudo-terminal.js';
 
 const script = fileURLToPath(new URL('break-outputs.py', import.meta.url));
 const slow = { tags: ['slow'] };
+const [ctrlS, ctrlQ] = ['\x13', '\x11'];
 
 function newDirectory(): string {
   const directory = temporaryDirectory();
@@ -125,7 +127,6 @@ describe.each(['closed terminal', 'stopped terminal', 'closed pipe', 'full pipe'
 
 it('lock explains its exit code when a stopped terminal resumes', slow, async () => {
   const { address } = await oneNode();
-  const [ctrlS, ctrlQ] = ['\x13', '\x11'];
   const holder = new Program(['lock', 'a', '--at', address, '--', 'sh', '-c', 'echo locked; exec sleep 600']);
   onTestFinished(async () => void (await holder.finish(0)));
   await until('the lock is held', hangMs, () => holder.stdout.includes('locked'));
@@ -138,6 +139,26 @@ it('lock explains its exit code when a stopped terminal resumes', slow, async ()
   await runProgram(['lock', 'a', '--at', address, '--', 'true']);
   terminal.type(ctrlQ);
   expect([await terminal.exited, terminal.output]).toEqual([127, expect.stringContaining('not found')]);
+});
+
+it('up explains a failure after its start when a stopped terminal resumes', slow, async () => {
+  const taken = await oneNode();
+  const directory = newDirectory();
+  const args = ['up', '--ports', `${await freePort()}`, '--data-dir', directory, '--ui', '--ui-port', `${taken.port}`];
+  const terminal = new PseudoTerminal(
+    args,
+    {},
+    undefined,
+    (command) => `echo reads$?; read; exec ${command} </dev/null`,
+  );
+  onTestFinished(() => terminal.kill());
+  await until('the shell waits for a line', hangMs, () => terminal.output.includes('reads0'));
+  terminal.type(`${ctrlS}\n`);
+  const nodes = () => childrenOf(terminal.child.pid!).flatMap(childrenOf);
+  await until('the node has started', hangMs, () => existsSync(join(directory, 'node-1')));
+  await until('the node has stopped', hangMs, () => nodes().length === 0);
+  terminal.type(ctrlQ);
+  expect([await terminal.exited, terminal.output]).toEqual([1, expect.stringContaining('in use')]);
 });
 
 it('import --follow restores the terminal if it is ended at its question', slow, async () => {
