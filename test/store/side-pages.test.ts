@@ -167,6 +167,19 @@ test.each([
   expect(contentOf(harness.take(slot).split('\n')[1]!).entries).toHaveLength(10);
 });
 
+test('a page is not refused with the write before it when the disks are full', () => {
+  const { harness, slot, send } = started();
+  send(['SET i/a a', 'SET r/a A']);
+  harness.store.acceptOnlyDeletions(true);
+  harness.feed(slot, `DEL r/a\n${page()}\n`);
+  harness.ingest();
+  harness.store.giveUpOpen('disk-full');
+  harness.run();
+  const [refusal, reply] = harness.take(slot).split('\n');
+  expect(refusal).toMatch(/^ERR disk-full/);
+  expect(reply).toContain('"entries":[["i/a","A"]]');
+});
+
 test('an entry takes a bounded number of pages, and the others follow it', () => {
   const { harness, send } = started();
   send([`SET r/a ${'v'.repeat(5_000)}`, ...Array.from({ length: 20 }, (_, n) => `SET i/${n} a`)]);

@@ -211,7 +211,7 @@ export class ClusterSpace {
 
   /** Called when the accepted sizes or `isCutOff` change. */
   #onAcceptanceChanged(): void {
-    this.#replica.store.acceptOnlyDeletions(this.refuses === 'data');
+    this.#replica.store.acceptOnlyDeletions(this.refuses !== undefined);
     this.#replica.wake();
   }
 

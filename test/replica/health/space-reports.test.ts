@@ -16,6 +16,7 @@ beforeEach(() => {
 class Member {
   leader = 0;
   term = 0;
+  isStoreRestricted = false;
   readonly id: number;
   readonly freeSpace: ClusterSpace;
 
@@ -40,7 +41,7 @@ class Member {
           reads: {},
         },
         log: { freeSpace: { entryBytes: bytes, deletionBytes: bytes } },
-        store: { applied: 0, acceptOnlyDeletions: () => {} },
+        store: { applied: 0, acceptOnlyDeletions: (on) => void Object.assign(this, { isStoreRestricted: on }) },
       }),
     );
   }
@@ -64,6 +65,13 @@ function deliver(...members: Member[]): number {
 const entry = new Uint8Array(100_000);
 
 describe('reports of free space', () => {
+  it('restrict the store also when there is no space for deletions, so that pages do not join refused entries', () => {
+    const [one, two] = [new Member(1, 0), new Member(2, 0)];
+    for (const member of [one, two]) member.follow(1, 1);
+    deliver(one, two);
+    expect([two.freeSpace.refuses, two.isStoreRestricted]).toEqual(['all', true]);
+  });
+
   it('are resent every second in case they were lost, even when there is space for small entries', () => {
     const [one, two] = [new Member(1, 65_536), new Member(2, 65_536)];
     for (const member of [one, two]) member.follow(1, 1);
