@@ -35,9 +35,8 @@ async function onNewCluster(fleet: Fleet, server: ServiceName, load: Load): Prom
   return runRepeatedly(server, (await fleet.get(server)).service.targets, load);
 }
 
-/** The new leader has followed the same load, but has not led or served a client. */
+/** Uses the cluster of the row before. Its new leader has followed the same load, but has served no client. */
 async function afterFailover(fleet: Fleet, server: ServiceName): Promise<ColdFigures> {
-  await onNewCluster(fleet, server, oneClient);
   const { targets, pids } = (await fleet.get(server)).service;
   process.kill(pids[0]!, 'SIGKILL');
   return runRepeatedly(server, [await newLeader(server, targets.slice(1))], oneClient);
@@ -45,8 +44,8 @@ async function afterFailover(fleet: Fleet, server: ServiceName): Promise<ColdFig
 
 const rows: Readonly<Record<string, (fleet: Fleet, server: ServiceName) => Promise<ColdFigures>>> = {
   'new cluster: 1,500 SETs, 1 client': (fleet, server) => onNewCluster(fleet, server, oneClient),
-  'new cluster: 15,000 HSETs, 50 clients': (fleet, server) => onNewCluster(fleet, server, manyClients),
   'new leader: 1,500 SETs, 1 client': afterFailover,
+  'new cluster: 15,000 HSETs, 50 clients': (fleet, server) => onNewCluster(fleet, server, manyClients),
 };
 
 export const cold: Scenario = {
@@ -58,8 +57,13 @@ export const cold: Scenario = {
     const titles = sides.map(({ title }) => title);
     const firstRuns = [['the first run', ...titles]];
     const shares = [['its rate, relative to the fifth run', ...titles]];
-    for (const [title, measure] of Object.entries(rows)) {
-      const medians = await measureAlternately(sides, rounds, ({ server }) => measure(fleet, server));
+    const names = Object.keys(rows);
+    const cells = sides.flatMap(({ server, title }) =>
+      names.map((row) => ({ server, row, title: `${title}: ${row}` })),
+    );
+    const all = await measureAlternately(cells, rounds, ({ server, row }) => rows[row]!(fleet, server));
+    for (const title of names) {
+      const medians = all.filter((_, i) => cells[i]!.row === title);
       firstRuns.push([title, ...medians.map((one) => `${medianRateText(one, 'rate')}, ${latencyText(one)}`)]);
       shares.push([title, ...medians.map(({ share, spread }) => share.toFixed(2) + spreadText(spread.share))]);
     }
