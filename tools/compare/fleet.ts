@@ -46,8 +46,8 @@ export interface DelayedService extends Service {
 
 export class Fleet {
   readonly #site: Site;
-  /** Servers with delays, and their relays. */
-  readonly #delayedServices: Service[] = [];
+  /** Servers with delays or flags of their own, and relays. */
+  readonly #extraServices: Service[] = [];
   readonly #running = new Map<ServiceName, Service>();
   #nextPort: number | undefined;
 
@@ -71,13 +71,21 @@ export class Fleet {
   async delayed(name: ServiceName, delays: Delays): Promise<DelayedService> {
     const route = async (to: readonly number[]) => {
       const from = await this.#ports(to.length);
-      this.#delayedServices.push(await startRelay(delays, from, to));
+      this.#extraServices.push(await startRelay(delays, from, to));
       return from;
     };
     const service = await this.#start(name, { ...this.#site, route, start: onSlowDisk(delays) });
-    this.#delayedServices.push(service);
+    this.#extraServices.push(service);
     const ports = await route(service.targets.map(({ port }) => port));
     return { ...service, remote: service.targets.map((target, i) => ({ ...target, port: ports[i]! })) };
+  }
+
+  /** Starts servers with further flags. They run until the next `stopAllExcept`. */
+  async withFlags(name: ServiceName, flags: readonly string[]): Promise<Service> {
+    const start: Site['start'] = (command, args, ...rest) => Program.start(command, [...args, ...flags], ...rest);
+    const service = await this.#start(name, { ...this.#site, start });
+    this.#extraServices.push(service);
+    return service;
   }
 
   /** Returns a service, starting it if necessary. */
@@ -91,7 +99,7 @@ export class Fleet {
 
   /** Stops all servers except these. */
   async stopAllExcept(names: ReadonlySet<ServiceName>): Promise<void> {
-    for (const service of this.#delayedServices.splice(0).reverse()) await service.stop();
+    for (const service of this.#extraServices.splice(0).reverse()) await service.stop();
     for (const [name, service] of [...this.#running]) {
       if (names.has(name)) continue;
       this.#running.delete(name);

@@ -1,8 +1,8 @@
 /**
  * The latency of SET at a fixed rate, while all three members write a snapshot to the disk that has their logs.
  *
- * Our nodes take one when their log has grown enough. The second would need twice the data in new entries, so every
- * round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each member.
+ * Our nodes take their first one when the log is a little larger than the data. The second would need twice the data in
+ * new entries, so every round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each member.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -13,7 +13,6 @@ import { type Service, withDirectory } from '../../../src/bench/program.js';
 import { requestOf } from '../../../src/bench/protocols/protocol.js';
 import { Values } from '../../../src/bench/workload.js';
 import { formatAddress } from '../../../src/client/address.js';
-import { respRequest } from '../../../src/protocol/resp-client.js';
 import type { Fleet, ServiceName } from '../fleet.js';
 import { figure } from '../text.js';
 import { measureAlternately, type Scenario } from './scenario.js';
@@ -26,6 +25,8 @@ const loadingClients = 32;
 /** The measured load runs this long before the snapshot, so that new nodes are warm. */
 const leadMs = 5_000;
 const pollMs = 20;
+/** The log size that causes our snapshot, relative to the size of the values. */
+const logShare = 1.125;
 
 function largeWrites(server: ServiceName, keys: number): Writes {
   const protocol = protocolFor(server);
@@ -37,13 +38,6 @@ function largeWrites(server: ServiceName, keys: number): Writes {
   };
 }
 
-/** SETRANGE makes a large value from a short entry, so the load itself causes no snapshot. */
-function paddedWrites(): Writes {
-  let sent = 0;
-  const request = () => respRequest(['SETRANGE', `large:${sent++}`, `${valueBytes - 1}`, 'x']);
-  return { protocol: 'resp', next: () => ({ bytes: Buffer.from(request(), 'latin1'), count: 1, gets: 0 }) };
-}
-
 const load = ({ targets }: Service, writes: Writes, shouldSend: (sent: number) => boolean) =>
   writeWhile(targets.slice(0, 1), loadingClients, writes, shouldSend);
 
@@ -53,7 +47,9 @@ const countFiles = ({ directory, targets }: Service, suffix: string): number =>
 
 /** Overwrites values until a snapshot begins. Resolves when every node has finished one. */
 async function causeSnapshots(service: Service, writes: Writes, begin: () => void): Promise<void> {
-  await load(service, writes, () => countFiles(service, '.snap') + countFiles(service, '.snap.tmp') === 0);
+  const hasBegun = () => countFiles(service, '.snap') + countFiles(service, '.snap.tmp') > 0;
+  if (hasBegun()) throw new Error('a node has begun its snapshot before the measurement');
+  await load(service, writes, () => !hasBegun());
   begin();
   while (countFiles(service, '.snap') < service.targets.length) await sleep(pollMs);
 }
@@ -73,8 +69,9 @@ async function saveEtcdSnapshots({ targets }: Service, begin: () => void): Promi
 
 async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
   await fleet.stopAllExcept(new Set(['etcd']));
-  const { service } = await fleet.get(server);
-  if (server !== 'etcd') await load(service, paddedWrites(), (sent) => sent < keys);
+  const flags = ['--snapshot-log-bytes', `${logShare * keys * valueBytes}`];
+  const service = server === 'etcd' ? (await fleet.get(server)).service : await fleet.withFlags(server, flags);
+  if (server !== 'etcd') await load(service, largeWrites(server, keys), (sent) => sent < keys);
   let startedAt = 0;
   const figures = await writeAtRate(service.targets, clients, smallWrites(server, 'SET'), rate, async (measure) => {
     const begin = (): void => {
