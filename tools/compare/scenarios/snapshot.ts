@@ -1,8 +1,9 @@
 /**
  * The latency of SET at a fixed rate, while all three members write a snapshot to the disk that has their logs.
  *
- * Our nodes take their first one when the log is a little larger than the data. The second would need twice the data in
- * new entries, so every round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each member.
+ * Our nodes take their first one when the log is a little larger than the data. The second would need twice the data
+ * in new entries, so every round starts a new cluster. etcd writes none by itself, so `etcdctl` saves one from each
+ * member.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
