@@ -230,11 +230,17 @@ it('a hung disk stays named while nothing is written', () =>
     expect(namedMembers(cluster)).toBe(`${follower.id}`);
   }));
 
-it('a transfer to a frozen member holds writes back for only one election timeout', () =>
+it.each([0, 4])('a transfer to a frozen member holds writes for one election timeout, after %i freezes', (freezes) =>
   withMembers(async ({ cluster, leader, follower }) => {
     const db = cluster.db({ nodes: [leader] });
+    for (let n = 0; n < freezes; n++) {
+      follower.host.pause();
+      await cluster.sleep(1_300);
+      follower.host.resume();
+      await cluster.sleep(200);
+    }
     follower.host.pause();
-    await cluster.sleep(1_400);
+    await cluster.sleep(freezes > 0 ? 0 : 1_400);
     const beganMs = cluster.now;
     expect(runtimeOf(leader).replica.consensus.transfer(follower.id)).toBeUndefined();
     await db.set('k', 'v');
