@@ -71,6 +71,22 @@ it('advice names a bounded number of fields', () =>
     expect(warnings.join().length).toBeLessThan(2_000);
   }));
 
+it('only the update that warns runs the schema to find the consumed fields', () =>
+  onOneNode(async ({ db, warnings }) => {
+    const fields = Object.fromEntries(Array.from({ length: 100 }, (_, n) => [`field${n}`, 1]));
+    await Promise.all(['a', 'b'].map((id) => tableOf(db).insert({ id, ...fields })));
+    let runs = 0;
+    const rows = tableOf(db, (row) => {
+      runs++;
+      return { id: row.id, hasFields: row.hasFields ?? Object.keys(row).length > 1 };
+    });
+    await rows.update('a', {});
+    expect(warnings).toContainEqual(expect.stringContaining('from a field that it drops'));
+    runs = 0;
+    await rows.update('b', {});
+    expect(runs).toBeLessThanOrEqual(3);
+  }));
+
 let tokens = 0;
 it.each<[string, () => unknown]>([
   ['UUID', randomUUID],

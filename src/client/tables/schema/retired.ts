@@ -115,7 +115,8 @@ const maxSuspects = 32;
 
 /** Warns if the output depends on `kept`, the values that the schema drops and that stay in the record. */
 export async function warnIfConsumed(core: Core, table: AnyDefinition, input: Fields, output: Fields, kept: Places) {
-  const made = kept.length > 0 && (await madeFrom(table, input, output, kept));
+  const kind = `consumed field in ${table.name}`;
+  const made = !core.hasJustWarned(kind) && (await madeFrom(table, input, output, kept));
   if (!made) return;
   // Advice to retire a newer release's field would lose its values.
   const consumed = [];
@@ -128,7 +129,7 @@ export async function warnIfConsumed(core: Core, table: AnyDefinition, input: Fi
     `the schema of the table ${table.name} makes ${JSON.stringify(patternOf(made.path))} from a field that it drops. ` +
       'That field stays, and can override later updates; ' +
       retiredAdvice(table, consumed.length > 0 ? consumed : kept),
-    `consumed field in ${table.name}`,
+    kind,
   );
 }
 
