@@ -52,6 +52,7 @@ it.each<[RegExp, string | Buffer]>([
   [/line 3: a quote is not closed/, 'id,a\n1,x\n2,"y\n3,z'],
   [/line 3: this row repeats the header/, 'id,a\n1,x\nid,a'],
   [/line 2: .*"n" should have a number/, 'id;n:number\n1;1,5'],
+  [/line 2: .*"note" should have JSON, in which text needs double quotes/, 'id,note:json\n1,bye'],
   [/line 2: 1.234 .* is ambiguous/, 'id;n:number\n1;1.234'],
   [/line 2: .*too many digits/, 'id,n:number\n1,9007199254740993'],
   [/line 2: a record may have 256 KiB/, `id,a\n1,"${'x'.repeat(3_000_000)}`],
