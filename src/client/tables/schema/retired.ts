@@ -116,7 +116,7 @@ const maxSuspects = 32;
 /** Warns if the output depends on `kept`, the values that the schema drops and that stay in the record. */
 export async function warnIfConsumed(core: Core, table: AnyDefinition, input: Fields, output: Fields, kept: Places) {
   const kind = `consumed field in ${table.name}`;
-  const made = !core.hasJustWarned(kind) && (await madeFrom(table, input, output, kept));
+  const made = kept.length > 0 && !core.hasJustWarned(kind) && (await madeFrom(table, input, output, kept));
   if (!made) return;
   // Advice to retire a newer release's field would lose its values.
   const consumed = [];
