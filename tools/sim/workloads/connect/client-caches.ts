@@ -148,8 +148,14 @@ export class ClientCaches {
 
   async #getOrSet(client: Client, key: string): Promise<void> {
     const [began, errors] = [this.#now, errorsOf(client)];
-    const compute = () => this.#compute(client, key, errorsOf(client) > errors);
+    let hasComputed = false;
+    const compute = () => {
+      hasComputed = true;
+      return this.#compute(client, key, errorsOf(client) > errors);
+    };
     this.#check(client, key, began, await client.cache.getOrSet(key, compute).catch(ignoreComputeError));
+    // A stale value is stored as its computation ends. A check at a random time rarely sees it before a reader.
+    if (hasComputed) await this.#checkStored(client, key);
   }
 
   /** The second read must not share the first, although the write between them has no reply yet. */
