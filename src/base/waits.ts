@@ -3,6 +3,8 @@ export interface Wait {
   /** The third longest, so that one stall does not count. */
   readonly often: number;
   readonly longest: number;
+  /** The longer of the last two, or one that has not ended. It shows whether a delay persists. */
+  readonly latest: number;
   /** The shortest ever seen. For a link, this is its distance. */
   readonly base: number;
 }
@@ -22,9 +24,9 @@ export class Waits {
 
   /** `unfinishedMs` is the age of a wait that has not ended. */
   summary(unfinishedMs = 0): Wait {
-    const [longest = 0, , often = 0] = [...this.#recent, Math.max(0, unfinishedMs)]
-      .map(Math.ceil)
-      .sort((a, b) => b - a);
-    return { often, longest, base: Math.ceil(this.#base ?? 0) };
+    const waits = [...this.#recent, Math.max(0, unfinishedMs)].map(Math.ceil);
+    const latest = Math.max(...waits.slice(-3));
+    const [longest = 0, , often = 0] = waits.sort((a, b) => b - a);
+    return { often, longest, latest, base: Math.ceil(this.#base ?? 0) };
   }
 }

@@ -76,8 +76,10 @@ export class SlowLeader {
     const trouble = comparison.troubleOf(id);
     if (trouble?.kind !== 'majority') return;
     const { ms } = trouble;
+    // A verdict outlasts its cause by seconds. A handover for a delay that has ended would only use up the next one.
+    const presentMs = Math.min(ms, comparison.toMajority(id, 'latest'));
     const peer = this.#transfer(
-      (to) => this.#isEligible(to, comparison) && isClearlyLonger(ms, comparison.toMajority(to, 'longest')),
+      (to) => this.#isEligible(to, comparison) && isClearlyLonger(presentMs, comparison.toMajority(to, 'longest')),
     );
     const text = `this node is slow: transferring leadership to node ${peer}`;
     if (peer) options.log('warn', text, { event: 'leader.slow', ms, peer });

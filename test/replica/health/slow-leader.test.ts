@@ -4,7 +4,7 @@ import { Comparison, type Vitals } from '../../../src/replica/health/comparison.
 import { SlowLeader, type SlowLeaderHost } from '../../../src/replica/health/slow-leader.js';
 import { fake } from '../../support/fake.js';
 
-const wait = (ms: number) => ({ often: ms, longest: ms, base: 1 });
+const wait = (ms: number) => ({ often: ms, longest: ms, latest: ms, base: 1 });
 const links = (ms: number) => ({ 1: wait(ms), 2: wait(ms), 3: wait(ms) });
 const healthy: Vitals = { links: links(1), disk: wait(1), lastWriteMs: 1, busyMs: 0, hasYielded: false };
 const comparisonOf = (...vitals: readonly Vitals[]) =>

@@ -124,6 +124,18 @@ it('one stall of the leader is no fault', () =>
     { options: { electionMs: [3_000, 4_000] } },
   ));
 
+it.each([1_500, 2_500])('a delay of %i ms causes no handover, so one is left for a lasting fault', (ms) =>
+  withMembers(async ({ cluster, leader }) => {
+    const heal = latePackets(120)(cluster, leader);
+    await cluster.sleep(ms);
+    heal();
+    await write(cluster, 20_000);
+    expect([handovers(cluster), await cluster.leader()]).toEqual([0, leader]);
+    latePackets(120)(cluster, leader);
+    await write(cluster, 10_000);
+    expect(await cluster.leader()).not.toBe(leader);
+  }));
+
 it.each([
   1, 2, 3, 4, 5,
 ])('a member at a round trip of 500 ms takes the leadership, keeps it and returns it (%i)', (seed) =>
@@ -175,7 +187,7 @@ it('a leader with a slow disk hands over to peers that report nothing', () =>
 
 it('a malformed report is ignored', () =>
   withMembers(async ({ cluster, leader, follower }) => {
-    const disk = { often: 900, longest: 900, base: 1 };
+    const disk = { often: 900, longest: 900, latest: 900, base: 1 };
     const valid = { links: { 1: disk }, disk, lastWriteMs: 900, busyMs: 0, hasYielded: false };
     const changes = [{ links: null }, { links: { 1: null } }, { disk: { ...disk, often: '9' } }, { busyMs: -1 }];
     for (const json of ['', '{', 'null', '[]', ...changes.map((change) => JSON.stringify({ ...valid, ...change }))]) {
