@@ -4,7 +4,7 @@ import { defineTable, unchecked } from '../../src/client/client.js';
 import type { Db, DbOptions } from '../../src/client/db/db.js';
 import { calm } from '../../src/sim/network.js';
 import type { SimCluster } from '../../src/sim/sim.js';
-import { latePackets } from '../../tools/sim/faults/slow-members.js';
+import { latePackets, slowdowns } from '../../tools/sim/faults/slow-members.js';
 import { collect, inCluster, redis, tapped } from './coordination/support.js';
 
 async function onFollower(cluster: SimCluster, options: DbOptions = {}) {
@@ -91,6 +91,28 @@ it('an idle watch moves with its client, but a subscription stays and misses not
     let published = 0;
     await repeat(cluster, 12_000, () => Promise.all([db.get('k'), other.publish('news', `${published++}`)]));
     expect([polling.size, items.length - initialCount]).toEqual([2, published]);
+  }));
+
+it('an idle watch asks nothing, once it has received its last change', () =>
+  inCluster(async (cluster) => {
+    const { db, other, questions } = await onFollower(cluster);
+    const { items } = collect(db.watch('k'));
+    await repeat(cluster, 2_000, () => other.set('k', 'v'));
+    await cluster.sleep(12_000);
+    const before = questions();
+    await cluster.sleep(120_000);
+    expect([items.length > 0, questions() - before]).toEqual([true, 0]);
+  }));
+
+it.each(['late packets', 'a slow disk', 'a hung disk'] as const)('an idle watch alone leaves a node with %s', (name) =>
+  inCluster(async (cluster) => {
+    const { db, other, node, wires } = await onFollower(cluster);
+    collect(db.watch('idle'));
+    await cluster.sleep(12_000);
+    slowdowns[name](cluster, node);
+    await repeat(cluster, 14_000, () => other.set('k', 'v'));
+    const used = wires.filter(({ heardMs }) => heardMs > cluster.now - 2_000).map(({ address }) => address.host);
+    expect([used.length, used.includes(node.host.name)]).toEqual([1, false]);
   }));
 
 it('asks nothing while replies are prompt, and rarely if they are always late', () =>

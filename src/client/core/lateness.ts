@@ -2,7 +2,7 @@
  * Times one connection's replies, one at a time, and decides when to ask the node whether it is slow. The client cannot
  * tell that itself: a late reply may come from its own event loop, from distance, or from load on the whole cluster.
  *
- * Invariant: calls with prompt replies cause no further request.
+ * Invariant: calls with prompt replies, and idle long polls with prompt pings, cause no further request.
  */
 import { type FoundNode, slowMsIn } from './greeting.js';
 import type { Placement } from './placement.js';
@@ -10,7 +10,7 @@ import type { Placement } from './placement.js';
 const lateMs = 40;
 /** STATUS waits for the calls before it. So the longer all replies have been late, the more rarely it is sent. */
 const pauseShare = 1 / 8;
-/** Long polls always ask this often, because a late change looks like no change. */
+/** Long polls that deliver changes ask this often, because they cannot be timed. An idle one is timed by its pings. */
 const maxPauseMs = 10_000;
 
 export class Lateness {
@@ -28,6 +28,8 @@ export class Lateness {
   #promptAtMs: number;
   #askedAtMs: number;
   #isDenied = false;
+  /** Whether a reply has come while no request was being timed, since the last reply to STATUS. */
+  #hasUntimedReply = false;
 
   constructor(placement: Placement, node: FoundNode) {
     this.#placement = placement;
@@ -44,6 +46,7 @@ export class Lateness {
   }
 
   onReply(request: unknown): void {
+    this.#hasUntimedReply ||= this.#timed === undefined;
     if (this.#timed === undefined) return;
     const nowMs = this.#node.wire.heardMs;
     this.#silenceMs = Math.max(this.#silenceMs, nowMs - this.#heardMs);
@@ -58,7 +61,7 @@ export class Lateness {
   /** `isBusy`: replies are outstanding, so STATUS would hold the next calls back for a round trip. */
   shouldAsk(nowMs: number, isPolling: boolean, isBusy: boolean): boolean {
     const isLate = this.#waitedMs >= lateMs;
-    if (this.#isDenied || !(isLate || isPolling)) return false;
+    if (this.#isDenied || !(isLate || (isPolling && this.#hasUntimedReply))) return false;
     const isUrgent = isLate && (!isBusy || this.#node.slowMs || this.#silenceMs >= 2 * this.#shortestMs + lateMs);
     const pauseMs = isUrgent ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
     if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
@@ -73,5 +76,6 @@ export class Lateness {
     this.#isDenied = reply.startsWith('ERR denied');
     this.#waitedMs = 0;
     this.#silenceMs = 0;
+    this.#hasUntimedReply = false;
   }
 }
