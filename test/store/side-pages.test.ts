@@ -10,8 +10,9 @@ interface Page {
   readonly next: string | null;
 }
 
-function started(options: { arenas?: typeof spillAll } = {}) {
+function started(options: { arenas?: typeof spillAll } = {}, batchesPages = true) {
   const harness = new Harness(new WasmStore({ ...testOptions(), ...options }, 'debug'));
+  if (batchesPages) harness.store.batchPages!();
   const slot = harness.open();
   const send = (lines: readonly string[], from = slot) =>
     harness
@@ -167,10 +168,13 @@ test.each([
   expect(contentOf(harness.take(slot).split('\n')[1]!).entries).toHaveLength(10);
 });
 
-test('a page is not refused with the write before it when the disks are full', () => {
-  const { harness, slot, send } = started();
+test.each([
+  ['by default, as the disks become full', false],
+  ['with batching, once they are full', true],
+])('a page is not refused with the write before it: %s', (_, batchesPages) => {
+  const { harness, slot, send } = started({}, batchesPages);
   send(['SET i/a a', 'SET r/a A']);
-  harness.store.acceptOnlyDeletions(true);
+  harness.store.acceptOnlyDeletions(batchesPages);
   harness.feed(slot, `DEL r/a\n${page()}\n`);
   harness.ingest();
   harness.store.giveUpOpen('disk-full');
