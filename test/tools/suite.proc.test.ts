@@ -48,8 +48,9 @@ function setUp() {
     writeFileSync(join(cwd, path), text);
   };
   for (const [path, text] of Object.entries(files)) write(path, text);
-  const commit = 'git init -q && git add . && git -c user.name=a -c user.email=a@example.com commit -qm a';
-  execFileSync('sh', ['-c', commit], { cwd });
+  const commit = (prelude: string) =>
+    execFileSync('sh', ['-c', `${prelude} && git -c user.name=a -c user.email=a@example.com commit -qm a`], { cwd });
+  commit('git init -q && git add .');
 
   function start(
     stages: readonly object[],
@@ -71,7 +72,7 @@ function setUp() {
     return { child, ended };
   }
   const run = (...args: Parameters<typeof start>) => start(...args).ended;
-  return { cwd, read, write, start, run };
+  return { cwd, read, write, commit, start, run };
 }
 
 it('a run that passes replaces its section of the page, and the next run begins afresh', async () => {
@@ -192,6 +193,17 @@ it('a pass is repeated on another version of Node.js, and after a change of unco
   expect((await run(seeded)).ran).toBe('a b');
   write('.ci/results/full.json', read('.ci/results/full.json').replaceAll(`"${process.versions.node}"`, '"2.0.0"'));
   expect((await run(seeded)).ran).toBe('a b');
+});
+
+it('a run resumes from committed results, and the page names both machines', async () => {
+  const { read, write, commit, run } = setUp();
+  const stages = [stage('a'), stage('b')];
+  await run(stages, { args: ['a'] });
+  write('.ci/results/full.json', read('.ci/results/full.json').replace(/"machine": ".*"/, '"machine": "another"'));
+  commit('git add --force .ci/results');
+  const { code, ran, page } = await run(stages);
+  expect([code, ran]).toEqual([0, 'b']);
+  expect(page).toMatch(/Version 1\.2\.3 passed on [\d-]+\.\n\n\| the run.*\| machine \| another; \w+, \d+ cores/s);
 });
 
 it('the page names the Node.js of a search and its unjudged scenarios, and keeps the figures of an older record', async () => {

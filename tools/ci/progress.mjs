@@ -1,8 +1,16 @@
 /** Keeps the seed of a suite and the attempts of its stages until it has passed, so that a later run resumes. */
+import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { rmSync } from 'node:fs';
+import { availableParallelism, cpus, totalmem, type } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
 import { hasFailed, hashCode, hasUncommittedCode, readJson, recordPath, writeJson } from './records.mjs';
+
+function describeMachine() {
+  const redis = spawnSync('redis-server', ['--version'], { encoding: 'utf8' }).stdout?.match(/v=(\S+)/)?.[1];
+  const hardware = `${availableParallelism()} cores (${cpus()[0]?.model}), ${Math.round(totalmem() / 2 ** 30)} GiB`;
+  return `${type()}, ${hardware}, Node.js ${process.versions.node}, ${redis ? `Redis ${redis}` : 'no Redis'}`;
+}
 
 export class Progress {
   #path;
@@ -38,7 +46,8 @@ export class Progress {
     // An edit during a stage voids its pass, but must not erase its failure.
     if (!isChanged || result.failures.length > 0) {
       const source = { ...this.#hashes, node: process.versions.node, isUncommitted: hasUncommittedCode() };
-      this.attempts.push({ ...result, ...source, elapsedMs: performance.now() - this.#lastEndedAt });
+      const elapsedMs = performance.now() - this.#lastEndedAt;
+      this.attempts.push({ ...result, ...source, machine: describeMachine(), elapsedMs });
       this.#lastEndedAt = performance.now();
       this.save();
     }

@@ -1,6 +1,6 @@
 /**
  * The committed record of each suite's last finished run. It decides a release, and the results page is rendered from
- * it. Each attempt of a stage has the hashes of the files that it ran on, and the version of Node.js.
+ * it. Each attempt of a stage has the hashes of the files that it ran on, the machine, and the version of Node.js.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -17,7 +17,8 @@ export function writeJson(path, value) {
   renameSync(`${path}.new`, path);
 }
 
-const gitOnCode = (...args) => `${execFileSync('git', [...args, '--', '.', ':!*.md', ':!docs', ':!.ci/records'])}`;
+const codePaths = ['.', ':!*.md', ':!docs', ':!.ci/records', ':!.ci/results'];
+const gitOnCode = (...args) => `${execFileSync('git', [...args, '--', ...codePaths])}`;
 const isProduct = (path) => /^(src|assembly|scripts|deploy)\/|^[^/]+\.json$/.test(path);
 
 export const hasUncommittedCode = () => gitOnCode('status', '--porcelain') !== '';

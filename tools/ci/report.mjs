@@ -1,8 +1,6 @@
 /** Makes the record of a finished run, and renders the results page from the records alone. */
 
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { availableParallelism, cpus, totalmem, type } from 'node:os';
 import { missedTable } from '../timings-verdict.mjs';
 import { promises } from './promises.mjs';
 import { hashCode, readJson, recordPath, resultsOf, suites } from './records.mjs';
@@ -11,7 +9,6 @@ import { failuresOf, sum } from './runner.mjs';
 export const resultsPage = 'docs/how-it-is-tested.md';
 const maxListedFailures = 20;
 
-const outputOf = (program, ...args) => spawnSync(program, args, { encoding: 'utf8' }).stdout?.trim();
 const count = (number) => number.toLocaleString('en-US');
 const firstLine = (text) => text.split('\n')[0];
 const code = (text) => `\`${firstLine(text).replaceAll('`', "'")}\``;
@@ -20,14 +17,13 @@ const durations = (results) => results.map(({ name, ms }) => `${name} ${(ms / 60
 
 /** `stages` are names. The record copies what the page needs from the tree, so that no later change alters the page. */
 export function recordOf(suite, stages, { attempts, freshSeed }) {
-  const redis = outputOf('redis-server', '--version')?.match(/v=(\S+)/)?.[1];
-  const hardware = `${availableParallelism()} cores (${cpus()[0]?.model}), ${Math.round(totalmem() / 2 ** 30)} GiB`;
-  const bugs = plantedBugs(resultsOf({ stages, attempts }));
+  const results = resultsOf({ stages, attempts });
+  const bugs = plantedBugs(results);
   const rows = promises.map((one) => ({ ...one, caught: caught(bugsOf(one, bugs)) }));
   return {
     version: readJson('package.json').version,
     date: new Date().toISOString().slice(0, 10),
-    machine: `${type()}, ${hardware}, Node.js ${process.versions.node}, ${redis ? `Redis ${redis}` : 'no Redis'}`,
+    machine: [...new Set(results.map(({ machine }) => machine))].join('; '),
     ...hashCode(),
     freshSeed,
     stages,
