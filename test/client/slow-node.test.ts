@@ -45,6 +45,17 @@ it.each(['quorum', 'stale'] as const)('transactions leave, run once and are read
     { options: { read } },
   ));
 
+it('a transaction that keeps losing to faster clients leaves between its attempts', () =>
+  inCluster(async (cluster) => {
+    const { db, other, slowDown } = await onFollower(cluster);
+    await db.transaction((tx) => tx.set('n', '0'));
+    slowDown();
+    const competing = repeat(cluster, 15_000, () => other.increment('n'));
+    await db.transaction(async (tx) => tx.set('copy', (await tx.get('n'))!), { timeoutMs: 12_000 });
+    expect(Number(await other.get('copy'))).toBeGreaterThan(10);
+    await competing;
+  }));
+
 const notes = defineTable('notes', { schema: unchecked<{ id: string }>() });
 const followers: Record<string, [listen: (db: Db) => unknown[], cause: (db: Db, id: string) => Promise<unknown>]> = {
   watch: [(db) => collect(db.watch('k')).items, (db, id) => db.set('k', id)],
