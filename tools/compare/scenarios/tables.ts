@@ -2,11 +2,11 @@
 import { randomUUID } from 'node:crypto';
 import type { Address } from '../../../src/client/address.js';
 import { connect, defineTable, unchecked } from '../../../src/client/client.js';
-import { serviceNames } from '../fleet.js';
+import { type Fleet, type ServiceName, serviceNames } from '../fleet.js';
 import { POSTGRES_USER } from '../postgres.js';
 import { loadPackage } from '../programs.js';
 import { medianRateText } from '../text.js';
-import { measureAlternately, repeat, type Scenario, warmUp } from './scenario.js';
+import { measureAlternately, repeat, type Scenario, type Settings, warmUp } from './scenario.js';
 
 const [callers, records, users, pageSize, recordsPerLoad] = [16, 100_000, 1_000, 20, 500];
 
@@ -79,41 +79,73 @@ async function readPage(store: Store): Promise<void> {
   if (length !== pageSize) throw new Error(`a page has ${length} records`);
 }
 
-const calls: Readonly<Record<string, (store: Store, loaded: readonly Booking[]) => Promise<unknown>>> = {
+type Calls = Readonly<Record<string, (store: Store, loaded: readonly Booking[]) => Promise<unknown>>>;
+
+const mix: Calls = {
+  'four pages to one insert': (store) => (Math.random() < 0.8 ? readPage(store) : store.insert(newBooking())),
+};
+
+const allCalls: Calls = {
   [`a page of ${pageSize} records`]: readPage,
   async 'a record by a unique value'(store, loaded) {
     const { code } = loaded[Math.floor(Math.random() * records)]!;
     if (!(await store.getBy(code))) throw new Error(`no record has the code ${code}`);
   },
-  'four pages to one insert': (store) => (Math.random() < 0.8 ? readPage(store) : store.insert(newBooking())),
+  ...mix,
   'an insert': (store) => store.insert(newBooking()),
 };
+
+interface Column {
+  readonly title: string;
+  open(): Promise<Store>;
+}
+
+const columnOf = (fleet: Fleet, server: ServiceName): Column => ({
+  title: serviceNames[server],
+  open: async () =>
+    (server === 'postgres' ? openPostgres : openDistributed)((await fleet.get(server)).service.targets[0]!),
+});
+
+/** The ratio is that of the first column to the last. */
+async function measureCalls(calls: Calls, columns: readonly Column[], { rounds, seconds }: Settings) {
+  const sides: { title: string; store: Store }[] = [];
+  const loaded = Array.from({ length: records }, newBooking);
+  try {
+    for (const { title, open } of columns) {
+      const store = await open();
+      sides.push({ title, store });
+      for (let n = 0; n < records; n += recordsPerLoad) await store.load(loaded.slice(n, n + recordsPerLoad));
+    }
+    const table = [['', ...sides.map(({ title }) => title), 'ratio']];
+    for (const [title, call] of Object.entries(calls)) {
+      const callsOf = (store: Store) => Array(callers).fill(() => call(store, loaded));
+      for (const { store } of sides) await warmUp(callsOf(store));
+      const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
+      const ratio = medians[0]!.rate / medians.at(-1)!.rate;
+      table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
+    }
+    return [table];
+  } finally {
+    await Promise.all(sides.map(({ store }) => store.close()));
+  }
+}
 
 export const tables: Scenario = {
   name: 'tables',
   title: `A table of ${records.toLocaleString('en')} records, ${callers} callers`,
   programs: ['postgres'],
-  async measure(fleet, { rounds, seconds }) {
-    const sides: { title: string; store: Store }[] = [];
-    const loaded = Array.from({ length: records }, newBooking);
-    try {
-      for (const server of fleet.withBaseline(['three', 'postgres'])) {
-        const open = server === 'postgres' ? openPostgres : openDistributed;
-        const store = await open((await fleet.get(server)).service.targets[0]!);
-        sides.push({ title: serviceNames[server], store });
-        for (let n = 0; n < records; n += recordsPerLoad) await store.load(loaded.slice(n, n + recordsPerLoad));
-      }
-      const table = [['', ...sides.map(({ title }) => title), 'ratio']];
-      for (const [title, call] of Object.entries(calls)) {
-        const callsOf = (store: Store) => Array(callers).fill(() => call(store, loaded));
-        for (const { store } of sides) await warmUp(callsOf(store));
-        const medians = await measureAlternately(sides, rounds, ({ store }) => repeat(callsOf(store), seconds));
-        const ratio = medians[0]!.rate / medians.at(-1)!.rate;
-        table.push([title, ...medians.map((one) => medianRateText(one, 'rate')), ratio.toFixed(2)]);
-      }
-      return [table];
-    } finally {
-      await Promise.all(sides.map(({ store }) => store.close()));
-    }
+  measure(fleet, settings) {
+    const columns = fleet.withBaseline(['three', 'postgres']).map((server) => columnOf(fleet, server));
+    return measureCalls(allCalls, columns, settings);
+  },
+};
+
+export const batchPages: Scenario = {
+  name: 'batch-pages',
+  title: 'Pages beside writes',
+  programs: [],
+  measure(fleet, settings) {
+    const open = async () => openDistributed((await fleet.withFlags('three', ['--batch-pages'])).targets[0]!);
+    return measureCalls(mix, [{ title: 'with --batch-pages', open }, columnOf(fleet, 'three')], settings);
   },
 };
