@@ -15,7 +15,8 @@ export interface SlowLeaderHost extends Pick<ReplicaCore, 'raft' | 'wake' | 'env
 
 /**
  * Followers commit without the leader's disk, so only a very slow one is worth a handover: for `slowSeconds` in a row,
- * the median write takes longer than `slowMedianMs`, or the current one longer than `stuckWriteMs`.
+ * the median write takes longer than `slowMedianMs`, or the current one longer than `stuckWriteMs`. Earlier fast writes
+ * can outnumber the slow ones for ten seconds, so once this member is named, its latest writes count like the median.
  */
 const slowMedianMs = 200;
 const stuckWriteMs = 1_000;
@@ -24,8 +25,11 @@ const hungWriteMs = 3_000;
 const yieldMs = 15 * 60_000;
 /** A peer that reports nothing, as before 0.12, may have an equally slow disk. It is tried at most this often. */
 const maxPauseMs = 60_000;
-/** The pause after an attempt. It doubles within a term, because each attempt holds writes back. */
-const retryMs = 2_000;
+/**
+ * The pause after an attempt. It doubles within a term, because each attempt holds writes back. It is no whole number of
+ * seconds, or the retry would meet a fault that recurs every second in the same phase.
+ */
+const retryMs = 1_500;
 
 export class SlowLeader {
   readonly #replica: SlowLeaderHost;
@@ -51,13 +55,15 @@ export class SlowLeader {
     const { id, raft, log, options } = this.#replica;
     const { writes, medianMs, inFlightMs } = log.writeLatency();
     const isLeader = raft?.role === 'leader';
-    const isDiskSlow = (writes >= 3 && medianMs > slowMedianMs) || inFlightMs > stuckWriteMs;
+    const { disk, busyMs } = comparison.vitals.get(id)!;
+    const latestMs = isNamed ? Math.min(disk.often, disk.latest) : 0;
+    const isDiskSlow = Math.max(writes >= 3 ? medianMs : 0, latestMs) > slowMedianMs || inFlightMs > stuckWriteMs;
     this.#slowDiskSeconds = isLeader && isDiskSlow ? this.#slowDiskSeconds + 1 : 0;
     this.#namedIn = isNamed ? comparison : undefined;
     this.handOverIfNamed();
     if (!this.#mayAttempt || this.#slowDiskSeconds < slowSeconds) return;
-    const ms = Math.round(Math.max(medianMs, inFlightMs));
-    const diskMs = ms - 2 * comparison.vitals.get(id)!.busyMs;
+    const ms = Math.round(Math.max(medianMs, latestMs, inFlightMs));
+    const diskMs = ms - 2 * busyMs;
     const peer = this.#transfer((to) =>
       comparison.vitals.has(to)
         ? (this.#isEligible(to, comparison) || inFlightMs > hungWriteMs) &&

@@ -33,12 +33,12 @@ function attempts(inFlightMs: number, ...peers: readonly Vitals[]): number[] {
       consensus: { transfer: () => void seconds.push(second) },
     }),
   );
-  while (++second < 130) leader.tick(comparisonOf({ ...healthy, disk: wait(inFlightMs) }, ...peers), true);
+  while (++second < 160) leader.tick(comparisonOf({ ...healthy, disk: wait(inFlightMs) }, ...peers), true);
   return seconds;
 }
 
 it('the pause after a failed handover doubles, up to a minute', () => {
-  expect(attempts(2_000, healthy)).toEqual([3, 5, 9, 17, 33, 65, 125]);
+  expect(attempts(2_000, healthy)).toEqual([3, 5, 8, 14, 26, 50, 98, 158]);
 });
 
 it('a peer that reports nothing is tried once a minute', () => {

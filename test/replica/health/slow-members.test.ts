@@ -167,6 +167,30 @@ it.each(['late packets', 'a slow disk'] as const)('--keep-leader keeps a leader 
     { options: { keepLeader: true } },
   ));
 
+it('a leader with a slow disk hands over within 8 s, also after many fast writes', () =>
+  withMembers(async ({ cluster, leader }) => {
+    await write(cluster, 2_000, 20);
+    slowdowns['a slow disk'](cluster, leader);
+    await write(cluster, 8_000);
+    expect(await cluster.leader()).not.toBe(leader);
+  }));
+
+it('a disk that is slow for 3 s causes no handover', () =>
+  withMembers(async ({ cluster, leader }) => {
+    await write(cluster, 2_000, 20);
+    const heal = leader.slowDisk(500, 500);
+    await write(cluster, 3_000);
+    heal();
+    await write(cluster, 15_000);
+    expect(handovers(cluster)).toBe(0);
+  }));
+
+it('a handover that flapping links have interrupted is repeated in another phase', () =>
+  withMembers(
+    ({ cluster, leader }) => checkRecovery(cluster, leader, () => slowdowns['flapping links'](cluster, leader)),
+    { seed: 8 },
+  ));
+
 it('a stopping leader does not choose a slow successor', () =>
   withMembers(async ({ cluster, leader, follower }) => {
     latePackets(100)(cluster, follower);
