@@ -26,8 +26,8 @@ const yieldMs = 15 * 60_000;
 /** A peer that reports nothing, as before 0.12, may have an equally slow disk. It is tried at most this often. */
 const maxPauseMs = 60_000;
 /**
- * The pause after an attempt. It doubles within a term, because each attempt holds writes back. It is no whole number of
- * seconds, or the retry would meet a fault that recurs every second in the same phase.
+ * The pause after an attempt. It doubles within a term, because each attempt holds writes back. It is no whole number
+ * of seconds, or the retry would meet a fault that recurs every second in the same phase.
  */
 const retryMs = 1_500;
 
