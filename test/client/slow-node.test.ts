@@ -73,9 +73,13 @@ const followers: Record<string, [listen: (db: Db) => unknown[], cause: (db: Db, 
   ],
 };
 
-it.each(Object.entries(followers))('a client with only a %s leaves, and gets each change once', (_, [listen, cause]) =>
+it.each(Object.entries(followers))('a client with only a %s leaves, and gets each change once', (name, [
+  listen,
+  cause,
+]) =>
   inCluster(async (cluster) => {
-    const { db, other, node, slowDown, wires } = await onFollower(cluster);
+    // The others make calls of their own, whose replies are timed.
+    const { db, other, node, slowDown, wires } = await onFollower(cluster, { probeWatches: name === 'watch' });
     await cause(other, '0');
     const items = listen(db);
     await cluster.sleep(1_000);
@@ -88,6 +92,20 @@ it.each(Object.entries(followers))('a client with only a %s leaves, and gets eac
     });
     const used = wires.filter(({ heardMs }) => heardMs > Math.max(...wires.map((wire) => wire.heardMs)) - 2_000);
     expect(used.map(({ address }) => address.host)).not.toContain(node.host.name);
+    await db.close();
+  }));
+
+it.each(Object.entries(followers))('a %s on a healthy node asks nothing, busy or idle', (_, [listen, cause]) =>
+  inCluster(async (cluster) => {
+    const { db, other, questions } = await onFollower(cluster);
+    await cause(other, '0');
+    const items = listen(db);
+    await cluster.sleep(1_000);
+    const before = questions();
+    await repeat(cluster, 30_000, (round) => cause(other, `${round}`));
+    await cluster.sleep(30_000);
+    expect(items.length).toBeGreaterThan(100);
+    expect(questions() - before).toBe(0);
     await db.close();
   }));
 
@@ -104,9 +122,9 @@ it('an idle watch moves with its client, but a subscription stays and misses not
     expect([polling.size, items.length - initialCount]).toEqual([2, published]);
   }));
 
-it('an idle watch asks nothing, once it has received its last change', () =>
+it('an idle watch asks nothing after its last change, even with probeWatches', () =>
   inCluster(async (cluster) => {
-    const { db, other, questions } = await onFollower(cluster);
+    const { db, other, questions } = await onFollower(cluster, { probeWatches: true });
     const { items } = collect(db.watch('k'));
     await repeat(cluster, 2_000, () => other.set('k', 'v'));
     await cluster.sleep(12_000);

@@ -2,7 +2,7 @@
  * Times one connection's replies, one at a time, and decides when to ask the node whether it is slow. The client cannot
  * tell that itself: a late reply may come from its own event loop, from distance, or from load on the whole cluster.
  *
- * Invariant: calls with prompt replies, and idle long polls with prompt pings, cause no further request.
+ * Invariant: prompt replies and prompt pings cause no further request, unless the application sets `probeWatches`.
  */
 import { type FoundNode, slowMsIn } from './greeting.js';
 import type { Placement } from './placement.js';
@@ -10,7 +10,7 @@ import type { Placement } from './placement.js';
 const lateMs = 40;
 /** STATUS waits for the calls before it. So the longer all replies have been late, the more rarely it is sent. */
 const pauseShare = 1 / 8;
-/** Long polls that deliver changes ask this often, because they cannot be timed. An idle one is timed by its pings. */
+/** The interval of `probeWatches`: a long poll with changes cannot be timed, unlike an idle one's pings. */
 const maxPauseMs = 10_000;
 
 export class Lateness {
@@ -59,9 +59,9 @@ export class Lateness {
   }
 
   /** `isBusy`: replies are outstanding, so STATUS would hold the next calls back for a round trip. */
-  shouldAsk(nowMs: number, isPolling: boolean, isBusy: boolean): boolean {
+  shouldAsk(nowMs: number, probesPolls: boolean, isBusy: boolean): boolean {
     const isLate = this.#waitedMs >= lateMs;
-    if (this.#isDenied || !(isLate || (isPolling && this.#hasUntimedReply))) return false;
+    if (this.#isDenied || !(isLate || (probesPolls && this.#hasUntimedReply))) return false;
     const isUrgent = isLate && (!isBusy || this.#node.slowMs || this.#silenceMs >= 2 * this.#shortestMs + lateMs);
     const pauseMs = isUrgent ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
     if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
