@@ -335,21 +335,84 @@ describe('flow control', () => {
     expect(only('append', host.step(refusal(host, 2, 4, 3, 1)))).toMatchObject([{ to: 2, prevIndex: 3 }]);
   });
 
-  test('a follower that answers heartbeats but no append gets the append again, with backoff', () => {
+  test('a follower that answers heartbeats but no append is asked whether it has arrived, with backoff', () => {
     const host = settledLeader(new Host());
     host.propose(sized(1));
     host.iterate();
-    const resent: number[] = [];
+    const asked: number[] = [];
     for (let tick = 1; tick <= 30; tick++) {
       host.raft.tick();
       const sent = host.step(heartbeatResponse(host, 2), heartbeatResponse(host, 3));
-      if (only('append', sent).some(({ to, prevIndex }) => to === 2 && prevIndex === 1)) resent.push(tick);
+      if (only('append', sent).some(({ to, prevIndex }) => to === 2 && prevIndex === 2)) asked.push(tick);
     }
-    expect(resent).toEqual([1, 3, 7, 11, 15, 19, 23, 27]);
+    expect(asked).toEqual([1, 3, 7, 11, 15, 19, 23, 27]);
+    expect(only('append', host.step(refusal(host, 2, 2, 1, 1)))).toMatchObject([
+      { to: 2, prevIndex: 1, entries: [{ index: 2 }] },
+    ]);
     host.step(ack(host, 2, 2));
     host.propose(sized(1));
     host.iterate();
     expect(only('append', host.tick(1).concat(host.step(heartbeatResponse(host, 2)))).map(({ to }) => to)).toEqual([2]);
+  });
+
+  /** The appends for node 2 after it has answered only heartbeats for a while. */
+  const whileStalled = (host: Host): AppendRequest[] =>
+    only(
+      'append',
+      Array.from({ length: 4 }, () => [
+        ...host.tick(),
+        ...host.step(heartbeatResponse(host, 2), heartbeatResponse(host, 3)),
+      ]).flat(),
+    ).filter(({ to }) => to === 2);
+
+  test.each([
+    ['replicating', settledLeader],
+    ['probing', elect],
+  ])('a follower whose disk hangs while %s gets each new entry once, and no snapshot', (_, begin) => {
+    const host = new Host({ maxAppendBytes: 1 });
+    begin(host);
+    const received: number[] = [];
+    for (let index = 2; index <= 6; index++) {
+      host.propose(sized(1));
+      const sent = only('append', host.sync()).filter(({ to }) => to === 2);
+      received.push(...[...sent, ...whileStalled(host)].flatMap(({ entries }) => entries.map((one) => one.index)));
+      host.step(ack(host, 3, index));
+      host.compact();
+    }
+    expect(received).toEqual([2, 3, 4, 5, 6]);
+    expect(whileStalled(host)).toMatchObject([{ prevIndex: 6, commit: 6, entries: [] }]);
+  });
+
+  test('a stalled follower learns of commits only when it is nudged, until it shows progress', () => {
+    const host = settledLeader(new Host());
+    const commitWithNextEntry = () => {
+      const index = host.propose(sized(1))!;
+      const [sent] = only('append', host.iterate());
+      host.sync();
+      host.step(ack(host, 3, index));
+      return [sent!.to, sent!.commit];
+    };
+    expect(commitWithNextEntry()).toEqual([2, 1]);
+    expect(whileStalled(host).at(-1)!.commit).toBe(2);
+    commitWithNextEntry();
+    expect(commitWithNextEntry()).toEqual([2, 2]);
+    host.step(ack(host, 2, 2));
+    expect(commitWithNextEntry()).toEqual([2, 4]);
+  });
+
+  test('a follower at the limit on bytes in flight is still asked whether they have arrived', () => {
+    const host = settledLeader(new Host({ maxAppendBytes: 100, maxInflightBytes: 100 }));
+    host.propose(sized(80), sized(80));
+    host.iterate();
+    expect(whileStalled(host)[0]).toMatchObject({ prevIndex: 2, entries: [] });
+  });
+
+  test('after a lost link, a probe that was taken to have arrived is repeated, not the whole log', () => {
+    const host = new Host({ terms: [1, 1, 1], hardState: { term: 1, vote: 0 } });
+    elect(host);
+    whileStalled(host);
+    host.raft.unreachable(2);
+    expect(whileStalled(host)[0]).toMatchObject({ prevIndex: 3, entries: [{ index: 4 }] });
   });
 
   test('the leader does not resend entries that a follower is still receiving or has just received', () => {

@@ -144,6 +144,11 @@ export class Host implements LogReader {
     return this.base.index + this.disk.length;
   }
 
+  /** The last entry on disk that memory has not replaced. */
+  get #writtenEnd(): number {
+    return this.base.index + this.disk.findLastIndex(({ index, term }) => this.at(index)?.term === term) + 1;
+  }
+
   /** The entry at `index` in memory. */
   at(index: number): Entry | undefined {
     return this.memory[index - 1 - this.base.index];
@@ -272,7 +277,7 @@ export class Host implements LogReader {
   /**
    * Replaces the entries up to `index`, which are applied and on disk, by a snapshot; by default as many as possible.
    */
-  compact(index = Math.min(this.commit, this.diskEnd)): void {
+  compact(index = Math.min(this.commit, this.#writtenEnd)): void {
     if (index <= this.base.index) return;
     const base = { index, term: this.term(index), membership: this.membershipAt(index) };
     const dropped = index - this.base.index;

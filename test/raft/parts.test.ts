@@ -283,7 +283,7 @@ describe('the progress of a follower', () => {
             peer.recordSent(peer.next + (a % 5), (a % 5) + 1, now);
           if (what === 'accept') peer.onAccepted(Math.min(a, peer.next - 1), now, 1);
           if (what === 'refuse') peer.refused(a, Math.min(a, b), Math.ceil(b / 7), log);
-          if (what === 'nudge') peer.resendIfStalled(now, 1);
+          if (what === 'nudge') peer.nudgeIfStalled(now, 1);
           if (what === 'lost') peer.onLinkDown();
           if (what === 'found') peer.onLinkUp();
           expect(peer.match).toBeGreaterThanOrEqual(before);

@@ -56,6 +56,20 @@ describe.each(Object.entries(slowdowns))('with %s', (_, slowdown) => {
   });
 });
 
+describe.each(['a slow disk', 'a hung disk'] as const)('with %s and a short log', (fault) => {
+  it.each(['leader', 'follower'] as const)('a %s keeps answering, and needs no snapshot', (role) =>
+    withMembers(
+      async ({ cluster, [role]: sick }) => {
+        const writing = write(cluster, 12_000, 50);
+        await checkRecovery(cluster, sick, () => slowdowns[fault](cluster, sick));
+        await writing;
+        expect(cluster.nodes.some((node) => countLines(node, 'took a snapshot') > 2)).toBe(true);
+        expect(countLines(sick, 'gets the snapshot')).toBe(0);
+      },
+      { options: { appendBytes: 600, snapshotLogBytes: 8_192, segmentBytes: 8_192 } },
+    ));
+});
+
 describe.each([2, 3, 5])('%i members', (nodes) => {
   it.each<[string, (cluster: SimCluster) => unknown]>([
     ['equally slow disks', (cluster) => cluster.nodes.map((node) => node.slowDisk(280, 320))],
