@@ -190,10 +190,36 @@ it('closes the connection on which it has timed another node', () =>
     expect(close).toHaveBeenCalled();
   }));
 
-it('interrupts a busy pipeline to a distant node only every 10 s', () =>
+it('asks a distant node only once whether it is slow, and still leaves when it becomes so', () =>
   inCluster(async (cluster) => {
-    const { db, host, node, questions } = await onFollower(cluster);
-    cluster.world.network.between(host, node.host, { ...calm, delayMs: [100, 100] });
+    const { db, host, node, questions, slowDown } = await onFollower(cluster);
+    for (const other of cluster.nodes)
+      cluster.world.network.between(host, other.host, { ...calm, delayMs: [100, 100] });
+    const watch = collect(db.watch('idle'));
+    await repeat(cluster, 60_000, (round) => (round % 2 ? db.set('k', 'v') : db.get('k')));
+    // One question for the calls, and one for the watch.
+    expect([questions(), watch.items.length]).toEqual([2, 0]);
+    slowDown();
+    expect(await repeat(cluster, 10_000, () => db.set('k', 'v'))).toBeLessThan(120);
+    expect(node.lines.join()).toContain('is slow');
+  }));
+
+it('does not take a delay that has just begun for distance', () =>
+  inCluster(
+    async (cluster) => {
+      const { db, host, node, slowDown } = await onFollower(cluster);
+      slowDown();
+      cluster.world.network.between(node.host, host, { ...calm, delayMs: [200, 200] });
+      expect(await repeat(cluster, 14_000, () => db.get('k'))).toBeLessThan(40);
+    },
+    { options: { read: 'stale' } },
+  ));
+
+it('interrupts a busy pipeline to members that are far apart only every 10 s', () =>
+  inCluster(async (cluster) => {
+    const { db, questions } = await onFollower(cluster);
+    for (const from of cluster.nodes)
+      for (const to of cluster.nodes) cluster.world.network.between(from.host, to.host, { ...calm, delayMs: [50, 50] });
     await db.get('k');
     const calls: Promise<unknown>[] = [];
     for (; calls.length < 300; await cluster.sleep(50)) calls.push(db.get('k'));

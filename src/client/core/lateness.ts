@@ -2,7 +2,9 @@
  * Times one connection's replies, one at a time, and decides when to ask the node whether it is slow. The client cannot
  * tell that itself: a late reply may come from its own event loop, from distance, or from load on the whole cluster.
  *
- * Invariant: prompt replies and prompt pings cause no further request, unless the application sets `probeWatches`.
+ * Invariant: prompt replies and prompt pings cause no further request, unless the application sets `probeWatches`. A
+ * reply is prompt if it takes little more than the connection's round trip. A long round trip is questioned only once,
+ * because the greeting may have come after a delay began, but before the node noticed it.
  */
 import { type FoundNode, slowMsIn } from './greeting.js';
 import type { Placement } from './placement.js';
@@ -28,6 +30,10 @@ export class Lateness {
   #promptAtMs: number;
   #askedAtMs: number;
   #isDenied = false;
+  /** Whether the node called itself slow when it last told. Its round trip is then no measure of its distance. */
+  #isSlow: boolean;
+  /** Whether the node has denied being slow, long enough after the greeting to have noticed an earlier delay. */
+  #isDistanceConfirmed = false;
   /** Whether a reply has come while no request was being timed, since the last reply to STATUS. */
   #hasUntimedReply = false;
 
@@ -36,6 +42,11 @@ export class Lateness {
     this.#node = node;
     this.#promptAtMs = node.greetedAtMs;
     this.#askedAtMs = node.greetedAtMs;
+    this.#isSlow = Boolean(node.slowMs);
+  }
+
+  #isLate(waitMs: number): boolean {
+    return waitMs >= lateMs + (this.#isSlow ? 0 : Math.min(this.#node.greetingMs, this.#shortestMs));
   }
 
   onSent(request: unknown, nowMs: number): void {
@@ -55,13 +66,14 @@ export class Lateness {
     this.#timed = undefined;
     this.#shortestMs = Math.min(this.#shortestMs, nowMs - this.#sentAtMs);
     this.#waitedMs = Math.max(this.#waitedMs, nowMs - this.#sentAtMs);
-    if (nowMs - this.#sentAtMs < lateMs) this.#promptAtMs = nowMs;
+    if (!this.#isLate(nowMs - this.#sentAtMs)) this.#promptAtMs = nowMs;
   }
 
   /** `isBusy`: replies are outstanding, so STATUS would hold the next calls back for a round trip. */
   shouldAsk(nowMs: number, probesPolls: boolean, isBusy: boolean): boolean {
-    const isLate = this.#waitedMs >= lateMs;
-    if (this.#isDenied || !(isLate || (probesPolls && this.#hasUntimedReply))) return false;
+    const isLate = this.#isLate(this.#waitedMs);
+    const doubtsDistance = !this.#isDistanceConfirmed && this.#waitedMs >= lateMs;
+    if (this.#isDenied || !(isLate || doubtsDistance || (probesPolls && this.#hasUntimedReply))) return false;
     const isUrgent = isLate && (!isBusy || this.#node.slowMs || this.#silenceMs >= 2 * this.#shortestMs + lateMs);
     const pauseMs = isUrgent ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
     if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
@@ -73,6 +85,8 @@ export class Lateness {
     const slowMs = slowMsIn(reply);
     const replyMs = this.#node.wire.heardMs - this.#askedAtMs;
     if (slowMs) this.#placement.leave(this.#node, Math.max(slowMs, this.#waitedMs), replyMs);
+    this.#isSlow = Boolean(slowMs);
+    this.#isDistanceConfirmed ||= !slowMs && this.#askedAtMs >= this.#node.greetedAtMs + maxPauseMs;
     this.#isDenied = reply.startsWith('ERR denied');
     this.#waitedMs = 0;
     this.#silenceMs = 0;
