@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { AppendRequest, Message } from '../../src/raft/types.js';
-import { entriesOf, entry, Host, type HostOptions } from './host.js';
+import { entriesOf, entry, Host, type HostOptions, members } from './host.js';
 import {
   ack,
   append,
@@ -395,9 +395,29 @@ describe('flow control', () => {
     expect(commitWithNextEntry()).toEqual([2, 1]);
     expect(whileStalled(host).at(-1)!.commit).toBe(2);
     commitWithNextEntry();
-    expect(commitWithNextEntry()).toEqual([2, 2]);
-    host.step(ack(host, 2, 2));
+    expect(commitWithNextEntry()).toEqual([2, 1]);
+    expect(only('append', host.step(ack(host, 2, 2)))).toMatchObject([{ to: 2, prevIndex: 4, commit: 4 }]);
     expect(commitWithNextEntry()).toEqual([2, 4]);
+  });
+
+  test('a stalled follower gets a quarter of the limit on bytes in flight', () => {
+    const host = settledLeader(new Host({ maxAppendBytes: 50, maxInflightBytes: 800 }));
+    host.propose(sized(50));
+    host.iterate();
+    whileStalled(host);
+    host.propose(...Array.from({ length: 20 }, () => sized(50)));
+    expect(only('append', host.iterate()).filter(({ to }) => to === 2)).toHaveLength(3);
+    expect(only('append', host.step(ack(host, 2, 5))).filter(({ to }) => to === 2)).toHaveLength(16);
+  });
+
+  test('a removed learner that refuses the empty append gets the entry of its removal again', () => {
+    const host = settledLeader(new Host({ membership: members([1, 3, 4], [], [2]) }));
+    host.step(ack(host, 4, 1));
+    host.change(members([1, 3, 4]));
+    host.sync();
+    host.step(ack(host, 3, 2));
+    expect(whileStalled(host)[0]).toMatchObject({ prevIndex: 2, entries: [] });
+    expect(only('append', host.step(refusal(host, 2, 2, 1, 1)))).toMatchObject([{ to: 2, prevIndex: 1, commit: 2 }]);
   });
 
   test('a follower at the limit on bytes in flight is still asked whether they have arrived', () => {

@@ -53,6 +53,21 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
 }
 
 describe('a small disk', () => {
+  it('a follower that was full during 25 MB of writes catches up with 8 MiB of free space', async () => {
+    const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], {});
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    await cluster.sleep(1_000);
+    fill(follower);
+    const client = cluster.client(leader);
+    for (let i = 0; i < 250; i++, await cluster.sleep(10))
+      expect(await client.ask(`SET key${i % 5} ${'v'.repeat(100_000)}`)).toBe('OK');
+    leave(follower, 8 * 1024 ** 2);
+    await cluster.sleep(5_000);
+    expect(await cluster.ask(follower, 'SET a b')).toBe('OK');
+  });
+
   it.each([
     100_000, 1_000_000,
   ])('a single node logs "disk full" only once while values of %i bytes are repeatedly set and deleted', async (bytes) => {
