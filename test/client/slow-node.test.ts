@@ -204,6 +204,25 @@ it('asks a distant node only once whether it is slow, and still leaves when it b
     expect(node.lines.join()).toContain('is slow');
   }));
 
+it('asks ever more rarely while only its writes are late, and soon again when they get much later', () =>
+  inCluster(
+    async (cluster) => {
+      const { db, questions, slowDown } = await onFollower(cluster);
+      for (const from of cluster.nodes)
+        for (const to of cluster.nodes)
+          cluster.world.network.between(from.host, to.host, { ...calm, delayMs: [25, 25] });
+      const readAndWrite = (round: number) => (round % 2 ? db.set('k', 'v') : db.get('k'));
+      await repeat(cluster, 90_000, readAndWrite);
+      const before = questions();
+      await repeat(cluster, 60_000, readAndWrite);
+      expect(questions() - before).toBe(6);
+      slowDown();
+      await repeat(cluster, 3_500, readAndWrite);
+      expect(questions() - before).toBeGreaterThan(7);
+    },
+    { options: { read: 'stale' } },
+  ));
+
 it('does not take a delay that has just begun for distance', () =>
   inCluster(
     async (cluster) => {

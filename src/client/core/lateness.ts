@@ -10,8 +10,10 @@ import { type FoundNode, slowMsIn } from './greeting.js';
 import type { Placement } from './placement.js';
 
 const lateMs = 40;
-/** STATUS waits for the calls before it. So the longer all replies have been late, the more rarely it is sent. */
+/** STATUS waits for the calls before it. So the longer replies have been late, the more rarely it is sent. */
 const pauseShare = 1 / 8;
+/** Lateness has ended only after this long without a late reply: reads may be prompt while all writes are late. */
+const quietMs = 5_000;
 /** The interval of `probeWatches`: a long poll with changes cannot be timed, unlike an idle one's pings. */
 const maxPauseMs = 10_000;
 
@@ -27,7 +29,10 @@ export class Lateness {
   #silenceMs = 0;
   #heardMs = 0;
   #shortestMs = Number.POSITIVE_INFINITY;
-  #promptAtMs: number;
+  /** When replies became late, or much later than before, and how long the first of them took. */
+  #lateSinceMs: number;
+  #firstLateWaitMs = 0;
+  #lastLateAtMs = Number.NEGATIVE_INFINITY;
   #askedAtMs: number;
   #isDenied = false;
   /** Whether the node called itself slow when it last told. Its round trip is then no measure of its distance. */
@@ -40,7 +45,7 @@ export class Lateness {
   constructor(placement: Placement, node: FoundNode) {
     this.#placement = placement;
     this.#node = node;
-    this.#promptAtMs = node.greetedAtMs;
+    this.#lateSinceMs = node.greetedAtMs;
     this.#askedAtMs = node.greetedAtMs;
     this.#isSlow = Boolean(node.slowMs);
   }
@@ -66,7 +71,18 @@ export class Lateness {
     this.#timed = undefined;
     this.#shortestMs = Math.min(this.#shortestMs, nowMs - this.#sentAtMs);
     this.#waitedMs = Math.max(this.#waitedMs, nowMs - this.#sentAtMs);
-    if (!this.#isLate(nowMs - this.#sentAtMs)) this.#promptAtMs = nowMs;
+    this.#trackOnset(nowMs - this.#sentAtMs, nowMs);
+  }
+
+  #trackOnset(waitMs: number, nowMs: number): void {
+    if (!this.#isLate(waitMs)) {
+      if (nowMs - this.#lastLateAtMs >= quietMs) this.#firstLateWaitMs = 0;
+      return;
+    }
+    this.#lastLateAtMs = nowMs;
+    if (waitMs < 2 * this.#firstLateWaitMs + lateMs) return;
+    this.#lateSinceMs = this.#sentAtMs;
+    this.#firstLateWaitMs = waitMs;
   }
 
   /** `isBusy`: replies are outstanding, so STATUS would hold the next calls back for a round trip. */
@@ -75,7 +91,7 @@ export class Lateness {
     const doubtsDistance = !this.#isDistanceConfirmed && this.#waitedMs >= lateMs;
     if (this.#isDenied || !(isLate || doubtsDistance || (probesPolls && this.#hasUntimedReply))) return false;
     const isUrgent = isLate && (!isBusy || this.#node.slowMs || this.#silenceMs >= 2 * this.#shortestMs + lateMs);
-    const pauseMs = isUrgent ? Math.min((nowMs - this.#promptAtMs) * pauseShare, maxPauseMs) : maxPauseMs;
+    const pauseMs = isUrgent ? Math.min((nowMs - this.#lateSinceMs) * pauseShare, maxPauseMs) : maxPauseMs;
     if (nowMs < this.#askedAtMs + pauseMs || !this.#placement.mayAsk(nowMs)) return false;
     this.#askedAtMs = nowMs;
     return true;
