@@ -28,6 +28,8 @@ const leadMs = 5_000;
 const pollMs = 20;
 /** The log size that causes our snapshot, relative to the size of the values. */
 const logShare = 1.125;
+/** Room in the log for the writes before the snapshot. On a fast disk, each is padded to whole sectors by itself. */
+const leadBytes = ((rate * leadMs) / 1_000) * 1_024;
 
 function largeWrites(server: ServiceName, keys: number): Writes {
   const protocol = protocolFor(server);
@@ -70,7 +72,7 @@ async function saveEtcdSnapshots({ targets }: Service, begin: () => void): Promi
 
 async function measureRound(fleet: Fleet, server: ServiceName, keys: number) {
   await fleet.stopAllExcept(new Set(['etcd']));
-  const flags = ['--snapshot-log-bytes', `${logShare * keys * valueBytes}`];
+  const flags = ['--snapshot-log-bytes', `${logShare * keys * valueBytes + leadBytes}`];
   const service = server === 'etcd' ? (await fleet.get(server)).service : await fleet.withFlags(server, flags);
   if (server !== 'etcd') await load(service, largeWrites(server, keys), (sent) => sent < keys);
   let startedAt = 0;
