@@ -33,6 +33,8 @@ const MAX_ENTRY_BYTES = 1024 ** 3;
 const CHECKS_BETWEEN_TRIALS = 60;
 /** The disk counts as full once a log write has waited for space through this many consecutive `check` calls. */
 const MAX_WAITING_CHECKS = 3;
+/** Waiting entries count as at least this many bytes. */
+const MIN_BACKLOG_BYTES = 1024 ** 2;
 /**
  * A directory may try to grow to this multiple of its inferred size limit. The excess is smaller than the minimum space
  * of a log, so the space for a snapshot stays free nevertheless.
@@ -59,6 +61,8 @@ interface SpaceHost {
   hasAppliedNothing(): boolean;
   /** Whether a log write is waiting for disk space. */
   batchWaits(): boolean;
+  /** Bytes of entries that are not yet durable. */
+  pendingBytes(): number;
   /** Whether the disk had no space for a spare segment. */
   lacksSpare(): boolean;
   /** Frees the space of snapshots that were replaced, but are still being read. Returns false if there are none. */
@@ -132,11 +136,20 @@ export class DiskFreeSpace {
     return this.#lastWriteResult === 'full' || batchWaits() || lacksSpare() || this.#expectedBytes > this.#freeBytes;
   }
 
+  /**
+   * The space for the entries that wait for a full disk, counted as in `isTightFor`; 0 if none wait. The node may have
+   * applied them, and then cannot finish a snapshot before all are stored. Rounded up, so that it rarely changes.
+   */
+  get backlogBytes(): number {
+    const bytes = this.#checksWithWaitingBatch > 0 ? this.#host.pendingBytes() : 0;
+    return bytes === 0 ? 0 : 3 * 2 ** Math.ceil(Math.log2(Math.max(bytes, MIN_BACKLOG_BYTES)));
+  }
+
   /** Describes for the operator why there is no space for client data. */
   describe(): string {
     const reserve = this.#remainingReserve;
     const waitingBytes = this.#host.batchWaits() ? this.#requestedSegmentBytes : 0;
-    const bytesForLog = Math.max(this.space.neededBytes - reserve, waitingBytes);
+    const bytesForLog = Math.max(this.space.neededBytes - reserve, waitingBytes, this.backlogBytes);
     const missingBytes = reserve + bytesForLog - this.#freeBytes;
     if (missingBytes <= 0 || this.#freeBytes < this.#reportedFreeBytes)
       return `a write found no space, although the disk reports ${readableSize(this.#reportedFreeBytes)} free`;

@@ -45,6 +45,17 @@ describe('many callers', () => {
       expect(peak).toBeLessThanOrEqual(permits);
     }, oneNode));
 
+  it.each([1, 3])('that try at once for %i permits do not hold up their client for a round trip each', (permits) =>
+    inCluster(async (cluster) => {
+      const { network } = cluster.world;
+      network.conditions = { ...calm, delayMs: [10, 10] };
+      const semaphore = tapped(cluster).db.semaphore('a', permits);
+      const startMs = cluster.now;
+      const locks = await Promise.all(Array.from({ length: 1_000 }, () => semaphore.tryAcquire()));
+      expect(locks.filter(Boolean)).toHaveLength(permits);
+      expect(cluster.now - startMs).toBeLessThan(2_000);
+    }));
+
   it.each([1, 20])('in %i clients are served in order, at a cost that is linear', (clientCount) =>
     inCluster(async (cluster) => {
       const clients = Array.from({ length: clientCount }, () => tapped(cluster));

@@ -69,6 +69,34 @@ describe('a small disk', () => {
   });
 
   it.each([
+    [900, 1_500],
+    [900, 3_000],
+    [40_000, 60],
+    [70_000, 250],
+    [100_000, 12],
+    [100_000, 250],
+    [600_000, 40],
+    [3_000_000, 8],
+  ])('a full follower that has missed overwrites of %i bytes, %i times, catches up with the space that it asks for', async (bytes, count) => {
+    const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], {});
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    await cluster.sleep(1_000);
+    leave(follower, 0);
+    const client = cluster.client(leader);
+    for (let i = 0; i < count; i++, await cluster.sleep(10))
+      expect(await client.ask(`SET key ${'v'.repeat(bytes)}`)).toBe('OK');
+    await cluster.sleep(5_000);
+    const warnings = follower.lines.filter((line) => line.includes('is full: '));
+    expect(warnings.length).toBeLessThan(6);
+    const neededMiB = Number(/([\d.]+) MiB more are needed/.exec(warnings.at(-1)!)?.[1] ?? 0);
+    leave(follower, follower.disk.free('/data') + neededMiB * 1024 ** 2);
+    await cluster.sleep(5_000);
+    expect(await cluster.ask(follower, 'SET a b')).toBe('OK');
+  });
+
+  it.each([
     100_000, 1_000_000,
   ])('a single node logs "disk full" only once while values of %i bytes are repeatedly set and deleted', async (bytes) => {
     const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
