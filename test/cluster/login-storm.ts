@@ -53,7 +53,10 @@ async function open(
 ): Promise<TLSSocket[]> {
   const opened: TLSSocket[] = [];
   for (let at = 0; at < localAddresses.length; at += atOnce) {
-    const some = localAddresses.slice(at, at + atOnce).map((localAddress) => {
+    const some = localAddresses.slice(at, at + atOnce).map((address) => {
+      // Linux uses 127.0.0.1 by itself. To name it costs a `bind`, whose search for a port takes longer than the
+      // handshake once earlier rounds have left 7,000 ports in TIME_WAIT.
+      const localAddress = address === '127.0.0.1' ? undefined : address;
       const to = { host: '127.0.0.1', port, localAddress, ...options };
       return connect(to);
     });
