@@ -14,6 +14,8 @@ import type { Ticket } from './ticket.js';
 /** A short listing has room for this many keys besides the holders. It affects only the number of round trips. */
 const spareKeys = 4;
 const maxPageKeys = 1_000;
+/** Of a client's concurrent attempts, only this many list the queue at a time. The others share listings. */
+export const maxGlances = 8;
 
 export interface Listing {
   readonly values: ReadonlyMap<string, Buffer>;
@@ -35,12 +37,41 @@ export function hasAttempt({ values }: Listing, key: string, token: number): boo
   return value !== undefined && stampOf(value) === token;
 }
 
+interface StampedKey {
+  readonly key: string;
+  readonly stamp: number;
+}
+
+/** Many attempts may share a listing, so it is sorted only once. */
+const sortedListings = new WeakMap<Listing['values'], readonly StampedKey[]>();
+
+function byStamp({ values }: Listing): readonly StampedKey[] {
+  const sorted =
+    sortedListings.get(values) ??
+    [...values]
+      .map(([key, value]) => ({ key, stamp: stampOf(value) }))
+      .filter(({ stamp }) => !Number.isNaN(stamp))
+      .sort((a, b) => a.stamp - b.stamp);
+  sortedListings.set(values, sorted);
+  return sorted;
+}
+
+/** The number of listed keys whose stamps are below `token`. */
+export function countBefore(listing: Listing, token: number): number {
+  const sorted = byStamp(listing);
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]!.stamp < token) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** The listed keys whose stamps are below `token`, sorted by stamp. */
-export const keysBefore = ({ values }: Listing, token: number): string[] =>
-  [...values]
-    .map(([key, value]) => ({ key, stamp: stampOf(value) }))
-    .filter(({ stamp }) => stamp < token)
-    .sort((a, b) => a.stamp - b.stamp)
+export const keysBefore = (listing: Listing, token: number): string[] =>
+  byStamp(listing)
+    .slice(0, countBefore(listing, token))
     .map(({ key }) => key);
 
 export class QueueReader {
@@ -74,12 +105,13 @@ export class QueueReader {
   admits(listing: Listing, { key, token, revision }: Ticket): boolean {
     // An ascending listing that has a sorted key has all keys with lower stamps.
     if (!key.startsWith(sortedPrefix(this.#prefix)) || listing.revision < revision) return false;
-    return hasAttempt(listing, key, token) && keysBefore(listing, token).length < this.#permits;
+    return hasAttempt(listing, key, token) && countBefore(listing, token) < this.#permits;
   }
 
-  /** Lists a short queue completely, without a read barrier. */
-  glance(options: CallOptions): Promise<Listing> {
-    return this.#list({ from: this.#prefix, to: this.#end, limit: this.#permits + spareKeys, flag: 'STALE' }, options);
+  /** Lists a short queue completely, without a read barrier. It may be as long as a listing for each attempt. */
+  glance(options: CallOptions, attempts = 1): Promise<Listing> {
+    const limit = attempts * (this.#permits + spareKeys);
+    return this.#list({ from: this.#prefix, to: this.#end, limit, flag: 'STALE' }, options);
   }
 
   /**

@@ -145,12 +145,26 @@ export class DiskFreeSpace {
     return bytes === 0 ? 0 : 3 * 2 ** Math.ceil(Math.log2(Math.max(bytes, MIN_BACKLOG_BYTES)));
   }
 
+  /** The size that the directory could have. */
+  get capacityBytes(): number {
+    return this.#usedBytes + this.#freeBytes;
+  }
+
+  /** The space that must be added to accept client data, as far as it is known. May be negative. */
+  get missingBytes(): number {
+    return this.#remainingReserve + this.#bytesForLog - this.#freeBytes;
+  }
+
+  get #bytesForLog(): number {
+    const waitingBytes = this.#host.batchWaits() ? this.#requestedSegmentBytes : 0;
+    return Math.max(this.space.neededBytes - this.#remainingReserve, waitingBytes, this.backlogBytes);
+  }
+
   /** Describes for the operator why there is no space for client data. */
   describe(): string {
     const reserve = this.#remainingReserve;
-    const waitingBytes = this.#host.batchWaits() ? this.#requestedSegmentBytes : 0;
-    const bytesForLog = Math.max(this.space.neededBytes - reserve, waitingBytes, this.backlogBytes);
-    const missingBytes = reserve + bytesForLog - this.#freeBytes;
+    const bytesForLog = this.#bytesForLog;
+    const { missingBytes } = this;
     if (missingBytes <= 0 || this.#freeBytes < this.#reportedFreeBytes)
       return `a write found no space, although the disk reports ${readableSize(this.#reportedFreeBytes)} free`;
     const snapshotPurpose = reserve > 0 ? [`${readableSize(reserve)} for the next snapshot`] : [];

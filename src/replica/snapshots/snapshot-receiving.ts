@@ -43,6 +43,8 @@ const firstPauseMs = 500;
 const longestPauseMs = 4_000;
 /** After this time without a chunk the follower stops, until the leader offers the snapshot again. */
 const timeoutMs = 10_000;
+/** A snapshot that keeps failing causes a warning this often, so that the latest one has the present free space. */
+const warningIntervalMs = 60_000;
 
 /** The callbacks for installing a snapshot in place of the log. */
 interface Owner {
@@ -90,8 +92,9 @@ export class SnapshotReceiving {
   #incoming: IncomingSnapshot | undefined;
   /** A snapshot is replacing the log. */
   installing = false;
-  /** The key of the last snapshot that this node rejected, so that repeated offers of it are logged only once. */
+  /** The key of the last snapshot that this node rejected, so that repeated offers of it do not fill the log. */
   #lastFailedKey: number | undefined;
+  #warnedAt = 0;
 
   constructor(replica: SnapshotReceivingDependencies, owner: Owner) {
     this.#replica = replica;
@@ -296,7 +299,9 @@ export class SnapshotReceiving {
     this.#incoming = undefined;
     incoming.receiver?.close();
     if (error.code === 'disk') return;
-    const level = incoming.key === this.#lastFailedKey ? 'debug' : 'warn';
+    const now = this.#replica.now();
+    const level = incoming.key === this.#lastFailedKey && now - this.#warnedAt < warningIntervalMs ? 'debug' : 'warn';
+    if (level === 'warn') this.#warnedAt = now;
     this.#lastFailedKey = incoming.key;
     this.#replica.options.log(level, `cannot take the snapshot of entry ${incoming.info.index}: ${error.message}`, {
       event: 'snapshot.receiving-failed',

@@ -45,16 +45,57 @@ describe('many callers', () => {
       expect(peak).toBeLessThanOrEqual(permits);
     }, oneNode));
 
-  it.each([1, 3])('that try at once for %i permits do not hold up their client for a round trip each', (permits) =>
+  it.each([
+    1, 3, 100, 500, 1_000, 2_000,
+  ])('that try at once for %i permits need neither a round trip nor a listing each', (permits) =>
     inCluster(async (cluster) => {
       const { network } = cluster.world;
       network.conditions = { ...calm, delayMs: [10, 10] };
-      const semaphore = tapped(cluster).db.semaphore('a', permits);
-      const startMs = cluster.now;
-      const locks = await Promise.all(Array.from({ length: 1_000 }, () => semaphore.tryAcquire()));
-      expect(locks.filter(Boolean)).toHaveLength(permits);
+      const client = tapped(cluster);
+      const semaphore = client.db.semaphore('a', permits);
+      const [startMs, bytesBefore] = [cluster.now, await trafficBytes(client)];
+      for (const free of [permits, Math.max(0, permits - 1_000)]) {
+        const locks = await Promise.all(Array.from({ length: 1_000 }, () => semaphore.tryAcquire({ ttlMs: 60_000 })));
+        expect(locks.filter(Boolean)).toHaveLength(Math.min(free, 1_000));
+      }
       expect(cluster.now - startMs).toBeLessThan(2_000);
+      expect(((await trafficBytes(client)) - bytesBefore) / 2_000).toBeLessThan(3_000);
     }));
+
+  it.each([1, 4])('that try one after the other, in %i clients, get exactly the permits', (clientCount) =>
+    inCluster(async (cluster) => {
+      cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
+      const clients = Array.from({ length: clientCount }, () => tapped(cluster));
+      const locks = await together(1_000, async (at) => {
+        await cluster.sleep(at);
+        return clients[at % clientCount]!.db.semaphore('a', 800).tryAcquire({ ttlMs: 60_000 });
+      });
+      expect(locks.filter(Boolean)).toHaveLength(800);
+      expect(await clients[0]!.db.command('COUNT', 'a')).toBe(800);
+    }));
+
+  it('that try are cancelled one by one, although they share listings', () =>
+    inCluster(async (cluster) => {
+      const { db } = distantClient(cluster);
+      await db.get('a');
+      const tries = Array.from({ length: 20 }, (_, at) =>
+        db.semaphore('a', 20).tryAcquire({ timeoutMs: [5, 30, 30, 5_000][at % 4] }),
+      );
+      const outcomes = (await Promise.allSettled(tries)).map(({ status }) => status);
+      expect(outcomes).toEqual(tries.map((_, at) => (at % 4 === 3 ? 'fulfilled' : 'rejected')));
+      expect(await db.command('COUNT', 'a')).toBe(5);
+    }, oneNode));
+
+  it('that try see a release that was called just before', () =>
+    inCluster(async (cluster) => {
+      const { db } = distantClient(cluster);
+      const lock = await db.lock('a');
+      const early = [db.tryLock('a'), db.tryLock('a')];
+      await cluster.sleep(1);
+      void lock.release();
+      expect((await db.tryLock('a'))?.held).toBe(true);
+      expect(await Promise.all(early)).toEqual([undefined, undefined]);
+    }, oneNode));
 
   it.each([1, 20])('in %i clients are served in order, at a cost that is linear', (clientCount) =>
     inCluster(async (cluster) => {

@@ -97,6 +97,35 @@ describe('a small disk', () => {
   });
 
   it.each([
+    [3_000_000, 8, 5, {}],
+    [100_000, 400, 400, {}],
+    // It needs the leader's snapshot.
+    [3_000_000, 60, 60, {}],
+    // It gets all of them as entries.
+    [3_000_000, 60, 60, { snapshotLogBytes: 1024 ** 3 }],
+  ])('a full follower that has missed values of %i bytes, %i of them in %i keys, asks again if it needs more (%o)', async (bytes, count, keys, options) => {
+    const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], options);
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    await cluster.sleep(1_000);
+    leave(follower, 0);
+    const client = cluster.client(leader);
+    for (let i = 0; i < count; i++, await cluster.sleep(10))
+      expect(await client.ask(`SET key${i % keys} ${'v'.repeat(bytes)}`)).toBe('OK');
+    await cluster.sleep(5_000);
+    for (let round = 0; (await cluster.ask(follower, 'SET a b')) !== 'OK'; round++) {
+      const warnings = follower.lines.splice(0).filter((line) => / warn .*(more are needed|it needs)/.test(line));
+      expect([round < 4, warnings.length > 0]).toEqual([true, true]);
+      const [, more, total] = /([\d.]+) MiB more are needed|it needs ([\d.]+) MiB/.exec(warnings.at(-1)!)!;
+      // The figures are rounded.
+      leave(follower, (more ? follower.disk.free('/data') : 0) + (Number(more ?? total) + 1) * 1024 ** 2);
+      await cluster.sleep(65_000);
+    }
+    expect(await cluster.ask(follower, 'COUNT')).toBe(`(integer) ${keys + 1}`);
+  });
+
+  it.each([
     100_000, 1_000_000,
   ])('a single node logs "disk full" only once while values of %i bytes are repeatedly set and deleted', async (bytes) => {
     const cluster = new SimCluster('hovering', ['wasm'], { segmentBytes: 16 * 1024 ** 2 });
