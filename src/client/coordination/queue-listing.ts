@@ -14,8 +14,6 @@ import type { Ticket } from './ticket.js';
 /** A short listing has room for this many keys besides the holders. It affects only the number of round trips. */
 const spareKeys = 4;
 const maxPageKeys = 1_000;
-/** Of a client's concurrent attempts, only this many list the queue at a time. The others share listings. */
-export const maxGlances = 8;
 
 export interface Listing {
   readonly values: ReadonlyMap<string, Buffer>;
@@ -106,6 +104,11 @@ export class QueueReader {
     // An ascending listing that has a sorted key has all keys with lower stamps.
     if (!key.startsWith(sortedPrefix(this.#prefix)) || listing.revision < revision) return false;
     return hasAttempt(listing, key, token) && countBefore(listing, token) < this.#permits;
+  }
+
+  /** Whether a glance is new and long enough to show if this attempt holds the lock. */
+  decides(listing: Listing, { token, revision }: Ticket): boolean {
+    return listing.revision >= revision && (listing.isComplete || countBefore(listing, token) >= this.#permits);
   }
 
   /** Lists a short queue completely, without a read barrier. It may be as long as a listing for each attempt. */

@@ -2,13 +2,21 @@
  * Lets concurrent calls share one read. A read between writes holds a client's later requests up for a round of
  * replication, so a read for each of many calls would take as many rounds.
  *
+ * Calls gather until a pending read ends, but at most for a time that doubles with each pending read. So few reads are
+ * pending however slow the cluster is, and a distant client does not wait for another round trip.
+ *
  * Invariants:
  * - A call only shares a read that is sent after it was made, so the result reflects the client's earlier writes.
  * - A shared read is cancelled when the last of its calls is.
  */
 import { onAbort } from '../core/abort.js';
-import type { RequestOptions } from '../core/core.js';
+import type { Core, RequestOptions } from '../core/core.js';
+import type { Timer } from '../core/platform.js';
+import { parentTrace, shareAddress } from '../core/tracing.js';
 import type { Wait } from './wait.js';
+
+/** With fewer pending reads, only the calls of one step gather, such as those that one reply has woken. */
+const fewPending = 8;
 
 /** `calls` is the number of calls that share the read. */
 type Read<T> = (options: RequestOptions, calls: number) => Promise<T>;
@@ -29,8 +37,8 @@ class Batch<T> {
     return this.#controller.signal.aborted;
   }
 
-  join(signal: AbortSignal): Promise<T> {
-    return new Promise((resolve, reject) => {
+  join({ signal, options }: Wait): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
       const call = (result: Promise<T>) => void result.then(resolve, reject).then(stopListening);
       const stopListening = onAbort(signal, () => {
         this.#calls.delete(call);
@@ -38,45 +46,47 @@ class Batch<T> {
         reject(signal.reason);
       });
       this.#calls.add(call);
-    });
+    }).finally(() => shareAddress(this.#options[parentTrace], options[parentTrace]));
   }
 
   send(): Promise<T> {
-    const result = this.#read(this.#options, this.#calls.size);
-    for (const call of this.#calls) call(result);
+    const calls = [...this.#calls];
+    const result = this.#read(this.#options, calls.length);
+    for (const call of calls) call(result);
     return result;
   }
 }
 
 export class SharedRead<T> {
-  readonly #maxPending: number;
+  readonly #core: Pick<Core, 'after'>;
   #pending = 0;
   /** The batch that is not sent yet. */
   #next: Batch<T> | undefined;
+  #timer: Timer | undefined;
 
-  /** While `maxPending` reads have no reply, further calls gather for the next one. */
-  constructor(maxPending: number) {
-    this.#maxPending = maxPending;
+  constructor(core: Pick<Core, 'after'>) {
+    this.#core = core;
   }
 
   /** `read` must not depend on the call, because the first call of a batch provides it for all. */
-  run({ signal, options }: Wait, read: Read<T>): Promise<T> {
-    signal.throwIfAborted();
-    if (this.#next?.isCancelled) this.#next = undefined;
-    if (this.#pending === 0 && !this.#next) return this.#track(read(options, 1));
+  run(wait: Wait, read: Read<T>): Promise<T> {
+    if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
+    if (this.#next?.isCancelled) this.#sendNext();
+    if (this.#pending === 0 && !this.#next) return this.#track(read(wait.options, 1));
     if (!this.#next) {
-      this.#next = new Batch(options, read);
-      // The calls that are made in one step, or woken by one reply, join before this runs.
-      queueMicrotask(() => this.#sendNext());
+      this.#next = new Batch(wait.options, read);
+      if (this.#pending < fewPending) queueMicrotask(() => this.#sendNext());
+      else this.#timer = this.#core.after(2 ** (this.#pending - fewPending), () => this.#sendNext());
     }
-    return this.#next.join(signal);
+    return this.#next.join(wait);
   }
 
   #sendNext(): void {
     const batch = this.#next;
-    if (!batch || this.#pending >= this.#maxPending) return;
     this.#next = undefined;
-    if (!batch.isCancelled) void this.#track(batch.send());
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (batch && !batch.isCancelled) void this.#track(batch.send());
   }
 
   #track(result: Promise<T>): Promise<T> {

@@ -74,6 +74,14 @@ describe('many callers', () => {
       expect(await clients[0]!.db.command('COUNT', 'a')).toBe(800);
     }));
 
+  it('that try in many clients get all permits, although a short listing does not show all keys', () =>
+    inCluster(async (cluster) => {
+      const clients = Array.from({ length: 40 }, () => distantClient(cluster).db);
+      for (const db of clients) await db.set('connected', '1');
+      const locks = await together(40, (at) => clients[at]!.semaphore('a', 10).tryAcquire());
+      expect(locks.filter(Boolean)).toHaveLength(10);
+    }, oneNode));
+
   it('that try are cancelled one by one, although they share listings', () =>
     inCluster(async (cluster) => {
       const { db } = distantClient(cluster);
@@ -85,6 +93,18 @@ describe('many callers', () => {
       expect(outcomes).toEqual(tries.map((_, at) => (at % 4 === 3 ? 'fulfilled' : 'rejected')));
       expect(await db.command('COUNT', 'a')).toBe(5);
     }, oneNode));
+
+  it.each([1, 2])('that try in %i clients get a free lock, whenever the first of them gives up', (clientCount) =>
+    inCluster(async (cluster) => {
+      cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
+      const clients = Array.from({ length: clientCount }, () => tapped(cluster).db);
+      for (const db of clients) await db.set('connected', '1');
+      for (let timeoutMs = 5; timeoutMs < 140; timeoutMs += 5) {
+        const first = clients[0]!.tryLock(`${timeoutMs}`, { timeoutMs }).catch(() => undefined);
+        const others = await together(5, () => clients.at(-1)!.tryLock(`${timeoutMs}`));
+        expect([await first, ...others].filter(Boolean), `${timeoutMs} ms`).toHaveLength(1);
+      }
+    }));
 
   it('that try see a release that was called just before', () =>
     inCluster(async (cluster) => {

@@ -125,6 +125,38 @@ describe('a small disk', () => {
     expect(await cluster.ask(follower, 'COUNT')).toBe(`(integer) ${keys + 1}`);
   });
 
+  it('a follower does not repeat its warning each time that another program fills its disk', async () => {
+    const cluster = new SimCluster('hover', ['wasm', 'wasm', 'wasm'], {});
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    const client = cluster.client(leader);
+    for (let second = 0; second < 600; second++, await cluster.sleep(1_000)) {
+      if (second % 40 === 1) leave(follower, 0);
+      if (second % 40 === 36) leave(follower, 3 * 1024 ** 2);
+      expect(await client.ask(`SET key${second % 5} ${'v'.repeat(20_000)}`, 20_000)).toBe('OK');
+    }
+    expect([1, 2, 3]).toContain(follower.lines.filter((line) => line.includes('is full: ')).length);
+  });
+
+  it('a follower does not ask for more once it has got enough space', async () => {
+    const cluster = new SimCluster('enough', ['wasm', 'wasm', 'wasm'], {});
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader)!;
+    await cluster.sleep(1_000);
+    leave(follower, 0);
+    const client = cluster.client(leader);
+    for (let i = 0; i < 250; i++, await cluster.sleep(10))
+      expect(await client.ask(`SET key${i % 5} ${'v'.repeat(100_000)}`)).toBe('OK');
+    await cluster.sleep(5_000);
+    follower.lines.length = 0;
+    leave(follower, 8 * 1024 ** 2);
+    await cluster.sleep(5_000);
+    expect(await cluster.ask(follower, 'SET a b')).toBe('OK');
+    expect(follower.lines.filter((line) => line.includes('is full: '))).toEqual([]);
+  });
+
   it.each([
     100_000, 1_000_000,
   ])('a single node logs "disk full" only once while values of %i bytes are repeatedly set and deleted', async (bytes) => {
