@@ -500,11 +500,21 @@ export class SimDisk implements Disk {
     return touchedSectors;
   }
 
-  /** Executes a write. A failed write is visible and clean in the page cache, but only partly on the medium. */
-  #execute(inode: Inode, bytes: Uint8Array, position: number, dsync: boolean, error: DiskError | undefined): void {
+  /**
+   * Executes a write. A failed write is visible and clean in the page cache, but only partly on the medium. A disk that
+   * lies writes nothing to the medium, so it cannot overtake the writes that it has only pretended.
+   */
+  #execute(
+    path: string,
+    { inode, bytes, position }: UnfinishedWrite,
+    dsync: boolean,
+    error: DiskError | undefined,
+  ): void {
     const extendsFile = position + bytes.length > inode.seen.size;
     if (error && error.code !== 'io' && (error.code !== 'full' || extendsFile)) return;
-    for (const sectorIndex of this.#writeToCache(inode, bytes, position)) {
+    const sectorIndexes = this.#writeToCache(inode, bytes, position);
+    if (this.lying(path)) return;
+    for (const sectorIndex of sectorIndexes) {
       if (error ? this.#random() < 0.5 : dsync) persistSector(inode, sectorIndex);
       if (error || dsync) inode.dirty.delete(sectorIndex);
     }
@@ -566,7 +576,7 @@ export class SimDisk implements Disk {
       writeSync: (bytes, position) => {
         check();
         const error = this.#beginWrite(path, inode, position, position + bytes.length);
-        this.#execute(inode, bytes.slice(), position, dsync && !this.#fakesSync(path), error);
+        this.#execute(path, { inode, bytes: bytes.slice(), position }, dsync && !this.#fakesSync(path), error);
         if (error) throw error;
       },
       readSync: (bytes, position) => {
@@ -577,7 +587,7 @@ export class SimDisk implements Disk {
       syncSync: () => {
         check();
         const error = this.#takeFault('sync', path);
-        if (error || !this.#fakesSync(path)) this.#sync(inode, error);
+        if (!this.#fakesSync(path)) this.#sync(inode, error);
         if (error) throw error;
       },
       size: () => {
@@ -627,7 +637,7 @@ export class SimDisk implements Disk {
       const failure = this.#takeFault('complete', path) ?? error;
       this.#unfinishedWrites.delete(unfinishedWrite);
       const durable = dsync && !this.#fakesSync(path);
-      this.#execute(inode, bytes, position, durable, failure);
+      this.#execute(path, unfinishedWrite, durable, failure);
       if (!failure && durable) this.#recordLastWrite(path, position, bytes.length);
       done(failure);
     };

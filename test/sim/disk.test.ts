@@ -248,6 +248,28 @@ describe('the simulated disk', () => {
     expect(disk.content('d/f')[0]).toBe(2);
   });
 
+  it.each([
+    'write',
+    'complete',
+    'sync',
+  ] as const)('keeps nothing of a failed %s while it pretends to sync', async (step) => {
+    const disk = make();
+    const file = durableFile(disk, 1, 32, true);
+    const bytes = new Uint8Array(512 * 32).fill(2);
+    disk.lying = () => true;
+    disk.fail(step, 1, 'io');
+    const attempt = async () => {
+      if (step === 'complete') await written(file, bytes, 0);
+      else file.writeSync(bytes, 0);
+      file.syncSync();
+    };
+    await expect(attempt()).rejects.toThrow('ordered to fail');
+    const torn = disk.fork({ schedule: later, random: seeded(1) });
+    torn.crash('tear');
+    disk.crash('drop');
+    expect([new Set(disk.content('d/f')), new Set(torn.content('d/f'))]).toEqual([new Set([1]), new Set([1, 2])]);
+  });
+
   it('delays writes to slow files', async () => {
     const waits: { ms: number; callback: () => void }[] = [];
     const after = (ms: number, callback: () => void): void => void waits.push({ ms, callback });
