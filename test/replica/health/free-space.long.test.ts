@@ -52,6 +52,21 @@ async function writeUntilFull(cluster: SimCluster, node: SimNode): Promise<numbe
   throw new Error('no write was refused');
 }
 
+/** A follower whose disk was full during `count` writes of `bytes` each, which are spread over `keys` keys. */
+async function fullFollower({ bytes, count, keys }: Record<'bytes' | 'count' | 'keys', number>, options = {}) {
+  const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], options);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  const follower = cluster.nodes.find((node) => node !== leader)!;
+  await cluster.sleep(1_000);
+  leave(follower, 0);
+  const client = cluster.client(leader);
+  for (let i = 0; i < count; i++, await cluster.sleep(10))
+    expect(await client.ask(`SET key${i % keys} ${'v'.repeat(bytes)}`)).toBe('OK');
+  await cluster.sleep(5_000);
+  return { cluster, follower };
+}
+
 describe('a small disk', () => {
   it('a follower that was full during 25 MB of writes catches up with 8 MiB of free space', async () => {
     const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], {});
@@ -78,16 +93,7 @@ describe('a small disk', () => {
     [600_000, 40],
     [3_000_000, 8],
   ])('a full follower that has missed overwrites of %i bytes, %i times, catches up with the space that it asks for', async (bytes, count) => {
-    const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], {});
-    cluster.startAll();
-    const leader = await cluster.leader();
-    const follower = cluster.nodes.find((node) => node !== leader)!;
-    await cluster.sleep(1_000);
-    leave(follower, 0);
-    const client = cluster.client(leader);
-    for (let i = 0; i < count; i++, await cluster.sleep(10))
-      expect(await client.ask(`SET key ${'v'.repeat(bytes)}`)).toBe('OK');
-    await cluster.sleep(5_000);
+    const { cluster, follower } = await fullFollower({ bytes, count, keys: 1 });
     const warnings = follower.lines.filter((line) => line.includes('is full: '));
     expect(warnings.length).toBeLessThan(6);
     const neededMiB = Number(/([\d.]+) MiB more are needed/.exec(warnings.at(-1)!)?.[1] ?? 0);
@@ -104,16 +110,7 @@ describe('a small disk', () => {
     // It gets all of them as entries.
     [3_000_000, 60, 60, { snapshotLogBytes: 1024 ** 3 }],
   ])('a full follower that has missed values of %i bytes, %i of them in %i keys, asks again if it needs more (%o)', async (bytes, count, keys, options) => {
-    const cluster = new SimCluster('backlog', ['wasm', 'wasm', 'wasm'], options);
-    cluster.startAll();
-    const leader = await cluster.leader();
-    const follower = cluster.nodes.find((node) => node !== leader)!;
-    await cluster.sleep(1_000);
-    leave(follower, 0);
-    const client = cluster.client(leader);
-    for (let i = 0; i < count; i++, await cluster.sleep(10))
-      expect(await client.ask(`SET key${i % keys} ${'v'.repeat(bytes)}`)).toBe('OK');
-    await cluster.sleep(5_000);
+    const { cluster, follower } = await fullFollower({ bytes, count, keys }, options);
     for (let round = 0; (await cluster.ask(follower, 'SET a b')) !== 'OK'; round++) {
       const warnings = follower.lines.splice(0).filter((line) => / warn .*(more are needed|it needs)/.test(line));
       expect([round < 4, warnings.length > 0]).toEqual([true, true]);
@@ -140,16 +137,7 @@ describe('a small disk', () => {
   });
 
   it('a follower does not ask for more once it has got enough space', async () => {
-    const cluster = new SimCluster('enough', ['wasm', 'wasm', 'wasm'], {});
-    cluster.startAll();
-    const leader = await cluster.leader();
-    const follower = cluster.nodes.find((node) => node !== leader)!;
-    await cluster.sleep(1_000);
-    leave(follower, 0);
-    const client = cluster.client(leader);
-    for (let i = 0; i < 250; i++, await cluster.sleep(10))
-      expect(await client.ask(`SET key${i % 5} ${'v'.repeat(100_000)}`)).toBe('OK');
-    await cluster.sleep(5_000);
+    const { cluster, follower } = await fullFollower({ bytes: 100_000, count: 250, keys: 5 });
     follower.lines.length = 0;
     leave(follower, 8 * 1024 ** 2);
     await cluster.sleep(5_000);
