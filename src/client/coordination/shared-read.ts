@@ -2,100 +2,89 @@
  * Lets concurrent calls share one read. A read between writes holds a client's later requests up for a round of
  * replication, so a read for each of many calls would take as many rounds.
  *
- * Calls gather until a pending read ends, but at most for a time that doubles with each pending read. So few reads are
- * pending however slow the cluster is, and a distant client does not wait for another round trip.
- *
  * Invariants:
- * - A call only shares a read that is sent after it was made, so the result reflects the client's earlier writes.
+ * - A call only shares a read that is sent after it was made, and that follows the client's earlier writes.
+ * - No call waits for others: its read leaves in the packet in which a read of its own would.
  * - A shared read is cancelled when the last of its calls is.
  */
 import { onAbort } from '../core/abort.js';
 import type { Core, RequestOptions } from '../core/core.js';
-import type { Timer } from '../core/platform.js';
 import { parentTrace, shareAddress } from '../core/tracing.js';
 import type { Wait } from './wait.js';
-
-/** With fewer pending reads, only the calls of one step gather, such as those that one reply has woken. */
-const fewPending = 8;
-
-/** `calls` is the number of calls that share the read. */
-type Read<T> = (options: RequestOptions, calls: number) => Promise<T>;
 
 /** The calls that share one read. */
 class Batch<T> {
   readonly #controller = new AbortController();
-  readonly #calls = new Set<(result: Promise<T>) => void>();
   readonly #options: RequestOptions;
-  readonly #read: Read<T>;
+  readonly #result: Promise<T>;
+  #hasEnded = false;
+  calls = 0;
 
-  constructor(options: RequestOptions, read: Read<T>) {
+  constructor(options: RequestOptions, read: (options: RequestOptions) => Promise<T>) {
     this.#options = { ...options, signal: this.#controller.signal };
-    this.#read = read;
+    this.#result = read(this.#options).finally(() => {
+      this.#hasEnded = true;
+    });
   }
 
-  get isCancelled(): boolean {
-    return this.#controller.signal.aborted;
+  /** A read can also end without having been sent. */
+  get isOpen(): boolean {
+    return !this.#hasEnded && !this.#controller.signal.aborted;
   }
 
   join({ signal, options }: Wait): Promise<T> {
+    this.calls++;
     return new Promise<T>((resolve, reject) => {
-      const call = (result: Promise<T>) => void result.then(resolve, reject).then(stopListening);
-      const stopListening = onAbort(signal, () => {
-        this.#calls.delete(call);
-        if (this.#calls.size === 0) this.#controller.abort(signal.reason);
+      const cancel = () => {
+        if (--this.calls === 0) this.#controller.abort(signal.reason);
         reject(signal.reason);
-      });
-      this.#calls.add(call);
+      };
+      const result = this.#result.then(resolve, reject);
+      // Starting the read runs tracing subscribers, which may have aborted the signal.
+      if (signal.aborted) cancel();
+      else void result.then(onAbort(signal, cancel));
     }).finally(() => shareAddress(this.#options[parentTrace], options[parentTrace]));
-  }
-
-  send(): Promise<T> {
-    const calls = [...this.#calls];
-    const result = this.#read(this.#options, calls.length);
-    for (const call of calls) call(result);
-    return result;
   }
 }
 
-export class SharedRead<T> {
-  readonly #core: Pick<Core, 'after'>;
-  #pending = 0;
-  /** The batch that is not sent yet. */
-  #next: Batch<T> | undefined;
-  #timer: Timer | undefined;
+/** A read that keeps its place among the client's writes. Calls share it until it is sent, or a write follows it. */
+export class OrderedRead<T> {
+  readonly #core: Pick<Core, 'readPosition'>;
+  #batch: Batch<T> | undefined;
+  #position = 0;
 
-  constructor(core: Pick<Core, 'after'>) {
+  constructor(core: Pick<Core, 'readPosition'>) {
     this.#core = core;
   }
 
   /** `read` must not depend on the call, because the first call of a batch provides it for all. */
-  run(wait: Wait, read: Read<T>): Promise<T> {
+  run(wait: Wait, read: (options: RequestOptions) => Promise<T>): Promise<T> {
     if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
-    if (this.#next?.isCancelled) this.#sendNext();
-    if (this.#pending === 0 && !this.#next) return this.#track(read(wait.options, 1));
-    if (!this.#next) {
-      this.#next = new Batch(wait.options, read);
-      if (this.#pending < fewPending) queueMicrotask(() => this.#sendNext());
-      else this.#timer = this.#core.after(2 ** (this.#pending - fewPending), () => this.#sendNext());
+    if (!this.#batch?.isOpen || this.#position !== this.#core.readPosition) {
+      this.#position = this.#core.readPosition;
+      this.#batch = new Batch(wait.options, read);
+    }
+    return this.#batch.join(wait);
+  }
+}
+
+/** A read that follows the writes of all calls in one step, such as those that one reply has woken. */
+export class TrailingRead<T> {
+  /** The batch that is not sent yet. */
+  #next: Batch<T> | undefined;
+
+  /** `read` is provided as for `OrderedRead`. `calls` is the number of calls that share it. */
+  run(wait: Wait, read: (options: RequestOptions, calls: number) => Promise<T>): Promise<T> {
+    if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
+    if (!this.#next?.isOpen) {
+      const batch: Batch<T> = new Batch(wait.options, async (options) => {
+        await Promise.resolve();
+        if (this.#next === batch) this.#next = undefined;
+        options.signal!.throwIfAborted();
+        return read(options, batch.calls);
+      });
+      this.#next = batch;
     }
     return this.#next.join(wait);
-  }
-
-  #sendNext(): void {
-    const batch = this.#next;
-    this.#next = undefined;
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    if (batch && !batch.isCancelled) void this.#track(batch.send());
-  }
-
-  #track(result: Promise<T>): Promise<T> {
-    const onSettled = () => {
-      this.#pending--;
-      this.#sendNext();
-    };
-    this.#pending++;
-    result.then(onSettled, onSettled);
-    return result;
   }
 }

@@ -117,6 +117,56 @@ describe('many callers', () => {
       expect(await Promise.all(early)).toEqual([undefined, undefined]);
     }, oneNode));
 
+  it('that try do not see a release that is called just after', () =>
+    inCluster(async (cluster) => {
+      const { db } = distantClient(cluster);
+      const lock = await db.lock('a');
+      const early = [db.tryLock('a'), db.tryLock('a')];
+      void lock.release();
+      expect((await db.tryLock('a'))?.held).toBe(true);
+      expect(await Promise.all(early)).toEqual([undefined, undefined]);
+    }, oneNode));
+
+  it('that try do not share a listing that has left before another client released the lock', () =>
+    inCluster(async (cluster) => {
+      const { db } = distantClient(cluster);
+      const lock = await tapped(cluster).db.lock('a');
+      await db.get('connected');
+      const early = track(db.tryLock('a'));
+      await cluster.sleep(12);
+      await lock.release();
+      expect(early.isSettled).toBe(false);
+      expect((await db.tryLock('a'))?.held).toBe(true);
+    }, oneNode));
+
+  it('that try one after the other in a distant client take two round trips each', () =>
+    inCluster(async (cluster) => {
+      cluster.world.network.conditions = { ...calm, delayMs: [100, 100] };
+      const { db } = tapped(cluster);
+      await db.set('connected', '1');
+      const latenciesMs = await together(60, async (at) => {
+        await cluster.sleep(5 * at);
+        const startMs = cluster.now;
+        expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
+        return cluster.now - startMs;
+      });
+      expect(Math.max(...latenciesMs)).toBeLessThan(405);
+    }, oneNode));
+
+  it.each([100, 150, 300])('that try one after the other get permits with a TTL of %i ms', (ttlMs) =>
+    inCluster(async (cluster) => {
+      cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
+      const { db } = tapped(cluster);
+      await db.set('connected', '1');
+      const wereHeld = await together(30, async (at) => {
+        await cluster.sleep(10 * at);
+        const lock = await db.semaphore('a', 30).tryAcquire({ ttlMs });
+        void lock?.release();
+        return lock !== undefined;
+      });
+      expect(wereHeld).toEqual(Array(30).fill(true));
+    }));
+
   it.each([1, 20])('in %i clients are served in order, at a cost that is linear', (clientCount) =>
     inCluster(async (cluster) => {
       const clients = Array.from({ length: clientCount }, () => tapped(cluster));

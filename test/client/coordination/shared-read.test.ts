@@ -1,31 +1,25 @@
-import { expect, it } from 'vitest';
-import { SharedRead } from '../../../src/client/coordination/shared-read.js';
+import { describe, expect, it } from 'vitest';
+import { LocalTries } from '../../../src/client/coordination/local-tries.js';
+import { OrderedRead, TrailingRead } from '../../../src/client/coordination/shared-read.js';
 import type { Wait } from '../../../src/client/coordination/wait.js';
-import type { RequestOptions } from '../../../src/client/core/core.js';
+import type { Core, RequestOptions } from '../../../src/client/core/core.js';
 import { parentTrace, type Trace, traceSending } from '../../../src/client/core/tracing.js';
 import { track } from './support.js';
 
 interface Sent {
   readonly signal: AbortSignal | undefined;
-  readonly calls: number;
+  readonly calls: number | undefined;
   resolve(value: string): void;
   reject(error: Error): void;
 }
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-function setUp() {
-  const timers = new Set<{ ms: number; fire: () => void }>();
-  const shared = new SharedRead<string>({
-    after(ms, fire) {
-      const timer = { ms, fire };
-      timers.add(timer);
-      return { cancel: () => void timers.delete(timer) };
-    },
-  });
+function setUp(shared: OrderedRead<string> | TrailingRead<string>, onRead = () => {}) {
   const sent: Sent[] = [];
-  const read = ({ signal, [parentTrace]: trace }: RequestOptions, calls: number) => {
+  const read = ({ signal, [parentTrace]: trace }: RequestOptions, calls?: number) => {
     if (trace) traceSending(trace, { host: 'node1', port: 8080 });
+    onRead();
     return new Promise<string>((resolve, reject) => sent.push({ signal, calls, resolve, reject }));
   };
   const call = (controller = new AbortController()) => {
@@ -34,67 +28,101 @@ function setUp() {
     const outcome = track(shared.run({ signal, options: { signal, [parentTrace]: trace } } as Wait, read));
     return Object.assign(outcome, { trace, cancel: () => controller.abort('cancelled') });
   };
-  return { sent, timers, call };
+  return { sent, call };
 }
 
-it('sends the first read at once, and one more for the other calls of that step', async () => {
-  const { sent, call } = setUp();
-  const calls = [call(), call(), call()];
-  expect(sent).toHaveLength(1);
-  await settle();
-  calls.push(call());
-  await settle();
-  expect(sent.map((read) => read.calls)).toEqual([1, 2, 1]);
-  const error = new Error('refused');
-  sent[0]!.resolve('first');
-  sent[1]!.reject(error);
-  sent[2]!.resolve('third');
-  await settle();
-  expect(calls.map((one) => one.value ?? one.error)).toEqual(['first', error, error, 'third']);
-  expect(calls.map(({ trace }) => trace.serverAddress)).toEqual(Array(4).fill('node1'));
-});
-
-it('gathers calls for longer the more reads are pending, but only until one ends', async () => {
-  const { sent, timers, call } = setUp();
-  const waitsMs: (number | undefined)[] = [];
-  for (let i = 0; i < 11; i++) {
-    call();
+describe.each([
+  ['OrderedRead', () => new OrderedRead<string>({ readPosition: 0 })],
+  ['TrailingRead', () => new TrailingRead<string>()],
+])('%s', (_, create) => {
+  it('gives its calls one outcome and the address, and later calls a new read', async () => {
+    const { sent, call } = setUp(create());
+    const calls = [call(), call()];
     await settle();
-    const [timer] = timers;
-    waitsMs.push(timer?.ms);
-    timer?.fire();
-  }
-  expect(waitsMs).toEqual([...Array(8).fill(undefined), 1, 2, 4]);
-  for (let i = 0; i < 3; i++, await settle()) call();
-  expect(sent).toHaveLength(11);
-  sent[0]!.resolve('first');
-  await settle();
-  expect([sent[11]?.calls, timers.size]).toEqual([3, 0]);
+    const error = new Error('refused');
+    sent[0]!.reject(error);
+    await settle();
+    calls.push(call(), call());
+    await settle();
+    sent[1]!.resolve('second');
+    await settle();
+    expect(calls.map((one) => one.value ?? one.error)).toEqual([error, error, 'second', 'second']);
+    expect(calls.map(({ trace }) => trace.serverAddress)).toEqual(Array(4).fill('node1'));
+  });
+
+  it('is cancelled with the last of its calls', async () => {
+    const { sent, call } = setUp(create());
+    const [first, second] = [call(), call()];
+    await settle();
+    first.cancel();
+    await settle();
+    expect([first.error, second.isSettled, sent[0]!.signal!.aborted]).toEqual(['cancelled', false, false]);
+    second.cancel();
+    expect(sent[0]!.signal!.aborted).toBe(true);
+  });
+
+  it('is cancelled by an abort while it starts', async () => {
+    const controller = new AbortController();
+    const { sent, call } = setUp(create(), () => controller.abort('subscriber'));
+    const only = call(controller);
+    await settle();
+    expect([only.error, sent[0]!.signal!.aborted]).toEqual(['subscriber', true]);
+  });
+
+  it('rejects cancelled calls, and serves those that follow', async () => {
+    const { sent, call } = setUp(create());
+    const aborted = new AbortController();
+    aborted.abort('early');
+    const early = call(aborted);
+    call().cancel();
+    const later = call();
+    await settle();
+    const open = sent.filter(({ signal }) => !signal!.aborted);
+    open[0]!.resolve('value');
+    await settle();
+    expect([early.error, later.value, open.length]).toEqual(['early', 'value', 1]);
+  });
 });
 
-it('cancels a shared read with the last of its calls', async () => {
-  const { sent, call } = setUp();
-  const [, second, third] = [call(), call(), call()];
-  await settle();
-  second.cancel();
-  await settle();
-  expect([second.error, third.isSettled, sent[1]!.signal!.aborted]).toEqual(['cancelled', false, false]);
-  third.cancel();
-  expect(sent[1]!.signal!.aborted).toBe(true);
-});
-
-it('sends no read for cancelled calls, rejects them, and serves those that follow', async () => {
-  const { sent, call } = setUp();
-  const aborted = new AbortController();
-  aborted.abort('early');
-  const early = call(aborted);
+it('queues an ordered read at once, and shares it until the position advances', () => {
+  const core = { readPosition: 0 };
+  const { sent, call } = setUp(new OrderedRead(core));
   call();
-  call().cancel();
-  const later = call();
-  await settle();
-  call().cancel();
-  sent[1]!.resolve('second');
-  await settle();
-  expect([early.error, later.value]).toEqual(['early', 'second']);
-  expect(sent.map(({ signal }) => signal!.aborted)).toEqual([false, false]);
+  call();
+  expect(sent).toHaveLength(1);
+  core.readPosition++;
+  call();
+  expect(sent).toHaveLength(2);
 });
+
+it('sends one trailing read after the calls of a step, and none for cancelled calls', async () => {
+  const { sent, call } = setUp(new TrailingRead());
+  for (let i = 0; i < 3; i++) call();
+  expect(sent).toHaveLength(0);
+  await settle();
+  call().cancel();
+  await settle();
+  call();
+  await settle();
+  expect(sent.map((read) => read.calls)).toEqual([3, 1]);
+});
+
+it('runs steps in rounds, which outlast a failed step and leave out a cancelled one', () =>
+  LocalTries.run({} as Core, 'a', 1, async (tries) => {
+    const ends: ((outcome: unknown) => void)[] = [];
+    const step = (signal = new AbortController().signal) =>
+      track(tries.inRound(signal, () => new Promise((resolve) => ends.push(resolve))));
+    const [failed] = [step(), step()];
+    await settle();
+    const controller = new AbortController();
+    const [cancelled, later] = [step(controller.signal), step(), step()];
+    controller.abort('cancelled');
+    ends[0]!(Promise.reject('failed'));
+    await settle();
+    expect([ends.length, failed!.error, cancelled!.error]).toEqual([2, 'failed', 'cancelled']);
+    ends[1]!(undefined);
+    await settle();
+    ends[2]!('value');
+    await settle();
+    expect([ends.length, later!.value]).toEqual([4, 'value']);
+  }));
