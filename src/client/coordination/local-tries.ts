@@ -5,6 +5,9 @@ import { perClient } from '../core/per-client.js';
 import type { Listing } from './queue-listing.js';
 import { OrderedRead, TrailingRead } from './shared-read.js';
 
+/** A check that takes this much longer than the fastest one has waited in a backlog. */
+const backlogMs = 1_000;
+
 const triesOf = perClient(() => new Map<string, LocalTries>());
 
 export class LocalTries {
@@ -12,7 +15,10 @@ export class LocalTries {
   readonly check: OrderedRead<boolean>;
   /** The listing after a write. */
   readonly glance = new TrailingRead<Listing>();
+  /** The listing after a key has moved. */
+  readonly head = new TrailingRead<Listing>();
   #count = 0;
+  #fastestCheckMs = Number.POSITIVE_INFINITY;
   /** The number of unfinished steps in the current round. */
   #running = 0;
   /** The functions that start the steps of the next round. */
@@ -32,6 +38,12 @@ export class LocalTries {
     } finally {
       if (--tries.#count === 0) all.delete(name);
     }
+  }
+
+  /** Records how long a check took. Returns whether its try must write in a round, which it may not overtake either. */
+  isLate(checkMs: number): boolean {
+    this.#fastestCheckMs = Math.min(this.#fastestCheckMs, checkMs);
+    return checkMs > this.#fastestCheckMs + backlogMs || this.#waiting.size > 0;
   }
 
   /**

@@ -106,15 +106,21 @@ export class QueueReader {
     return hasAttempt(listing, key, token) && countBefore(listing, token) < this.#permits;
   }
 
-  /** Whether a glance is new and long enough to show if this attempt holds the lock. */
-  decides(listing: Listing, { token, revision }: Ticket): boolean {
-    return listing.revision >= revision && (listing.isComplete || countBefore(listing, token) >= this.#permits);
-  }
-
   /** Lists a short queue completely, without a read barrier. It may be as long as a listing for each attempt. */
   glance(options: CallOptions, attempts = 1): Promise<Listing> {
+    return this.head(options, attempts, 'STALE');
+  }
+
+  /** The keys behind the holders let this listing admit the client's next waiters too. */
+  head(options: CallOptions, attempts = 1, flag?: 'STALE'): Promise<Listing> {
     const limit = attempts * (this.#permits + spareKeys);
-    return this.#list({ from: this.#prefix, to: this.#end, limit, flag: 'STALE' }, options);
+    return this.#list({ from: this.#prefix, to: this.#end, limit, flag }, options);
+  }
+
+  /** Like `ahead`, for an attempt that only asks whether it holds the lock. `listHead` may serve other attempts too. */
+  async decide({ key }: Ticket, listHead: () => Promise<Listing>, options: CallOptions): Promise<Listing> {
+    if (!key.startsWith(sortedPrefix(this.#prefix))) return this.ahead(key, undefined, options);
+    return this.#reach(await listHead(), key, options);
   }
 
   /**
@@ -122,13 +128,16 @@ export class QueueReader {
    * change at the revision `changedAt`, a node that has applied it needs no read barrier.
    */
   async ahead(key: string, changedAt: number | undefined, options: CallOptions): Promise<Listing> {
+    if (!key.startsWith(sortedPrefix(this.#prefix)))
+      return this.#list({ from: this.#prefix, to: this.#end, limit: Number.POSITIVE_INFINITY }, options);
+    let head = changedAt === undefined ? undefined : await this.glance(options);
+    if (!head || head.revision < changedAt!) head = await this.head(options);
+    return this.#reach(head, key, options);
+  }
+
+  /** The rest of `ahead` for a sorted key, once the `head` of the queue is listed. */
+  async #reach(head: Listing, key: string, options: CallOptions): Promise<Listing> {
     const [prefix, permits] = [this.#prefix, this.#permits];
-    if (!key.startsWith(sortedPrefix(prefix)))
-      return this.#list({ from: prefix, to: this.#end, limit: Number.POSITIVE_INFINITY }, options);
-    // The keys behind `key` let this listing admit the client's next waiters too.
-    const range = { from: prefix, to: this.#end, limit: permits + spareKeys };
-    let head = changedAt === undefined ? undefined : await this.#list({ ...range, flag: 'STALE' }, options);
-    if (!head || head.revision < changedAt!) head = await this.#list(range, options);
     if (head.isComplete || [...head.values.keys()].at(-1)! >= key) return { ...head, isComplete: true };
     const nearest = await this.#list({ from: sortedPrefix(prefix), to: key, limit: permits, flag: 'REVERSE' }, options);
     if (nearest.values.size >= permits) return { ...nearest, isComplete: false };

@@ -4,30 +4,41 @@
  *
  * Invariants:
  * - A call only shares a read that is sent after it was made, and that follows the client's earlier writes.
- * - No call waits for others: its read leaves in the packet in which a read of its own would.
+ * - No call waits for a timer or a reply, so that others can join it.
  * - A shared read is cancelled when the last of its calls is.
  */
 import { onAbort } from '../core/abort.js';
 import type { Core, RequestOptions } from '../core/core.js';
 import { parentTrace, shareAddress } from '../core/tracing.js';
+import { window } from '../sequences.js';
 import type { Wait } from './wait.js';
+
+/** This many writes leave in one packet, also beside other writes of the client. */
+const firstBatchCalls = window / 2;
+
+/** `calls` is the number of calls that share the read when it starts. */
+type Read<T> = (options: RequestOptions, calls: number) => Promise<T>;
 
 /** The calls that share one read. */
 class Batch<T> {
   readonly #controller = new AbortController();
   readonly #options: RequestOptions;
-  readonly #result: Promise<T>;
+  readonly #read: Read<T>;
+  #resolve!: (result: Promise<T>) => void;
   #hasEnded = false;
+  readonly #result = new Promise<T>((resolve) => {
+    this.#resolve = resolve;
+  }).finally(() => {
+    this.#hasEnded = true;
+  });
   calls = 0;
 
-  constructor(options: RequestOptions, read: (options: RequestOptions) => Promise<T>) {
+  constructor(options: RequestOptions, read: Read<T>) {
     this.#options = { ...options, signal: this.#controller.signal };
-    this.#result = read(this.#options).finally(() => {
-      this.#hasEnded = true;
-    });
+    this.#read = read;
   }
 
-  /** A read can also end without having been sent. */
+  /** A read can also end without having left the client. */
   get isOpen(): boolean {
     return !this.#hasEnded && !this.#controller.signal.aborted;
   }
@@ -35,15 +46,16 @@ class Batch<T> {
   join({ signal, options }: Wait): Promise<T> {
     this.calls++;
     return new Promise<T>((resolve, reject) => {
-      const cancel = () => {
+      const stopListening = onAbort(signal, () => {
         if (--this.calls === 0) this.#controller.abort(signal.reason);
         reject(signal.reason);
-      };
-      const result = this.#result.then(resolve, reject);
-      // Starting the read runs tracing subscribers, which may have aborted the signal.
-      if (signal.aborted) cancel();
-      else void result.then(onAbort(signal, cancel));
+      });
+      void this.#result.then(resolve, reject).then(stopListening);
     }).finally(() => shareAddress(this.#options[parentTrace], options[parentTrace]));
+  }
+
+  send(): void {
+    this.#resolve(this.#read(this.#options, this.calls));
   }
 }
 
@@ -58,33 +70,41 @@ export class OrderedRead<T> {
   }
 
   /** `read` must not depend on the call, because the first call of a batch provides it for all. */
-  run(wait: Wait, read: (options: RequestOptions) => Promise<T>): Promise<T> {
+  run(wait: Wait, read: Read<T>): Promise<T> {
     if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
-    if (!this.#batch?.isOpen || this.#position !== this.#core.readPosition) {
-      this.#position = this.#core.readPosition;
-      this.#batch = new Batch(wait.options, read);
-    }
-    return this.#batch.join(wait);
+    if (this.#batch?.isOpen && this.#position === this.#core.readPosition) return this.#batch.join(wait);
+    this.#position = this.#core.readPosition;
+    this.#batch = new Batch(wait.options, read);
+    const result = this.#batch.join(wait);
+    this.#batch.send();
+    return result;
   }
 }
 
-/** A read that follows the writes of all calls in one step, such as those that one reply has woken. */
+/**
+ * A read that follows the writes of the calls in one step, such as those that one reply has woken. A burst of writes
+ * takes several round trips, so it gets several reads. Each serves twice as many calls as the one before.
+ */
 export class TrailingRead<T> {
-  /** The batch that is not sent yet. */
   #next: Batch<T> | undefined;
+  #maxCalls = firstBatchCalls;
 
-  /** `read` is provided as for `OrderedRead`. `calls` is the number of calls that share it. */
-  run(wait: Wait, read: (options: RequestOptions, calls: number) => Promise<T>): Promise<T> {
+  /** `read` is provided as for `OrderedRead`. */
+  run(wait: Wait, read: Read<T>): Promise<T> {
     if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
     if (!this.#next?.isOpen) {
-      const batch: Batch<T> = new Batch(wait.options, async (options) => {
-        await Promise.resolve();
-        if (this.#next === batch) this.#next = undefined;
-        options.signal!.throwIfAborted();
-        return read(options, batch.calls);
-      });
-      this.#next = batch;
+      this.#next = new Batch(wait.options, read);
+      queueMicrotask(() => this.#send(firstBatchCalls));
     }
-    return this.#next.join(wait);
+    const result = this.#next.join(wait);
+    if (this.#next.calls === this.#maxCalls) this.#send(2 * this.#maxCalls);
+    return result;
+  }
+
+  #send(nextMaxCalls: number): void {
+    const batch = this.#next;
+    this.#next = undefined;
+    this.#maxCalls = nextMaxCalls;
+    if (batch?.isOpen) batch.send();
   }
 }

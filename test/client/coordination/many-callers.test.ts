@@ -4,7 +4,7 @@ import { realPlatform } from '../../../src/client/core/real-platform.js';
 import { calm } from '../../../src/sim/network.js';
 import type { SimCluster } from '../../../src/sim/sim.js';
 import { together } from '../transactions/support.js';
-import { inCluster, type Tapped, tapped, track } from './support.js';
+import { inCluster, isolate, type Tapped, tapped, track } from './support.js';
 
 const oneNode = { nodes: 1 };
 
@@ -139,18 +139,57 @@ describe('many callers', () => {
       expect((await db.tryLock('a'))?.held).toBe(true);
     }, oneNode));
 
-  it('that try one after the other in a distant client take two round trips each', () =>
+  it.each([100, 550])('that try one after the other, %i ms from their node, take two round trips each', (delayMs) =>
     inCluster(async (cluster) => {
-      cluster.world.network.conditions = { ...calm, delayMs: [100, 100] };
       const { db } = tapped(cluster);
       await db.set('connected', '1');
+      cluster.world.network.conditions = { ...calm, delayMs: [delayMs, delayMs] };
       const latenciesMs = await together(60, async (at) => {
         await cluster.sleep(5 * at);
         const startMs = cluster.now;
         expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
         return cluster.now - startMs;
       });
-      expect(Math.max(...latenciesMs)).toBeLessThan(405);
+      expect(Math.max(...latenciesMs)).toBeLessThan(4 * delayMs + 5);
+    }, oneNode));
+
+  it('that try at once do not delay the first of them', () =>
+    inCluster(async (cluster) => {
+      const { db } = distantClient(cluster);
+      await db.set('connected', '1');
+      const startMs = cluster.now;
+      const tries = Array.from({ length: 900 }, () => db.tryLock('a'));
+      expect((await tries[0])?.held).toBe(true);
+      expect(cluster.now - startMs).toBeLessThan(45);
+      expect((await Promise.all(tries)).filter(Boolean)).toHaveLength(1);
+    }, oneNode));
+
+  it('that try in many clients need one more listing to win in a long queue', () =>
+    inCluster(async (cluster) => {
+      const clients = Array.from({ length: 20 }, () => distantClient(cluster));
+      for (const { db } of clients) await db.set('connected', '1');
+      const locks = await together(20, (at) => clients[at]!.db.tryLock('a'));
+      expect(clients[locks.findIndex(Boolean)]!.sent('RANGE')).toBe(3);
+    }, oneNode));
+
+  it('that try during an outage do not overtake each other', () =>
+    inCluster(async (cluster) => {
+      const { db, host } = distantClient(cluster);
+      await db.set('connected', '1');
+      const lock = await db.lock('a');
+      // This try overlaps with the next, which therefore knows how fast a listing is.
+      const refused = track(db.tryLock('a'));
+      await cluster.sleep(15);
+      void lock.release();
+      const tries = [db.tryLock('a')];
+      await cluster.until(() => refused.isSettled);
+      isolate(cluster, host);
+      for (let i = 0; i < 12; i++) {
+        await cluster.sleep(100);
+        tries.push(db.tryLock('a'));
+      }
+      cluster.world.network.heal();
+      expect((await Promise.all(tries)).findIndex(Boolean)).toBe(0);
     }, oneNode));
 
   it.each([100, 150, 300])('that try one after the other get permits with a TTL of %i ms', (ttlMs) =>

@@ -107,6 +107,24 @@ it('sends one trailing read after the calls of a step, and none for cancelled ca
   expect(sent.map((read) => read.calls)).toEqual([3, 1]);
 });
 
+it('sends trailing reads for ever larger parts of a burst', async () => {
+  const { sent, call } = setUp(new TrailingRead());
+  for (const count of [1_000, 129]) {
+    for (let i = 0; i < count; i++) call();
+    await settle();
+  }
+  expect(sent.map((read) => read.calls)).toEqual([128, 256, 512, 104, 128, 1]);
+});
+
+it('counts a try as late if its check was a second slower than another, or if an earlier try waits', () =>
+  LocalTries.run({} as Core, 'a', 1, async (tries) => {
+    expect([1_500, 2_400, 2_600, 100, 1_200].map((ms) => tries.isLate(ms))).toEqual([false, false, true, false, true]);
+    const step = tries.inRound(new AbortController().signal, settle);
+    expect(tries.isLate(100)).toBe(true);
+    await step;
+    expect(tries.isLate(100)).toBe(false);
+  }));
+
 it('runs steps in rounds, which outlast a failed step and leave out a cancelled one', () =>
   LocalTries.run({} as Core, 'a', 1, async (tries) => {
     const ends: ((outcome: unknown) => void)[] = [];
