@@ -205,6 +205,4 @@ export interface LogSpace {
   readonly logBytes: number;
   /** True if there is no disk space for the next segment, but a newer snapshot would free some. */
   readonly pressed: boolean;
-  /** The index of the snapshot that was offered last, if it does not fit and compaction cannot help; otherwise 0. */
-  readonly oversizedSnapshot: number;
 }

@@ -84,9 +84,8 @@ export class DiskFreeSpace {
   space: Space;
   /** The directory's size limit in bytes, inferred from writes that failed with a full disk. */
   #inferredLimitBytes = Number.POSITIVE_INFINITY;
-  /** Size of the snapshot passed to `expectSnapshot`, if it does not fit on the disk; otherwise 0. */
+  /** Size of the file passed to `expectFile`, if it does not fit on the disk; otherwise 0. */
   #expectedBytes = 0;
-  #expectedIndex = 0;
   /**
    * The result of the last write that needed new disk space. `doubtful` means a first disk-full error while the disk
    * reported plenty of space.
@@ -120,10 +119,6 @@ export class DiskFreeSpace {
   /** Whether the log needs space that a new snapshot would free. */
   get pressed(): boolean {
     return this.#lacksSpace && this.#host.canShorten();
-  }
-
-  get oversizedSnapshot(): number {
-    return this.#expectedBytes > this.#freeBytes && !this.pressed ? this.#expectedIndex : 0;
   }
 
   /**
@@ -183,10 +178,9 @@ export class DiskFreeSpace {
     this.update();
   }
 
-  /** Announces an incoming snapshot. If it does not fit, `pressed` becomes true to request log compaction. */
-  expectSnapshot(bytes: number, index: number): void {
+  /** Announces an incoming file of this size. If it does not fit, `pressed` becomes true to request log compaction. */
+  expectFile(bytes: number): void {
     this.#expectedBytes = bytes;
-    this.#expectedIndex = index;
     this.update();
     if (bytes <= this.#freeBytes) this.#expectedBytes = 0;
   }

@@ -10,7 +10,7 @@
  *
  * A member with a full disk continues as long as it can store what the leader sends. After that it is *cut off*: it
  * receives nothing new until it has free space. So it immediately refuses writes, and reads that need entries that it
- * lacks, instead of letting each wait for its timeout. So does a member whose snapshot does not fit.
+ * lacks, instead of letting each wait for its timeout.
  *
  * Nodes send both reports when they change, when a link comes up, and every second while there is less free space than
  * the largest entry takes, because a message may be lost. A member also reports to each new leader, which answers with
@@ -106,21 +106,11 @@ export class ClusterSpace {
     return this.#replica.log.freeSpace.entryBytes > 0;
   }
 
-  /** Whether the disk has space for what the leader sends: entries, or the snapshot that must come before them. */
-  get #canCatchUp(): boolean {
-    const { log, store } = this.#replica;
-    return this.#hasOwnSpace && log.freeSpace.oversizedSnapshot <= store.applied;
-  }
-
   /** Called when the free space on this node's disk changes. */
   onLocalSpaceChanged(): void {
     this.reportToLeader();
     this.#update();
-    this.#endCutOffIfFreed();
-  }
-
-  #endCutOffIfFreed(): void {
-    if (this.#canCatchUp) this.#endCutOff('its own disk has free space again: it catches up');
+    if (this.#hasOwnSpace) this.#endCutOff('its own disk has free space again: it catches up');
   }
 
   /** Called when the leader, the term or the membership may have changed. */
@@ -190,11 +180,10 @@ export class ClusterSpace {
       this.#lastProgressAt = now;
       this.#endCutOff('this node receives new entries again, and accepts writes');
     }
-    this.#endCutOffIfFreed();
     const waitingSince = outbox.since ?? reads.behindSince;
     if (
       this.isCutOff ||
-      this.#canCatchUp ||
+      this.#hasOwnSpace ||
       waitingSince === undefined ||
       now - Math.max(waitingSince, this.#lastProgressAt) < cutOffAfterMs
     )

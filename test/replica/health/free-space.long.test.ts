@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { SECTOR } from '../../../src/log/segments/sector.js';
 import { SimCluster, type SimNode } from '../../../src/sim/cluster.js';
+import { simulate } from '../../../src/sim/sim.js';
 import { change } from '../../support/sim-clusters.js';
 import { files } from '../../support/snapshots.js';
 
@@ -215,42 +216,22 @@ describe('a small disk that hangs', () => {
 });
 
 describe('a member that receives a snapshot', () => {
-  /** Its disk has space for entries, but not for the snapshot of 10 MB that it needs. */
-  async function withoutSpaceForSnapshot() {
-    const { cluster, nodes } = three('unfit', { snapshotLogBytes: 1_000_000 });
-    const leader = await cluster.leader();
-    const far = nodes.find((node) => node !== leader)!;
-    await cluster.sleep(1_000);
-    cluster.kill(far);
-    const client = cluster.client(leader);
-    for (let i = 0; i < 100; i++) expect(await client.ask(`SET key${i} ${'v'.repeat(100_000)}`, 20_000)).toBe('OK');
-    await cluster.sleep(60_000);
-    leave(far, 4 * 1024 ** 2);
-    cluster.restart(far);
-    await cluster.until(() => far.lines.some((text) => text.includes('cannot take the snapshot')));
-    return { cluster, leader, far };
-  }
-
-  it.each([
-    'SET a 1',
-    'GET key1',
-  ])('refuses requests while the snapshot does not fit, after %s has waited, and serves once it fits', async (first) => {
-    const { cluster, leader, far } = await withoutSpaceForSnapshot();
-    const client = cluster.client(far);
-    await client.ask(first, 20_000);
-    for (let round = 0; round < 30; round++, await cluster.sleep(1_000)) {
-      const askedAt = cluster.now;
-      for (const line of ['SET b 1', 'GET key1'])
-        expect(await client.ask(line, 20_000)).toMatch(/^ERR disk-full the disk of this node/);
-      expect(cluster.now - askedAt).toBeLessThan(250);
-    }
-    expect(far.lines.filter((text) => text.includes('has fallen behind'))).toHaveLength(1);
-    free(far);
-    await cluster.sleep(1_100);
-    expect(await client.ask('INCR b', 20_000)).toBe('(integer) 1');
-    expect((await cluster.status(far)).stateHash).toBe((await cluster.status(leader)).stateHash);
-    cluster.assertHealthy();
-  });
+  // Released clients leave a silent node, but pass a write's `disk-full` on to their caller.
+  it('does not make clients fail while the snapshot does not fit', () =>
+    simulate({ seed: 'unfit', options: { snapshotLogBytes: 1_000_000 } }, async (cluster) => {
+      const leader = await cluster.leader();
+      const far = cluster.nodes.find((node) => node !== leader)!;
+      await cluster.sleep(1_000);
+      cluster.kill(far);
+      const loader = cluster.client(leader);
+      for (let i = 0; i < 100; i++) expect(await loader.ask(`SET key${i} ${'v'.repeat(100_000)}`, 20_000)).toBe('OK');
+      await cluster.sleep(60_000);
+      leave(far, 4 * 1024 ** 2);
+      cluster.restart(far);
+      await cluster.until(() => far.lines.some((text) => text.includes('cannot take the snapshot')));
+      for (let i = 0; i < 5; i++) await cluster.db({ nodes: [far, leader] }).set(`written${i}`, '1');
+      expect(await loader.ask('COUNT written')).toBe('(integer) 5');
+    }));
 
   it('compacts its own log to make disk space for the snapshot', async () => {
     const { cluster, nodes } = three('brought', { segmentBytes: 1_048_576 });
