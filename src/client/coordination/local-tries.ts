@@ -5,8 +5,10 @@ import { perClient } from '../core/per-client.js';
 import type { Listing } from './queue-listing.js';
 import { OrderedRead, TrailingRead } from './shared-read.js';
 
-/** A check that takes this much longer than the fastest one has waited in a backlog. */
-const backlogMs = 1_000;
+/** Tries write in rounds while their backlog is longer than this. */
+const maxBacklogMs = 1_000;
+/** A backlog grows from check to check. An outage or a slower link is a single step, of which only this much counts. */
+const maxStepMs = 250;
 
 const triesOf = perClient(() => new Map<string, LocalTries>());
 
@@ -18,7 +20,10 @@ export class LocalTries {
   /** The listing after a key has moved. */
   readonly head = new TrailingRead<Listing>();
   #count = 0;
-  #fastestCheckMs = Number.POSITIVE_INFINITY;
+  #lastCheckMs = Number.POSITIVE_INFINITY;
+  #backlogMs = 0;
+  /** The number of tries that wait for a round to write for the first time. */
+  #heldBack = 0;
   /** The number of unfinished steps in the current round. */
   #running = 0;
   /** The functions that start the steps of the next round. */
@@ -40,18 +45,32 @@ export class LocalTries {
     }
   }
 
-  /** Records how long a check took. Returns whether its try must write in a round, which it may not overtake either. */
-  isLate(checkMs: number): boolean {
-    this.#fastestCheckMs = Math.min(this.#fastestCheckMs, checkMs);
-    return checkMs > this.#fastestCheckMs + backlogMs || this.#waiting.size > 0;
+  /** Records how long a try's first check took. */
+  recordCheck(checkMs: number): void {
+    this.#backlogMs = Math.max(0, this.#backlogMs + Math.min(checkMs - this.#lastCheckMs, maxStepMs));
+    this.#lastCheckMs = checkMs;
+  }
+
+  /** Runs a try's first write: in a round if there is a backlog, or if it would overtake another first write. */
+  writeFirst<R>(signal: AbortSignal, write: () => Promise<R>): Promise<R> {
+    if (this.#backlogMs <= maxBacklogMs && this.#heldBack === 0) return write();
+    this.#heldBack++;
+    const turn = this.#waitForRound(signal);
+    const stopCounting = () => this.#heldBack--;
+    turn.then(stopCounting, stopCounting);
+    return this.#runStep(turn, write);
   }
 
   /**
    * Runs `step` when the current round has ended, together with all steps that wait for that. So they share their
    * listings, where staggered steps would each add one to the client's backlog.
    */
-  async inRound<R>(signal: AbortSignal, step: () => Promise<R>): Promise<R> {
-    await this.#waitForRound(signal);
+  inRound<R>(signal: AbortSignal, step: () => Promise<R>): Promise<R> {
+    return this.#runStep(this.#waitForRound(signal), step);
+  }
+
+  async #runStep<R>(turn: Promise<void>, step: () => Promise<R>): Promise<R> {
+    await turn;
     try {
       return await step();
     } finally {

@@ -153,6 +153,42 @@ describe('many callers', () => {
       expect(Math.max(...latenciesMs)).toBeLessThan(4 * delayMs + 5);
     }, oneNode));
 
+  it('that try one after the other still take two round trips when their link turns slow', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      await db.set('connected', '1');
+      const setDelay = (delayMs: number) => {
+        cluster.world.network.conditions = { ...calm, delayMs: [delayMs, delayMs] };
+      };
+      setDelay(20);
+      const latenciesMs = await together(100, async (at) => {
+        await cluster.sleep(30 * at);
+        if (at === 10) setDelay(600);
+        const startMs = cluster.now;
+        expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
+        return cluster.now - startMs;
+      });
+      expect(Math.max(...latenciesMs)).toBeLessThan(5 * 600);
+    }, oneNode));
+
+  it('that try do not wait for the retries of others, whose TTL is too short', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      await db.set('connected', '1');
+      cluster.world.network.conditions = { ...calm, delayMs: [60, 60] };
+      const semaphore = db.semaphore('a', 200);
+      for (const _ of [0, 1]) {
+        track(semaphore.tryAcquire({ ttlMs: 100 }));
+        await cluster.sleep(60);
+      }
+      const locks = await together(100, async (at) => {
+        await cluster.sleep(20 * at);
+        return semaphore.tryAcquire({ timeoutMs: 300 });
+      });
+      expect(locks.filter(Boolean)).toHaveLength(100);
+      await db.close();
+    }, oneNode));
+
   it('that try at once do not delay the first of them', () =>
     inCluster(async (cluster) => {
       const { db } = distantClient(cluster);
