@@ -153,7 +153,7 @@ describe('many callers', () => {
       expect(Math.max(...latenciesMs)).toBeLessThan(4 * delayMs + 5);
     }, oneNode));
 
-  it('that try one after the other still take two round trips when their link turns slow', () =>
+  it.each([1, 20])('that try one after the other take two round trips when their link slows in %i steps', (steps) =>
     inCluster(async (cluster) => {
       const { db } = tapped(cluster);
       await db.set('connected', '1');
@@ -163,7 +163,7 @@ describe('many callers', () => {
       setDelay(20);
       const latenciesMs = await together(100, async (at) => {
         await cluster.sleep(30 * at);
-        if (at === 10) setDelay(600);
+        if (at >= 10 && at < 10 + steps) setDelay(20 + (580 * (at - 9)) / steps);
         const startMs = cluster.now;
         expect(await db.semaphore('a', 100).tryAcquire()).toBeDefined();
         return cluster.now - startMs;

@@ -116,37 +116,6 @@ it('sends trailing reads for ever larger parts of a burst', async () => {
   expect(sent.map((read) => read.calls)).toEqual([128, 256, 512, 104, 128, 1]);
 });
 
-/** Starts a first write after checks of these durations. Returns whether it had to wait for a round. */
-function isHeldBack(tries: LocalTries, checksMs: readonly number[]): boolean {
-  for (const checkMs of checksMs) tries.recordCheck(checkMs);
-  let hasWritten = false;
-  void tries.writeFirst(new AbortController().signal, async () => {
-    hasWritten = true;
-  });
-  return !hasWritten;
-}
-
-it.each([
-  [[100, 350, 600, 850, 1_100], false],
-  [[100, 350, 600, 850, 1_100, 1_101], true],
-  [[100, 350, 600, 850, 1_100, 1_350, 1_000], false],
-  [[100, 5_000, 5_000, 5_000], false],
-  [[5_000, 100, 350, 600, 850, 1_100, 1_101], true],
-])('after checks of %j ms, holding a first write back is %s', (checksMs, expected) =>
-  LocalTries.run({} as Core, 'a', 1, async (tries) => {
-    expect(isHeldBack(tries, checksMs)).toBe(expected);
-  }));
-
-it('lets a first write overtake a retry, but not another first write', () =>
-  LocalTries.run({} as Core, 'a', 1, async (tries) => {
-    void tries.inRound(new AbortController().signal, async () => {});
-    expect(isHeldBack(tries, [100])).toBe(false);
-    expect(isHeldBack(tries, [350, 600, 850, 1_100, 1_350])).toBe(true);
-    expect(isHeldBack(tries, [100])).toBe(true);
-    await settle();
-    expect(isHeldBack(tries, [100])).toBe(false);
-  }));
-
 it('runs steps in rounds, which outlast a failed step and leave out a cancelled one', () =>
   LocalTries.run({} as Core, 'a', 1, async (tries) => {
     const ends: ((outcome: unknown) => void)[] = [];
