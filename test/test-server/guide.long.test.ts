@@ -41,6 +41,11 @@ const underFakeTimers = (runner: string, option: string): string => `
     await redis.set('a', '1', 'EX', 3000);
     await server.advanceTime(3_000_000);
     assert.equal(await redis.get('a'), null);
+    const own = connect(server.addresses);
+    await new Promise((resolve) => own.once('ready', resolve));
+    await (await own.tryLock('lock')).release();
+    await (await own.semaphore('permits', 2).tryAcquire()).release();
+    await own.close();
     ${runner}.useRealTimers();
   });`;
 

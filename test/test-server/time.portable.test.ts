@@ -2,7 +2,8 @@
 import { EventEmitter, once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../src/client/client.js';
-import { ask, clientOf, started } from './support.js';
+import { root } from '../support/sources.js';
+import { ask, clientOf, run, started } from './support.js';
 
 const hourMs = 3_600_000;
 const hoursAhead = (seconds: string): number =>
@@ -82,6 +83,26 @@ it("works under the runner's fake timers", async () => {
   expect(await ask(server, 'GET', 'a')).toBe('');
   await server.reset();
   await server.stop();
+});
+
+it('a client tries locks and emits its events while queueMicrotask is faked, as it is in Jest', async () => {
+  const db = connect((await started()).address);
+  onTestFinished(() => db.close());
+  vi.useFakeTimers({ toFake: ['queueMicrotask'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const isReady = new Promise((resolve) => db.once('ready', () => resolve(true)));
+  const [lock, permit] = await Promise.all([db.tryLock('lock'), db.semaphore('permits', 2).tryAcquire()]);
+  expect([lock?.held, permit?.held, await isReady]).toEqual([true, true, true]);
+});
+
+it("a state listener's error is an uncaught exception, and the client goes on", async () => {
+  const program = `const db = require('./dist/cjs/client/client.js').connect('${(await started()).address}');
+    process.on('uncaughtException', (error, origin) =>
+      db.increment('n').then((n) => console.log(error.message, origin, n)).then(() => db.close()));
+    db.on('ready', () => { throw new Error('listener'); });
+    db.get('n');`;
+  const { stdout } = await run(process.execPath, ['-e', program], { cwd: root });
+  expect(stdout).toBe('listener uncaughtException 1\n');
 });
 
 it.each([-1, Number.NaN, 1e16, '5', undefined])('refuses to advance by %s', async (ms) => {

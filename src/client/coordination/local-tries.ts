@@ -65,7 +65,7 @@ export class LocalTries {
       });
       this.#waiting.add(start);
       // The other tries that one reply has woken belong to the same round.
-      if (this.#running === 0) queueMicrotask(() => this.#startRound());
+      if (this.#running === 0) void Promise.resolve().then(() => this.#startRound());
     });
   }
 

@@ -94,7 +94,7 @@ export class TrailingRead<T> {
     if (wait.signal.aborted) return Promise.reject(wait.signal.reason);
     if (!this.#next?.isOpen) {
       this.#next = new Batch(wait.options, read);
-      queueMicrotask(() => this.#send(firstBatchCalls));
+      void Promise.resolve().then(() => this.#send(firstBatchCalls));
     }
     const result = this.#next.join(wait);
     if (this.#next.calls === this.#maxCalls) this.#send(2 * this.#maxCalls);

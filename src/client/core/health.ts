@@ -80,7 +80,14 @@ export class Health {
     if (this.state === state || this.state === 'ended') return;
     this.state = state;
     // Emit asynchronously, so that a listener that throws or calls the client cannot interrupt a state change.
-    queueMicrotask(() => this.events.emit(state, ...args));
+    Promise.resolve()
+      .then(() => this.events.emit(state, ...args))
+      .catch((error: unknown) =>
+        // As with any emitter, a listener's error is an uncaught exception, not an unhandled rejection.
+        this.#host.members.options.platform.defer(() => {
+          throw error;
+        }),
+      );
   }
 }
 
