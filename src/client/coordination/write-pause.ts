@@ -1,7 +1,8 @@
 /**
  * Lets a client's staggered tries write together while they cause a backlog, so that they share their listings.
  *
- * The client cannot tell a backlog from a link that is becoming slower, where a pause does not help. Invariants:
+ * The client cannot tell a backlog from a link that is becoming slower, where a pause only adds latency. So only tries
+ * with `batchWrites` pause. Invariants:
  * - A pause lasts a tenth of the backlog, which is never longer than the latest check.
  * - A pause is deducted from the backlog, so pauses end once the checks stop getting slower.
  */

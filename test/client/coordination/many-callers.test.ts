@@ -62,13 +62,17 @@ describe('many callers', () => {
       expect(((await trafficBytes(client)) - bytesBefore) / 2_000).toBeLessThan(3_000);
     }));
 
-  it.each([1, 4])('that try one after the other, in %i clients, get exactly the permits', (clientCount) =>
+  it.each([
+    [1, true],
+    [4, true],
+    [4, false],
+  ])('that try one after the other, in %i clients, get exactly the permits (batchWrites: %s)', (clientCount, batchWrites) =>
     inCluster(async (cluster) => {
       cluster.world.network.conditions = { ...calm, delayMs: [10, 10] };
       const clients = Array.from({ length: clientCount }, () => tapped(cluster));
       const locks = await together(1_000, async (at) => {
         await cluster.sleep(at);
-        return clients[at % clientCount]!.db.semaphore('a', 800).tryAcquire({ ttlMs: 60_000 });
+        return clients[at % clientCount]!.db.semaphore('a', 800).tryAcquire({ ttlMs: 60_000, batchWrites });
       });
       expect(locks.filter(Boolean)).toHaveLength(800);
       expect(await clients[0]!.db.command('COUNT', 'a')).toBe(800);
@@ -169,6 +173,26 @@ describe('many callers', () => {
         return cluster.now - startMs;
       });
       expect(Math.max(...latenciesMs)).toBeLessThan(5 * 600);
+    }, oneNode));
+
+  it('that try one after the other meet a timeout of two round trips on a link that keeps slowing', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      await db.set('connected', '1');
+      const locks = await together(100, async (at) => {
+        await cluster.sleep(100 * at);
+        const delayMs = Math.min(20 + 17 * at, 700);
+        cluster.world.network.conditions = { ...calm, delayMs: [delayMs, delayMs] };
+        return db.semaphore('a', 100).tryAcquire({ timeoutMs: 4 * 700 + 10 });
+      });
+      expect(locks.filter(Boolean)).toHaveLength(100);
+    }, oneNode));
+
+  it('that try are refused a batchWrites that is no boolean, and those that wait any', () =>
+    inCluster(async (cluster) => {
+      const { db } = tapped(cluster);
+      expect(() => db.tryLock('a', { batchWrites: 'no' as never })).toThrow('batchWrites must be a boolean');
+      expect(() => db.lock('a', { batchWrites: true } as never)).toThrow("lock has no option 'batchWrites'");
     }, oneNode));
 
   it('that try do not wait for the retries of others, whose TTL is too short', () =>
