@@ -72,6 +72,16 @@ describe('one node', () => {
     });
   });
 
+  it.each([
+    ['ioredis-5', 'announcement'],
+    ['ioredis-5', 'reset'],
+    ['ioredis', 'announcement'],
+    ['ioredis', 'reset'],
+  ])('the documented subscriber of %s keeps its subscription if the %s interrupts its reconnection', async (...args) => {
+    const step = started(process.execPath, ['test/redis/failover/resubscribe.mjs', ...args], cluster.nodes);
+    expect(await step('run')).toEqual({ isInterrupted: true, heard: 'hello' });
+  });
+
   it('the documented client settings work for a script that reaches its time limit, an idle subscriber and redis-py', async () => {
     const args = ['test/redis/failover/patient.mjs', String(cluster.node(1).port)];
     const { stdout } = await run(process.execPath, args, { cwd: root, timeout: 120_000 });

@@ -32,8 +32,11 @@ async function counter(make, key) {
 }
 
 /** The subscriber is a client of its own, because a command that fails would make it look for the leader. */
-async function counterAndSubscriber(make, key) {
+async function counterAndSubscriber(make, key, version) {
   const [client, subscriber] = [await make(), await make()];
+  // Without the documented settings for subscribers, an announcement can end the process (resubscribe.mjs).
+  if (version === 'ioredis-5' && !subscriber.isCluster)
+    Object.assign(subscriber.options, await run('docs/reference/redis.md', 'resend', { ports }));
   let heard;
   const hear = (text) => (heard = text);
   for (const one of [client, subscriber]) one.on('error', ignore);
@@ -155,7 +158,8 @@ function casesOf(file, { name, code }) {
       const edit = (text) => text.replace("'mail'", `'${key}'`);
       const options = { ports: place === 'first' ? ports : ports.toReversed(), version, edit, ca, password };
       const goesOn = leaves.includes(fault) || (leaves.length === 0 && place === 'last');
-      return { title, goesOn, open: () => probe(() => run(file, name, options).then(withDetector), `app:${key}`) };
+      const make = () => run(file, name, options).then(withDetector);
+      return { title, goesOn, open: () => probe(make, `app:${key}`, version) };
     }),
   );
 }

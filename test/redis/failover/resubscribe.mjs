@@ -1,0 +1,35 @@
+/**
+ * Interrupts the reconnection of the documented subscriber: `node resubscribe.mjs VERSION INTERRUPTION PORT`. It is a
+ * program of its own, because ioredis 5 can end it with an unhandled rejection.
+ */
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { run } from './snippets.mjs';
+
+const [version, interruption, port] = process.argv.slice(2);
+const open = (name) => run('docs/reference/redis.md', name, { ports: [port], version });
+const [publisher, subscriber] = [await open('redis'), await open('subscriber')];
+const result = { isInterrupted: false, heard: undefined };
+subscriber.on('error', () => {}).on('message', (_, text) => (result.heard = text));
+await subscriber.subscribe('news');
+
+/** Calls `interrupt` directly after the next command of this name. */
+function after(method, interrupt) {
+  subscriber[method] = (...args) => {
+    delete subscriber[method];
+    const reply = subscriber[method](...args);
+    interrupt();
+    result.isInterrupted = true;
+    return reply;
+  };
+}
+
+// INFO ends the handshake. On `+switch-master`, the failover detector half-closes the connection, so the reply arrives.
+if (interruption === 'announcement') after('info', () => subscriber.connector.failoverDetector.disconnect());
+else after('subscribe', () => subscriber.stream.destroy());
+subscriber.stream.destroy();
+await once(subscriber, 'close');
+for (const since = performance.now(); !result.heard && performance.now() - since < 30_000; await sleep(50))
+  await publisher.publish('news', 'hello');
+console.log(JSON.stringify(result));
+process.exit(0);
