@@ -2,7 +2,7 @@
  * `npm run release`: builds a release in release/, and publishes nothing. It needs git and Helm.
  *
  *     npm run release                    the tarball, the chart, NOTES.md and SHA256SUMS
- *     npm run release -- --tag v0.12.0    the same, if the version is that of the tag
+ *     npm run release -- --tag v0.13.0    the same, if the version is that of the tag
  *     npm run tarball                    only the tarball, unchecked, in the current directory; needs no git or Helm
  *
  * The workflow also passes what only it knows: `--image HOST/NAMESPACE/NAME` becomes the chart's default image, and
