@@ -9,11 +9,9 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { emptySettingsWarning, loginVariables } from '../base/empty-settings.js';
-import { decodeText, isMisdecoded, trimPassword, trimToken } from '../base/secret-text.js';
+import { trimPassword, trimToken } from '../base/secret-text.js';
 import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } from '../client/address.js';
 import { type Login, useLogin } from '../client/login.js';
 import { defaultTls, setNodeTlsLookup, type TlsOptions, useTls } from '../client/tls.js';
@@ -21,6 +19,7 @@ import { databasesOf } from '../client/url.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { flag } from './flag.js';
+import { askSecret } from './password-input.js';
 import { defaultDataDir } from './serve/data-directories.js';
 import type * as values from './values.js';
 
@@ -78,57 +77,6 @@ function loginFromToken(token: string): Login {
   const colon = token.indexOf(':');
   if (colon < 1) throw new CliError('DISTRIBUTED_TOKEN must have the form user:password', 2);
   return { user: token.slice(0, colon), password: token.slice(colon + 1) };
-}
-
-const noPassword = () => new CliError('there is no password: type one, or send it as a line of standard input', 2);
-
-/**
- * Reads a password from the first line of piped input, without waiting for EOF. If the input has a UTF-8 byte-order
- * mark, also returns the password with the mark, because a program that reads the same file would send that form.
- */
-export async function readPasswords(): Promise<readonly string[]> {
-  let bytes = Buffer.alloc(0);
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    bytes = Buffer.concat([bytes, chunk]);
-    if (/[\n\0]/.test(decodeText(bytes, true))) break;
-  }
-  if (bytes.length === 0) throw noPassword();
-  const line = decodeText(bytes).split('\n')[0]!;
-  if (isMisdecoded(line)) throw new CliError('the password is not text in UTF-8 or UTF-16; save the file as UTF-8', 2);
-  // For example, `echo secret > file` in cmd.exe adds a trailing space.
-  if (line !== line.trim()) printNotice('the password begins or ends with white space, which is part of it');
-  if (!bytes.toString().startsWith('\ufeff')) return [line];
-  printNotice('the input begins with a byte-order mark; the password works with and without it');
-  return [line, `\ufeff${line}`];
-}
-
-/** Asks on the terminal, which does not show the answer. */
-const askSecret = async (question: string): Promise<string> => (await askSecrets([question]))[0]!;
-
-/** Asks one question after the other on the terminal. A user may type ahead. */
-export function askSecrets(questions: readonly string[]): Promise<readonly string[]> {
-  const mutedOutput = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: mutedOutput, terminal: true });
-  // Terminal echo is off from here on.
-  const say = (text: string) => process.stderr.write(text);
-  const answers: string[] = [];
-  say(questions[0]!);
-  return new Promise((resolve, reject) => {
-    lines.on('line', (line) => {
-      if (answers.length === questions.length) return;
-      answers.push(line);
-      if (answers.length < questions.length) {
-        say(`\n${questions[answers.length]}`);
-        return;
-      }
-      resolve(answers);
-      lines.close();
-    });
-    lines.once('close', () => {
-      say('\n');
-      reject(noPassword());
-    });
-  });
 }
 
 // Logging in as administrator through a local data directory

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { TELL_UNCONFIRMED } from '../../protocol/resp-client.js';
 import { CliError, table } from '../../terminal/report.js';
 import { type AtFlags, addAt } from '../at.js';
-import { askSecrets, readPasswords } from '../login.js';
+import { askSecrets, readPasswords } from '../password-input.js';
 
 const userHelp = `
 On the machine of a node, these commands need no login if they may read its data directory
