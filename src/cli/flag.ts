@@ -38,7 +38,6 @@ export const flagRows = (table: OptionTable): [string, FlagRow][] =>
   Object.entries(table).filter((entry): entry is [string, FlagRow] => entry[1].flag !== undefined);
 
 const boundedParsers = {
-  integer: values.integer,
   duration: values.duration,
   size: values.size,
   range: values.durationRange,
@@ -68,9 +67,14 @@ export function formatValue({ type }: OptionRow, value: unknown): string | undef
   return type === 'size' ? values.inUnits(value) : undefined;
 }
 
+function parserOf(row: FlagRow) {
+  if (row.type === 'integer') return values.integer(...row.bounds, row.remedy);
+  return 'bounds' in row ? boundedParsers[row.type](...row.bounds) : plainParsers[row.type];
+}
+
 export function flagOf(row: FlagRow): Option {
   const help = row.defaultText === undefined ? row.help : `${row.help} (default: ${row.defaultText})`;
-  const parse = 'bounds' in row ? boundedParsers[row.type](...row.bounds) : plainParsers[row.type];
+  const parse = parserOf(row);
   const cliOption = (row.env === false ? option : flag)<unknown>(row.flag, help, parse).hideHelp(row.hidden === true);
   if (row.type === 'choice') withChoices(cliOption, row.choices);
   return cliOption.default(row.default, formatValue(row, row.default));

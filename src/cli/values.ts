@@ -20,11 +20,13 @@ import { bytesByUnit, parseSize } from '../protocol/size.js';
 import { hasUnit, parseDuration } from './duration.js';
 
 /** Returns a parser for a whole number in [min, max]. */
-export function integer(min: number, max: number): (text: string) => number {
+export function integer(min: number, max: number, remedy?: string): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d{1,15}$/.test(text) || value < min || value > max)
-      throw new InvalidArgumentError(`It should be a whole number from ${min} to ${max}.`);
+      throw new InvalidArgumentError(
+        `It should be a whole number from ${min} to ${max}.${remedy ? ` ${remedy}.` : ''}`,
+      );
     return value;
   };
 }

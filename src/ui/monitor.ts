@@ -7,7 +7,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memberWarnings } from '../base/member-warnings.js';
 import { type Address, formatAddress, parseAddress } from '../client/address.js';
-import { releaseOf } from '../protocol/release.js';
 import { shortagesOf } from '../protocol/shortage.js';
 import type { NodeStatus } from '../server/clients/status.js';
 import type { Cluster, Election, Member, NodeSample, ProcessState, Sample, ServerEvent } from './api.js';
@@ -133,7 +132,7 @@ export class Monitor {
       if (!memberProbe)
         return { ...member, problem: probe.status ? 'Another node has this address.' : probe.error.message };
       const { role, term, leader, applied, keys, stateHash } = memberProbe.status;
-      const release = releaseOf(memberProbe.status);
+      const release = memberProbe.status.release;
       return {
         ...member,
         status: { role, term, leader, applied, lag: highestApplied - applied, keys, stateHash, release },

@@ -141,7 +141,6 @@ it.each([
   ['KEYS k', keyList(1_000), /stops at 1,000 keys.* AFTER "k999"$/],
   ['KEYS k AFTER j', keyList(999), /^none$/],
   ['keys k limit 1000', keyList(1_000), /^none$/],
-  ['HSET h a 1', 'ERR in-transaction "HSET" cannot', /older release.*finish the upgrade/],
   ['EVAL "return 1" 0', 'ERR in-transaction "EVAL" cannot', /atomic by itself/],
   ['SCAN 0', 'ERR in-transaction "SCAN" cannot', /KEYS and RANGE/],
   ['PUBLISH a b', 'ERR in-transaction "PUBLISH" cannot', /only commands on keys/],

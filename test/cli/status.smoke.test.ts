@@ -19,7 +19,7 @@ const status = (id: number, stateHash = '00000000000000aa', applied = 42, leader
     keys: 17,
     stateHash,
     store: 'wasm',
-    release: '0.6.0',
+    release: '0.12.0',
     memory: { logical: 1_000, limit: 2_147_483_648, used: 1_572_864 },
   });
 
@@ -59,8 +59,8 @@ describe('distributed status', () => {
     const width = Math.max(...members.map((node) => node.address.length));
     expect(out.split('\n')).toEqual([
       `id  ${'address'.padEnd(width)}  role         term  leader  commit  applied  keys  state hash        store               data   memory  release`,
-      ` 1  ${members[0]!.address.padEnd(width)}  leader          3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.6.0`,
-      ` 2  ${members[1]!.address.padEnd(width)}  follower        3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.6.0`,
+      ` 1  ${members[0]!.address.padEnd(width)}  leader          3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.12.0`,
+      ` 2  ${members[1]!.address.padEnd(width)}  follower        3       1      42       42    17  00000000000000aa  wasm   1000 B of 2.0 GiB  1.5 MiB  0.12.0`,
       ` 3  ${members[2]!.address.padEnd(width)}  unreachable`,
       '',
     ]);
@@ -97,8 +97,8 @@ describe('distributed status', () => {
   });
 
   it('says when members run different releases', async () => {
-    const members = await cluster([status(1), status(2).replace('"release":"0.6.0"', '"version":{"newest":8}')]);
-    const told = [expect.stringContaining('different releases (node 1: 0.6.0, node 2: 0.4)')];
+    const members = await cluster([status(1), status(2).replace('0.12.0', '0.13.0')]);
+    const told = [expect.stringContaining('different releases (node 1: 0.12.0, node 2: 0.13.0)')];
     expect(await show(members)).toMatchObject({ code: 0, told });
   });
 

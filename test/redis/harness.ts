@@ -1,8 +1,8 @@
 /** A store alone, on which all commands of RESP connections work that the kernel executes. */
-import { defaultLimits, EntryType, type StoreLimits } from '../../src/store/store.js';
+import { defaultLimits, type StoreLimits } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from '../store/harness.js';
-import { configPayload, u64 } from '../store/payloads.js';
+import { atVersion } from '../store/rounds.js';
 
 /** Its wall clock goes on like log time, as a leader's does. */
 class Clocked extends Harness {
@@ -12,9 +12,8 @@ class Clocked extends Harness {
   }
 }
 
-export function withSteps(limits: Partial<StoreLimits> = {}, heapBytes?: number, version = 2n): Harness {
-  const harness = new Clocked(new WasmStore({ ...testOptions(), limits: { ...defaultLimits, ...limits }, heapBytes }));
-  harness.commitPayload(configPayload({ key: 'version', value: u64(version) }), EntryType.config);
-  harness.applyAll();
-  return harness;
+export function withSteps(limits: Partial<StoreLimits> = {}, heapBytes?: number): Harness {
+  return atVersion(
+    new Clocked(new WasmStore({ ...testOptions(), limits: { ...defaultLimits, ...limits }, heapBytes })),
+  );
 }

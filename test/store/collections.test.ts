@@ -15,7 +15,7 @@ import { Harness, spillAll, testOptions } from './harness.js';
 import { Pair } from './pair.js';
 import { commit, configPayload, dataPayload, del, joinAll, peer, persist, set, setFor, u64 } from './payloads.js';
 import { RandomSteps } from './random-steps.js';
-import { head, page, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { atVersion, head, page, play, put, remove, retime, roundOf } from './rounds.js';
 import { load, type Taken, take } from './snapshots.js';
 
 /** Where the kernel's heap begins, in pages of memory. */
@@ -143,7 +143,7 @@ describe('both stores', () => {
 });
 
 describe('the kernel', () => {
-  const kernel = (pages?: number) => withRounds(new Harness(new WasmStore(testOptions(), 'debug', pages)));
+  const kernel = (pages?: number) => atVersion(new Harness(new WasmStore(testOptions(), 'debug', pages)));
   const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);
   /** 20 MB of heads, written 1 MB at a time. */
   const withHeads = (pages: number) => {

@@ -7,7 +7,7 @@ import { EntryType } from '../../src/store/store.js';
 import type { MakeHarness } from './contract.js';
 import { bytesOf, type Harness } from './harness.js';
 import { commit, dataPayload, del, peer, persist, referenceState, set, u32 } from './payloads.js';
-import { head, page, play, put, remove, retime, withRounds } from './rounds.js';
+import { atVersion, head, page, play, put, remove, retime } from './rounds.js';
 import { entry, load, logicalBytesOf, recordsIn, take } from './snapshots.js';
 import { atomic, list, step, wipe } from './steps.js';
 
@@ -28,7 +28,7 @@ function command(h: Harness, operation: Uint8Array): void {
 }
 
 export function collectionContract(makePlain: MakeHarness): void {
-  const make: MakeHarness = (options) => withRounds(makePlain(options));
+  const make: MakeHarness = (options) => atVersion(makePlain(options));
   describe('collections', () => {
     records(make, makePlain);
     splices(make);
@@ -181,8 +181,8 @@ function trash(make: MakeHarness): void {
       play(h, [], effects);
       return trashOf(h);
     };
-    expect(after(withRounds(make(), LARGE_VERSION - 1))).toEqual([]);
-    expect(after(withRounds(make(), LARGE_VERSION))).toEqual([`${one}cut`, one, two]);
+    expect(after(atVersion(make(), LARGE_VERSION - 1))).toEqual([]);
+    expect(after(atVersion(make(), LARGE_VERSION))).toEqual([`${one}cut`, one, two]);
   });
 
   it('numbers trash records in the order in which their collections were deleted', () => {

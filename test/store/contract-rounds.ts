@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
 import { messages } from '../../src/protocol/commands.js';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
+import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
 import { pageKey, trashEndKey, trashId } from '../../src/store/collections.js';
 import { type Effect, EffectCode, firstRevision } from '../../src/store/rounds.js';
 import { Outcome, sessionKey } from '../../src/store/session-record.js';
@@ -10,7 +10,7 @@ import { EntryType, MAX_RECORD_BYTES, StoreEvent } from '../../src/store/store.j
 import type { MakeHarness } from './contract.js';
 import type { Harness } from './harness.js';
 import { join, operation, u32, u64 } from './payloads.js';
-import { chainOf, foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { atVersion, chainOf, foreign, play, put, remove, retime, roundOf } from './rounds.js';
 import { repliedTo, withAnswer, withReply } from './session-model.js';
 import { load, take } from './snapshots.js';
 
@@ -19,7 +19,7 @@ const events = (harness: Harness) => harness.takeEvents().map(({ kind, arg }) =>
 const stored = ({ store }: Harness, key: string) => store.read(key, store.logTime)?.value;
 
 export function roundContract(makePlain: MakeHarness): void {
-  const make: MakeHarness = (options) => withRounds(makePlain(options));
+  const make: MakeHarness = (options) => atVersion(makePlain(options), ROUND_VERSION);
   describe('rounds', () => {
     effects(make);
     admission(make, makePlain);
@@ -27,7 +27,7 @@ export function roundContract(makePlain: MakeHarness): void {
     batches(make, makePlain);
     sessions(make, makePlain);
     reads(make);
-    chains((options) => withRounds(makePlain(options), LARGE_VERSION), make);
+    chains((options) => atVersion(makePlain(options)), make);
   });
 }
 

@@ -1,7 +1,9 @@
 /**
  * Clients whose transactions fail again and again on one key wait in a contention queue (assembly/front/txn/gates.ts).
  */
+
 import { describe, expect, test } from 'vitest';
+import { NEWEST_VERSION } from '../../src/protocol/data-versions.js';
 import { EntryType, type Protocol } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
@@ -12,7 +14,7 @@ const conflict = 'ERR conflict key "hot" has changed since BEGIN; nothing was wr
 /** A store, and `count` clients that have lost three transactions each. */
 function contested(protocol: Protocol = 'line', count = 2) {
   const h = new Harness(new WasmStore(testOptions(), 'debug'));
-  h.commitPayload(configPayload({ key: 'version', value: u64(2n) }), EntryType.config);
+  h.commitPayload(configPayload({ key: 'version', value: u64(BigInt(NEWEST_VERSION)) }), EntryType.config);
   h.applyAll();
   const winner = h.open();
   const losers = Array.from({ length: count }, () => h.open(protocol));

@@ -12,7 +12,7 @@ import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { keyspaceOver } from '../support/keyspace.js';
 import { evalAll, Harness, testOptions } from './harness.js';
-import { play, withRounds } from './rounds.js';
+import { atVersion, play } from './rounds.js';
 
 const text = 'abcdefghij'.repeat(10);
 const quoted = `"${text}"`;
@@ -25,7 +25,7 @@ function effects(store: Store, ...program: string[]): Effect[] {
 }
 
 function start(store: Store) {
-  const harness = withRounds(new Harness(store), LARGE_VERSION);
+  const harness = atVersion(new Harness(store));
   const execute = (...args: string[]) => play(harness, [], effects(store, ...args));
   execute('SET', 'big', text);
   const [line, resp] = [harness.open(), store.kind === 'js' ? -1 : harness.open('resp')];
@@ -50,7 +50,7 @@ describe.each([
   ['the twin', () => new JsStore(testOptions())],
 ])('%s', (_, make) => {
   it('ignores a large string below the data version that supports it', () => {
-    const harness = withRounds(new Harness(make()), LARGE_VERSION - 1);
+    const harness = atVersion(new Harness(make()), LARGE_VERSION - 1);
     play(harness, [], effects(harness.store, 'SET', 'big', text));
     expect(harness.store.read('big', 0)).toBeUndefined();
   });

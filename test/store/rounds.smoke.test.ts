@@ -1,6 +1,7 @@
 /** What the leader makes of a round, and that both stores make the same of any, however it is damaged. */
 import { expect, it } from 'vitest';
 import { HEADER_BYTES } from '../../src/base/format.js';
+import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
 import { onlyDeletes } from '../../src/store/entry-operations.js';
 import { type Effect, isRound, MAX_ROUND_BATCHES, onlyFrees, RoundWriter, readRound } from '../../src/store/rounds.js';
 import { EntryType, MAX_RECORD_BYTES } from '../../src/store/store.js';
@@ -8,7 +9,7 @@ import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Dice } from './dice.js';
 import { Harness, testOptions } from './harness.js';
-import { foreign, play, put, remove, retime, roundOf, withRounds } from './rounds.js';
+import { atVersion, foreign, play, put, remove, retime, roundOf } from './rounds.js';
 
 const session = { kind: 'session', number: 9, record: `\x01${'\0'.repeat(7)}\0\x0d\x02\0OK` } as const;
 
@@ -39,7 +40,7 @@ it('a round counts as delete-only, and so is allowed on a full disk, only if it 
 });
 
 it('shows every change of a round in the change feed', () => {
-  const h = withRounds(new Harness(new WasmStore(testOptions(), 'debug')));
+  const h = atVersion(new Harness(new WasmStore(testOptions(), 'debug')));
   play(h, [], [put('a', '1')], [put('a', '2')], [retime('a', 1, 99)], [remove('a')]);
   expect(h.send(h.open(), 'CHANGES AFTER 2 ""\n')).toMatchInlineSnapshot(`
     "{"revision":6,"changes":[["set","a","1",3],["set","a","2",4],["touch","a",null,5],["delete","a",null,6]]}
@@ -60,7 +61,7 @@ function randomEffect(dice: Dice, timeMs: number): Effect {
 it.each([1, 2, 3])('applies random and damaged rounds alike on both stores, seed %i', (seed) => {
   const dice = new Dice(seed);
   const both = [new WasmStore(testOptions(), 'debug'), new JsStore(testOptions())].map((store) => {
-    const h = withRounds(new Harness(store));
+    const h = atVersion(new Harness(store), ROUND_VERSION);
     // A transaction keeps old versions.
     h.send(h.open(), 'BEGIN\n');
     return h;

@@ -1,6 +1,6 @@
 /** Rounds for tests of stores. */
 
-import { ROUND_VERSION } from '../../src/protocol/data-versions.js';
+import { NEWEST_VERSION } from '../../src/protocol/data-versions.js';
 import { ValueType } from '../../src/store/collections.js';
 import { originBytes } from '../../src/store/origins.js';
 import { type Effect, RoundWriter } from '../../src/store/rounds.js';
@@ -40,7 +40,7 @@ export function roundOf(
 }
 
 /** Brings a version with rounds into force, at revision 1. */
-export function withRounds(harness: Harness, version = ROUND_VERSION): Harness {
+export function atVersion(harness: Harness, version = NEWEST_VERSION): Harness {
   harness.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
   harness.applyAll();
   return harness;

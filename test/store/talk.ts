@@ -1,18 +1,16 @@
 import { EntryType } from '../../src/store/store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
-import { configPayload, u64 } from './payloads.js';
+import { atVersion } from './rounds.js';
 
-/** A connection to a store in a cluster at this data version. */
+/** A connection to a store without a node. */
 export class Talk {
   readonly h: Harness;
   readonly c: number;
 
-  constructor(version = 2, h = new Harness(new WasmStore(testOptions()))) {
-    this.h = h;
+  constructor(h = new Harness(new WasmStore(testOptions()))) {
+    this.h = atVersion(h);
     this.c = h.open();
-    h.commitPayload(configPayload({ key: 'version', value: u64(BigInt(version)) }), EntryType.config);
-    h.applyAll();
   }
 
   /** The replies to lines that are sent one by one. */

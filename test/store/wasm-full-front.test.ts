@@ -1,9 +1,8 @@
 /** Idle clients hold all memory of a front. Other commands get an error, and are not retried without end. */
 import { describe, expect, test } from 'vitest';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
-import { withRounds } from './rounds.js';
+import { atVersion } from './rounds.js';
 
 const noMemory = 'this node has no memory for more requests now';
 const tryAgain = `-TRYAGAIN ${noMemory}; nothing was done\r\n`;
@@ -35,7 +34,7 @@ class FullFront extends Harness {
 describe.each(['debug', 'release'] as const)('a %s front that is out of memory', (build) => {
   function start(): FullFront {
     const h = new FullFront(new WasmStore(testOptions(), build, 608 + 420));
-    withRounds(h);
+    atVersion(h);
     return h;
   }
 
@@ -54,6 +53,7 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
   test.each([
     ['', 'WATCH a\n', 'MULTI\nSET a 1\n'],
     ['MULTI\n', 'HSET h f 1\n', 'SET a 1\n'],
+    ['MULTI\n', 'SET b 1\n', 'SET a 1\n'],
   ])('EXEC aborts after an out-of-memory refusal (earlier input %j, refused command %j)', (before, refused, after) => {
     const h = start();
     const c = h.open('resp');
@@ -68,7 +68,7 @@ describe.each(['debug', 'release'] as const)('a %s front that is out of memory',
     'SET a',
     'HSET h f',
   ])('frees a MULTI queue of %s commands once it has passed the queue to the host', (command) => {
-    const h = withRounds(new Harness(new WasmStore(testOptions(), build, 608 + 900)), LARGE_VERSION);
+    const h = atVersion(new Harness(new WasmStore(testOptions(), build, 608 + 900)));
     for (const c of Array.from({ length: 16 }, () => h.open('resp'))) {
       h.send(c, 'MULTI\n');
       for (let n = 0; n < 72; n++) expect(h.send(c, `${command} ${'v'.repeat(60_000)}\n`)).toBe('+QUEUED\r\n');

@@ -12,7 +12,7 @@ import { Harness, testOptions } from './harness.js';
 import { Pair } from './pair.js';
 import { commit, configPayload, dataPayload, join, peer, seq, session, set, u64 } from './payloads.js';
 import { RandomSteps } from './random-steps.js';
-import { play, withRounds } from './rounds.js';
+import { atVersion, play } from './rounds.js';
 import { withReply } from './session-model.js';
 import type { Taken } from './snapshots.js';
 import { list } from './steps.js';
@@ -95,7 +95,7 @@ describe.each(builds)('a %s store with little memory', (build) => {
   });
 
   test('reserves one block, not a whole page, for each of 1,024 writes to a maximum-size session record', () => {
-    const h = withRounds(new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 950)));
+    const h = atVersion(new Harness(new WasmStore(testOptions(), build, HEAP_BEGINS + 950)));
     const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
     let record = h.store.session(number, 0)!;
     for (let sequence = 1; sequence <= 16; sequence++) {

@@ -4,14 +4,14 @@ import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { dataPayload, incr, peer, seq, session, set } from './payloads.js';
-import { play, withRounds } from './rounds.js';
+import { atVersion, play } from './rounds.js';
 import { load, take } from './snapshots.js';
 
 /** A kernel and a twin that apply the same entries, and must have the same session records after each. */
 class Replicas {
   readonly kernel = new WasmStore(testOptions());
   readonly twin = new JsStore(testOptions());
-  readonly harnesses = [this.kernel, this.twin].map((store) => withRounds(new Harness(store)));
+  readonly harnesses = [this.kernel, this.twin].map((store) => atVersion(new Harness(store)));
   readonly sessions: number[] = [];
   #entries = 0;
 

@@ -4,12 +4,11 @@ import { maxLimits } from '../../src/commands/limits.js';
 import { effectsOf } from '../../src/executor/effects.js';
 import { runRequest } from '../../src/executor/run-request.js';
 import { Budget } from '../../src/lua/budget.js';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { keyspaceOver } from '../support/keyspace.js';
 import { Harness, testOptions } from './harness.js';
-import { play, withRounds } from './rounds.js';
+import { atVersion, play } from './rounds.js';
 
 const MIB = 1024 ** 2;
 /** The pages before the kernel's heap. */
@@ -18,7 +17,7 @@ const HEAP_BEGINS = 609;
 /** `heapMiB` is a hard limit, as the end of the address space is. */
 function start(heapMiB = 2_048) {
   const store = new WasmStore(testOptions(), 'release', HEAP_BEGINS + heapMiB * 16);
-  const h = withRounds(new Harness(store), LARGE_VERSION);
+  const h = atVersion(new Harness(store));
   const execute = (...program: string[]): void => {
     const keyspace = keyspaceOver(store, { logTime: store.logTime, limits: maxLimits });
     const outcome = runRequest({ program, permissions: 'all' }, keyspace, new Budget(Number.POSITIVE_INFINITY));

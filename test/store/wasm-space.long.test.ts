@@ -4,7 +4,6 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { LARGE_VERSION } from '../../src/protocol/data-versions.js';
 import { respRequest } from '../../src/protocol/resp-client.js';
 import { PinnedReader } from '../../src/store/pinned.js';
 import type { Effect } from '../../src/store/rounds.js';
@@ -13,7 +12,7 @@ import { JsStore } from '../../src/store/twin/js-store.js';
 import { WasmStore } from '../../src/store/wasm-store.js';
 import { Harness, testOptions } from './harness.js';
 import { commit, dataPayload, del, join, joinAll, peer, persist, session, set, setFor } from './payloads.js';
-import { chainOf, head, play, put, remove, roundOf, withRounds } from './rounds.js';
+import { atVersion, chainOf, head, play, put, remove, roundOf } from './rounds.js';
 import { withReply } from './session-model.js';
 import { load, take } from './snapshots.js';
 import { atomicOf, list, step } from './steps.js';
@@ -39,7 +38,7 @@ function fill(h: Harness, build: Build, strings = 4_000): Harness {
     const collection = head(key, key.padEnd(length, '#'));
     return n % 2 === 0 && n < 2 * strings ? [collection, put(`s${key.slice(1)}`, 'v'.repeat(length))] : [collection];
   });
-  withRounds(h);
+  atVersion(h);
   for (let at = 0; at < effects.length; at += 200) play(h, [], effects.slice(at, at + 200));
   return h;
 }
@@ -123,7 +122,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
 
   test('`hasPartialChain` is true while a chain whose trash does not fit in memory is only partly published', () => {
     const store = small(build);
-    const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
+    const h = atVersion(fill(new Harness(store), build));
     const before = stateOf(store);
     const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
     let exposed = 0;
@@ -139,14 +138,14 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
 
   test('leaves exclusive mode when a snapshot is loaded in the middle of a chain', () => {
     const store = small(build);
-    const h = withRounds(fill(new Harness(store), build), LARGE_VERSION);
+    const h = atVersion(fill(new Harness(store), build));
     const pieces = times(16, (n) => keys.slice(500 * n, 500 * (n + 1)).map(remove));
     for (const entry of chainOf(h.records.length, [], ...pieces).slice(0, -1)) {
       h.commit(entry, EntryType.round);
       while (store.apply() === 'more');
     }
     expect(store.hasPartialChain).toBe(true);
-    const ahead = withRounds(new Harness(new JsStore(testOptions(2))), LARGE_VERSION);
+    const ahead = atVersion(new Harness(new JsStore(testOptions(2))));
     play(ahead, [], [put('a', '1')]);
     expect(load(store, take(ahead.store))).toBe('ok');
     expect([store.hasPartialChain, stateOf(store)]).toEqual([false, stateOf(ahead.store)]);
@@ -211,7 +210,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
   });
 
   test("refuses reads in an incrementally applied entry if they would use memory that the entry's later writes need", () => {
-    const h = withRounds(new Harness(small(build)));
+    const h = atVersion(new Harness(small(build)));
     const [writer, client] = [h.open(), h.open()];
     h.send(writer, `SET timed ${'t'.repeat(1e6)} EX 1000\n`);
     // Each PERSIST might copy that value, so the entry is incremental.
@@ -238,14 +237,14 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
   });
 
   test('applies 64 PERSISTs that might each copy a large value', () => {
-    const h = withRounds(new Harness(small(build)));
+    const h = atVersion(new Harness(small(build)));
     const operations = [setFor('large', 'v'.repeat(1e6), 1e6), ...times(64, () => persist('large'))];
     expectIncremental(h, operations.length, joinAll(operations));
   });
 
   test('applies 1,024 writes to a large session record, although all its versions do not fit in memory together', () => {
     const store = small(build);
-    const h = withRounds(new Harness(store));
+    const h = atVersion(new Harness(store));
     const number = Number(/\d+/.exec(h.send(h.open(), 'SESSION\n')));
     let record = store.session(number, 0)!;
     for (let n = 1; n <= 16; n++)
@@ -269,7 +268,7 @@ describe.each(['debug', 'release'] as const)('a nearly full WasmStore, %s', (bui
 
 test('WasmStore, release: keys can still be deleted and added when there is no memory to rebuild the hash table', () => {
   const store = small('release');
-  const h = withRounds(new Harness(store));
+  const h = atVersion(new Harness(store));
   const apply = (from: number, make: (n: number) => Uint8Array, each: number) => {
     command(h, 500 * each, joinAll(times(500, (n) => make(from + n))));
     h.applyAll();

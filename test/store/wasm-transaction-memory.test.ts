@@ -7,7 +7,7 @@ import { load, take } from './snapshots.js';
 const MIB = 1024 ** 2;
 const value = 'v'.repeat(500_000);
 const aborted = /^(ERR aborted this node ran short of memory.*\n){2}$/;
-const started = (): Harness => withSteps({}, 32 * MIB, 5n);
+const started = (): Harness => withSteps({}, 32 * MIB);
 
 function begin(h: Harness, commands = ''): number {
   const slot = h.open();

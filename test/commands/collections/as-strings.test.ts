@@ -8,7 +8,7 @@ import type { Store } from '../../../src/store/store.js';
 import { JsStore } from '../../../src/store/twin/js-store.js';
 import { WasmStore } from '../../../src/store/wasm-store.js';
 import { Harness, testOptions, textOf } from '../../store/harness.js';
-import { play, put, withRounds } from '../../store/rounds.js';
+import { atVersion, play, put } from '../../store/rounds.js';
 import { atomic, list, step } from '../../store/steps.js';
 
 const id = 'id-of-it';
@@ -26,7 +26,7 @@ const headOf = (key: string, value: string, type: ValueType = ValueType.hash, de
 
 /** The key `h` holds a hash with a page and a deadline, and `s` a string. */
 function started<S extends Store>(store: S) {
-  const h = withRounds(new Harness(store));
+  const h = atVersion(new Harness(store));
   play(h, [], [headOf('h', head, ValueType.hash, 1e6), { kind: 'page', key: page, value: 'page' }, put('s', 'text')]);
   const slot = h.open();
   const lines = (...sent: string[]) => sent.map((line) => h.send(slot, `${line}\n`).slice(0, -1));

@@ -8,12 +8,11 @@ import { seededRandom } from '../../../src/commands/scripts/seeded.js';
 import { effectsOf, RoundPages } from '../../../src/executor/effects.js';
 import { type Program, runRequest } from '../../../src/executor/run-request.js';
 import { Budget } from '../../../src/lua/budget.js';
-import { LARGE_VERSION } from '../../../src/protocol/data-versions.js';
 import { trashEndKey, trashStartKey } from '../../../src/store/collections.js';
 import type { Effect } from '../../../src/store/rounds.js';
 import { EntryType, logicalSize, type Store } from '../../../src/store/store.js';
 import { Harness } from '../../store/harness.js';
-import { roundOf, withRounds } from '../../store/rounds.js';
+import { atVersion, roundOf } from '../../store/rounds.js';
 import { context } from '../../support/keyspace.js';
 import { type Loaded, load } from './loader.js';
 
@@ -35,7 +34,7 @@ export class RoundsOnStore {
 
   constructor(store: Store, limits: Partial<Limits> = {}) {
     this.store = store;
-    this.#harness = withRounds(new Harness(store), LARGE_VERSION);
+    this.#harness = atVersion(new Harness(store));
     this.#limits = { ...maxLimits, ...limits };
     this.#emptyBytes = store.stats().logicalBytes;
   }
