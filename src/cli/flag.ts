@@ -13,11 +13,20 @@ export function option<T = string>(flags: string, description: string, read?: Re
   return read ? cliOption.argParser(read) : cliOption;
 }
 
-/** Makes a flag that can also be set by an environment variable: `--data-dir` by DISTRIBUTED_DATA_DIR. */
+/** The environment variable of a flag: DISTRIBUTED_DATA_DIR for `data-dir`. */
+export const variableOf = (name: string): string => `DISTRIBUTED_${name.replaceAll('-', '_').toUpperCase()}`;
+
+/** Makes a flag that can also be set by its environment variable. */
 export function flag<T = string>(flags: string, description: string, read?: Read<T>): Option {
-  const name = /--([a-z-]+)/.exec(flags)![1]!;
-  return option(flags, description, read).env(`DISTRIBUTED_${name.replaceAll('-', '_').toUpperCase()}`);
+  return option(flags, description, read).env(variableOf(/--([a-z-]+)/.exec(flags)![1]!));
 }
+
+/**
+ * Whether Kubernetes or Docker has set this variable for a service whose name begins with `distributed`, such as
+ * DISTRIBUTED_PORT=tcp://10.0.0.1:8080.
+ */
+export const isServiceLink = (name: string): boolean =>
+  /_SERVICE_(HOST|PORT)|_PORT_\d+_/.test(name) || /^(tcp|udp|sctp):\/\//.test(process.env[name] ?? '');
 
 /** Makes the flags of a command and its subcommands treat an empty variable as unset. Commander takes it as a value. */
 export function ignoreEmptyVariables(command: Command): void {

@@ -22,9 +22,11 @@ import { realPlatform } from '../client/core/real-platform.js';
 import { Db, type DbOptions, startEngine } from '../client/db/db.js';
 import { type LogLevel, NodeError, type NodeLog } from '../config/options.js';
 import { packageFile } from '../env/package-files.js';
+import { realDisk } from '../env/real-disk.js';
 import type { SharedKernel } from '../kernel/kernel.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import type { ReaderHandle } from '../reader/reader.js';
+import { firstStartObstacle } from '../replica/first-start.js';
 import type { Metrics } from '../replica/metrics/table.js';
 import type { FromNode, ThreadOptions, ToNode } from './messages.js';
 import { checkEachOption, checkedOptions, type EmbeddedOptions, flagsToOptionNames } from './options.js';
@@ -56,7 +58,10 @@ export async function startNode(options: EmbeddedOptions): Promise<EmbeddedNode>
   const { log: given = printLog, ...others } = options;
   // Pass the event only to a function that declares a third parameter; console.log would print it.
   const log: NodeLog = given.length > 2 ? given : (level, text) => (given as typeof printLog)(level, text);
-  const node = new EmbeddedNode(checkedOptions(others, log), log);
+  const checked = checkedOptions(others, log);
+  const obstacle = firstStartObstacle(realDisk(), options.dataDir, checked);
+  if (obstacle) throw new NodeError(obstacle);
+  const node = new EmbeddedNode(checked, log);
   await node.ready;
   return node;
 }

@@ -1,11 +1,12 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { dataDirOfUp, misplacedDataWarning, nodeDirOf } from '../../src/cli/serve/data-directories.js';
+import { dataDirOfUp, nodeDirOf } from '../../src/cli/serve/data-directories.js';
 import { realDisk } from '../../src/env/real-disk.js';
 import { writeBootstrap } from '../../src/log/bootstrap-record.js';
 import { createMeta, IDENTITY_BYTES } from '../../src/log/meta.js';
 import type { LogOptions } from '../../src/log/types.js';
+import { firstStartObstacle } from '../../src/replica/first-start.js';
 import { crc32c } from '../../src/store/crc32c.js';
 import { removeDirectory, temporaryDirectory } from '../support/cluster.js';
 import { fake } from '../support/fake.js';
@@ -69,12 +70,59 @@ describe('the default data directory of `up`', () => {
   });
 });
 
-it("another program's file or directory named meta is not taken for a node's misplaced data", () => {
-  mkdirSync(join(root, 'role/meta'), { recursive: true });
-  mkdirSync(join(root, 'notes'));
-  writeFileSync(join(root, 'notes/meta'), 'the notes of another program');
-  expect(misplacedDataWarning(root)).toBeUndefined();
-  makeCluster([1], [1]);
-  renameSync(nodeDirOf(root, 1), join(root, 'copy'));
-  expect(misplacedDataWarning(root)).toContain(`${join(root, 'copy')} has a node's data`);
+describe('a first start', () => {
+  const obstacle = (dataDir: string, id = 1, givenPath = dataDir) =>
+    firstStartObstacle(realDisk(), givenPath, { id, dataDir });
+
+  it("is not refused for another program's file or directory named meta", () => {
+    mkdirSync(join(root, 'role/meta'), { recursive: true });
+    mkdirSync(join(root, 'notes'));
+    writeFileSync(join(root, 'notes/meta'), 'the notes of another program');
+    expect(obstacle(root)).toBeUndefined();
+  });
+
+  it("is refused one level above or below this node's data, but not beside it, or for another node", () => {
+    makeCluster([1], [1]);
+    const found = nodeDirOf(root, 1);
+    for (const wrong of [root, join(found, 'data')]) expect(obstacle(wrong)).toContain(`${found} has that of node 1`);
+    expect([obstacle(root, 2), obstacle(join(root, 'up/node-1')), obstacle(found)].filter(Boolean)).toEqual([]);
+  });
+
+  it.each([
+    'damaged-1',
+    'abandoned-2',
+    'before-recovery-1',
+    'restoring',
+  ])("is not refused for the node's own %s", (name) => {
+    makeCluster([1], [1]);
+    renameSync(nodeDirOf(root, 1), join(root, name));
+    expect(obstacle(root)).toBeUndefined();
+  });
+
+  it.each([
+    '"/vol"',
+    "'/vol'",
+    "'/vol'/node-1",
+    '~/data',
+    '$HOME/data',
+    '/vol/$(id)',
+    '%APPDATA%\\db',
+    '`pwd`/data',
+    '/vol # data',
+    '/vol\r',
+    ' /vol',
+    '/vol /node-1',
+    '/my\\ vol',
+  ])('is refused on %j, but a later start is not', (path) => {
+    expect(obstacle(nodeDirOf(root, 1), 1, path)).toContain('no shell has read this value');
+    makeCluster([1], [1]);
+    expect(obstacle(nodeDirOf(root, 1), 1, path)).toBeUndefined();
+  });
+
+  it.each([
+    "/home/O'Brien/my data",
+    'C:\\PROGRA~1\\db',
+    '\\\\host\\c$\\db',
+    '/vol/c#/a%20b%20c',
+  ])('is allowed on %j', (path) => expect(obstacle(root, 1, path)).toBeUndefined());
 });

@@ -8,7 +8,10 @@ const allEmpty = Object.fromEntries(documented.map((name) => [name, '']));
 it('a node and a client take every empty variable as unset, and warn of those that matter', async () => {
   const cwd = temporaryDirectory();
   const port = await freePort();
-  const node = new Program(['--port', `${port}`], { cwd, env: allEmpty });
+  const node = new Program(['--id', '1', '--port', `${port}`, '--data-dir', 'data', '--peers', `1=127.0.0.1:${port}`], {
+    cwd,
+    env: allEmpty,
+  });
   onTestFinished(async () => {
     node.signal('SIGKILL');
     await node.exited;
@@ -18,7 +21,7 @@ it('a node and a client take every empty variable as unset, and warn of those th
   expect(node.exit, node.stderr).toBeUndefined();
   await until('it warns', 20_000, () => / warn .*DISTRIBUTED_TLS_CERT.* are empty, so TLS is off; /.test(node.stderr));
   await until('it warns of the others', 20_000, () => node.stderr.includes('DISTRIBUTED_MAX_DATA_VERSION is empty'));
-  expect(node.stderr).toMatch(/_ID is empty.*_DATA_DIR is empty, so .*node-1;.*_PEERS is empty, so .*cluster of one/s);
+  expect(node.stderr).toMatch(/_HOST is empty, so this node listens on 127/);
   expect(node.stderr).not.toContain('DISTRIBUTED_PORT');
 
   const set = await runProgram(['set', '--at', `127.0.0.1:${port}`, '--ttl', '7d', '--', 'k', '-p9Xk'], {

@@ -38,19 +38,22 @@ it.runIf(process.getuid?.() === 0).each([
   await node.start();
 });
 
-it.each(['data/node-1/copy', 'data/data/node-1'])('a node on data/node-1 warns of the data in %s', async (path) => {
+it.each([
+  'data/node-1/copy',
+  'data/data/node-1',
+])('a node refuses data/node-1 while its data is in %s', async (path) => {
   const first = await oneNode();
   await first.terminate();
-  expect(first.run!.stderr).not.toContain('without data');
-  const copy = join(first.directory, '..', path);
+  const [copy, directory] = [path, 'data/node-1'].map((one) => join(first.directory, '..', one)) as [string, string];
   mkdirSync(dirname(copy), { recursive: true });
   renameSync(first.directory, copy);
-  const node = new NodePlace({ id: 1, port: first.port, directory: join(first.directory, '../data/node-1') });
+  const { code, stderr } = await runProgram(['--port', `${first.port}`, '--data-dir', directory]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(`but ${copy} has that of node 1`)]);
+  renameSync(copy, first.directory);
+  renameSync(first.directory, directory);
+  const node = new NodePlace({ id: 1, port: first.port, directory });
   onTestFinished(() => node.kill());
   await node.start();
-  await node.terminate();
-  expect(node.run!.stderr).toContain(`but ${copy} has a node's data`);
-  expect(node.run!.stderr).toContain(`move ${copy} elsewhere, and only then replace ${node.directory} with it`);
 });
 
 it('status warns if its addresses belong to different clusters, but not of two names for one node', async () => {

@@ -47,6 +47,13 @@ function newFolder(): string {
   return folder;
 }
 
+test('startNode refuses a directory one level above its data, and a path that was meant for a shell', async () => {
+  const parent = newFolder();
+  await (await start({ dataDir: join(parent, 'copy') })).stop();
+  await expect(start({ dataDir: parent })).rejects.toThrow(/copy has that of node 1/);
+  await expect(start({ dataDir: join(parent, '$NAME') })).rejects.toThrow(/has a variable/);
+});
+
 async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedNode> {
   const node = await startNode({ dataDir: newFolder(), port: 0, log: () => {}, ...options });
   nodes.push(node);

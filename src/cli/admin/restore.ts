@@ -5,6 +5,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type OpenOptions, openBackup } from '../../archive/open.js';
+import { shellSyntaxIn } from '../../base/shell-syntax.js';
 import { launchOptionTable } from '../../config/option-table.js';
 import type { NodeLog } from '../../config/options.js';
 import { dateText } from '../../env/date-text.js';
@@ -47,6 +48,8 @@ const log: NodeLog = (_level, text) => {
 };
 
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
+  const mistake = shellSyntaxIn(flags.dataDir);
+  if (mistake) throw new CliError(`the data directory ${mistake}`, 2);
   const dataDir = resolve(flags.dataDir);
   const open = () => openBackup(file, flags);
   const options = { open, dataDir, id: flags.id, log, memoryBytes: memoryOfProcess() };

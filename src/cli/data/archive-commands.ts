@@ -1,5 +1,7 @@
 /** The command lines of `backup follow` and `backup list`. */
-import type { Command } from 'commander';
+import { existsSync } from 'node:fs';
+import { type Command, InvalidArgumentError } from 'commander';
+import { shellSyntaxIn } from '../../base/shell-syntax.js';
 import { addAt } from '../at.js';
 import { option } from '../flag.js';
 import * as values from '../values.js';
@@ -24,11 +26,18 @@ rejecting the keys of the environment; 2 wrong usage.`;
 const location = 'the archive: a directory, or s3://BUCKET/PREFIX';
 const append = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
+/** With its quotes, `"s3://bucket"` would be a new local directory. */
+function archiveToWrite(text: string): string {
+  const mistake = !text.startsWith('s3://') && !existsSync(text) && shellSyntaxIn(text);
+  if (mistake) throw new InvalidArgumentError(`${mistake}.`);
+  return values.file(text);
+}
+
 export function addArchive(backup: Command): void {
   const interval = values.duration(1_000, 3_600_000);
   addAt(backup.command('follow'), 'administrator')
     .description('Keeps a continuous backup in an archive, from which any moment can be restored.')
-    .argument('<archive>', location, values.file)
+    .argument('<archive>', location, archiveToWrite)
     .addOption(option('--keep <time>', 'how long to keep history, such as 7d (default: keep all)', period))
     .addOption(option('--interval <time>', 'how often to store new writes', interval).default(10_000, '10s'))
     .addOption(option('--recipient <key>', 'encrypt to this age public key; may be repeated', append))

@@ -1,28 +1,29 @@
 /** Reads the data directories of nodes before the nodes are started. */
 import { existsSync, readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { realDisk } from '../../env/real-disk.js';
 import { readBootstrap } from '../../log/bootstrap-record.js';
-import { META_FILE, readMeta } from '../../log/meta.js';
+import { readMeta } from '../../log/meta.js';
 import type { BootstrapRecord } from '../../log/types.js';
 import { crc32c } from '../../store/crc32c.js';
 
 export const nodeDirOf = (dataDir: string, id: number): string => join(dataDir, `node-${id}`);
 
 /**
- * The bootstrap record of the cluster that node `id` belongs to. Undefined if it belongs to none, or if its directory
+ * The bootstrap record of the cluster that a data directory belongs to. Undefined if it belongs to none, or if it
  * cannot be read; the node reports that error itself when it starts.
  */
-export function bootstrapOf(dataDir: string, id: number): BootstrapRecord | undefined {
-  const directory = nodeDirOf(dataDir, id);
+export function bootstrapIn(directory: string): BootstrapRecord | undefined {
   try {
     const disk = realDisk();
     const meta = readMeta(disk, directory, crc32c);
-    return meta && readBootstrap({ disk, directory: directory, identity: meta.identity, crc32c });
+    return meta && readBootstrap({ disk, directory, identity: meta.identity, crc32c });
   } catch {
     return undefined;
   }
 }
+
+export const bootstrapOf = (dataDir: string, id: number) => bootstrapIn(nodeDirOf(dataDir, id));
 
 /**
  * Whether the directory of the node holds writes that its cluster does not know. The node does not serve until the
@@ -37,26 +38,6 @@ function namesIn(directory: string): string[] {
   } catch {
     return [];
   }
-}
-
-/** Other programs also have files with the name `META_FILE`. */
-function hasNodeData(directory: string): boolean {
-  try {
-    return readMeta(realDisk(), directory, crc32c) !== undefined;
-  } catch {
-    return false;
-  }
-}
-
-/** `cp -r` into a directory that exists puts the data one level too deep, and the node would start without them. */
-export function misplacedDataWarning(directory: string): string | undefined {
-  if (existsSync(join(directory, META_FILE))) return undefined;
-  const parent = dirname(directory);
-  const inside = namesIn(directory).flatMap((name) => (name.startsWith('damaged-') ? [] : join(directory, name)));
-  const found = [...inside, join(parent, basename(parent), basename(directory))].find(hasNodeData);
-  // The copy may be inside the new directory, and would be deleted with it.
-  const remedy = `to use those, stop the node, move ${found} elsewhere, and only then replace ${directory} with it`;
-  return found && `this node starts without data in ${directory}, but ${found} has a node's data; ${remedy}`;
 }
 
 /** Ids of the nodes that have a directory under `dataDir`. */

@@ -12,7 +12,7 @@ import { META_FILE } from '../meta.js';
 import { parseSegmentName } from '../segments/segment.js';
 import { parseSnapshotName } from '../snapshots/snapshot-file.js';
 
-const ABANDONED_FILE = 'abandoned';
+export const ABANDONED_FILE = 'abandoned';
 
 /** Whether this file is tied to the directory's identity, and must be moved away when the identity changes. */
 export function belongsToIdentity(name: string): boolean {

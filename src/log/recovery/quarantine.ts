@@ -6,7 +6,7 @@
 import { type Disk, DiskError } from '../../env/env.js';
 import { join } from '../files.js';
 
-const QUARANTINE_NAME_PATTERN = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;
+export const QUARANTINE_NAME_PATTERN = /^(abandoned|before-recovery|damaged|diverged)-\d+(\.state)?$/;
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
 /**

@@ -1,0 +1,65 @@
+/**
+ * Finds mistakes in the environment of a node. An empty variable often comes from an incomplete template, and a
+ * misspelled one has no effect. Either could make the node start a new cluster in place of its own.
+ */
+import { emptySettingsWarning } from '../../base/empty-settings.js';
+import { optionTable } from '../../config/option-table.js';
+import type { NodeOptions } from '../../config/options.js';
+import { CliError } from '../../terminal/report.js';
+import { flagsOf, isServiceLink, variableOf } from '../flag.js';
+import { editDistance, nearestName } from '../shell/spelling.js';
+import { bootstrapIn } from './data-directories.js';
+
+type Options = Omit<NodeOptions, 'log'> & { readonly ephemeral: boolean };
+
+const prefix = 'DISTRIBUTED';
+
+/** Whether the variable of this flag is empty, and the flag does not replace it. */
+const isEmpty = (flag: string): boolean =>
+  process.env[variableOf(flag)] === '' && !process.argv.some((arg) => arg.split('=')[0] === `--${flag}`);
+
+export function refuseEmptyVariables(...flags: readonly string[]): void {
+  const flag = flags.find(isEmpty);
+  if (flag === undefined) return;
+  const problem = `${variableOf(flag)} is empty, which could start a new cluster by accident`;
+  throw new CliError(`${problem}; give it a value, or unset it for the default`, 2);
+}
+
+/** Throws if a variable is misspelled, or if an empty one would decide which cluster the node belongs to. */
+export function checkVariables({ id, dataDir, peers, join, ephemeral }: Options): void {
+  const known = [...flagsOf(optionTable).flatMap(({ envVar }) => envVar ?? []), variableOf('ports')];
+  for (const name of Object.keys(process.env).filter((one) => process.env[one] && !isServiceLink(one))) {
+    // Windows ignores the case of names.
+    const meant = meantBy(process.platform === 'win32' ? name.toUpperCase() : name, known);
+    if (meant) throw new CliError(`the variable ${name} is unknown; rename it to ${meant}, or unset it`, 2);
+  }
+  if (ephemeral) return;
+  refuseEmptyVariables('data-dir');
+  if (bootstrapIn(dataDir)) return;
+  refuseEmptyVariables('id', ...(peers || join ? [] : ['peers', 'join', ...(id === 1 ? [] : ['first-node'])]));
+}
+
+/** The node's variable that `name` narrowly misses. Other names may belong to clients or to other programs. */
+function meantBy(name: string, known: readonly string[]): string | undefined {
+  const [, head = '', tail = ''] = /^([A-Z]+)[_-]+(.+)$/.exec(name.toUpperCase()) ?? [];
+  if (editDistance(head, prefix) > 1 || known.includes(name)) return undefined;
+  const knownTails = known.map((one) => one.slice(prefix.length + 1));
+  // The data directory goes by many names: DATA, DATA_PATH, DATA_DIRECTORY.
+  const nearest = /^DATA(_|$)/.test(tail) ? 'DATA_DIR' : nearestName(tail, knownTails);
+  return nearest && `${prefix}_${nearest}`;
+}
+
+/** Says what the node does instead, for the empty variables that `checkVariables` accepts. */
+export function emptyVariableWarnings({ id, host, port }: Options): string[] {
+  const consequences = {
+    id: `this node has the id ${id}`,
+    host: `this node listens on ${host}`,
+    port: `this node listens on port ${port}`,
+    advertise: 'this node takes its address from --peers, or else from --host and --port',
+    'max-data-version': 'the cluster may raise its data version, after which older releases cannot run',
+  };
+  return Object.entries(consequences).flatMap(
+    ([flag, consequence]) =>
+      (isEmpty(flag) && emptySettingsWarning(process.env, [variableOf(flag)], consequence)) || [],
+  );
+}
