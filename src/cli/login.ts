@@ -16,11 +16,12 @@ import { type Address, defaultAddress, isLoopback, isWildcard, parseAddress } fr
 import { type Login, useLogin } from '../client/login.js';
 import { defaultTls, setNodeTlsLookup, type TlsOptions, useTls } from '../client/tls.js';
 import { databasesOf } from '../client/url.js';
+import { mayBeLocked } from '../env/locks/directory-lock.js';
 import { ADMIN_FILE, type AdminFile, adminProof, LOCAL_USER } from '../protocol/local-admin.js';
 import { CliError, printNotice } from '../terminal/report.js';
 import { flag } from './flag.js';
 import { askSecret } from './password-input.js';
-import { defaultDataDir } from './serve/data-directories.js';
+import { clusterIn, defaultDataDir } from './serve/data-directories.js';
 import type * as values from './values.js';
 
 /** Adds the flag `--user`. `isLocal`: whether the command may log in through a local node's data directory. */
@@ -93,9 +94,9 @@ export function logInToOwnNodes(dataDir: string): void {
 /** The value of `--data-dir`. If set, no other directory is searched, as it may belong to another cluster. */
 let chosenDataDir: string | undefined;
 
-export function chooseDataDir(dataDir: string): void {
+export async function chooseDataDir(dataDir: string): Promise<void> {
   chosenDataDir = dataDir;
-  if (localNodes().length > 0) return;
+  if ((await localNodes()).length > 0) return;
   throw new CliError(
     `no node runs on ${dataDir}, or this user may not read its file '${ADMIN_FILE}'; pass the --data-dir of a running node`,
   );
@@ -126,16 +127,41 @@ function readAdmin(dataDir: string): (AdminFile & { readonly writtenMs: number }
   }
 }
 
+/** Then the node counts as frozen, and the next one is asked. */
+const admissionTimeoutMs = 2_000;
+
 const isLocalHost = (host: string): boolean => isLoopback(host) || isWildcard(host);
 
-/** Addresses of the nodes whose data directory this process may read. */
-export function localNodes(): readonly Address[] {
-  return nodeDirs()
-    .flatMap(readAdmin)
-    .map(({ address }) => {
-      const { host, port } = parseAddress(address);
-      return { host: isWildcard(host) ? defaultAddress.host : host, port };
-    });
+/** The running nodes whose data directory this process may read. A killed node leaves its admin file behind. */
+export async function localNodes(): Promise<{ readonly address: Address; readonly dataDir: string }[]> {
+  const nodes = [];
+  for (const dataDir of nodeDirs()) {
+    const [file] = readAdmin(dataDir);
+    if (!file || !(await mayBeLocked(dataDir))) continue;
+    const { host, port } = parseAddress(file.address);
+    nodes.push({ address: { host: isWildcard(host) ? defaultAddress.host : host, port }, dataDir });
+  }
+  return nodes;
+}
+
+/** The addresses of `localNodes`. Throws if these belong to several clusters. */
+export async function localCluster(): Promise<readonly Address[]> {
+  const nodes = await localNodes();
+  const oneOfEach = new Map(nodes.map(({ dataDir }) => [clusterIn(dataDir), dataDir]));
+  oneOfEach.delete('');
+  if (oneOfEach.size <= 1) return nodes.map(({ address }) => address);
+  const problem = `the nodes that run on ${[...oneOfEach.values()].join(' and ')} belong to different clusters`;
+  throw new CliError(`${problem}; choose one with --data-dir or --at`, 2);
+}
+
+/** Whether the first node that answers refuses this client without the login and TLS of its data directory. */
+export async function refusesClient(nodes: readonly Address[]): Promise<boolean> {
+  const { ask } = await import('../client/connection.js');
+  for (const address of nodes) {
+    const reply = await ask(address, 'MEMBERS\n', admissionTimeoutMs, admissionTimeoutMs).catch(() => undefined);
+    if (reply !== undefined) return /^ERR (denied|protocol) /.test(reply);
+  }
+  return false;
 }
 
 /**

@@ -31,11 +31,6 @@ it.each([
   [{ TLS_CA: '', TLS_KEY: '' }, {}, /^DISTRIBUTED_TLS_CA, DISTRIBUTED_TLS_KEY are empty, so TLS is off/],
   [{ TLS_CA: '' }, { tls: {} }, /so the client trusts the CAs that Node.js knows/],
   [{ TLS_CERT: '' }, { tls: {} }, /so the client presents no certificate/],
-  [
-    { AT: 'redis://ann:secret@db1:8080' },
-    {},
-    /^the client ignores DISTRIBUTED_AT, and uses [\d.:,]+; set \w+_ADDRESSES/,
-  ],
 ])('warns of %j, unless it is given addresses', (variables, options, warning) => {
   expect(resolve(variables, undefined, options).warnings).toEqual([expect.stringMatching(warning)]);
   expect(resolve(variables, 'a:1', options).warnings).toEqual([]);
@@ -43,7 +38,13 @@ it.each([
 
 it.each<Record<string, string>>([
   { AT: '' },
-  { AT: 'localhost:8081' },
   { AT: 'db1:1', ADDRESSES: 'db2:1' },
   { ADDRESSES: '', PEERS: '' },
 ])('does not warn of %j', (variables) => expect(resolve(variables).warnings).toEqual([]));
+
+it.each(['redis://ann:secret@db1:8080', 'localhost:8081'])('throws if only DISTRIBUTED_AT=%s names nodes', (list) => {
+  expect(() => resolve({ AT: list })).toThrow(
+    /^DISTRIBUTED_AT is for the command line; set DISTRIBUTED_ADDRESSES[^@]*$/,
+  );
+  expect(resolve({ AT: list }, 'a:1').nodes).toEqual([{ host: 'a', port: 1 }]);
+});

@@ -53,9 +53,13 @@ export function membersBeyond(dataDir: string, count: number): number[] {
   return nodesIn(dataDir).filter((id) => id > count && bootstrapOf(dataDir, id) !== undefined);
 }
 
+/** The id of the cluster that a data directory belongs to. Empty if it belongs to none. */
+export const clusterIn = (directory: string): string =>
+  Buffer.from(bootstrapIn(directory)?.clusterId ?? []).toString('hex');
+
 /** The other nodes with a directory under `dataDir` that belong to the cluster of node `id`. */
 export function localPeersOf(dataDir: string, id: number): number[] {
-  const clusterOf = (node: number) => Buffer.from(bootstrapOf(dataDir, node)?.clusterId ?? []).toString('hex');
+  const clusterOf = (node: number) => clusterIn(nodeDirOf(dataDir, node));
   const cluster = clusterOf(id);
   return cluster === '' ? [] : nodesIn(dataDir).filter((other) => other !== id && clusterOf(other) === cluster);
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { emptySettingsWarning, loginVariables, tlsVariables } from '../../base/empty-settings.js';
 import { trimPassword, trimToken } from '../../base/secret-text.js';
-import { type Address, AddressError, defaultAddress, formatAddress, toAddress } from '../address.js';
+import { type Address, AddressError, defaultAddress, toAddress } from '../address.js';
 import { Connection } from '../connection.js';
 import { realPlatform, warn } from '../core/real-platform.js';
 import { contextOf, type TlsOptions } from '../tls.js';
@@ -109,20 +109,10 @@ function addressesOfEnvironment(): Address[] {
   const { DISTRIBUTED_ADDRESSES: addresses, DISTRIBUTED_PEERS: peers } = process.env;
   if (addresses) return parseAddresses(addresses, 'DISTRIBUTED_ADDRESSES');
   if (peers) return parseAddresses(peers.replace(/\d+=/g, ''), 'DISTRIBUTED_PEERS');
-  warnOfIgnoredAt();
+  // The variable may name another cluster than the default, or than this program is meant for.
+  if (process.env.DISTRIBUTED_AT)
+    throw new TypeError('DISTRIBUTED_AT is for the command line; set DISTRIBUTED_ADDRESSES, or pass the addresses');
   return defaultNodes;
-}
-
-/** DISTRIBUTED_AT belongs to the command line. Following it would send released programs to another cluster. */
-function warnOfIgnoredAt(): void {
-  const list = process.env.DISTRIBUTED_AT;
-  const defaultNames = defaultNodes.map(formatAddress);
-  const isDefault = (address: string) => defaultNames.includes(address.trim().replace(/^localhost:/, '127.0.0.1:'));
-  if (!list || list.split(',').some(isDefault)) return;
-  warn(
-    `the client ignores DISTRIBUTED_AT, and uses ${defaultNames.join(',')}; ` +
-      'set DISTRIBUTED_ADDRESSES, or pass the addresses',
-  );
 }
 
 /** Reads TLS and login options from the same environment variables as the CLI. */

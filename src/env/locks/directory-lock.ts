@@ -58,7 +58,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { diskError, errno } from '../disk-errors.js';
 import type { DataDirLock } from '../env.js';
-import { highestLockNumber, lockBySocket } from './socket-lock.js';
+import { highestLockNumber, isLockedBySocket, lockBySocket } from './socket-lock.js';
 
 const LINUX = process.platform === 'linux';
 export const LOCK_FILE = 'lock';
@@ -115,6 +115,22 @@ export async function lockDataDir(
     return undefined;
   } catch (error) {
     throw diskError('lock', path, otherOwnerError(path, error) ?? error);
+  }
+}
+
+/**
+ * False if no process holds the lock of a directory that was locked before. It creates no file, which might belong to
+ * another user than the node's.
+ */
+export async function mayBeLocked(path: string): Promise<boolean> {
+  try {
+    // A directory without a numbered lock is on a file system that has no sockets.
+    if (LINUX) return highestLockNumber(path) === 0 || (await isLockedBySocket(path));
+    const file = openLocked(join(path, LOCK_FILE));
+    if (file) closeSync(file.fd);
+    return !file || file.gap !== undefined;
+  } catch {
+    return true;
   }
 }
 

@@ -57,6 +57,16 @@ function isListening(path: string): Promise<boolean> {
   });
 }
 
+/** Whether a process holds the lock. Rejects if sockets do not work. */
+export async function isLockedBySocket(path: string): Promise<boolean> {
+  const fd = openSync(path, 'r');
+  try {
+    return await isListening(`/proc/self/fd/${fd}/lock-${highestLockNumber(`/proc/self/fd/${fd}`)}`);
+  } finally {
+    closeSync(fd);
+  }
+}
+
 /** Locks the directory. Resolves to undefined if another process holds the lock; rejects if sockets do not work. */
 export async function lockBySocket(path: string): Promise<{ release(): void } | undefined> {
   // Use a short /proc path, because socket paths are limited to 107 bytes. It also survives a directory rename.
