@@ -70,7 +70,7 @@ backup:
 archive:
   # As s3://BUCKET/PREFIX. Default: no continuous backup.
   location: ''
-  # How far back it must reach, such as 12h or 90d; m means minutes. Empty: nothing is deleted.
+  # How far back it must reach, such as 12h or 90d. Empty: nothing is deleted.
   keep: 7d
   # The public key of age to which it is encrypted, or a list of them.
   recipients: []

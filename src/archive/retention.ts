@@ -29,19 +29,13 @@ export class Retention {
   readonly #log: NodeLog;
   #nextPruneAtMs = 0;
 
-  /** Logs the retention period. One under an hour may be a mistake, so pruning is then delayed by one period. */
+  /** Logs the retention period. */
   constructor(storage: Storage, keepMs: number, log: NodeLog) {
     this.keepMs = keepMs;
     this.#storage = storage;
     this.#log = log;
-    const period = periodText(keepMs);
-    const text = `keeping the last ${period}; older backups of this cluster will be deleted`;
-    if (keepMs >= hourMs) log('info', text, { event: 'archive.retention' });
-    else {
-      this.#nextPruneAtMs = performance.now() + keepMs;
-      const advice = `To keep them, stop this command within ${period}. In --keep, m means minutes; 3 months are 90d`;
-      log('warn', `${text}. ${advice}`, { event: 'archive.short-retention' });
-    }
+    const text = `keeping the last ${periodText(keepMs)}; older backups of this cluster will be deleted`;
+    log('info', text, { event: 'archive.retention' });
   }
 
   /**

@@ -94,7 +94,7 @@ it("backup follow prunes objects outside the --keep period, but not unrelated fi
   await until('the base is deleted', hangMs, async () => !(await listObjects(storage)).some((o) => o.key === base.key));
   follower.signal('SIGTERM');
   expect((await follower.finish()).code, follower.stderr).toBe(0);
-  expect(follower.stderr).toMatch(/warn {2}keeping the last 1 second; older backups .* will be deleted/);
+  expect(follower.stderr).toMatch(/info {2}keeping the last 1 second; older backups .* will be deleted/);
   expect(follower.stderr).toContain(`the earlier history, of cluster ${lost}, is kept`);
   expect(readdirSync(join(folder, lost))).toHaveLength(lostKeys.length);
   expect(readdirSync(join(folder, base.cluster))).toContain('notes.txt');

@@ -39,18 +39,18 @@ it('finds the contiguous runs of segments in an unordered listing', async () => 
 
 describe('retention', () => {
   it.each([
-    [7 * 24 * hourMs, 'info', 'the last 7 days', 0, hourMs],
-    [hourMs, 'info', 'the last 1 hour', 0, hourMs],
-    [180_000, 'warn', 'the last 3 minutes', 180_000, 180_000],
-  ])('a period of %i ms is logged at level %s with "%s", and pruning runs at intervals', async (keepMs, level, text, firstMs, gapMs) => {
+    [7 * 24 * hourMs, 'the last 7 days', hourMs],
+    [hourMs, 'the last 1 hour', hourMs],
+    [180_000, 'the last 3 minutes', 180_000],
+  ])('a period of %i ms is logged as "%s", and pruning runs at intervals', async (keepMs, text, gapMs) => {
     const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
     const log = vi.fn();
     const retention = new Retention(storageOf([]), keepMs, log);
-    expect(log).toHaveBeenCalledExactlyOnceWith(level, expect.stringContaining(text), expect.anything());
+    expect(log).toHaveBeenCalledExactlyOnceWith('info', expect.stringContaining(text), expect.anything());
     const mayPruneAt = (ms: number): boolean => clock.mockReturnValue(ms) && retention.mayPrune;
-    expect([mayPruneAt(firstMs - 1), mayPruneAt(firstMs)]).toEqual([false, true]);
+    expect(mayPruneAt(0)).toBe(true);
     await retention.prune(object('base', 1), () => false);
-    expect([mayPruneAt(firstMs + gapMs - 1), mayPruneAt(firstMs + gapMs)]).toEqual([false, true]);
+    expect([mayPruneAt(gapMs - 1), mayPruneAt(gapMs)]).toEqual([false, true]);
   });
 
   it('does not list segments while all base backups are within the retention period', async () => {

@@ -43,3 +43,8 @@ it('requires a unit in a duration', () => {
   expect(period('7d')).toBe(7 * 86_400_000);
   for (const text of ['7', '0d', '7ms']) expect(() => period(text)).toThrow(/with its unit/);
 });
+
+it('a period refuses m below an hour, where it may mean months', () => {
+  for (const text of ['3m', '1.5m', '12 m', '59m']) expect(() => period(text)).toThrow(/3 months as 90d/);
+  expect(['180s', '3min', '60m'].map(period)).toEqual([180_000, 180_000, 3_600_000]);
+});

@@ -185,9 +185,12 @@ describe('from Redis', () => {
   });
 
   it('copies keys with their TTLs, and counts the skipped keys, also with TLS and a user', async () => {
-    const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`]);
+    const plain = await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`, '--db', '0']);
     const url = `rediss://reader@127.0.0.1:${tlsPort}/2`;
-    for (const { stdout } of [plain, await run(['import', url, '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' })])
+    for (const { stdout } of [
+      plain,
+      await run(['import', url, '--db', '0', '--redis-ca', ca], '', { REDISCLI_AUTH: 'read' }),
+    ])
       expect(
         stdout
           .replace(/^overwrote .*\n/m, '')
@@ -206,7 +209,7 @@ describe('from Redis', () => {
   it('collections are unchanged by an import, and by a round trip through an exported file', async () => {
     const expected = await contents(port, ['AUTH', 'p@ss'], ['SELECT', '2']);
     const own = Number(cluster.node(1).address.split(':').at(-1));
-    expect(await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`])).toMatchObject({ code: 0 });
+    expect(await run(['import', `redis://:p%40ss@127.0.0.1:${port}/2`, '--db', '0'])).toMatchObject({ code: 0 });
     expect(await contents(own)).toEqual(expected);
     expect(await client.exists('wide')).toBeTruthy();
     const { stdout, stderr } = await run(['export', 'c:']);

@@ -80,10 +80,11 @@ describe('--delete-extra', () => {
   it('needs --db for a URL that names another database than 0', async () => {
     await redis('SELECT 1', 'SET a 1');
     await own('SET mine 1');
-    expect(await run('import', `${url}/1`, '--delete-extra')).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining('--db 1'),
-    });
+    for (const flags of [[], ['--delete-extra'], ['--if-absent']])
+      expect(await run('import', `${url}/1`, ...flags)).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining('--db 1'),
+      });
     expect(await run('import', `${url}/1`, '--delete-extra', '--db', '1')).toMatchObject({ code: 0 });
     expect([await keysIn(0), await keysIn(1)]).toEqual([['mine'], ['a']]);
   });

@@ -12,11 +12,13 @@ function parsePeriod(text: string): number | undefined {
   return hasUnit(text) && ms <= maxPeriodMs ? ms : undefined;
 }
 
-/** A period such as 12h or 7d, in ms. It is at least a second, because 3ms is more likely meant as months. */
+/** A period such as 12h or 7d, in ms. 3ms and 3m are refused, because they are more likely meant as months. */
 export function period(text: string): number {
   const ms = parsePeriod(text);
   if (ms === undefined || ms < msByUnit.s)
     throw new InvalidArgumentError('It should be a time with its unit, such as 12h or 7d; write 3 months as 90d.');
+  if (text.endsWith('m') && ms < msByUnit.h)
+    throw new InvalidArgumentError('It could be minutes or months; write 3 minutes as 180s, and 3 months as 90d.');
   return ms;
 }
 
