@@ -21,8 +21,6 @@
  *              APPLIED, GAP         u64 sequence of an own entry
  *              LONG                 u64 bytes of the outcome that follows, in the same block
  *              ROUND                u64 index of a round that decides own batches
- *              PAGE                 u64 revision; VALUES follow: each key and its value, then the next page's bound.
- *                                   Byte 3 is 1 for a descending page
  *
  * VALUES are the values of several keys, LIST the outcomes of several steps. REVISION says at which revision the
  * outcome after it was read. SESSION gives the connection a session; it produces no reply. LINE is a whole reply of the
@@ -74,7 +72,6 @@ export const UNMET: u32 = 16;
 export const LINE: u32 = 17;
 export const ROUND: u32 = 18;
 export const LONG: u32 = 19;
-export const PAGE: u32 = 20;
 
 /** Flags stored with the slot. UNDONE: the request was not executed. IS_READ: it was a read. */
 export const UNDONE: u32 = 64 << 16;
@@ -215,14 +212,7 @@ export function putRevision(stream: usize, to: u32, revision: u64, bytes: u32): 
   putNote(stream, to, REVISION, revision);
 }
 
-/** Begins a PAGE. The caller adds two outcomes for each row and one for the bound: at most `bytes` bytes in all. */
-export function putPage(stream: usize, to: u32, revision: u64, isReverse: bool, rows: u32, bytes: u32): void {
-  chainReserve(stream, 20 + bytes);
-  putNote(stream, to | (u32(isReverse) << 24), PAGE, revision);
-  putElements(stream, 0, VALUES, 2 * rows + 1, bytes);
-}
-
-/** Writes an outcome that holds one u64: REVISION, PAGE, LONG, UNMET, APPLIED, GAP or ROUND. */
+/** Writes an outcome that holds one u64: REVISION, LONG, UNMET, APPLIED, GAP or ROUND. */
 export function putNote(stream: usize, to: u32, kind: u32, n: u64): void {
   store<u64>(put(stream, to, kind, 8), n);
 }
@@ -281,7 +271,7 @@ export function outcomeError(at: usize): u32 {
   return asOutcome(at).error;
 }
 
-/** The address after an outcome, with the elements of a list and the outcome that follows REVISION, PAGE or LONG. */
+/** The address after an outcome, with the elements of a list and the outcome that follows a REVISION or LONG. */
 export function afterOutcome(at: usize): usize {
   switch (outcomeKind(at)) {
     case DONE:
@@ -300,7 +290,6 @@ export function afterOutcome(at: usize): usize {
       return next;
     }
     case REVISION:
-    case PAGE:
     case LONG:
       return afterOutcome(at + 12);
     case MET:

@@ -12,14 +12,14 @@
  *           TYPE                    the same
  *           EXISTS, MGET, WATCH     u32 bytes that follow, then for each key u32 bytes, the key, pad4
  *           ENTRY                   the same
- *           KEYS                    u32 bytes that follow, see listing.ts
+ *           KEYS                    u32 bytes that follow, see front/listing/structures.ts
  *           CHANGES                 u32 bytes that follow, see front/changes/watcher.ts
  *           COLLECTION              u32 bytes that follow, u32 the command's row, then key and fields as for MGET
  * ```
  *
  * A COMMAND stands for one command of the entry. Every other request sits between commands and sees the state at that
- * point. BEGIN, WATCH and COLLECTION are only in read batches. KEYS stands for all listings: also for RANGE, and COUNT
- * with a prefix. In an entry, it is a page with FOLLOW (page.ts).
+ * point. BEGIN, KEYS, WATCH and COLLECTION are only in read batches. KEYS stands for all listings: also for RANGE, and
+ * COUNT with a prefix.
  */
 import { pad4 } from '../memory/memory';
 import { Channel } from '../memory/fronts';

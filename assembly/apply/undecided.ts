@@ -11,9 +11,7 @@
  * A list is in the memory of its front, which gets it back when the entry is decided.
  */
 import { Err } from './errors';
-import { Listing } from './listing';
 import * as outcomes from './outcomes';
-import { readCurrentPage } from './page';
 import { maxUnreadBytes, readCurrent } from './reads';
 import * as requests from './requests';
 import { asRequest } from './requests';
@@ -230,12 +228,9 @@ function answerRequest(stream: usize, request: usize): void {
   const unreadBytes = outcomes.outcomesWaiting();
   const isMemoryShort =
     unreadBytes > maxUnreadBytes() || !leavesOwed(min(unreadBytes, outcomes.MAX_OUTCOME_BYTES) >> 15, SPARE_PAGES / 2);
-  const kind = requests.requestKind(request);
-  const to = requests.requestSlot(request) | outcomes.IS_READ;
-  if (kind == requests.ANSWERED) refuse(stream, request, 0, 0, 0);
+  if (requests.requestKind(request) == requests.ANSWERED) refuse(stream, request, 0, 0, 0);
   else if (isMemoryShort) refuse(stream, request, Err.REQUESTS_FULL, 0, outcomes.IS_READ);
-  else if (kind == requests.KEYS) readCurrentPage(stream, to, changetype<Listing>(request));
-  else readCurrent(stream, to, request);
+  else readCurrent(stream, requests.requestSlot(request) | outcomes.IS_READ, request);
 }
 
 /**

@@ -3,9 +3,9 @@ import { front } from './front';
 import { heapFree } from './heap';
 import { Arg } from './input/arg';
 import { F_DATABASES, F_STORED_KEYS, OWN } from '../layout';
-import { hasDbPrefix, markedDatabase, PREFIX_BYTES, prefixOf } from '../table/marked-keys';
+import { hasDbPrefix, DB_MARK, markedDatabase, PREFIX_BYTES } from '../table/marked-keys';
 
-export { hasDbPrefix, PREFIX_BYTES, prefixOf };
+export { hasDbPrefix, PREFIX_BYTES };
 
 /** Must match `databaseModes` in the host. */
 export namespace Mode {
@@ -34,6 +34,10 @@ export function hasDatabases(): bool {
 /** Whether databases are or may be enabled: a starting node may not have applied the mode yet. */
 export function mayHaveDatabases(): bool {
   return hasDatabases() || front.catchingUp != 0;
+}
+
+export function prefixOf(database: u32): u64 {
+  return DB_MARK | ((<u64>database) << 56);
 }
 
 /** The length of a stored key's database prefix; 0 if it has none. */

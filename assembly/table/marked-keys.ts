@@ -13,10 +13,6 @@ export function hasDbPrefix(key: usize, length: u32): bool {
   return length >= 7 && (load<u64>(key) & DB_MARK) == DB_MARK;
 }
 
-export function prefixOf(database: u32): u64 {
-  return DB_MARK | ((<u64>database) << 56);
-}
-
 /** Reads the database number from a stored key's prefix. The result is meaningless if databases are disabled. */
 export function markedDatabase(key: usize, length: u32): u32 {
   return length >= PREFIX_BYTES && hasDbPrefix(key, length) ? load<u8>(key, 7) : 0;

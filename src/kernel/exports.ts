@@ -99,7 +99,6 @@ export type KernelExports = {
   ready(): number;
   refuseHeld(since: number, reason: number): void;
   refuseStaleReads(on: number): void;
-  batchPages(): void;
   leaveWritesToHost(on: number): void;
   acceptOnlyDeletions(on: number): void;
   limitEntries(bytes: number): void;

@@ -114,7 +114,6 @@ async function openData(env: Env, options: NodeOptions): Promise<Pick<NodeRuntim
       arenas: { bytes: arenaBytes(options.memoryBytes) },
       ringBytes: ringBytes(options),
     });
-    if (options.batchPages) store.batchPages?.();
     checksum = store.crc32c;
     return { first: new FirstLoad(store, env.timers, progress), starts, nonce };
   };

@@ -26,7 +26,7 @@ import { listingSlice, dropWalkOf } from '../listing/listing';
 import { emit, EVENT_CLOSE, outputBytes, sliceBegin, sliceFull } from '../output';
 import { handOver } from './large';
 import { answerRead, ANY_LENGTH, refuseRead } from './published';
-import { Listing } from '../../apply/listing';
+import { Listing } from '../listing/structures';
 import { needsPin } from '../listing/walks';
 
 /**

@@ -65,7 +65,7 @@ function deliver(...members: Member[]): number {
 const entry = new Uint8Array(100_000);
 
 describe('reports of free space', () => {
-  it('restrict the store also when there is no space for deletions, so that pages do not join refused entries', () => {
+  it('restrict the store also when there is no space for deletions', () => {
     const [one, two] = [new Member(1, 0), new Member(2, 0)];
     for (const member of [one, two]) member.follow(1, 1);
     deliver(one, two);

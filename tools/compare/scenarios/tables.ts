@@ -139,13 +139,3 @@ export const tables: Scenario = {
     return measureCalls(allCalls, columns, settings);
   },
 };
-
-export const batchPages: Scenario = {
-  name: 'batch-pages',
-  title: 'Pages beside writes',
-  programs: [],
-  measure(fleet, settings) {
-    const open = async () => openDistributed((await fleet.withFlags('three', ['--batch-pages'])).targets[0]!);
-    return measureCalls(mix, [{ title: 'with --batch-pages', open }, columnOf(fleet, 'three')], settings);
-  },
-};

@@ -110,7 +110,7 @@ export class Tables {
   }
 
   async #query(db: Db): Promise<void> {
-    // With `batchPages`, a page behind a write of its client is read within that write's entry.
+    // Every other page waits behind a write of its client.
     const write = this.#counts['pages checked'] % 2 === 1 && db.set(`${name}#touched`, '');
     const [{ items }] = await Promise.all([db.table(Second).page('byTeam', { where: { team: 'fixed' } }), write]);
     if (items.map(({ id }) => id).join() !== fixedIds.join())
