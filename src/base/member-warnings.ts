@@ -6,13 +6,13 @@ export interface SlowMember {
   readonly text: string;
 }
 
-/** The part of STATUS that tells of other members. Nodes of earlier releases lack the optional fields. */
+/** The part of STATUS that tells of other members. */
 interface MemberStatus {
   readonly id: number;
   readonly role: string;
   readonly term: number;
   readonly leader: number | null;
-  readonly members?: readonly { readonly id: number; readonly voter: boolean }[];
+  readonly members: readonly { readonly id: number; readonly voter: boolean }[];
   readonly slowMembers?: readonly SlowMember[];
 }
 
@@ -28,7 +28,7 @@ export function describeTolerance(voters: number, working: number, slow: number)
 export function memberWarnings(statuses: readonly MemberStatus[]): string[] {
   const [leader] = statuses.filter(({ role }) => role === 'leader').sort((a, b) => b.term - a.term);
   if (!leader) return [];
-  const voterIds = leader.members?.flatMap(({ id, voter }) => (voter ? id : [])) ?? [];
+  const voterIds = leader.members.flatMap(({ id, voter }) => (voter ? id : []));
   const voters = statuses.filter(({ id }) => voterIds.includes(id));
   const working = voters.filter((status) => status.leader !== null);
   // A node in term 0 has an empty data directory, which is reported elsewhere.

@@ -26,7 +26,7 @@ export const isMisdecoded = (text: string): boolean => text.includes('\ufffd') |
 
 /**
  * Strips the line end that `$(cat FILE)` or a Kubernetes Secret leaves after a password in a variable. A leading
- * byte-order mark stays, because earlier releases made it part of the password.
+ * byte-order mark stays, because it may be part of a stored password.
  */
 export const trimPassword = (value: string | undefined): string | undefined => value?.replace(/[\r\n]+$/, '');
 

@@ -36,21 +36,6 @@ export function parseError(line: string): ErrorReply {
   return { line, definite: kind === 'ERR', code, text: args.join(' '), subcode: subcodeOf(line) };
 }
 
-/** The prefixes of the node's own `session`, `order` and `unsupported` errors. */
-const nodeErrorPrefixes = Object.values(messages)
-  .filter((message) => /^ERR (session|order|unsupported) /.test(message))
-  .map((message) => message.split(/[:;,\x01\x02]/)[0]!);
-
-/**
- * Parses a script's error. Older nodes forward a text such as `ERR order not found` unchanged, which must not be
- * mistaken for a sequence error.
- */
-export function parseScriptError(line: string): ErrorReply {
-  const resemblesNodeError =
-    /^ERR (session|order|unsupported) /.test(line) && !nodeErrorPrefixes.some((prefix) => line.startsWith(prefix));
-  return parseError(resemblesNodeError ? line.replace('ERR ', 'ERR failed ') : line);
-}
-
 /** Rewrites the reply to the client's own SELECT, to explain what to do if the node lacks that database. */
 export const explainSelect = (reply: string): string =>
-  /^ERR (syntax|unsupported|\S+ DB index) /.test(reply) ? `ERR unsupported ${noDatabases}` : reply;
+  /^ERR (unsupported|\S+ DB index) /.test(reply) ? `ERR unsupported ${noDatabases}` : reply;

@@ -7,7 +7,7 @@
  *
  * A healthy node may take its whole `--request-timeout` for a reply, and longer while it runs a long script or holds
  * writes back for one. If the application has not chosen a timeout, the client sends STATUS on a second connection to
- * learn of both delays. A frozen node does not answer, and an older node does not report them.
+ * learn of both delays. A frozen node does not answer.
  */
 import { setImmediate } from 'node:timers';
 import type { Address } from './address.js';

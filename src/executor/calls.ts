@@ -23,8 +23,6 @@ const maxArgPrefixBytes = 1_024;
 /** Converts a command to its executable form, or a failure. `args` may be only a prefix of its `length` arguments. */
 export function partOf(args: Args, scripts: Scripts, length = args.length): Part | Failure {
   const { name, needs } = commandNamed(args[0]!)!;
-  // The leader may run release 0.5, which knows this command only as RESTORE.
-  if (name === 'restore-asking') return args.with(0, 'RESTORE');
   return needs === 'script' ? scriptOf(name, args, length, scripts) : args;
 }
 

@@ -5,7 +5,7 @@
  * A user's basic categories decide about every command that no such rule names. The rules compile to *overrides*, which
  * allow or deny a command regardless of those categories.
  *
- * Invariant: a user without such rules has no overrides, so it has the permissions that releases up to 0.6 gave it.
+ * Invariant: a user without such rules has no overrides, so only its categories and prefixes count.
  */
 import { type Category, categories, demands, EVERY_CATEGORY } from './needs.js';
 import { redisCommands } from './redis-commands.js';

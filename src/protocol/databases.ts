@@ -13,7 +13,7 @@ export const isDatabase = (value: unknown): value is number =>
   Number.isInteger(value) && Number(value) >= 0 && Number(value) < DATABASE_COUNT;
 export const databaseForm = `a whole number from 0 to ${DATABASE_COUNT - 1}`;
 export const noDatabases =
-  'this cluster has only database 0; once all members are upgraded, run: distributed cluster databases enable';
+  'this cluster has only database 0; to enable the others, run: distributed cluster databases enable';
 
 /** The database modes. `off` maps no keys; `enabling` rejects keys with the database mark (src/server/databases.ts). */
 export const databaseModes = ['off', 'enabling', 'on'] as const;

@@ -2,7 +2,7 @@
  * What a session stores for an XREADGROUP or XAUTOCLAIM whose reply it cannot keep: the error `lost` with the id of the
  * first delivered entry, so that a worker can read that entry instead of waiting to claim it.
  *
- * The line begins like any `lost`, because older clients would retry for ever after another text. The id is in base 36,
+ * The line begins like any `lost`, by which a client knows that a retry cannot help. The id is in base 36,
  * so that the line fits the 63 bytes that a session always keeps.
  */
 import { messages } from './commands.js';

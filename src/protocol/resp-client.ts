@@ -15,7 +15,7 @@ export class Failure {
 
 /**
  * A pseudo user name for ACL DELUSER. With it, the node reports members that have not confirmed the change, as ACL
- * SETUSER does, instead of always returning a count. No real user can have this name, so older nodes ignore it.
+ * SETUSER does, instead of always returning a count. No real user can have this name.
  */
 export const TELL_UNCONFIRMED = '@unconfirmed';
 

@@ -10,7 +10,7 @@ export const nearShare = 0.85;
 const fullShare = 0.99;
 const maxValueBytes = 1024 ** 2;
 
-/** The part of STATUS that tells of shortages. Nodes of earlier versions lack the optional fields. */
+/** The part of STATUS that tells of shortages. */
 export interface Resources {
   readonly id: number;
   readonly memory: {
@@ -18,9 +18,9 @@ export interface Resources {
     readonly limit: number;
     readonly resident?: number;
     readonly residentLimit?: number;
-    readonly level?: MemoryLevel;
+    readonly level: MemoryLevel;
   };
-  readonly disk?: { readonly full: boolean; readonly majorityFull: boolean };
+  readonly disk: { readonly full: boolean; readonly majorityFull: boolean };
 }
 
 export interface Shortage {
@@ -37,7 +37,7 @@ export function memoryLevelOf(logical: number, limit: number): MemoryLevel {
   return logical >= fullShare * limit && limit - logical < maxValueBytes ? 'full' : 'near';
 }
 
-export function memoryText(level: 'near' | 'full', memory: Resources['memory']): string {
+export function memoryText(level: 'near' | 'full', memory: Omit<Resources['memory'], 'level'>): string {
   const { logical, limit, resident = 0, residentLimit = 0 } = memory;
   if (residentLimit > 0 && resident * limit > logical * residentLimit) {
     const share = `they take ${Math.round((100 * resident) / residentLimit)} % of their ${formatBytes(residentLimit)}`;
@@ -64,7 +64,7 @@ export function shortagesOf(members: readonly Resources[]): Shortage[] {
 /** The memory limit is cluster-wide, so one member's report is enough. */
 function memoryShortage(members: readonly Resources[]): Shortage[] {
   for (const level of ['full', 'near'] as const) {
-    const { memory } = members.find(({ memory: m }) => (m.level ?? memoryLevelOf(m.logical, m.limit)) === level) ?? {};
+    const { memory } = members.find((member) => member.memory.level === level) ?? {};
     if (!memory) continue;
     const title = level === 'full' ? 'Memory full' : 'Memory low';
     return [{ title, text: memoryText(level, memory), refusesWrites: level === 'full' }];
@@ -73,8 +73,8 @@ function memoryShortage(members: readonly Resources[]): Shortage[] {
 }
 
 function diskShortage(members: readonly Resources[]): Shortage[] {
-  const full = members.filter(({ disk }) => disk?.full).map(({ id }) => id);
-  const refusesWrites = members.some(({ disk }) => disk?.majorityFull);
+  const full = members.filter(({ disk }) => disk.full).map(({ id }) => id);
+  const refusesWrites = members.some(({ disk }) => disk.majorityFull);
   if (full.length === 0 && !refusesWrites) return [];
   const whose = full.length === 0 ? 'a majority' : `nodes ${full.join(', ')}`;
   const which = full.length === 1 ? `the disk of node ${full[0]} is` : `the disks of ${whose} are`;

@@ -161,15 +161,13 @@ async function lookUpScores({ copy, allows }: Pair, key: string, rows: readonly 
 async function lookUpFields(pair: Pair, key: string, rows: readonly Row[]): Promise<Mismatch | undefined> {
   const [values, ttls] = await Promise.all([
     call<(string | null)[]>(pair.copy, 'HMGET', key, ...namesOf(rows)),
-    pair.copy(['HPTTL', key, 'FIELDS', `${rows.length}`, ...namesOf(rows)]),
+    call<number[]>(pair.copy, 'HPTTL', key, 'FIELDS', `${rows.length}`, ...namesOf(rows)),
   ]);
-  // Treat ERR as "no TTLs": a cluster with an older member does not support field TTLs.
-  if (ttls instanceof Failure && ttls.code !== 'ERR') throw ttls;
   for (const [i, copyValue] of values.entries()) {
     const [field, value, date] = rows[i] as [string, string, string?];
     if (copyValue === null) return missingElement('field', field);
     if (copyValue !== value) return differs(`the value of the field ${displayKey(field)}`, value, copyValue);
-    const [one, copy] = [Number(date ?? neverExpires), dateOf(Array.isArray(ttls) ? ttls[i] : -1)];
+    const [one, copy] = [Number(date ?? neverExpires), dateOf(ttls[i]!)];
     const mismatch = one !== copy && compareDates(pair, `the TTL of the field ${displayKey(field)}`, one, copy);
     if (mismatch) return mismatch;
   }

@@ -70,7 +70,7 @@ export class ClientReader {
     const link = this.#links.get(node)!;
     // Skip lines with id 0, which are clients of other members.
     const lines = (await link.read<Bytes>('CLIENT', 'LIST')).split('\n').filter((line) => /^id=[1-9]/.test(line));
-    // Versions before 0.7 have no ACL LOG.
+    // The user may list clients without being allowed to read the denials.
     const entries = await link
       .read<LogEntry[]>('ACL', 'LOG', maxDenials)
       .catch((error: unknown) => (error instanceof UiError && error.replyCode ? undefined : Promise.reject(error)));

@@ -20,7 +20,7 @@ function titleOf(source: Bytes): Bytes {
   return [...line].slice(0, titleLength).join('');
 }
 
-/** Reads the source of a script or function. Null if the cluster lacks it, or is too old to show it. */
+/** Reads the source of a script or function. Null if the cluster lacks it. */
 export async function readSource(link: Link, kind: 'script' | 'function', name: Bytes): Promise<Bytes | null> {
   try {
     if (kind === 'script') return await link.read<Bytes>('SCRIPT', 'SHOW', name);
@@ -31,7 +31,7 @@ export async function readSource(link: Link, kind: 'script' | 'function', name: 
     const library = (await list()).find(hasFunction)?.library_name;
     return library ? ((await list('LIBRARYNAME', library, 'WITHCODE')).find(hasFunction)?.library_code ?? null) : null;
   } catch (error) {
-    if (['no-script', 'syntax', 'unsupported'].some((code) => hasReplyCode(error, code))) return null;
+    if (hasReplyCode(error, 'no-script')) return null;
     throw error;
   }
 }

@@ -20,7 +20,10 @@ const status = (id: number, stateHash = '00000000000000aa', applied = 42, leader
     stateHash,
     store: 'wasm',
     release: '0.12.0',
-    memory: { logical: 1_000, limit: 2_147_483_648, used: 1_572_864 },
+    memory: { logical: 1_000, limit: 2_147_483_648, used: 1_572_864, level: 'ok' },
+    disk: { full: false, majorityFull: false },
+    members: [],
+    version: { active: 13 },
   });
 
 /** Three members with these answers to STATUS. */
@@ -70,10 +73,13 @@ describe('distributed status', () => {
 
   it.each([
     [
-      [{ memory: { logical: 900, limit: 1_000, used: 0 } }],
+      [{ memory: { logical: 900, limit: 1_000, used: 0, level: 'near' } }],
       /^the memory limit is near: .* 90 % .*cluster memory-limit/,
     ],
-    [[{ memory: { logical: 1_020, limit: 1_000, used: 0 } }], /^the memory limit is reached: .* 102 % .*delete keys/],
+    [
+      [{ memory: { logical: 1_020, limit: 1_000, used: 0, level: 'full' } }],
+      /^the memory limit is reached: .* 102 % .*delete keys/,
+    ],
     [[{}, { memory: { logical: 700, limit: 1_000, used: 0, level: 'full' } }], /^the memory limit is reached: /],
     [
       [{ disk: { full: true, majorityFull: true } }],

@@ -1,6 +1,7 @@
 /**
  * Programs branch on the code of an error, so a released text keeps its code on the line protocol.
  * released-errors.json lists the texts by code, with `x` for a name and 7 for a number. Add to it, and change no pair.
+ * A text leaves when neither this release nor the last one can send it.
  */
 import { describe, expect, it } from 'vitest';
 import { codeOfForeignText } from '../../src/commands/replies/foreign-errors.js';

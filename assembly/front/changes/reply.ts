@@ -45,7 +45,7 @@ function typeMessage(change: ring.Change): u32 {
 function nameOf(type: u32): u64 {
   if (type >= ring.CHANGE_HEAD_BASE) return ascii('modify');
   if (type == ring.CHANGE_SET) return ascii('set');
-  // Report evictions as deletes: released clients would pass an unknown kind on to the application.
+  // CHANGES has no kind of its own for an eviction.
   if (type == ring.CHANGE_DELETE || type == ring.CHANGE_EVICT) return ascii('delete');
   if (type == ring.CHANGE_EXPIRE) return ascii('expire');
   return type == ring.CHANGE_TOUCH ? ascii('touch') : ascii('flush');

@@ -5,7 +5,7 @@ import { ConnectionError } from '../connection.js';
 import type { Platform, Wire } from './platform.js';
 import { SharedWire } from './shared-wire.js';
 
-/** A node that has refused is asked again after this time, in case of an upgrade. */
+/** A node that has refused is asked again after this time, because its reason may have passed. */
 const refusalMs = 10_000;
 
 interface NodeSockets {

@@ -78,7 +78,7 @@ export class Audit {
     }
   }
 
-  /** Logs the flush commands that no commit has reported, because they failed or ran on an older leader. */
+  /** Logs the flush commands that no commit has reported, such as those that have failed. */
   logUnreportedFlushes(client: Client, call: Call, reply: Reply, index?: number): void {
     const { program, sequenced } = call;
     if (!('parts' in program ? program.parts.some(isFlush) : isFlush(program))) return;

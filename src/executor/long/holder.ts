@@ -97,7 +97,7 @@ export class ReservationHolder {
   }
 
   async #send(member: NodeId, { seed, hashes, ranges }: Footprint): Promise<number> {
-    // Send the patterns as a last argument. Older members ignore it, and reserve the whole ranges.
+    // The patterns of the ranges are the last argument.
     const args = [...ranges.flatMap((range) => range.slice(0, 2)), JSON.stringify(ranges.map((range) => range[2]))];
     for (let first = 0; ; first += maxHashesPerMessage) {
       const isLast = first + maxHashesPerMessage >= hashes.length;

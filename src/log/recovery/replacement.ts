@@ -7,8 +7,7 @@
  *
  * Invariants: before the first mark, the old content is untouched and authoritative. From then on the new content is
  * authoritative, and the next process that locks the directory finishes the moves. No old file is deleted. The old
- * `meta` leaves first and the new one comes last, so an earlier release, which knows no marks, refuses a directory with
- * files of both.
+ * `meta` leaves first and the new one comes last, so a directory with files of both never opens without its marks.
  */
 import { catchDiskError } from '../../env/disk-errors.js';
 import type { Disk } from '../../env/env.js';

@@ -24,7 +24,7 @@
  * ## Caveats
  *
  * Members check every second, and after every few megabytes of entries. In a very small memory, writes can be faster
- * than that. A member of an older version does not report its memory.
+ * than that.
  */
 
 import { MIB } from '../../base/sizes.js';

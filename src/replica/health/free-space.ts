@@ -45,7 +45,6 @@ interface Dependencies extends Pick<ReplicaCore, 'id' | 'log' | 'store' | 'optio
 /** Size of the largest chain, which counts as one entry here. */
 const maxChainBytes = 1024 ** 3;
 const unlimitedSpace: EntrySpace = { entryBytes: maxChainBytes, deletionBytes: maxChainBytes };
-const noSpace: EntrySpace = { entryBytes: 0, deletionBytes: 0 };
 
 /** A leader hands over to a member with free space after its own disk has been full for this long. */
 const handOverAfterMs = 1_000;
@@ -137,11 +136,9 @@ export class ClusterSpace {
    * Handles a member's free-space report. The leader replies with its own report, which the member may have missed. It
    * replies only within its own term, because leaders of two terms would answer each other forever.
    */
-  onSpaceNotice({ from, term, own, majority, freeSpace }: SpaceNotice): void {
-    const isLeader = from === this.#leader;
-    const report = freeSpace ?? ((isLeader ? majority : own) ? unlimitedSpace : noSpace);
-    if (isLeader) this.#leaderReport = report;
-    else this.#reports.set(from, report);
+  onSpaceNotice({ from, term, freeSpace }: SpaceNotice): void {
+    if (from === this.#leader) this.#leaderReport = freeSpace;
+    else this.#reports.set(from, freeSpace);
     this.#update();
     const { raft } = this.#replica.consensus;
     if (raft?.role === 'leader' && raft.term === term) this.#sendReport(from);
@@ -220,9 +217,8 @@ export class ClusterSpace {
     const isLeader = this.#leader === id;
     if (peer === 0 || peer === id || (peer !== this.#leader && !isLeader)) return;
     const freeSpace = isLeader ? this.#acceptedSizes : log.freeSpace;
-    const majority = !isLeader || freeSpace.entryBytes > 0;
     const { ownCapacityBytes: holds, arenaLimit } = capacity;
-    consensus.sendToPeer(peer, { type: 'freeSpace', own: this.#hasOwnSpace, majority, freeSpace, holds, arenaLimit });
+    consensus.sendToPeer(peer, { type: 'freeSpace', freeSpace, holds, arenaLimit });
   }
 
   #update(): void {

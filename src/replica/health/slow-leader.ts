@@ -23,7 +23,6 @@ const stuckWriteMs = 1_000;
 const slowSeconds = 3;
 const hungWriteMs = 3_000;
 const yieldMs = 15 * 60_000;
-/** A peer that reports nothing, as before 0.12, may have an equally slow disk. It is tried at most this often. */
 const maxPauseMs = 60_000;
 /**
  * The pause after an attempt. It doubles within a term, because each attempt holds writes back. It is no whole number
@@ -64,11 +63,11 @@ export class SlowLeader {
     if (!this.#mayAttempt || this.#slowDiskSeconds < slowSeconds) return;
     const ms = Math.round(Math.max(medianMs, latestMs, inFlightMs));
     const diskMs = ms - 2 * busyMs;
-    const peer = this.#transfer((to) =>
-      comparison.vitals.has(to)
-        ? (this.#isEligible(to, comparison) || inFlightMs > hungWriteMs) &&
-          isClearlyLonger(diskMs, comparison.longestWriteMs(to))
-        : this.#sinceAttemptMs >= maxPauseMs,
+    const peer = this.#transfer(
+      (to) =>
+        comparison.vitals.has(to) &&
+        (this.#isEligible(to, comparison) || inFlightMs > hungWriteMs) &&
+        isClearlyLonger(diskMs, comparison.longestWriteMs(to)),
     );
     const text = `the disk takes ${ms} ms for a write: transferring leadership to node ${peer}`;
     if (peer) options.log('warn', text, { event: 'disk.slow', ms, peer });

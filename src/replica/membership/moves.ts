@@ -5,8 +5,7 @@
  *
  * A member is identified by its data directory, not its address. A moved node announces the move in its hello. A peer
  * that accepts it dials the new address from then on, and the leader records the addresses of all moved nodes that it
- * has reached, in one entry (changes.ts). Neither the record nor the entry has a new format, so older versions follow
- * the record.
+ * has reached, in one entry (changes.ts).
  *
  * A copy of a directory has the identity of its original, and the original may still run. So accepting a moved node
  * *fences* the process at the old address.

@@ -68,12 +68,15 @@ describe('readiness', () => {
       snapshots,
       consensus: { raftForInput: () => raft },
       rejoining: { refusesClients: false },
+      versions: { allowsWrites: true },
     };
     const readiness: Readiness = new Readiness(fake({ ...parts, options: probed, now: () => 0, wake() {} }));
     readiness.tick(0);
     expect(readiness.notReadyReason).toBe('this node catches up: it has applied entry 8 of 9');
     store.applied = 9;
     expect(readiness.notReadyReason).toBeUndefined();
+    parts.versions.allowsWrites = false;
+    expect(readiness.notReadyReason).toBe('the leader has not raised the data version yet, so writes wait');
     parts.rejoining.refusesClients = true;
     expect(readiness.notReadyReason).toBe('this node was restored, and waits for the other nodes');
     parts.rejoining.refusesClients = false;

@@ -41,8 +41,8 @@ it('the pause after a failed handover doubles, up to a minute', () => {
   expect(attempts(2_000, healthy)).toEqual([3, 5, 8, 14, 26, 50, 98, 158]);
 });
 
-it('a peer that reports nothing is tried once a minute', () => {
-  expect(attempts(2_000)).toEqual([3, 63, 123]);
+it('a peer that reports nothing is not chosen, because its disk may be as slow', () => {
+  expect(attempts(2_000)).toEqual([]);
 });
 
 it('a peer that has yielded is chosen only if the disk hangs', () => {

@@ -215,14 +215,6 @@ it('a stopping leader does not choose a slow successor', () =>
     });
   }));
 
-it('a leader with a slow disk hands over to peers that report nothing', () =>
-  withMembers(async ({ cluster, leader }) => {
-    for (const node of cluster.nodes) runtimeOf(node).replica.peers.askOne = async () => undefined;
-    leader.slowDisk(280, 320);
-    await write(cluster, 15_000);
-    expect(await cluster.leader()).not.toBe(leader);
-  }));
-
 it('a malformed report is ignored', () =>
   withMembers(async ({ cluster, leader, follower }) => {
     const disk = { often: 900, longest: 900, latest: 900, base: 1 };

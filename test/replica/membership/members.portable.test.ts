@@ -172,6 +172,7 @@ it('the leader proposes a memory limit change only once, even if the store lags 
   const changes = new Changes(
     fake({
       rejoining: { mayPromote: () => true },
+      versions: { allowsWrites: true },
       ...{ id: 1, address: 'host1:80', options: { log: () => {} }, store, now: () => 0 },
       roster,
       consensus: {
